@@ -6,14 +6,14 @@ use rocksdb::{ColumnFamily, WriteBatch};
 
 use crate::TableId;
 use crate::revisions::{Deletions, RowKey, Rows, push_row};
-use crate::sizes::Tally;
+use crate::sizes::ChangeCounts;
 
 /// Changes that [`Storage::commit`](crate::Storage::commit) applies atomically: a crash leaves all
 /// of them or none.
 ///
-/// A later change of a key replaces an earlier one. [`Table::Key`](crate::Table::Key) has rules of its own: the key
-/// of each put must be greater than all keys that were ever put there, and a deletion affects only rows of earlier
-/// batches.
+/// A later change of a key replaces an earlier one. [`Table::Key`](crate::Table::Key) has rules of
+/// its own: the key of each put must be greater than all keys that were ever put there, and a
+/// deletion affects only rows of earlier batches.
 #[derive(Default)]
 pub struct Batch {
     /// The encoded rows that are put into [`Table::Key`](crate::Table::Key).
@@ -23,7 +23,7 @@ pub struct Batch {
     /// The changes of all other tables, in order. Most batches have few.
     pub(crate) other_changes: Vec<Change>,
     /// Counts `other_changes`.
-    pub(crate) tally: Tally,
+    pub(crate) counts: ChangeCounts,
     /// The length of a key that is too long for [`Table::Key`](crate::Table::Key).
     pub(crate) invalid_key_len: Option<usize>,
 }
@@ -76,8 +76,8 @@ impl Batch {
         Batch { rows: Vec::with_capacity(bytes), ..Batch::default() }
     }
 
-    /// Sets `key` of `table` to `value`. Keys of [`Table::Key`](crate::Table::Key) have at most 23 bytes; a batch
-    /// with a longer one cannot be committed.
+    /// Sets `key` of `table` to `value`. Keys of [`Table::Key`](crate::Table::Key) have at most 23
+    /// bytes; a batch with a longer one cannot be committed.
     pub fn put(&mut self, table: impl Into<TableId>, key: &[u8], value: &[u8]) {
         let table = table.into();
         if table.has_revisions() {
@@ -88,7 +88,7 @@ impl Batch {
             push_row(&mut self.rows, key, value);
         } else {
             self.other_changes.push(Change::Put(table.row(key), value.to_vec()));
-            self.tally.put(table, key, value);
+            self.counts.put(table, key, value);
         }
     }
 
@@ -100,7 +100,7 @@ impl Batch {
             self.deletions.keys.extend(RowKey::new(key));
         } else {
             self.other_changes.push(Change::Delete(table.row(key)));
-            self.tally.delete(table);
+            self.counts.delete(table);
         }
     }
 

@@ -51,14 +51,14 @@ impl Family {
 /// Opens a database for writes; `options` returns the options of a column family, which also say
 /// whether a missing database is created.
 pub(crate) fn open(options: impl Fn(Family) -> Options, path: &Path) -> Result<DB, Error> {
-    let error_here = |error: rocksdb::Error| Error::from_rocksdb(path, &error);
+    let with_path = |error: rocksdb::Error| Error::from_rocksdb(path, &error);
     let mut db_options =
-        options(Family::Default).get_options_from_string(MANUAL_FLUSH_ONLY).map_err(error_here)?;
+        options(Family::Default).get_options_from_string(MANUAL_FLUSH_ONLY).map_err(with_path)?;
     db_options.create_missing_column_families(true);
     // There is no write-ahead log, so one flush must cover all column families.
     db_options.set_atomic_flush(true);
     let families = Family::ALL.map(|family| (family.name(), options(family)));
-    DB::open_cf_with_opts(&db_options, path, families).map_err(error_here)
+    DB::open_cf_with_opts(&db_options, path, families).map_err(with_path)
 }
 
 /// Opens a database for reads only. Changes nothing on disk.
@@ -94,7 +94,7 @@ pub(crate) fn in_use_or(path: &Path, error: Error) -> Error {
     }
 }
 
-/// Reads every row, which makes RocksDB verify the check sum of every block.
+/// Reads every row, which makes RocksDB verify the checksum of every block.
 pub(crate) fn verify(db: &DB) -> Result<(), rocksdb::Error> {
     for family in Family::ALL.map(|family| family.handle(db)) {
         let mut options = ReadOptions::default();
@@ -149,7 +149,7 @@ pub(crate) fn checkpoint(db: &DB, directory: &Path) -> Result<(), rocksdb::Error
 
 /// Creates the same copy row by row, for file systems without hard links.
 pub(crate) fn copy(path: &Path, directory: &Path) -> Result<(), Error> {
-    let error_here = |error: rocksdb::Error| Error::from_rocksdb(directory, &error);
+    let with_path = |error: rocksdb::Error| Error::from_rocksdb(directory, &error);
     // A second, read-only instance sees the files only, and not the memtables.
     let flushed = open_to_read(path)?;
     let mut options = Options::default();
@@ -164,14 +164,14 @@ pub(crate) fn copy(path: &Path, directory: &Path) -> Result<(), Error> {
         while let Some((row, value)) = rows.item() {
             batch.put_cf(family.handle(&copy), row, value);
             if batch.size_in_bytes() >= COPY_BATCH_BYTES {
-                copy.write_opt(std::mem::take(&mut batch), &without_wal).map_err(error_here)?;
+                copy.write_opt(std::mem::take(&mut batch), &without_wal).map_err(with_path)?;
             }
             rows.next();
         }
         rows.status().map_err(|error| Error::from_rocksdb(path, &error))?;
-        copy.write_opt(batch, &without_wal).map_err(error_here)?;
+        copy.write_opt(batch, &without_wal).map_err(with_path)?;
     }
-    start_flush(&copy).and_then(|()| wait_for_flush(&copy)).map_err(error_here)
+    start_flush(&copy).and_then(|()| wait_for_flush(&copy)).map_err(with_path)
 }
 
 /// Removes SST files that the database does not list: a compaction that failed has left them. The
@@ -220,9 +220,9 @@ mod tests {
         put(b"later");
         copy(&path, &other).expect("copied");
         let copied = open_to_read(&other).expect("readable");
-        let there = |key: &[u8]| read(&copied, key).is_some();
-        assert!((0..1000_u32).all(|key| there(&key.to_be_bytes())));
-        assert!(!there(b"later"), "it is not flushed yet");
+        let contains = |key: &[u8]| read(&copied, key).is_some();
+        assert!((0..1000_u32).all(|key| contains(&key.to_be_bytes())));
+        assert!(!contains(b"later"), "it is not flushed yet");
     }
 
     #[test]
@@ -246,7 +246,7 @@ mod tests {
         remove_unlisted_sst_files(&path).expect("removed");
         assert!(!unlisted.exists());
         assert!(listed.iter().all(|file| file.exists()), "{listed:?}");
-        let db = open_to_read(&path).expect("it is whole");
+        let db = open_to_read(&path).expect("the state is intact");
         assert_eq!(read(&db, b"k").as_deref(), Some(&b"2"[..]));
     }
 }

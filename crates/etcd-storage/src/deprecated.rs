@@ -28,7 +28,7 @@ impl Storage {
     /// The earlier name of [`Storage::scan_with_seeks`].
     ///
     /// # Errors
-    /// As there.
+    /// See [`Storage::scan_with_seeks`].
     #[deprecated(note = "renamed to `scan_with_seeks`")]
     pub fn leap(
         &self,

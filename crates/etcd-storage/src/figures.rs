@@ -2,7 +2,7 @@
 
 use etcd_figures::{Count, Histogram, Level, Scale};
 
-/// Buckets for the durations of writes: those of etcd's histograms.
+/// Buckets for the durations of writes, the same as in etcd's histograms.
 const WRITES: Scale = Scale::seconds(0.001, 14);
 /// Buckets for the durations of full compactions.
 const COMPACTIONS: Scale = Scale::seconds(0.1, 13);
@@ -16,7 +16,7 @@ pub struct StateFigures {
     pub flushes: Histogram,
     /// Durations of full compactions.
     pub compactions: Histogram,
-    /// Full compactions that run.
+    /// Full compactions in progress.
     pub compacting: Level,
 }
 

@@ -1,5 +1,5 @@
-//! One generation of the state: all tables in one directory, and the writes, flushes and
-//! compactions of them.
+//! One generation of the state: all tables in one directory, with their writes, flushes and
+//! compactions.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -19,26 +19,26 @@ use crate::revisions::{Appender, Contents, ReclaimPolicy, Revisions, RowLocation
 use crate::sizes::InUse;
 use crate::{Batch, Error, Sizes, StateFigures, StorageOptions};
 
-/// A flush is due when the memtable holds `write_buffer_bytes`. At so many times as much, commits
-/// stall until it is flushed.
+/// A flush is due when the memtable holds `write_buffer_bytes`. At this multiple of that size,
+/// commits stall until the memtable is flushed.
 const STALL_FACTOR: u64 = 4;
-/// RocksDB's own write buffer is so many times as large, so that RocksDB never has a reason to
-/// flush.
+/// RocksDB's own write buffer is this multiple of `write_buffer_bytes`, so that RocksDB never has a
+/// reason to flush.
 const WRITE_BUFFER_FACTOR: usize = 8;
-/// About how much memory a row takes in the memtable beside its bytes.
+/// The approximate memory that a row takes in the memtable in addition to its key and value.
 const ROW_OVERHEAD: usize = 64;
 
-/// Unsynced bytes of revisions after which a sync is due. The raft log shares the disk: a longer
-/// sync would delay its own.
+/// Unsynced bytes of revisions after which a sync is due. The raft log shares the disk, so a longer
+/// sync would delay the log's syncs.
 const UNSYNCED_BYTES: usize = 4 << 20;
-/// Before a flush blocks commits, it syncs what they write meanwhile until little is left, but at
-/// most so often.
+/// The maximum number of syncs that a flush makes before it blocks commits. It repeats the sync
+/// until concurrent commits have left little unsynced data.
 const SYNCS_MAX: usize = 4;
 
 /// Bytes that must stay free on the disk while RocksDB rewrites all its files.
 const FREE_BYTES_MIN: u64 = 4 << 20;
 
-/// The number of obsolete files of revisions at which a flush is due: only a flush can remove them.
+/// The number of obsolete revision files at which a flush is due: only a flush can remove them.
 const OBSOLETE_FILES_MAX: usize = 8;
 
 /// All tables in one directory.
@@ -60,18 +60,19 @@ pub(crate) struct Generation {
     damage: OnceLock<Error>,
     /// About how many bytes the memtable holds.
     unflushed_bytes: AtomicU64,
-    /// At how many unflushed bytes a flush is due.
+    /// The number of unflushed bytes at which a flush is due.
     unflushed_limit: u64,
-    /// The options of a lookup, made once: to make them takes a noticeable part of a lookup's time.
+    /// The options of lookups. They are reused, because creating them takes a noticeable part of a
+    /// lookup's time.
     pub(crate) read_options: ReadOptions,
     pub(crate) figures: Arc<StateFigures>,
 }
 
-/// What a commit leaves to do.
+/// The work that is due after a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Maintenance {
     None,
-    /// The files of revisions should be synced, in the background.
+    /// The revision files should be synced, in the background.
     Sync,
     /// The state should be flushed, in the background.
     Flush,
@@ -81,8 +82,9 @@ pub(crate) enum Maintenance {
 
 /// Whether RocksDB compacts its files on its own.
 ///
-/// It may only while the disk has room for a second copy of them. When a compaction runs out of
-/// space, RocksDB recovers with a flush of its own, which would be ahead of the files of revisions.
+/// Compactions are allowed only while the disk has room for a second copy of the files. When a
+/// compaction runs out of space, RocksDB recovers with a flush of its own, which would be ahead of
+/// the revision files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 enum AutoCompaction {
     #[default]
@@ -90,7 +92,7 @@ enum AutoCompaction {
     On,
 }
 
-/// What a flush does with the active file of revisions.
+/// What a flush does with the active revision file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ActiveFile {
     KeepOpen,
@@ -150,8 +152,8 @@ impl Generation {
         open().map_err(|error| column_families::in_use_or(path, error))
     }
 
-    /// Opens a generation for writes that is open for reads. Removes from its directory what a
-    /// crash left: rows after the last flush, and files of an interrupted compaction.
+    /// Reopens a read-only generation for writes. Removes from its directory what a crash left:
+    /// rows after the last flush, and files of an interrupted compaction.
     pub(crate) fn open_to_write(&self, options: &StorageOptions) -> Result<Generation, Error> {
         let cache = Cache::new_lru_cache(options.block_cache_bytes / 4);
         let db = column_families::open(|_| rocksdb_options(options, false, &cache), &self.path)?;
@@ -192,7 +194,7 @@ impl Generation {
     pub(crate) fn commit(&self, batch: Batch) -> Result<Maintenance, Error> {
         self.check_failure()?;
         let begun = Lap::begin();
-        let Batch { rows, other_changes, mut deletions, tally, .. } = batch;
+        let Batch { rows, other_changes, mut deletions, counts, .. } = batch;
         let deletion_lock = (!deletions.is_empty()).then(|| self.revisions.lock_deletions());
         let deleted = match deletion_lock {
             Some(_) => self.revisions.find(&mut deletions)?,
@@ -200,12 +202,12 @@ impl Generation {
         };
         let mut appender = self.revisions.appender();
         let written = self.write_batch(&mut appender, &rows, &deleted, other_changes);
-        // A flush after this would make a part of the batch durable.
+        // After an error, a flush would make only a part of the batch durable.
         let bytes = written.inspect_err(|error| self.fail(error))?;
         let unsynced = appender.unsynced_bytes();
         drop(appender);
         let unflushed = self.unflushed_bytes.fetch_add(bytes, Ordering::Relaxed);
-        self.in_use.count(tally);
+        self.in_use.count(counts);
         self.figures.commits.note_time(begun.so_far());
         if deletion_lock.is_some() {
             match self.revisions.reclaim(ReclaimPolicy::HalfDeleted) {
@@ -252,8 +254,8 @@ impl Generation {
         Ok(bytes)
     }
 
-    /// Syncs the files of revisions ahead of the next flush, so that the flush has little to sync
-    /// and delays other syncs less.
+    /// Syncs the revision files ahead of the next flush, so that the flush has little to sync and
+    /// delays other syncs less.
     pub(crate) fn sync(&self) -> Result<(), Error> {
         let _flushing = self.flushing.lock();
         self.check_failure()?;
@@ -261,7 +263,7 @@ impl Generation {
         unsynced.sync().inspect_err(|error| self.fail(error))
     }
 
-    /// Whether a flush runs, or a sync ahead of one.
+    /// Whether a flush, or a sync ahead of one, is in progress.
     pub(crate) fn is_flushing(&self) -> bool {
         self.flushing.is_locked()
     }
@@ -301,7 +303,7 @@ impl Generation {
 
     /// See [`Storage::checkpoint`](crate::Storage::checkpoint).
     pub(crate) fn checkpoint(&self, directory: &Path) -> Result<(), Error> {
-        // While it is held, no other flush removes files that this one has listed.
+        // While the lock is held, no other flush removes files that this flush has listed.
         let mut flushing = self.flushing.lock();
         let flushed = self.flush_locked(&mut flushing, ActiveFile::Close)?;
         match column_families::checkpoint(&self.db, directory) {
@@ -316,10 +318,10 @@ impl Generation {
     }
 
     /// Passes on the result of a read, and remembers the error if it is damage.
-    pub(crate) fn note_damage<T>(&self, read: Result<T, Error>) -> Result<T, Error> {
+    pub(crate) fn record_damage<T>(&self, read: Result<T, Error>) -> Result<T, Error> {
         read.inspect_err(|error| {
             if matches!(error, Error::Damaged { .. }) {
-                // Fails if there is an earlier one, which is kept.
+                // Only the first damage is kept.
                 let _ = self.damage.set(error.clone());
             }
         })
@@ -335,7 +337,7 @@ impl Generation {
         Sizes { total: others.total + total, in_use: others.in_use + (total - deleted) }
     }
 
-    /// Has the files removed once the last user drops this generation.
+    /// Marks the files for removal when the last user drops this generation.
     pub(crate) fn remove_when_unused(&self) {
         self.removal.is_replaced.store(true, Ordering::Release);
     }
@@ -356,7 +358,7 @@ impl Generation {
         flushed
     }
 
-    /// Syncs the files of revisions, then flushes RocksDB, which holds their manifest.
+    /// Syncs the revision files, then flushes RocksDB, which holds their manifest.
     fn try_flush(
         &self,
         flushing: &mut MutexGuard<'_, AutoCompaction>,
@@ -365,9 +367,9 @@ impl Generation {
         self.set_auto_compaction(flushing)?;
         for _ in 0..SYNCS_MAX {
             let unsynced = self.revisions.appender().take_unsynced();
-            let is_little = unsynced.bytes < UNSYNCED_BYTES / 4;
+            let is_small = unsynced.bytes < UNSYNCED_BYTES / 4;
             unsynced.sync()?;
-            if is_little {
+            if is_small {
                 break;
             }
         }
@@ -392,7 +394,7 @@ impl Generation {
         Ok(flushed)
     }
 
-    /// Turns RocksDB's own compactions on or off, by the free space on the disk.
+    /// Turns RocksDB's own compactions on or off, depending on the free disk space.
     fn set_auto_compaction(&self, current: &mut AutoCompaction) -> Result<(), Error> {
         let wanted = match self.check_free_space() {
             Ok(()) => AutoCompaction::On,
@@ -458,7 +460,7 @@ fn rocksdb_options(options: &StorageOptions, is_new: bool, cache: &Cache) -> roc
                 .unwrap_or(usize::MAX / WRITE_BUFFER_FACTOR),
     );
     // The memtable grows in these steps. It counts towards the size that clients see and quotas
-    // limit, so the steps must be small beside a small quota.
+    // limit, so the steps must be small compared with a small quota.
     rocksdb.set_arena_block_size(16 << 10);
     rocksdb.set_max_write_buffer_number(3);
     // The first flush turns compactions on if the disk has room for them.

@@ -44,7 +44,7 @@ impl Generations {
                 Ok(Some(number))
             }
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                self.refuse_foreign()?;
+                self.reject_foreign_files()?;
                 Ok(None)
             }
             Err(error) => Err(Error::from_io(&pointer, &error)),
@@ -81,9 +81,9 @@ impl Generations {
         }
     }
 
-    /// Fails if the directory holds anything but the first generation, which a first start that was
-    /// interrupted has left without a pointer file.
-    fn refuse_foreign(&self) -> Result<(), Error> {
+    /// Fails if the directory holds anything but the first generation. An interrupted first start
+    /// leaves that generation without a pointer file.
+    fn reject_foreign_files(&self) -> Result<(), Error> {
         let first = self.path(1);
         let entries =
             fs::read_dir(&self.root).map_err(|error| Error::from_io(&self.root, &error))?;

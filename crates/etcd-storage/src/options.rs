@@ -6,8 +6,8 @@ pub struct StorageOptions {
     /// Bytes of changes to tables other than [`Table::Key`](crate::Table::Key) after which the
     /// state is flushed.
     pub write_buffer_bytes: u64,
-    /// Capacity in bytes of the block cache for [`Table::Key`](crate::Table::Key). That for all
-    /// other tables together has a quarter of it.
+    /// Capacity in bytes of the block cache for [`Table::Key`](crate::Table::Key). All other tables
+    /// share a second cache of a quarter of this size.
     pub block_cache_bytes: usize,
     /// The number of SST files that are kept open.
     pub max_open_files: i32,

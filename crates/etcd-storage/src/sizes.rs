@@ -21,7 +21,7 @@ pub struct Sizes {
 
 /// Counts the changes of a batch for [`InUse`].
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Tally {
+pub(crate) struct ChangeCounts {
     put_rows: u64,
     put_bytes: u64,
     deleted_rows: u64,
@@ -44,9 +44,9 @@ struct SstTotals {
     bytes: u64,
 }
 
-impl Tally {
+impl ChangeCounts {
     pub(crate) fn put(&mut self, table: TableId, key: &[u8], value: &[u8]) {
-        // Its few rows are replaced with every batch, which the estimate cannot follow.
+        // Every batch replaces the few rows of the raft table, which would distort the estimate.
         if !table.is_raft() {
             self.put_rows += 1;
             self.put_bytes += (key.len() + value.len()) as u64;
@@ -77,14 +77,14 @@ impl InUse {
     }
 
     /// Adds a committed batch.
-    pub(crate) fn count(&self, tally: Tally) {
-        if tally.put_rows > 0 {
-            self.rows.fetch_add(tally.put_rows, Ordering::Relaxed);
-            self.bytes.fetch_add(tally.put_bytes, Ordering::Relaxed);
+    pub(crate) fn count(&self, counts: ChangeCounts) {
+        if counts.put_rows > 0 {
+            self.rows.fetch_add(counts.put_rows, Ordering::Relaxed);
+            self.bytes.fetch_add(counts.put_bytes, Ordering::Relaxed);
         }
-        if tally.deleted_rows > 0 {
+        if counts.deleted_rows > 0 {
             let rows = self.rows.load(Ordering::Relaxed);
-            let deleted = tally.deleted_rows.min(rows);
+            let deleted = counts.deleted_rows.min(rows);
             let bytes = share(self.bytes.load(Ordering::Relaxed), deleted, rows);
             self.rows.fetch_sub(deleted, Ordering::Relaxed);
             self.bytes.fetch_sub(bytes, Ordering::Relaxed);
@@ -157,22 +157,22 @@ mod tests {
     #[test]
     fn a_deleted_row_counts_with_the_average_size() {
         let in_use = InUse::default();
-        let mut tally = Tally::default();
+        let mut counts = ChangeCounts::default();
         for size in [100, 300] {
-            tally.put(Table::Lease.into(), &[], &vec![0; size]);
+            counts.put(Table::Lease.into(), &[], &vec![0; size]);
         }
-        tally.put(Table::Raft.into(), &[0; 16], &[0; 16]);
-        in_use.count(tally);
+        counts.put(Table::Raft.into(), &[0; 16], &[0; 16]);
+        in_use.count(counts);
         assert_eq!(in_use.bytes.load(Ordering::Relaxed), 400);
-        let mut tally = Tally::default();
-        tally.delete(Table::Lease.into());
-        tally.delete(Table::Raft.into());
-        in_use.count(tally);
+        let mut counts = ChangeCounts::default();
+        counts.delete(Table::Lease.into());
+        counts.delete(Table::Raft.into());
+        in_use.count(counts);
         assert_eq!(in_use.bytes.load(Ordering::Relaxed), 200);
         for _ in 0..5 {
-            tally.delete(Table::Lease.into());
+            counts.delete(Table::Lease.into());
         }
-        in_use.count(tally);
+        in_use.count(counts);
         assert_eq!(in_use.bytes.load(Ordering::Relaxed), 0);
     }
 }

@@ -32,7 +32,7 @@ pub struct Storage {
 struct Shared {
     generations: Generations,
     options: StorageOptions,
-    /// [`Storage::install`] replaces it. Reads that run then finish on the old one.
+    /// [`Storage::install`] replaces the generation. Reads in progress finish on the old one.
     current: ArcSwap<Generation>,
     figures: Arc<StateFigures>,
     /// The thread that last synced or flushed in the background.
@@ -104,9 +104,8 @@ impl Storage {
         Storage { shared: Arc::new(Shared { generations, options, current, figures, background }) }
     }
 
-    /// Makes a state writable that was opened to read. Removes from disk what a crash left: an
-    /// interrupted install, and whatever was written after the last flush. There must be no reads
-    /// meanwhile.
+    /// Makes a read-only state writable. Removes from disk what a crash left: an interrupted
+    /// install, and whatever was written after the last flush. There must be no concurrent reads.
     ///
     /// # Errors
     /// `InUse`, `NoSpace` or `Io`.
@@ -117,7 +116,7 @@ impl Storage {
             return Ok(());
         }
         let writing = match reading.open_to_write(options) {
-            // What fills the disk may be files of an interrupted install or compaction.
+            // Files of an interrupted install or compaction may fill the disk.
             Err(Error::NoSpace { .. }) => {
                 generations.remove_others(reading.number);
                 column_families::remove_unlisted_sst_files(&reading.path)?;
@@ -146,11 +145,11 @@ impl Storage {
         let generation = self.shared.current.load();
         let table = table.into();
         if table.has_revisions() {
-            return generation.note_damage(generation.revisions.get(key));
+            return generation.record_damage(generation.revisions.get(key));
         }
         let (family, row) = (generation.others(), table.row(key));
         let value = generation.db.get_pinned_cf_opt(family, row, &generation.read_options);
-        let value = generation.note_damage(value.map_err(|error| generation.error(&error)))?;
+        let value = generation.record_damage(value.map_err(|error| generation.error(&error)))?;
         Ok(value.map(|value| Bytes::copy_from_slice(&value)))
     }
 
@@ -163,7 +162,7 @@ impl Storage {
         let generation = self.shared.current.load();
         let table = table.into();
         if table.has_revisions() {
-            return generation.note_damage(generation.revisions.get_many(keys));
+            return generation.record_damage(generation.revisions.get_many(keys));
         }
         let family = generation.others();
         let rows = keys.into_iter().map(|key| (family, table.row(key)));
@@ -171,7 +170,7 @@ impl Storage {
         let values = values
             .into_iter()
             .map(|value| Ok(value.map_err(|error| generation.error(&error))?.map(Bytes::from)));
-        generation.note_damage(values.collect())
+        generation.record_damage(values.collect())
     }
 
     /// Passes every row of `range` to `visit` in key order, as of one moment, until it breaks.
@@ -197,14 +196,14 @@ impl Storage {
         let generation = self.shared.current.load_full();
         let table = table.into();
         if table.has_revisions() {
-            return generation.note_damage(generation.revisions.scan(range, visit));
+            return generation.record_damage(generation.revisions.scan(range, visit));
         }
         let mut options = ReadOptions::default();
         options.set_iterate_upper_bound(table.range_end(range.end));
         options.fill_cache(false);
         let rows = generation.db.raw_iterator_cf_opt(generation.others(), options);
         let scanned = scan::scan(rows, table, range.start, visit);
-        generation.note_damage(scanned.map_err(|error| generation.error(&error)))
+        generation.record_damage(scanned.map_err(|error| generation.error(&error)))
     }
 
     /// The row with the greatest key of `table`.
@@ -212,7 +211,7 @@ impl Storage {
         let generation = self.shared.current.load_full();
         let table = table.into();
         if table.has_revisions() {
-            return generation.note_damage(generation.revisions.last());
+            return generation.record_damage(generation.revisions.last());
         }
         let mut options = ReadOptions::default();
         options.set_iterate_lower_bound(table.row(&[]));
@@ -222,7 +221,7 @@ impl Storage {
         let last = rows
             .item()
             .map(|(row, value)| (Bytes::copy_from_slice(&row[1..]), Bytes::copy_from_slice(value)));
-        generation.note_damage(rows.status().map_err(|error| generation.error(&error)))?;
+        generation.record_damage(rows.status().map_err(|error| generation.error(&error)))?;
         Ok(last)
     }
 
@@ -247,9 +246,9 @@ impl Storage {
     /// remembered as [damage](Storage::damage) of the other.
     ///
     /// # Errors
-    /// Those of [`Storage::verify_checkpoint`].
+    /// See [`Storage::verify_checkpoint`].
     pub fn verify_own(&self, checkpoint: &Path) -> Result<(), Error> {
-        self.shared.current.load().note_damage(Storage::verify_checkpoint(checkpoint))
+        self.shared.current.load().record_damage(Storage::verify_checkpoint(checkpoint))
     }
 
     /// Calls `read` with a view of all tables as they are now. Commits are not blocked. Rows that
@@ -261,12 +260,13 @@ impl Storage {
 
     /// Applies all changes of `batch` atomically. They are durable after the next [`flush`].
     ///
-    /// A batch that deletes rows of [`Table::Key`](crate::Table::Key) may take tens of milliseconds, as it also
-    /// rewrites files of which half is deleted. Other batches can be committed meanwhile.
+    /// A batch that deletes rows of [`Table::Key`](crate::Table::Key) may take tens of
+    /// milliseconds, as it also rewrites files of which half is deleted. Other batches can be
+    /// committed meanwhile.
     ///
     /// # Errors
-    /// `NoSpace` or `Io`: all later writes fail too, and the caller must stop the process. `Io`, too, if the batch
-    /// has a key that is too long: then nothing was written.
+    /// `NoSpace` or `Io`: all later writes fail too, and the caller must stop the process. `Io`,
+    /// too, if the batch has a key that is too long: then nothing was written.
     ///
     /// [`flush`]: Storage::flush
     pub fn commit(&self, batch: Batch) -> Result<(), Error> {
@@ -289,13 +289,13 @@ impl Storage {
         Guard::into_inner(self.writable()?).flush()
     }
 
-    /// Whether a flush runs: then a commit may have to wait for a sync of the disk.
+    /// Whether a flush is in progress. If so, a commit may have to wait for a disk sync.
     pub fn is_flushing(&self) -> bool {
         self.shared.current.load().is_flushing()
     }
 
-    /// Runs `work` on another thread, unless the last one still runs. If it fails, the next commit
-    /// returns the error.
+    /// Runs `work` on a new thread, unless the previous background thread is still running. If
+    /// `work` fails, the next commit returns the error.
     fn run_in_background(&self, work: fn(&Generation) -> Result<(), Error>) -> Result<(), Error> {
         let mut thread = self.shared.background.lock();
         if thread.as_ref().is_some_and(|thread| !thread.is_finished()) {
@@ -303,9 +303,9 @@ impl Storage {
         }
         let generation = self.shared.current.load_full();
         let path = generation.path.clone();
-        let begun = std::thread::Builder::new().name("state-sync".to_owned());
-        let begun = begun.spawn(move || drop(work(&generation)));
-        *thread = Some(begun.map_err(|error| Error::from_io(&path, &error))?);
+        let builder = std::thread::Builder::new().name("state-sync".to_owned());
+        let spawned = builder.spawn(move || drop(work(&generation)));
+        *thread = Some(spawned.map_err(|error| Error::from_io(&path, &error))?);
         Ok(())
     }
 
@@ -338,14 +338,14 @@ impl Storage {
         Ok(value.map_err(|error| Error::from_rocksdb(directory, &error))?.map(Bytes::from))
     }
 
-    /// Verifies the check sums of a whole checkpoint.
+    /// Verifies the checksums of a whole checkpoint.
     ///
     /// # Errors
     /// `Damaged`, `NoSpace` or `Io`.
     pub fn verify_checkpoint(directory: &Path) -> Result<(), Error> {
-        let error_here = |error: rocksdb::Error| Error::from_rocksdb(directory, &error);
+        let with_path = |error: rocksdb::Error| Error::from_rocksdb(directory, &error);
         let db = column_families::open_to_read(directory)?;
-        column_families::verify(&db).map_err(error_here)?;
+        column_families::verify(&db).map_err(with_path)?;
         Revisions::open(directory, &db, 0)?.scan(&[]..&[], |_, _| Seek::Next)
     }
 

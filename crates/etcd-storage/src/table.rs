@@ -76,17 +76,17 @@ impl Table {
 pub struct TableId(u8);
 
 impl TableId {
-    /// The most tables that a program can define.
+    /// The maximum number of tables that a program can define.
     pub const MAX_CUSTOM: u8 = 64;
-    /// The prefix of the first of them.
+    /// The key prefix of the first custom table.
     const FIRST_CUSTOM: u8 = 0x80;
 
-    /// The table of a program with this number.
+    /// The custom table with this number.
     ///
     /// # Panics
-    /// If `number` is not below [`TableId::MAX_CUSTOM`]. For a constant the compiler finds it.
+    /// If `number` is not below [`TableId::MAX_CUSTOM`]. In a constant this is a compile error.
     pub const fn custom(number: u8) -> TableId {
-        assert!(number < TableId::MAX_CUSTOM, "there are fewer custom tables");
+        assert!(number < TableId::MAX_CUSTOM, "a custom table's number must be below MAX_CUSTOM");
         TableId(TableId::FIRST_CUSTOM + number)
     }
 
@@ -108,7 +108,7 @@ impl TableId {
         row
     }
 
-    /// The first key in RocksDB that is behind the table.
+    /// The first key in RocksDB after the table.
     pub(crate) fn end(self) -> Vec<u8> {
         vec![self.0 + 1]
     }

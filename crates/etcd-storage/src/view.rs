@@ -25,7 +25,8 @@ impl std::fmt::Debug for View<'_> {
 
 impl<'s> View<'s> {
     pub(crate) fn new(generation: &'s Generation) -> View<'s> {
-        // While it is locked there are no commits, so that both parts are of the same moment.
+        // The lock blocks commits, so the revisions and the snapshot are consistent with each
+        // other.
         let _appender = generation.revisions.appender();
         let revisions = generation.revisions.contents();
         View { generation, snapshot: generation.db.snapshot(), revisions }
@@ -35,11 +36,11 @@ impl<'s> View<'s> {
     pub fn get(&self, table: impl Into<TableId>, key: &[u8]) -> Result<Option<Bytes>, Error> {
         let table = table.into();
         if table.has_revisions() {
-            return self.generation.note_damage(self.revisions.get(key));
+            return self.generation.record_damage(self.revisions.get(key));
         }
         let value = self.snapshot.get_cf(self.generation.others(), table.row(key));
         let value = value.map_err(|error| self.generation.error(&error));
-        Ok(self.generation.note_damage(value)?.map(Bytes::from))
+        Ok(self.generation.record_damage(value)?.map(Bytes::from))
     }
 
     /// Passes every row of `range` to `visit` in key order, until it breaks.
@@ -54,13 +55,13 @@ impl<'s> View<'s> {
         let table = table.into();
         if table.has_revisions() {
             let scanned = self.revisions.scan(range, |key, value| visit(key, value).into());
-            return self.generation.note_damage(scanned);
+            return self.generation.record_damage(scanned);
         }
         let mut options = ReadOptions::default();
         options.set_iterate_upper_bound(table.range_end(range.end));
         options.fill_cache(false);
         let rows = self.snapshot.raw_iterator_cf_opt(self.generation.others(), options);
         let scanned = scan::scan(rows, table, range.start, |key, value| visit(key, value).into());
-        self.generation.note_damage(scanned.map_err(|error| self.generation.error(&error)))
+        self.generation.record_damage(scanned.map_err(|error| self.generation.error(&error)))
     }
 }

@@ -16,8 +16,11 @@ fn open(path: &Path) -> Result<Log, Error> {
 /// Submits and waits until the operations are on disk.
 fn write(log: &Log, operations: Vec<LogOperation>) -> Result<(), Error> {
     let (done, written) = mpsc::channel();
-    log.submit(operations, Some(Box::new(move |result| done.send(result).expect("awaited"))));
-    written.recv().expect("answered")
+    log.submit(
+        operations,
+        Some(Box::new(move |result| done.send(result).expect("the test waits"))),
+    );
+    written.recv().expect("the callback runs")
 }
 
 fn records(count: usize) -> Vec<Bytes> {
@@ -87,11 +90,12 @@ fn truncation_and_purge_keep_the_entries_between_them() {
 
 #[test]
 fn only_the_owner_can_read_the_log_in_a_directory_that_was_open_to_all() {
-    let home = tempfile::tempdir().expect("a directory");
-    let directory = home.path().join("log");
+    let root = tempfile::tempdir().expect("a directory");
+    let directory = root.path().join("log");
     std::fs::create_dir(&directory).expect("a directory");
     let set_mode = |path: &Path, mode| {
-        std::fs::set_permissions(path, Permissions::from_mode(mode)).expect("one's own file");
+        std::fs::set_permissions(path, Permissions::from_mode(mode))
+            .expect("the test owns the file");
     };
     set_mode(&directory, 0o755);
     write(&open(&directory).expect("a log"), vec![append(0, 5)]).expect("written");
@@ -102,15 +106,15 @@ fn only_the_owner_can_read_the_log_in_a_directory_that_was_open_to_all() {
     let written = modes();
     assert!(written.len() >= 3, "a segment, the newest frame and a lock: {written:?}");
     assert!(written.iter().all(|(_, mode)| *mode == 0o600), "{written:?}");
-    // Earlier versions created them with this mode.
+    // Earlier versions created the files with this mode.
     written.iter().for_each(|(path, _)| set_mode(path, 0o644));
     let log = open(&directory).expect("a log");
-    let is_open = |(path, mode): &(PathBuf, u32)| *mode != 0o600 && !path.ends_with("LOCK");
-    assert!(!modes().iter().any(is_open), "{:?}", modes());
+    let is_exposed = |(path, mode): &(PathBuf, u32)| *mode != 0o600 && !path.ends_with("LOCK");
+    assert!(!modes().iter().any(is_exposed), "{:?}", modes());
     assert_eq!(log.read(0..5).expect("readable"), records(5));
 }
 
-/// The files of a log that end in `.extension`, by name.
+/// The files of a log that end in `.extension`, sorted by name.
 fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
     let files = std::fs::read_dir(directory).expect("a directory").flatten();
     let files = files.map(|file| file.path());
@@ -121,7 +125,7 @@ fn files(directory: &Path, extension: &str) -> Vec<PathBuf> {
 }
 
 /// Entries of a megabyte each.
-fn large(first_index: u64, count: usize) -> LogOperation {
+fn append_large(first_index: u64, count: usize) -> LogOperation {
     let record = |at| Bytes::from(vec![u8::try_from(at % 251).expect("a byte"); 1 << 20]);
     LogOperation::Append { first_index, records: (first_index..).take(count).map(record).collect() }
 }
@@ -133,18 +137,19 @@ fn segments_are_recycled_once_their_entries_are_purged() {
     let vote = LogOperation::Mark { name: "vote", value: Bytes::from_static(b"me") };
     write(&log, vec![vote]).expect("written");
     for first_index in (0..200).step_by(5) {
-        write(&log, vec![large(first_index, 5)]).expect("written");
+        write(&log, vec![append_large(first_index, 5)]).expect("written");
         if let Some(upto) = first_index.checked_sub(1) {
             write(&log, vec![LogOperation::PurgeThrough(upto)]).expect("purged");
         }
         assert!(log.segments() <= 3, "{} files", log.segments());
     }
     drop(log);
-    let held = files(directory.path(), "segment").len() + files(directory.path(), "spare").len();
-    assert!(held <= 5, "{held} files");
+    let file_count =
+        files(directory.path(), "segment").len() + files(directory.path(), "spare").len();
+    assert!(file_count <= 5, "{file_count} files");
     let log = open(directory.path()).expect("a log");
     assert_eq!(log.indexes(), 195..200);
-    let expected = large(195, 5);
+    let expected = append_large(195, 5);
     let LogOperation::Append { records, .. } = expected else { unreachable!("it appends") };
     assert_eq!(log.read(195..200).expect("readable"), records);
     assert_eq!(
@@ -161,8 +166,8 @@ fn an_entry_can_be_longer_than_a_segment() {
     {
         let log = open(directory.path()).expect("a log");
         write(&log, vec![append(0, 3)]).expect("written");
-        let whole = LogOperation::Append { first_index: 3, records: vec![record.clone()] };
-        write(&log, vec![whole]).expect("written");
+        let oversized = LogOperation::Append { first_index: 3, records: vec![record.clone()] };
+        write(&log, vec![oversized]).expect("written");
         write(&log, vec![append(4, 1)]).expect("written");
     }
     let log = open(directory.path()).expect("a log");
@@ -174,7 +179,7 @@ fn an_entry_can_be_longer_than_a_segment() {
 fn a_reader_is_not_disturbed_by_the_recycling_of_segments() {
     let directory = tempfile::tempdir().expect("a directory");
     let log = std::sync::Arc::new(open(directory.path()).expect("a log"));
-    write(&log, vec![large(0, 4)]).expect("written");
+    write(&log, vec![append_large(0, 4)]).expect("written");
     let (reads, stop) =
         (log.clone(), std::sync::Arc::new(std::sync::atomic::AtomicBool::new(false)));
     let stopped = stop.clone();
@@ -196,7 +201,8 @@ fn a_reader_is_not_disturbed_by_the_recycling_of_segments() {
         }
     });
     for first_index in (4..120).step_by(4) {
-        let operations = vec![large(first_index, 4), LogOperation::PurgeThrough(first_index - 1)];
+        let operations =
+            vec![append_large(first_index, 4), LogOperation::PurgeThrough(first_index - 1)];
         write(&log, operations).expect("written");
     }
     stop.store(true, std::sync::atomic::Ordering::Relaxed);
@@ -210,11 +216,11 @@ fn callbacks_are_called_in_the_order_of_the_submissions() {
     let (done, order) = mpsc::channel();
     for number in 0..100 {
         let done = done.clone();
-        let answer = move |result: Result<(), Error>| {
+        let callback = move |result: Result<(), Error>| {
             result.expect("written");
-            done.send(number).expect("awaited");
+            done.send(number).expect("the test waits");
         };
-        log.submit(vec![append(number, 1)], Some(Box::new(answer)));
+        log.submit(vec![append(number, 1)], Some(Box::new(callback)));
     }
     drop(done);
     assert_eq!(order.iter().collect::<Vec<_>>(), (0..100).collect::<Vec<_>>());
@@ -222,7 +228,7 @@ fn callbacks_are_called_in_the_order_of_the_submissions() {
 
 /// Writes each entry in a frame of its own, and copies the only segment without its preallocated
 /// space. Returns the copy, and the offset at which each frame ends.
-fn written_and_killed(directory: &Path) -> (PathBuf, Vec<usize>) {
+fn write_and_copy_segment(directory: &Path) -> (PathBuf, Vec<usize>) {
     let copy = directory.join("copy");
     let log = open(&directory.join("log")).expect("a log");
     let file = || files(&directory.join("log"), "segment").pop().expect("a file");
@@ -242,16 +248,16 @@ fn written_and_killed(directory: &Path) -> (PathBuf, Vec<usize>) {
 #[test]
 fn a_torn_last_write_is_dropped_and_earlier_ones_are_kept() {
     let directory = tempfile::tempdir().expect("a directory");
-    let (file, ends) = written_and_killed(directory.path());
-    let whole = std::fs::read(&file).expect("readable");
-    for cut in (0..=whole.len()).rev().step_by(7) {
+    let (file, ends) = write_and_copy_segment(directory.path());
+    let original = std::fs::read(&file).expect("readable");
+    for cut in (0..=original.len()).rev().step_by(7) {
         let expected = ends.iter().filter(|end| **end <= cut).count() as u64;
         // The part that was not written is missing, or filled with zeros as preallocated.
-        let zeros = [&whole[..cut], &vec![0; 4096][..]].concat();
-        for left in [&whole[..cut], &zeros] {
+        let zeros = [&original[..cut], &vec![0; 4096][..]].concat();
+        for left in [&original[..cut], &zeros] {
             std::fs::write(&file, left).expect("written");
-            // In format version 1 there was no such file, and a crash could leave a shorter
-            // segment.
+            // Format version 1 has no file `newest-frame`, and a crash can leave a shorter segment
+            // there.
             drop(std::fs::remove_file(file.with_file_name("newest-frame")));
             let log = open(file.parent().expect("a directory")).expect("a log");
             assert_eq!(log.indexes(), 0..expected, "cut at {cut}");
@@ -279,15 +285,15 @@ fn the_rest_of_a_dropped_write_is_never_taken_for_a_later_one() {
     }
     let [file] = &files(&directory.path().join("log"), "segment")[..] else { panic!("one file") };
     let mut bytes = std::fs::read(file).expect("readable");
-    let place = bytes.iter().rposition(|byte| *byte != 0).expect("written");
-    let frame = (place + 1).next_multiple_of(8) / 3;
-    bytes[place - frame] ^= 0xff;
+    let last_byte = bytes.iter().rposition(|byte| *byte != 0).expect("written");
+    let frame = (last_byte + 1).next_multiple_of(8) / 3;
+    bytes[last_byte - frame] ^= 0xff;
     let copy = directory.path().join("copy");
     std::fs::create_dir(&copy).expect("a directory");
     std::fs::write(copy.join(file.file_name().expect("a name")), &bytes).expect("copied");
     let copied = open(&copy).expect("neither was reported as written");
     assert_eq!(copied.indexes(), 0..1);
-    // It has exactly the offset and length of the lost one.
+    // The new frame has exactly the offset and length of the lost one.
     write(&copied, vec![append(1, 1)]).expect("written");
     drop(copied);
     assert_eq!(open(&copy).expect("a log").indexes(), 0..2);
@@ -296,15 +302,15 @@ fn the_rest_of_a_dropped_write_is_never_taken_for_a_later_one() {
 #[test]
 fn damage_before_the_end_is_an_error_and_changes_nothing() {
     let directory = tempfile::tempdir().expect("a directory");
-    let (file, ends) = written_and_killed(directory.path());
-    let whole = std::fs::read(&file).expect("readable");
+    let (file, ends) = write_and_copy_segment(directory.path());
+    let original = std::fs::read(&file).expect("readable");
     for at in (0..ends[18]).step_by(11) {
-        let in_a_frame = ends.iter().any(|end| (*end..end.next_multiple_of(8)).contains(&at));
-        if in_a_frame {
-            // This is padding.
+        let is_padding = ends.iter().any(|end| (*end..end.next_multiple_of(8)).contains(&at));
+        if is_padding {
+            // The checksum does not cover padding.
             continue;
         }
-        let mut bytes = whole.clone();
+        let mut bytes = original.clone();
         bytes[at] ^= 0xff;
         std::fs::write(&file, &bytes).expect("written");
         let opened = open(file.parent().expect("a directory"));
@@ -319,12 +325,12 @@ fn a_missing_segment_is_an_error_and_the_others_are_kept() {
     {
         let log = open(directory.path()).expect("a log");
         for first_index in (0..60).step_by(5) {
-            write(&log, vec![large(first_index, 5)]).expect("written");
+            write(&log, vec![append_large(first_index, 5)]).expect("written");
         }
     }
-    let there = files(directory.path(), "segment");
-    assert!(there.len() >= 4, "{there:?}");
-    for missing in &there {
+    let segments = files(directory.path(), "segment");
+    assert!(segments.len() >= 4, "{segments:?}");
+    for missing in &segments {
         let aside = directory.path().with_extension("aside");
         std::fs::rename(missing, &aside).expect("moved");
         for _ in 0..2 {
@@ -334,7 +340,7 @@ fn a_missing_segment_is_an_error_and_the_others_are_kept() {
             assert!(error.to_string().contains(&name), "{missing:?}: {error}");
         }
         std::fs::rename(&aside, missing).expect("moved");
-        assert_eq!(files(directory.path(), "segment"), there);
+        assert_eq!(files(directory.path(), "segment"), segments);
     }
     assert_eq!(open(directory.path()).expect("a log").indexes(), 0..60);
 }
@@ -349,17 +355,17 @@ fn a_truncated_segment_is_an_error_wherever_it_was_cut() {
         }
     }
     let [file] = &files(directory.path(), "segment")[..] else { panic!("one file") };
-    let whole = std::fs::read(file).expect("readable");
-    let used = whole.iter().rposition(|byte| *byte != 0).expect("written");
-    for cut in (0..used).step_by(97).chain([used + 1, whole.len() - 1]) {
-        std::fs::write(file, &whole[..cut]).expect("written");
+    let original = std::fs::read(file).expect("readable");
+    let used = original.iter().rposition(|byte| *byte != 0).expect("written");
+    for cut in (0..used).step_by(97).chain([used + 1, original.len() - 1]) {
+        std::fs::write(file, &original[..cut]).expect("written");
         for _ in 0..2 {
             let opened = open(directory.path());
             assert!(matches!(opened, Err(Error::Damaged { .. })), "cut at {cut}: {opened:?}");
         }
-        assert_eq!(std::fs::read(file).expect("still there"), &whole[..cut]);
+        assert_eq!(std::fs::read(file).expect("still there"), &original[..cut]);
     }
-    std::fs::write(file, &whole).expect("written");
+    std::fs::write(file, &original).expect("written");
     assert_eq!(open(directory.path()).expect("a log").indexes(), 0..20);
 }
 
@@ -382,13 +388,13 @@ fn an_older_copy_of_a_segment_is_an_error() {
     assert_eq!(open(directory.path()).expect("a log").indexes(), 0..2);
 }
 
-/// A power failure may lose any of them then, and the log must still open.
+/// Without syncs a power failure may lose any frame, and the log must still open.
 #[test]
 fn unsynced_frames_do_not_prove_that_earlier_ones_were_synced() {
     let directory = tempfile::tempdir().expect("a directory");
-    let without = LogOptions { sync: false };
+    let no_sync = LogOptions { sync: false };
     for first_index in (0..120).step_by(20) {
-        let log = Log::open(directory.path(), &without).expect("a log");
+        let log = Log::open(directory.path(), &no_sync).expect("a log");
         write(&log, vec![append(first_index, 20)]).expect("written");
     }
     let [file] = &files(directory.path(), "segment")[..] else { panic!("one file") };
@@ -397,10 +403,10 @@ fn unsynced_frames_do_not_prove_that_earlier_ones_were_synced() {
     // All frames have about the same length, so this is in the middle of the log.
     bytes[used / 2 / 512 * 512..][..512].fill(0);
     std::fs::write(file, &bytes).expect("written");
-    let log = open(directory.path()).expect("what is left of it");
+    let log = open(directory.path()).expect("the intact prefix opens");
     let left = log.indexes();
     assert!((1..120).contains(&left.end), "{left:?}");
-    write(&log, vec![append(left.end, 1)]).expect("it goes on");
+    write(&log, vec![append(left.end, 1)]).expect("the log accepts writes");
     drop(log);
     assert_eq!(open(directory.path()).expect("a log").indexes(), left.start..left.end + 1);
 }
@@ -411,12 +417,12 @@ fn an_empty_last_segment_does_not_hide_a_missing_one() {
     {
         let log = open(directory.path()).expect("a log");
         for first_index in (0..30).step_by(5) {
-            write(&log, vec![large(first_index, 5)]).expect("written");
+            write(&log, vec![append_large(first_index, 5)]).expect("written");
         }
     }
-    let there = files(directory.path(), "segment");
-    let [first, .., last] = &there[..] else { panic!("several files: {there:?}") };
-    let empty = first.with_file_name(format!("{:016x}.segment", there.len() + 1));
+    let segments = files(directory.path(), "segment");
+    let [first, .., last] = &segments[..] else { panic!("several files: {segments:?}") };
+    let empty = first.with_file_name(format!("{:016x}.segment", segments.len() + 1));
     std::fs::write(&empty, []).expect("written");
     let aside = directory.path().with_extension("aside");
     std::fs::rename(last, &aside).expect("moved");
@@ -431,7 +437,7 @@ fn an_empty_last_segment_does_not_hide_a_missing_one() {
 }
 
 #[test]
-fn a_directory_that_is_locked_or_has_foreign_files_is_refused() {
+fn a_directory_that_is_locked_or_has_foreign_files_is_rejected() {
     let directory = tempfile::tempdir().expect("a directory");
     let _log = open(&directory.path().join("ours")).expect("a log");
     let second = open(&directory.path().join("ours"));

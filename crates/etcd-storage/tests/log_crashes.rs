@@ -68,7 +68,7 @@ impl Model {
 }
 
 fn count(log: &Log) -> u64 {
-    log.mark(COUNT).map_or(0, |value| u64::from_le_bytes((&value[..]).try_into().expect("ours")))
+    log.mark(COUNT).map_or(0, |value| u64::from_le_bytes((&value[..]).try_into().expect("8 bytes")))
 }
 
 /// Mostly short records, and some that soon fill a segment.
@@ -93,34 +93,34 @@ fn image(directory: &Path) -> Image {
 
 /// The files after a power failure at some time between the two images.
 fn crashed(before: &Image, after: &Image, random: &mut Random) -> Image {
-    let mut left = Image::new();
-    let begun = after.keys().any(|name| !before.contains_key(name));
+    let mut surviving = Image::new();
+    let has_new_segment = after.keys().any(|name| !before.contains_key(name));
     // A segment is created only after the one before it is synced.
-    let keeps_begun = begun && random.below(2) == 0;
+    let keeps_new_segment = has_new_segment && random.below(2) == 0;
     let last = after.keys().rfind(|name| name.ends_with("segment")).cloned();
     for (name, bytes) in after {
-        let is_whole = keeps_begun && Some(name) != last.as_ref();
+        let is_synced = keeps_new_segment && Some(name) != last.as_ref();
         let old = match before.get(name) {
             Some(old) => &old[..],
-            None if keeps_begun => &[],
+            None if keeps_new_segment => &[],
             None => continue,
         };
-        if is_whole {
-            left.insert(name.clone(), bytes.clone());
+        if is_synced {
+            surviving.insert(name.clone(), bytes.clone());
             continue;
         }
         let mut torn = old.to_vec();
         torn.resize(bytes.len().max(old.len()), 0);
         let chance = random.below(5);
-        for (place, sector) in bytes.chunks(SECTOR).enumerate() {
-            let place = place * SECTOR..place * SECTOR + sector.len();
-            if torn[place.clone()] != *sector && random.below(4) < chance {
-                torn[place].copy_from_slice(sector);
+        for (index, sector) in bytes.chunks(SECTOR).enumerate() {
+            let range = index * SECTOR..index * SECTOR + sector.len();
+            if torn[range.clone()] != *sector && random.below(4) < chance {
+                torn[range].copy_from_slice(sector);
             }
         }
-        left.insert(name.clone(), torn);
+        surviving.insert(name.clone(), torn);
     }
-    left
+    surviving
 }
 
 #[test]
@@ -139,15 +139,15 @@ fn reported_writes_survive_power_failures_and_no_other_state_appears() {
         let (done, written) = mpsc::channel();
         for _ in 0..random.below(40) {
             let done = done.clone();
-            let callback = Box::new(move |result| done.send(result).expect("awaited"));
+            let callback = Box::new(move |result| done.send(result).expect("the test waits"));
             log.submit(model.advance(&mut random), Some(callback));
-            written.recv().expect("answered").expect("written");
+            written.recv().expect("the callback runs").expect("written");
         }
         // The writer removes purged segments after the callback. The next callback proves that it
         // has done so.
-        let callback = Box::new(move |result| done.send(result).expect("awaited"));
+        let callback = Box::new(move |result| done.send(result).expect("the test waits"));
         log.submit(Vec::new(), Some(callback));
-        written.recv().expect("answered").expect("written");
+        written.recv().expect("the callback runs").expect("written");
         let synced = image(directory.path());
         let mut states = vec![model.clone()];
         for _ in 0..random.below(6) {
@@ -168,18 +168,19 @@ fn reported_writes_survive_power_failures_and_no_other_state_appears() {
         }
         image_before = crashed(&synced, &image(directory.path()), &mut random);
         drop(log);
-        let again = tempfile::tempdir().expect("a directory");
+        let after_crash = tempfile::tempdir().expect("a directory");
         for (name, bytes) in &image_before {
-            std::fs::write(again.path().join(name), bytes).expect("written");
+            std::fs::write(after_crash.path().join(name), bytes).expect("written");
         }
-        let log = Log::open(again.path(), &LogOptions::default())
+        let log = Log::open(after_crash.path(), &LogOptions::default())
             .unwrap_or_else(|error| panic!("crash {crash}: {error}"));
         model = Model::of(&log);
         drop(log);
-        let place = states.iter().position(|state| *state == model);
-        let place = place.unwrap_or_else(|| panic!("crash {crash}: the log never had this state"));
-        dropped += states.len() - 1 - place;
-        image_before = image(again.path());
+        let state_index = states.iter().position(|state| *state == model);
+        let state_index =
+            state_index.unwrap_or_else(|| panic!("crash {crash}: the log never had this state"));
+        dropped += states.len() - 1 - state_index;
+        image_before = image(after_crash.path());
     }
     assert!(dropped > 0, "no crash lost an unsynced write");
 }

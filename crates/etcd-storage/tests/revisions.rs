@@ -1,5 +1,4 @@
-//! The table of revisions against a model, through deletions, rewrites, flushes, restarts, crashes,
-//! checkpoints and damage.
+//! Tests the table of revisions against a model: deletions, flushes, crashes, checkpoints, damage.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use bytes::Bytes;
 use etcd_storage::{Batch, Error, Seek, Storage, StorageOptions, Table};
 
-/// About the length of a full file of revisions.
+/// About the length of a full revision file.
 const FILE: u64 = 32 << 20;
 
 type Rows = BTreeMap<Vec<u8>, Bytes>;
@@ -39,23 +38,24 @@ fn value(number: u64) -> Bytes {
     let len = match number % 97 {
         0 => 300_000,
         1..10 => 5000,
-        some @ 10..25 => BLOCK - HEADERS + some - 20,
+        some @ 10..25 => BLOCK - OVERHEAD + some - 20,
         rest => 8 + rest,
     };
     value_of(number, len)
 }
 
-/// About the length of a block, and that of a row without its value.
+/// The approximate length of a block.
 const BLOCK: u64 = 4 << 10;
-const HEADERS: u64 = 5 + 17;
+/// The length of a row without its value.
+const OVERHEAD: u64 = 5 + 17;
 
 fn value_of(number: u64, len: u64) -> Bytes {
     let bytes = number.to_le_bytes().into_iter().cycle();
-    bytes.take(usize::try_from(len).expect("small")).collect()
+    bytes.take(usize::try_from(len).expect("fits usize")).collect()
 }
 
 /// A state, and the model of its contents.
-struct Scene {
+struct TestStore {
     directory: tempfile::TempDir,
     storage: Option<Storage>,
     rows: Rows,
@@ -64,11 +64,11 @@ struct Scene {
     flushed: (Rows, u64),
 }
 
-impl Scene {
-    fn new() -> Scene {
+impl TestStore {
+    fn new() -> TestStore {
         let directory = tempfile::tempdir().expect("a directory");
         let storage = Some(open(&directory.path().join("state")).expect("a state"));
-        Scene { directory, storage, rows: Rows::new(), next: 2, flushed: (Rows::new(), 2) }
+        TestStore { directory, storage, rows: Rows::new(), next: 2, flushed: (Rows::new(), 2) }
     }
 
     fn storage(&self) -> &Storage {
@@ -90,7 +90,7 @@ impl Scene {
         self.storage().commit(batch).expect("written");
     }
 
-    /// Deletes each row that `is_chosen`.
+    /// Deletes each row for which `is_chosen` returns true.
     fn delete(&mut self, mut is_chosen: impl FnMut(&[u8]) -> bool) {
         let mut batch = Batch::new();
         self.rows.retain(|key, _| {
@@ -115,7 +115,7 @@ impl Scene {
     /// Stops without a flush, and starts again.
     fn crash(&mut self) {
         drop(self.storage.take());
-        self.storage = Some(open(&self.state()).expect("it was whole"));
+        self.storage = Some(open(&self.state()).expect("the state is intact"));
         (self.rows, self.next) = self.flushed.clone();
     }
 
@@ -180,106 +180,106 @@ impl Scene {
 
 #[test]
 fn rows_match_the_model_after_any_sequence_of_operations() {
-    let (mut scene, mut random) = (Scene::new(), Random(1));
+    let (mut store, mut random) = (TestStore::new(), Random(1));
     for step in 0..400 {
         match random.below(20) {
-            0 => scene.flush(),
-            1 => scene.crash(),
+            0 => store.flush(),
+            1 => store.crash(),
             2 => {
                 let (part, of) = (random.below(9), 1 + random.below(9));
-                scene.delete(|key| u64::from(key[7]) % of == part);
+                store.delete(|key| u64::from(key[7]) % of == part);
             }
             3 => {
-                let upto = key(random.below(scene.next + 1));
-                scene.delete(|key| key < &upto[..]);
+                let upto = key(random.below(store.next + 1));
+                store.delete(|key| key < &upto[..]);
             }
             4 => {
-                scene.storage().compact().expect("compacted");
-                scene.flushed = (scene.rows.clone(), scene.next);
+                store.storage().compact().expect("compacted");
+                store.flushed = (store.rows.clone(), store.next);
             }
             5 => {
-                let copy = scene.storage().scratch_directory("copy");
-                scene.storage().checkpoint(&copy).expect("copied");
-                scene.flushed = (scene.rows.clone(), scene.next);
-                scene.put(5);
-                scene.storage().install(&copy).expect("installed");
-                (scene.rows, scene.next) = scene.flushed.clone();
+                let copy = store.storage().scratch_directory("copy");
+                store.storage().checkpoint(&copy).expect("copied");
+                store.flushed = (store.rows.clone(), store.next);
+                store.put(5);
+                store.storage().install(&copy).expect("installed");
+                (store.rows, store.next) = store.flushed.clone();
             }
-            some => scene.put(1 + random.below(1 << (some % 10))),
+            some => store.put(1 + random.below(1 << (some % 10))),
         }
         if step % 5 == 0 {
-            scene.check(&mut random);
+            store.check(&mut random);
         }
     }
-    scene.check(&mut random);
+    store.check(&mut random);
 }
 
 #[test]
 fn rows_of_about_a_block_survive_a_rewrite() {
-    for len in BLOCK - HEADERS - 12..BLOCK - HEADERS + 3 {
-        let mut scene = Scene::new();
+    for len in BLOCK - OVERHEAD - 12..BLOCK - OVERHEAD + 3 {
+        let mut store = TestStore::new();
         for _ in 0..3 {
-            scene.put_values(300, |number| value_of(number, len));
-            scene.put_values(1, |number| value_of(number, len));
+            store.put_values(300, |number| value_of(number, len));
+            store.put_values(1, |number| value_of(number, len));
         }
-        scene.delete(|key| key[6..8] == [0, 7]);
-        scene.storage().compact().expect("compacted");
-        scene.check(&mut Random(len));
+        store.delete(|key| key[6..8] == [0, 7]);
+        store.storage().compact().expect("compacted");
+        store.check(&mut Random(len));
     }
 }
 
-/// A state with a nearly full file of revisions.
-fn almost_full(value: impl Fn(u64) -> Bytes + Copy) -> Scene {
-    let mut scene = Scene::new();
-    while scene.storage().sizes().total < FILE - 40_000 {
-        let len = value(scene.next).len() as u64 + HEADERS;
-        let room = FILE - scene.storage().sizes().total;
-        scene.put_values((room / len * 9 / 10).max(1), value);
+/// A state with a nearly full revision file.
+fn almost_full(value: impl Fn(u64) -> Bytes + Copy) -> TestStore {
+    let mut store = TestStore::new();
+    while store.storage().sizes().total < FILE - 40_000 {
+        let len = value(store.next).len() as u64 + OVERHEAD;
+        let room = FILE - store.storage().sizes().total;
+        store.put_values((room / len * 9 / 10).max(1), value);
     }
-    assert!(scene.storage().sizes().total < FILE && scene.storage().revision_files() == 1);
-    scene
+    assert!(store.storage().sizes().total < FILE && store.storage().revision_files() == 1);
+    store
 }
 
 #[test]
 fn every_row_is_found_at_once_when_a_file_is_closed() {
-    for len in [BLOCK - HEADERS - 5, BLOCK - HEADERS - 1, 300, 5000] {
+    for len in [BLOCK - OVERHEAD - 5, BLOCK - OVERHEAD - 1, 300, 5000] {
         let value = |number| value_of(number, len);
-        let mut scene = almost_full(value);
-        while scene.storage().revision_files() < 2 {
-            scene.put_values(1, value);
-            let last = scene.storage().last(Table::Key).expect("readable");
-            assert_eq!(last.map(|(key, _)| key).as_deref(), Some(&key(scene.next - 1)[..]));
+        let mut store = almost_full(value);
+        while store.storage().revision_files() < 2 {
+            store.put_values(1, value);
+            let last = store.storage().last(Table::Key).expect("readable");
+            assert_eq!(last.map(|(key, _)| key).as_deref(), Some(&key(store.next - 1)[..]));
         }
-        scene.check(&mut Random(len));
-        scene.flush();
-        scene.crash();
-        scene.check(&mut Random(len));
+        store.check(&mut Random(len));
+        store.flush();
+        store.crash();
+        store.check(&mut Random(len));
     }
 }
 
 #[test]
 fn buffered_rows_stay_deleted_when_a_flush_closes_the_file() {
     let small = |number| value_of(number, 500);
-    let mut scene = almost_full(small);
-    let on_disk = |scene: &Scene| revision_files(&scene.state()).into_values().sum::<u64>();
-    while on_disk(&scene) < FILE - 2000 {
-        scene.put_values(1, small);
-        scene.flush();
+    let mut store = almost_full(small);
+    let on_disk = |store: &TestStore| revision_files(&store.state()).into_values().sum::<u64>();
+    while on_disk(&store) < FILE - 2000 {
+        store.put_values(1, small);
+        store.flush();
     }
-    scene.put_values(1, |number| value_of(number, 2500));
-    scene.flush();
-    assert!(on_disk(&scene) >= FILE && scene.storage().revision_files() == 1);
-    let first = key(scene.next);
-    scene.put_values(5, small);
-    scene.delete(|key| *key >= first[..]);
-    scene.put_values(20, small);
-    scene.check(&mut Random(1));
-    scene.flush();
-    scene.crash();
-    scene.check(&mut Random(2));
-    scene.delete(|key| *key >= first[..]);
-    scene.storage().compact().expect("compacted");
-    scene.check(&mut Random(3));
+    store.put_values(1, |number| value_of(number, 2500));
+    store.flush();
+    assert!(on_disk(&store) >= FILE && store.storage().revision_files() == 1);
+    let first = key(store.next);
+    store.put_values(5, small);
+    store.delete(|key| *key >= first[..]);
+    store.put_values(20, small);
+    store.check(&mut Random(1));
+    store.flush();
+    store.crash();
+    store.check(&mut Random(2));
+    store.delete(|key| *key >= first[..]);
+    store.storage().compact().expect("compacted");
+    store.check(&mut Random(3));
 }
 
 /// Copies the files as a power failure may leave them: unsynced bytes of revisions are lost or
@@ -296,7 +296,8 @@ fn copy_synced(from: &Path, to: &Path, synced: &BTreeMap<String, u64>, random: &
         }
         let mut bytes = fs::read(&path).expect("readable");
         if name.starts_with("revisions-") {
-            let kept = usize::try_from(synced.get(&name).copied().unwrap_or(0)).expect("small");
+            let kept =
+                usize::try_from(synced.get(&name).copied().unwrap_or(0)).expect("fits usize");
             match random.below(3) {
                 0 => bytes.truncate(kept),
                 1 => bytes[kept..].fill(0),
@@ -324,22 +325,22 @@ fn revision_files(state: &Path) -> BTreeMap<String, u64> {
 
 #[test]
 fn a_power_failure_takes_all_tables_back_to_the_last_flush() {
-    let (mut scene, mut random) = (Scene::new(), Random(7));
+    let (mut store, mut random) = (TestStore::new(), Random(7));
     for round in 0..30 {
-        scene.put(1 + random.below(900));
+        store.put(1 + random.below(900));
         if random.below(2) == 0 {
-            scene.delete(|key| key[7] % 3 == 0);
+            store.delete(|key| key[7] % 3 == 0);
         }
-        scene.flush();
-        let synced = revision_files(&scene.state());
-        scene.put(1 + random.below(900));
-        scene.delete(|key| random.below(3) == 0 && key[7] % 2 == 0);
-        let copy = scene.directory.path().join(format!("copy-{round}"));
-        copy_synced(&scene.state(), &copy, &synced, &mut random);
-        let (rows, next) = scene.flushed.clone();
-        let mut crashed = Scene {
+        store.flush();
+        let synced = revision_files(&store.state());
+        store.put(1 + random.below(900));
+        store.delete(|key| random.below(3) == 0 && key[7] % 2 == 0);
+        let copy = store.directory.path().join(format!("copy-{round}"));
+        copy_synced(&store.state(), &copy, &synced, &mut random);
+        let (rows, next) = store.flushed.clone();
+        let mut crashed = TestStore {
             directory: tempfile::tempdir().expect("a directory"),
-            storage: Some(open(&copy).expect("it was whole")),
+            storage: Some(open(&copy).expect("the state is intact")),
             flushed: (rows.clone(), next),
             rows,
             next,
@@ -354,52 +355,52 @@ fn a_power_failure_takes_all_tables_back_to_the_last_flush() {
 
 #[test]
 fn space_is_reclaimed_when_half_of_a_file_is_deleted_and_small_files_are_joined() {
-    let mut scene = Scene::new();
-    while scene.storage().sizes().total < 3 * FILE {
-        scene.put(500);
+    let mut store = TestStore::new();
+    while store.storage().sizes().total < 3 * FILE {
+        store.put(500);
     }
-    scene.flush();
-    assert!(scene.storage().revision_files() >= 3);
-    scene.delete(|key| key[7] % 10 != 0);
-    scene.flush();
-    let sizes = scene.storage().sizes();
+    store.flush();
+    assert!(store.storage().revision_files() >= 3);
+    store.delete(|key| key[7] % 10 != 0);
+    store.flush();
+    let sizes = store.storage().sizes();
     // The active file is not rewritten.
     assert!(sizes.total < FILE + FILE / 2, "{sizes:?}");
-    assert!(scene.storage().revision_files() <= 2);
-    let disk: u64 = revision_files(&scene.state()).values().sum();
+    assert!(store.storage().revision_files() <= 2);
+    let disk: u64 = revision_files(&store.state()).values().sum();
     assert!(disk < FILE + FILE / 2, "{disk} bytes are on disk");
-    scene.storage().compact().expect("compacted");
-    let sizes = scene.storage().sizes();
+    store.storage().compact().expect("compacted");
+    let sizes = store.storage().sizes();
     assert!(sizes.total < FILE / 2 && sizes.in_use <= sizes.total, "{sizes:?}");
     for _ in 0..20 {
-        scene.crash();
-        scene.put(1);
-        scene.flush();
+        store.crash();
+        store.put(1);
+        store.flush();
     }
-    scene.delete(|key| key[7] == 10);
-    assert!(scene.storage().revision_files() <= 2, "small neighbours are joined");
-    scene.check(&mut Random(3));
-    scene.delete(|_| true);
-    assert_eq!(scene.storage().revision_files(), 0);
+    store.delete(|key| key[7] == 10);
+    assert!(store.storage().revision_files() <= 2, "small neighbours are joined");
+    store.check(&mut Random(3));
+    store.delete(|_| true);
+    assert_eq!(store.storage().revision_files(), 0);
     // Without rows there is no greatest key that the next one must exceed.
-    scene.next = 2;
-    scene.put(3);
-    scene.check(&mut Random(4));
+    store.next = 2;
+    store.put(3);
+    store.check(&mut Random(4));
 }
 
 #[test]
 fn readers_see_every_live_row_during_puts_deletions_and_rewrites() {
     const KEPT: u64 = 16;
-    let mut scene = Scene::new();
-    scene.put(2000);
-    let (storage, newest, is_over) =
-        (scene.storage().clone(), AtomicU64::new(scene.next - 1), AtomicBool::new(false));
+    let mut store = TestStore::new();
+    store.put(2000);
+    let (storage, newest, is_done) =
+        (store.storage().clone(), AtomicU64::new(store.next - 1), AtomicBool::new(false));
     std::thread::scope(|scope| {
         for seed in 0..2 {
-            let (storage, newest, is_over) = (&storage, &newest, &is_over);
+            let (storage, newest, is_done) = (&storage, &newest, &is_done);
             scope.spawn(move || {
                 let mut random = Random(seed);
-                while !is_over.load(Ordering::Relaxed) {
+                while !is_done.load(Ordering::Relaxed) {
                     let number =
                         random.below(newest.load(Ordering::Acquire) - KEPT) / KEPT * KEPT + KEPT;
                     let row = storage.get(Table::Key, &key(number)).expect("readable");
@@ -421,79 +422,79 @@ fn readers_see_every_live_row_during_puts_deletions_and_rewrites() {
             });
         }
         for round in 0..60 {
-            scene.put(400);
-            newest.store(scene.next - 1, Ordering::Release);
-            scene.delete(|key| u64::from(key[7]) % KEPT != 0);
+            store.put(400);
+            newest.store(store.next - 1, Ordering::Release);
+            store.delete(|key| u64::from(key[7]) % KEPT != 0);
             if round % 10 == 9 {
-                scene.storage().compact().expect("compacted");
+                store.storage().compact().expect("compacted");
             }
         }
-        is_over.store(true, Ordering::Relaxed);
+        is_done.store(true, Ordering::Relaxed);
     });
-    scene.check(&mut Random(5));
+    store.check(&mut Random(5));
 }
 
 #[test]
-fn a_key_that_is_not_the_greatest_is_refused() {
-    let mut scene = Scene::new();
-    scene.put(3);
+fn a_key_that_is_not_the_greatest_is_rejected() {
+    let mut store = TestStore::new();
+    store.put(3);
     for number in [2, 4] {
         let mut batch = Batch::new();
         batch.put(Table::Key, &key(number), b"again");
-        let refused = scene.storage().commit(batch);
+        let refused = store.storage().commit(batch);
         assert!(matches!(refused, Err(Error::Io { .. })), "{refused:?}");
     }
-    scene.check(&mut Random(1));
+    store.check(&mut Random(1));
 }
 
 #[test]
 fn damage_is_reported_with_the_path_and_changes_nothing() {
-    let mut scene = Scene::new();
-    scene.put(300);
-    scene.flush();
-    drop(scene.storage.take());
-    let files = revision_files(&scene.state());
+    let mut store = TestStore::new();
+    store.put(300);
+    store.flush();
+    drop(store.storage.take());
+    let files = revision_files(&store.state());
     let (name, len) = files.first_key_value().expect("a file");
-    let path = scene.state().join("00000001").join(name);
-    let whole = fs::read(&path).expect("readable");
+    let path = store.state().join("00000001").join(name);
+    let original = fs::read(&path).expect("readable");
     let check_reported = |what: &str| {
-        let opened = open(&scene.state());
-        let told = opened.and_then(|storage| {
+        let opened = open(&store.state());
+        let read = opened.and_then(|storage| {
             storage.scan(Table::Key, &[]..&[], |_, _| ControlFlow::Continue(()))
         });
-        let Err(Error::Damaged { path: told, .. }) = told else { panic!("{what}: {told:?}") };
-        assert_eq!(Path::new(&told), path, "{what}");
+        let Err(Error::Damaged { path: file, .. }) = read else { panic!("{what}: {read:?}") };
+        assert_eq!(Path::new(&file), path, "{what}");
     };
     let mut random = Random(2);
     for _ in 0..40 {
         let at = random.below(*len);
-        let mut flipped = whole.clone();
-        flipped[usize::try_from(at).expect("small")] ^= 1 << random.below(8);
+        let mut flipped = original.clone();
+        flipped[usize::try_from(at).expect("fits usize")] ^= 1 << random.below(8);
         fs::write(&path, &flipped).expect("written");
-        check_reported(&format!("byte {at} is another"));
+        check_reported(&format!("byte {at} is corrupted"));
         assert_eq!(fs::read(&path).expect("readable"), flipped, "nothing was changed");
     }
-    fs::write(&path, &whole[..whole.len() - 1]).expect("written");
+    fs::write(&path, &original[..original.len() - 1]).expect("written");
     check_reported("the last byte is missing");
     fs::remove_file(&path).expect("removed");
     check_reported("the file is missing");
-    fs::write(&path, &whole).expect("written");
-    scene.storage = Some(open(&scene.state()).expect("it is whole again"));
-    scene.check(&mut random);
+    fs::write(&path, &original).expect("written");
+    store.storage = Some(open(&store.state()).expect("the state is intact again"));
+    store.check(&mut random);
 }
 
 #[test]
 fn lookups_in_two_states_do_not_share_blocks() {
-    let mut scenes = [Scene::new(), Scene::new()];
-    for (offset, scene) in scenes.iter_mut().enumerate() {
-        scene.next += 5 * offset as u64;
-        scene.put(300);
-        scene.flush();
+    let mut stores = [TestStore::new(), TestStore::new()];
+    for (offset, store) in stores.iter_mut().enumerate() {
+        store.next += 5 * offset as u64;
+        store.put(300);
+        store.flush();
     }
-    let [one, other] = &scenes;
+    let [one, other] = &stores;
     for rows in one.rows.iter().zip(&other.rows) {
-        for (scene, (key, value)) in [(one, rows.0), (other, rows.1)] {
-            let found = scene.storage().get(Table::Key, key).expect("readable");
+        for (store, (key, value)) in [(one, rows.0), (other, rows.1)] {
+            let found = store.storage().get(Table::Key, key).expect("readable");
             assert!(found.as_ref() == Some(value), "row {key:?}");
         }
     }
@@ -502,10 +503,10 @@ fn lookups_in_two_states_do_not_share_blocks() {
 #[test]
 fn checkpoints_made_during_puts_and_deletions_are_consistent() {
     const COPIES: u32 = 40;
-    let mut scene = Scene::new();
-    scene.put(2000);
-    let (storage, is_over) = (scene.storage().clone(), AtomicBool::new(false));
-    let copies = tempfile::tempdir_in(scene.directory.path()).expect("a directory");
+    let mut store = TestStore::new();
+    store.put(2000);
+    let (storage, is_done) = (store.storage().clone(), AtomicBool::new(false));
+    let copies = tempfile::tempdir_in(store.directory.path()).expect("a directory");
     std::thread::scope(|scope| {
         scope.spawn(|| {
             for round in 0..COPIES {
@@ -514,20 +515,20 @@ fn checkpoints_made_during_puts_and_deletions_are_consistent() {
                 fs::write(copy.join("generation"), "1\n").expect("written");
                 storage.checkpoint(&copy.join("00000001")).expect("copied");
             }
-            is_over.store(true, Ordering::Relaxed);
+            is_done.store(true, Ordering::Relaxed);
         });
-        while !is_over.load(Ordering::Relaxed) {
-            scene.put(20);
+        while !is_done.load(Ordering::Relaxed) {
+            store.put(20);
             // One batch deletes all but the newest thousand rows, and records which are left.
-            let from = scene.next.saturating_sub(1000).max(2);
+            let from = store.next.saturating_sub(1000).max(2);
             let mut batch = Batch::new();
             batch.delete_range(Table::Key, &[]..&key(from));
             batch.put(Table::Meta, b"from", &from.to_be_bytes());
-            scene.storage().commit(batch).expect("written");
+            store.storage().commit(batch).expect("written");
         }
     });
     for round in 0..COPIES {
-        let copy = open(&copies.path().join(format!("{round}"))).expect("it is whole");
+        let copy = open(&copies.path().join(format!("{round}"))).expect("the state is intact");
         let number = |name: &[u8]| {
             let value = copy.get(Table::Meta, name).expect("readable");
             value.map_or(2, |value| u64::from_be_bytes(value[..].try_into().expect("a number")))
@@ -535,7 +536,7 @@ fn checkpoints_made_during_puts_and_deletions_are_consistent() {
         let (from, next) = (number(b"from"), number(b"next"));
         let mut expected = from..next;
         let scanned = copy.scan(Table::Key, &[]..&[], |row, bytes| {
-            let wanted = expected.next().expect("no row more");
+            let wanted = expected.next().expect("no extra row");
             assert!(row == key(wanted) && bytes == value(wanted), "row {wanted} of copy {round}");
             ControlFlow::Continue(())
         });
@@ -568,14 +569,14 @@ fn a_background_flush_during_commits_is_consistent() {
                 directory.path(),
                 StorageOptions { write_buffer_bytes, ..Default::default() },
             );
-            let storage = open(directory.path()).expect("it was whole");
+            let storage = open(directory.path()).expect("the state is intact");
             let next = storage.get(Table::Meta, b"next").expect("readable").expect("it was put");
             let next = u64::from_be_bytes(next[..].try_into().expect("a number"));
             assert!(next > last, "nothing was flushed");
             last = next;
             let mut expected = 2..next;
             let scanned = storage.scan(Table::Key, &[]..&[], |row, bytes| {
-                let wanted = expected.next().expect("no row more");
+                let wanted = expected.next().expect("no extra row");
                 assert!(row == key(wanted) && bytes == value(wanted), "row {wanted}");
                 ControlFlow::Continue(())
             });
@@ -587,13 +588,13 @@ fn a_background_flush_during_commits_is_consistent() {
 
 #[test]
 fn after_a_failed_flush_all_writes_fail() {
-    let mut scene = Scene::new();
-    scene.put(100);
-    fs::remove_dir_all(scene.state().join("00000001")).expect("removed");
-    let failed = scene.storage().flush();
+    let mut store = TestStore::new();
+    store.put(100);
+    fs::remove_dir_all(store.state().join("00000001")).expect("removed");
+    let failed = store.storage().flush();
     assert!(failed.is_err());
     let mut batch = Batch::new();
     batch.put(Table::Meta, b"k", b"v");
-    assert!(scene.storage().commit(batch).is_err());
-    assert!(scene.storage().flush().is_err());
+    assert!(store.storage().commit(batch).is_err());
+    assert!(store.storage().flush().is_err());
 }

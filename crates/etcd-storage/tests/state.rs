@@ -28,7 +28,7 @@ fn put(storage: &Storage, table: Table, key: &[u8], value: &[u8]) {
 }
 
 #[test]
-fn a_program_has_tables_of_its_own() {
+fn custom_tables_are_separate_from_all_others() {
     let directory = tempfile::tempdir().expect("a directory");
     let storage = open(directory.path()).expect("a state");
     let tables = [0, 1, TableId::MAX_CUSTOM - 1].map(TableId::custom);
@@ -45,7 +45,7 @@ fn a_program_has_tables_of_its_own() {
 }
 
 #[test]
-fn a_batch_with_a_revision_whose_key_is_too_long_is_refused_as_a_whole() {
+fn a_batch_with_a_revision_whose_key_is_too_long_is_rejected_as_a_whole() {
     let directory = tempfile::tempdir().expect("a directory");
     let storage = open(directory.path()).expect("a state");
     let mut batch = Batch::new();
@@ -56,7 +56,7 @@ fn a_batch_with_a_revision_whose_key_is_too_long_is_refused_as_a_whole() {
     assert_eq!(storage.get(Table::Meta, b"key").expect("readable"), None);
     let mut batch = Batch::new();
     batch.put(Table::Key, &[7; 23], b"value");
-    storage.commit(batch).expect("the storage goes on");
+    storage.commit(batch).expect("later commits succeed");
 }
 
 #[test]
@@ -107,8 +107,8 @@ fn a_flushed_state_survives_a_restart() {
     assert_eq!(storage.get(Table::Meta, b"k").expect("readable").as_deref(), Some(&b"v"[..]));
 }
 
-/// Without `CURRENT`, RocksDB would create an empty database, and remove the files that this one
-/// does not list.
+/// Without `CURRENT`, RocksDB would create an empty database, and remove all files that the empty
+/// database does not list.
 #[test]
 fn a_state_without_its_current_file_is_damaged_at_every_start() {
     let directory = tempfile::tempdir().expect("a directory");
@@ -119,17 +119,17 @@ fn a_state_without_its_current_file_is_damaged_at_every_start() {
         storage.flush().expect("flushed");
     }
     let (current, kept) = (state.join("00000001/CURRENT"), directory.path().join("CURRENT"));
-    std::fs::rename(&current, &kept).expect("it is there");
-    for is_pointer_there in [true, true, false, false] {
-        if !is_pointer_there {
+    std::fs::rename(&current, &kept).expect("the file exists");
+    for has_pointer_file in [true, true, false, false] {
+        if !has_pointer_file {
             drop(std::fs::remove_file(state.join("generation")));
         }
         let error = open(&state).expect_err("it is damaged");
         assert!(matches!(error, Error::Damaged { .. }), "{error}");
         assert!(error.to_string().contains("CURRENT"), "{error}");
     }
-    std::fs::rename(&kept, &current).expect("it goes back");
-    let storage = open(&state).expect("it is whole");
+    std::fs::rename(&kept, &current).expect("restored");
+    let storage = open(&state).expect("the state is intact");
     assert_eq!(storage.get(Table::Key, b"k").expect("readable").as_deref(), Some(&b"v"[..]));
 }
 
@@ -138,7 +138,7 @@ fn a_state_that_is_opened_to_read_is_unchanged_until_writes_begin() {
     let directory = tempfile::tempdir().expect("a directory");
     let read = |state: &Path| Storage::open_to_read(state, StorageOptions::default());
     let (state, copied) = (directory.path().join("state"), directory.path().join("copied"));
-    assert!(read(&state).expect("it looks").is_none(), "nothing is there");
+    assert!(read(&state).expect("readable").is_none(), "there is no state yet");
     let storage = open(&state).expect("a state");
     put(&storage, Table::Raft, b"k", b"v");
     std::fs::create_dir(&copied).expect("a new directory");
@@ -151,7 +151,7 @@ fn a_state_that_is_opened_to_read_is_unchanged_until_writes_begin() {
         std::fs::write(state.join("00000001/revisions-00000000000000ff"), "a leftover")
             .expect("ok");
         let before = contents(state);
-        let storage = read(state).expect("readable").expect("there is one");
+        let storage = read(state).expect("readable").expect("the state exists");
         assert_eq!(storage.get(Table::Raft, b"k").expect("readable").as_deref(), Some(&b"v"[..]));
         assert_eq!(contents(state), before);
         storage.begin_to_write().expect("writable");
@@ -164,10 +164,10 @@ fn a_state_that_is_opened_to_read_is_unchanged_until_writes_begin() {
     }
 }
 
-/// All files below a folder, with their contents.
-fn contents(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+/// All files below a directory, with their contents.
+fn contents(directory: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let entries =
-        std::fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry"));
+        std::fs::read_dir(directory).expect("a directory").map(|entry| entry.expect("an entry"));
     let contents = entries.map(|entry| entry.path()).flat_map(|path| match path.is_dir() {
         true => contents(&path),
         false => [(path.clone(), std::fs::read(&path).expect("a file"))].into(),
@@ -186,8 +186,9 @@ fn a_checkpoint_with_a_changed_byte_fails_verification() {
     }
     let copy = directory.path().join("copy");
     storage.checkpoint(&copy).expect("copied");
-    Storage::verify_checkpoint(&copy).expect("it is whole");
-    let files = std::fs::read_dir(&copy).expect("readable").map(|file| file.expect("one").path());
+    Storage::verify_checkpoint(&copy).expect("the state is intact");
+    let files =
+        std::fs::read_dir(&copy).expect("readable").map(|file| file.expect("an entry").path());
     let has_rows = |file: &PathBuf| {
         let name = file.file_name().expect("a name").to_string_lossy().into_owned();
         name.ends_with(".sst") || name.starts_with("revisions")
@@ -205,7 +206,7 @@ fn a_checkpoint_with_a_changed_byte_fails_verification() {
         assert!(matches!(error, Error::Damaged { .. }), "{}: {error}", file.display());
         std::fs::write(&file, bytes).expect("written");
     }
-    Storage::verify_checkpoint(&copy).expect("it is whole again");
+    Storage::verify_checkpoint(&copy).expect("the state is intact again");
 }
 
 /// Copies the files as they are when a process is killed.
@@ -273,7 +274,7 @@ fn an_installed_checkpoint_replaces_the_state_for_every_handle_and_after_a_resta
 }
 
 #[test]
-fn a_directory_that_is_locked_or_has_foreign_files_is_refused_unchanged() {
+fn a_directory_that_is_locked_or_has_foreign_files_is_rejected_unchanged() {
     let directory = tempfile::tempdir().expect("a directory");
     let _storage = open(&directory.path().join("ours")).expect("a state");
     let second = open(&directory.path().join("ours"));

@@ -26,8 +26,8 @@ const LOCK: &str = "LOCK";
 const LOST_AND_FOUND: &str = "lost+found";
 const SEGMENT: &str = "segment";
 const SPARE: &str = "spare";
-/// How many obsolete segments are kept to be recycled: to overwrite a file costs less than to write
-/// a new one.
+/// How many obsolete segments are kept for recycling. Overwriting a file costs less than writing a
+/// new one.
 const SPARES_MAX: usize = 2;
 
 /// The directory of one log. It is locked as long as this exists.
@@ -49,7 +49,7 @@ impl Directory {
         let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
         created.map_err(|error| Error::from_io(path, &error))?;
         let list = || file_names(path).map_err(|error| Error::from_io(path, &error));
-        refuse_foreign(path, &list()?)?;
+        reject_foreign_files(path, &list()?)?;
         let lock = lock(path)?;
         // Another process may have changed the files before the lock was taken.
         let names = list()?;
@@ -87,7 +87,7 @@ impl Directory {
         Ok(Segment { number, file: Arc::new(file) })
     }
 
-    /// The newest frame that was synced, by the file that names it.
+    /// The newest synced frame, according to the file `newest-frame`.
     pub(super) fn newest(&self) -> FrameId {
         self.newest.id()
     }
@@ -104,10 +104,10 @@ impl Directory {
     /// whether it is recycled.
     pub(super) fn create_segment(&mut self, number: u64) -> Result<(Segment, bool), Error> {
         let path = self.segment_path(number);
-        let error_here = |error: io::Error| Error::from_io(&path, &error);
+        let with_path = |error: io::Error| Error::from_io(&path, &error);
         let spare = self.spares.pop();
         if let Some(spare) = &spare {
-            std::fs::rename(spare, &path).map_err(error_here)?;
+            std::fs::rename(spare, &path).map_err(with_path)?;
         } else {
             let mut options = OpenOptions::new();
             options.write(true).create(true).truncate(true).mode(PRIVATE);
@@ -120,7 +120,7 @@ impl Directory {
                 .map_err(|error| {
                     // A failed fallocate may have allocated a part of the file.
                     let _ = std::fs::remove_file(&path);
-                    error_here(error)
+                    with_path(error)
                 })?;
         }
         self.sync_directory()?;
@@ -150,7 +150,7 @@ impl Directory {
         zeroed.map_err(|error| Error::from_io(&self.segment_path(segment.number), &error))
     }
 
-    /// Extends a segment to its full length, as every segment has that is written.
+    /// Extends a segment to the full length, which every segment must have before it is written.
     pub(super) fn extend(&self, segment: &Segment) -> Result<(), Error> {
         let extended = segment.file.metadata().and_then(|metadata| match metadata.size() {
             SEGMENT_BYTES.. => Ok(()),
@@ -164,9 +164,10 @@ impl Directory {
         let Segment { number, file } = segment;
         let path = self.segment_path(number);
         // A segment with an oversized group is longer than usual.
-        let is_usual = file.metadata().is_ok_and(|metadata| metadata.size() == SEGMENT_BYTES);
-        let is_read = Arc::into_inner(file).is_none();
-        if is_usual && !is_read && self.spares.len() < SPARES_MAX {
+        let has_standard_size =
+            file.metadata().is_ok_and(|metadata| metadata.size() == SEGMENT_BYTES);
+        let has_readers = Arc::into_inner(file).is_none();
+        if has_standard_size && !has_readers && self.spares.len() < SPARES_MAX {
             let spare = path.with_extension(SPARE);
             std::fs::rename(&path, &spare).map_err(|error| Error::from_io(&path, &error))?;
             self.spares.push(spare);
@@ -210,7 +211,7 @@ fn is_log_file(name: &str) -> bool {
 }
 
 /// Fails if a directory holds other files and none of a log.
-fn refuse_foreign(path: &Path, names: &[String]) -> Result<(), Error> {
+fn reject_foreign_files(path: &Path, names: &[String]) -> Result<(), Error> {
     if names.iter().any(|name| is_log_file(name)) {
         return Ok(());
     }

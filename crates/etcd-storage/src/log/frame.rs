@@ -24,8 +24,8 @@ use super::queue::LogOperation;
 
 const MAGIC: [u8; 8] = *b"raftlog1";
 const HEADER_LEN: usize = 40;
-/// The check sum's place at the end of the header.
-const CHECK_SUM: Range<usize> = 36..HEADER_LEN;
+/// The offsets of the checksum, at the end of the header.
+const CHECKSUM: Range<usize> = 36..HEADER_LEN;
 /// Frames start at multiples of this.
 pub(super) const ALIGNMENT: usize = 8;
 /// Length of a frame with nothing but [`Change::End`].
@@ -46,7 +46,7 @@ const END: u8 = 5;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Change {
     /// Adds or replaces an entry. `at` is the range of its bytes in the frame.
-    Entry { index: u64, at: Range<usize>, check_sum: u32 },
+    Entry { index: u64, at: Range<usize>, checksum: u32 },
     /// Removes all entries from this index on.
     TruncateFrom(u64),
     /// Removes all entries up to and including this index.
@@ -57,7 +57,7 @@ pub(super) enum Change {
     End,
 }
 
-/// The header of a frame without its lengths and check sum.
+/// The header of a frame without its lengths and checksum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct FrameHeader {
     pub(super) segment: u64,
@@ -135,8 +135,8 @@ impl FrameWriter {
         self.add_number(ENTRY, index);
         self.add_bytes(record);
         let at = self.bytes.len() - record.len()..self.bytes.len();
-        let check_sum = crc32c::crc32c(record);
-        self.changes.push(Change::Entry { index, at, check_sum });
+        let checksum = crc32c::crc32c(record);
+        self.changes.push(Change::Entry { index, at, checksum });
     }
 
     fn add_number(&mut self, kind: u8, number: u64) {
@@ -168,9 +168,9 @@ impl FrameWriter {
         bytes[8..16].copy_from_slice(&header.segment.to_le_bytes());
         bytes[16..24].copy_from_slice(&header.number.to_le_bytes());
         bytes[24..32].copy_from_slice(&header.synced.to_le_bytes());
-        bytes[32..CHECK_SUM.start].copy_from_slice(&body.to_le_bytes());
-        let check_sum = check_sum(&self.bytes);
-        self.bytes[CHECK_SUM].copy_from_slice(&check_sum.to_le_bytes());
+        bytes[32..CHECKSUM.start].copy_from_slice(&body.to_le_bytes());
+        let checksum = checksum(&self.bytes);
+        self.bytes[CHECKSUM].copy_from_slice(&checksum.to_le_bytes());
         self.bytes.resize(self.padded_len(), 0);
         &self.bytes
     }
@@ -196,16 +196,16 @@ impl<'a> Frame<'a> {
         let number = |at: usize| -> Option<u64> {
             Some(u64::from_le_bytes(*header[at..].first_chunk::<8>()?))
         };
-        let half = |at: usize| -> Option<u32> {
+        let u32_at = |at: usize| -> Option<u32> {
             Some(u32::from_le_bytes(*header[at..].first_chunk::<4>()?))
         };
         if header[..8] != MAGIC || number(8)? != segment {
             return None;
         }
-        let len = HEADER_LEN + usize::try_from(half(32)?).ok()?;
+        let len = HEADER_LEN + usize::try_from(u32_at(32)?).ok()?;
         let bytes = bytes.get(..len)?;
         let header = FrameHeader { segment, number: number(16)?, synced: number(24)? };
-        (check_sum(bytes) == half(CHECK_SUM.start)?).then_some(Frame { header, bytes })
+        (checksum(bytes) == u32_at(CHECKSUM.start)?).then_some(Frame { header, bytes })
     }
 
     /// Whether `bytes` start like a frame of this segment. It is cheaper than [`Frame::read`].
@@ -227,8 +227,8 @@ impl<'a> Frame<'a> {
             changes.push(match kind {
                 ENTRY => {
                     let (index, at) = (decoder.number()?, decoder.range()?);
-                    let check_sum = crc32c::crc32c(&self.bytes[at.clone()]);
-                    Change::Entry { index, at, check_sum }
+                    let checksum = crc32c::crc32c(&self.bytes[at.clone()]);
+                    Change::Entry { index, at, checksum }
                 }
                 TRUNCATE => Change::TruncateFrom(decoder.number()?),
                 PURGE => Change::PurgeThrough(decoder.number()?),
@@ -245,9 +245,9 @@ impl<'a> Frame<'a> {
     }
 }
 
-/// The CRC-32C of the header without its check sum, and of the operations.
-fn check_sum(frame: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c(&frame[..CHECK_SUM.start]), &frame[HEADER_LEN..])
+/// The CRC-32C of the header without its checksum, and of the operations.
+fn checksum(frame: &[u8]) -> u32 {
+    crc32c::crc32c_append(crc32c::crc32c(&frame[..CHECKSUM.start]), &frame[HEADER_LEN..])
 }
 
 /// Decodes the operations of a frame.

@@ -36,7 +36,7 @@ struct EntryLocation {
     segment: u64,
     offset: u64,
     len: usize,
-    check_sum: u32,
+    checksum: u32,
 }
 
 /// An entry that was looked up. It can be read after the index is unlocked.
@@ -58,9 +58,9 @@ impl LogIndex {
         let mut is_end = false;
         for change in changes {
             match change {
-                Change::Entry { index, at, check_sum } => {
+                Change::Entry { index, at, checksum } => {
                     let (offset, len) = (offset + at.start as u64, at.len());
-                    self.entries.insert(index, EntryLocation { segment, offset, len, check_sum });
+                    self.entries.insert(index, EntryLocation { segment, offset, len, checksum });
                 }
                 Change::TruncateFrom(index) => drop(self.entries.split_off(&index)),
                 Change::PurgeThrough(index) => {
@@ -135,10 +135,10 @@ impl EntryHandle {
         self.location.len
     }
 
-    /// Reads the entry from disk; `None` if the check sum is wrong.
+    /// Reads the entry from disk; `None` if the checksum is wrong.
     pub(super) fn read(&self) -> std::io::Result<Option<Bytes>> {
         let mut bytes = vec![0; self.location.len];
         self.file.read_exact_at(&mut bytes, self.location.offset)?;
-        Ok((crc32c::crc32c(&bytes) == self.location.check_sum).then(|| Bytes::from(bytes)))
+        Ok((crc32c::crc32c(&bytes) == self.location.checksum).then(|| Bytes::from(bytes)))
     }
 }

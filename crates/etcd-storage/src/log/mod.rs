@@ -84,14 +84,14 @@ impl Log {
     /// Writes operations, and blocks until they are synced.
     ///
     /// # Errors
-    /// Those of the write.
+    /// `NoSpace` or `Io` if this write or an earlier one failed.
     pub fn write(&self, operations: Vec<LogOperation>) -> Result<(), Error> {
         let (done, written) = mpsc::sync_channel(1);
         let done = Box::new(move |result| {
             done.send(result).expect("the receiver waits for it");
         });
         self.submit(operations, Some(done));
-        written.recv().expect("the writer thread answers every submission")
+        written.recv().expect("the writer thread calls every callback")
     }
 
     /// The indexes of all written entries; empty if there is none.
@@ -107,8 +107,8 @@ impl Log {
         self.read_up_to(range, usize::MAX)
     }
 
-    /// Reads the first entries of `range`: as many as have at most `bytes` together, but at least
-    /// one.
+    /// Reads the first entries of `range`, up to a total of `bytes`. Always reads the first entry,
+    /// even if it is larger.
     ///
     /// # Errors
     /// As [`Log::read`].
@@ -152,7 +152,7 @@ impl Log {
         self.queue.len()
     }
 
-    /// For how long the current write and sync have taken; zero if there is none.
+    /// How long the current write and sync have taken so far; zero if the writer is idle.
     pub fn writing_for(&self) -> Duration {
         self.queue.writing_for()
     }

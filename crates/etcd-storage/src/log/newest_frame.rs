@@ -24,7 +24,7 @@ pub(super) struct FrameId {
     pub(super) frame: u64,
 }
 
-/// The open file. It has one line: the segment, the frame and a check sum, in hexadecimal.
+/// The open file. It has one line: the segment, the frame and a checksum, in hexadecimal.
 #[derive(Debug)]
 pub(super) struct NewestFrame {
     path: PathBuf,
@@ -108,7 +108,7 @@ mod tests {
     #[test]
     fn the_file_is_read_back_and_any_changed_byte_is_detected() {
         let directory = tempfile::tempdir().expect("a directory");
-        let mut newest = NewestFrame::read(directory.path()).expect("there is none");
+        let mut newest = NewestFrame::read(directory.path()).expect("the file is optional");
         assert_eq!(newest.id(), FrameId::default());
         newest.update(FrameId { segment: 1, frame: 0x1f });
         let id = FrameId { segment: 2, frame: 0x20 };
@@ -117,9 +117,9 @@ mod tests {
         let path = directory.path().join(NAME);
         let bytes = std::fs::read(&path).expect("a file");
         for at in 0..bytes.len() {
-            let mut rotten = bytes.clone();
-            rotten[at] ^= 1;
-            std::fs::write(&path, &rotten).expect("written");
+            let mut corrupted = bytes.clone();
+            corrupted[at] ^= 1;
+            std::fs::write(&path, &corrupted).expect("written");
             let read = NewestFrame::read(directory.path());
             assert!(matches!(read, Err(Error::Damaged { .. })), "byte {at}: {read:?}");
         }

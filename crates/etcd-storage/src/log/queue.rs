@@ -66,12 +66,13 @@ struct State {
 /// What the writer thread does. It decides whether a submission has to wake the thread.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 enum WriterState {
-    /// It works, and looks at the queue before it sleeps.
+    /// The thread is writing, and checks the queue before it sleeps.
     #[default]
     Busy,
-    /// It sleeps for at most [`LINGER`]. Only a submission with a callback wakes it earlier.
+    /// The thread sleeps for at most [`LINGER`]. Only a submission with a callback wakes it
+    /// earlier.
     Lingering,
-    /// It sleeps until it is woken.
+    /// The thread sleeps until any submission wakes it.
     Idle,
 }
 

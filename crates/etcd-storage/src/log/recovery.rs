@@ -57,19 +57,18 @@ struct MaybeUnsynced {
 /// `Damaged` if anything is missing that had been synced. Nothing was changed on disk then.
 pub(super) fn recover(directory: &Directory) -> Result<Recovered, Error> {
     let numbers = directory.segments()?;
-    // After a power failure, segments may reappear that had been removed. There is a gap behind
-    // them.
+    // After a power failure, removed segments may reappear. A gap in the numbers follows them.
     let gap = numbers.windows(2).rposition(|pair| pair[0] + 1 != pair[1]);
     let (removed, numbers) = numbers.split_at(gap.map_or(0, |gap| gap + 1));
     let mut index = LogIndex::default();
     let mut end = LogEnd { segment: None, offset: 0, frame: 0, segment_number: 0 };
     let (newest, mut empty, mut torn_bytes) = (directory.newest(), None, 0);
     let (mut unsynced, mut segment_ends) = (VecDeque::new(), Vec::new());
-    for (place, number) in numbers.iter().enumerate() {
-        let (path, is_last) = (directory.segment_path(*number), place + 1 == numbers.len());
+    for (segment_index, number) in numbers.iter().enumerate() {
+        let (path, is_last) = (directory.segment_path(*number), segment_index + 1 == numbers.len());
         let damaged = |reason: String| Error::damaged(&path, reason);
         let bytes = fs::read(&path).map_err(|error| Error::from_io(&path, &error))?;
-        let first = (place > 0).then_some(end.frame + 1);
+        let first = (segment_index > 0).then_some(end.frame + 1);
         let valid = read_segment(&mut index, *number, &bytes, first, end.frame, &mut unsynced)
             .map_err(|offset| damaged(format!("unknown operation at byte {offset}")))?;
         let rest = bytes.get(valid.offset..).unwrap_or_default();
@@ -80,7 +79,7 @@ pub(super) fn recover(directory: &Directory) -> Result<Recovered, Error> {
         }
         // A later segment, or a later frame in this one, may prove that the next frame had been
         // synced.
-        let next = (place > 0 || valid.offset > 0).then_some(valid.frame + 1);
+        let next = (segment_index > 0 || valid.offset > 0).then_some(valid.frame + 1);
         let is_missing = valid.offset == 0 && has_synced_frames;
         if !valid.is_full && (!is_last || is_missing || was_synced(rest, *number, next)) {
             let reason = format!("what was written at byte {} is unreadable", valid.offset);
@@ -207,16 +206,19 @@ mod tests {
         let (done, written) = mpsc::channel();
         let records = vec![Bytes::from(record)];
         let append = LogOperation::Append { first_index, records };
-        log.submit(vec![append], Some(Box::new(move |result| done.send(result).expect("awaited"))));
-        written.recv().expect("an answer").expect("written");
+        log.submit(
+            vec![append],
+            Some(Box::new(move |result| done.send(result).expect("the test waits"))),
+        );
+        written.recv().expect("the callback runs").expect("written");
     }
 
     fn open(directory: &Path) -> Log {
         Log::open(directory, &LogOptions::default()).expect("a log")
     }
 
-    /// A value that a client may put to have it taken for frames.
-    fn imitation() -> Vec<u8> {
+    /// A value that consists of valid frames, as a malicious client could put it.
+    fn forged_frames() -> Vec<u8> {
         let frames = (1..=64).flat_map(|number| {
             let mut frame = FrameWriter::default();
             frame.clear();
@@ -235,9 +237,11 @@ mod tests {
         let segment = directory.path().join("0000000000000001.segment");
         let before = std::fs::read(&segment).expect("a file");
         let log = open(directory.path());
-        // With each shift, so that one copy has the alignment of a frame.
+        // Repeat the value at each shift, so that one copy has the alignment of a frame.
         let record: Vec<_> = (0..ALIGNMENT)
-            .flat_map(|shift| [vec![0; shift], imitation(), vec![0; ALIGNMENT - shift]].concat())
+            .flat_map(|shift| {
+                [vec![0; shift], forged_frames(), vec![0; ALIGNMENT - shift]].concat()
+            })
             .collect();
         append(&log, 2, record);
         drop(log);
@@ -247,7 +251,7 @@ mod tests {
         let file = OpenOptions::new().write(true).open(&segment).expect("a file");
         file.write_all_at(&[0; 8], at.expect("a change") as u64).expect("written");
         drop(file);
-        // And no file names the frame.
+        // The crash has also lost the file that names the frame.
         std::fs::remove_file(directory.path().join(newest_frame::NAME)).expect("removed");
         assert_eq!(open(directory.path()).indexes(), 1..2);
     }

@@ -32,7 +32,7 @@ pub(super) struct Writer {
     /// The offset in the last segment up to which all blocks were written before.
     zeroed: u64,
     group: FrameWriter,
-    /// Invariant: after a failed write there is no other one, as the log could get a gap.
+    /// Invariant: nothing is written after a failed write, because the log could get a gap.
     failure: Option<Error>,
     figures: Arc<LogFigures>,
 }

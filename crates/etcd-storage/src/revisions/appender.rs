@@ -1,5 +1,5 @@
-//! The writer of revisions: appends rows, marks deleted ones, and keeps account of what the next
-//! flush must write.
+//! The writer of revisions: appends rows, marks deleted ones, and tracks what the next flush must
+//! write.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -32,7 +32,7 @@ pub(crate) struct Appender {
     /// Files that were replaced by rewritten ones. They stay until a flush has removed them from
     /// the manifest.
     pub(super) obsolete_files: Vec<Arc<RowFile>>,
-    /// How many changes the state has ever seen.
+    /// The number of appends and deletions since the state was created.
     pub(super) changes: u64,
 }
 

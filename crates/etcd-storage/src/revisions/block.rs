@@ -11,8 +11,8 @@
 
 use super::row_key::RowKey;
 
-/// The target size of a block: it is finished once it has so many bytes. A lookup reads a whole
-/// block.
+/// The target size of a block: a block is finished once it reaches this size. A lookup reads a
+/// whole block.
 pub(super) const BLOCK_BYTES: usize = 4 << 10;
 /// Length of a block's header.
 pub(super) const HEADER_LEN: usize = 12;
@@ -31,7 +31,7 @@ pub(super) struct BlockHandle {
 /// Appends an encoded row.
 pub(crate) fn push_row(rows: &mut Vec<u8>, key: &[u8], value: &[u8]) {
     let value_len = u32::try_from(value.len()).expect("a value takes less than 4 GiB");
-    rows.push(u8::try_from(key.len()).expect("a row's key was found short enough"));
+    rows.push(u8::try_from(key.len()).expect("the caller has checked the key's length"));
     rows.extend_from_slice(&value_len.to_le_bytes());
     rows.extend_from_slice(key);
     rows.extend_from_slice(value);
@@ -50,7 +50,7 @@ impl Row<'_> {
     }
 }
 
-/// Decodes consecutive rows. It ends at the first byte that begins no whole row.
+/// Decodes consecutive rows. Stops at the first incomplete row.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Rows<'b> {
     bytes: &'b [u8],
@@ -94,7 +94,7 @@ pub(super) fn find_row<'r>(rows: &'r [u8], key: &[u8]) -> Option<(Row<'r>, u32)>
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct BlockHeader {
-    check_sum: u32,
+    checksum: u32,
     /// Length of the rows in bytes.
     pub(super) len: u32,
     /// Number of rows.
@@ -103,10 +103,10 @@ pub(super) struct BlockHeader {
 
 impl BlockHeader {
     pub(super) fn decode(bytes: &[u8; HEADER_LEN]) -> BlockHeader {
-        let [check_sum, len, rows] =
+        let [checksum, len, rows] =
             [0, 4, 8].map(|at| [bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]]);
-        let [check_sum, len, rows] = [check_sum, len, rows].map(u32::from_le_bytes);
-        BlockHeader { check_sum, len, rows }
+        let [checksum, len, rows] = [checksum, len, rows].map(u32::from_le_bytes);
+        BlockHeader { checksum, len, rows }
     }
 }
 
@@ -116,20 +116,20 @@ pub(super) fn write_header(bytes: &mut [u8], start: usize, rows: u32, file: u64,
     let len = u32::try_from(block.len() - HEADER_LEN).expect("a block takes less than 4 GiB");
     block[4..8].copy_from_slice(&len.to_le_bytes());
     block[8..HEADER_LEN].copy_from_slice(&rows.to_le_bytes());
-    let check_sum = check_sum(block, file, offset);
-    block[..4].copy_from_slice(&check_sum.to_le_bytes());
+    let checksum = checksum(block, file, offset);
+    block[..4].copy_from_slice(&checksum.to_le_bytes());
 }
 
 /// The rows of a block; `None` if it is not the block that was written at this offset of this file.
 pub(super) fn verify(block: &[u8], file: u64, offset: u32) -> Option<&[u8]> {
     let (header, rows) = block.split_first_chunk::<HEADER_LEN>()?;
     let header = BlockHeader::decode(header);
-    let is_whole = usize::try_from(header.len).is_ok_and(|len| len == rows.len());
-    (is_whole && check_sum(block, file, offset) == header.check_sum).then_some(rows)
+    let is_complete = usize::try_from(header.len).is_ok_and(|len| len == rows.len());
+    (is_complete && checksum(block, file, offset) == header.checksum).then_some(rows)
 }
 
 /// Covers the block's location too, so that a block that was read from elsewhere does not match.
-fn check_sum(block: &[u8], file: u64, offset: u32) -> u32 {
+fn checksum(block: &[u8], file: u64, offset: u32) -> u32 {
     let location =
         crc32c::crc32c_append(crc32c::crc32c(&file.to_le_bytes()), &offset.to_le_bytes());
     crc32c::crc32c_append(location, &block[4..])
@@ -150,7 +150,7 @@ mod tests {
     #[test]
     fn decoding_a_written_block_returns_its_rows() {
         let block = sample_block();
-        let rows: Vec<_> = Rows::new(verify(&block, 7, 5).expect("whole")).collect();
+        let rows: Vec<_> = Rows::new(verify(&block, 7, 5).expect("a valid block")).collect();
         assert_eq!(rows, [Row { key: b"a", value: b"one" }, Row { key: b"b", value: b"" }]);
         assert_eq!(rows.iter().map(Row::encoded_len).sum::<usize>() + HEADER_LEN, block.len());
         let header = BlockHeader::decode(block.first_chunk().expect("a header"));

@@ -1,4 +1,4 @@
-//! Builds the blocks that are appended to a file of revisions.
+//! Builds the blocks that are appended to a revision file.
 
 use super::block::{BLOCK_BYTES, BlockHandle, HEADER_LEN, Row, push_row, write_header};
 use super::row_key::RowKey;

@@ -5,8 +5,8 @@ use parking_lot::RwLock;
 
 use super::block::BLOCK_BYTES;
 
-/// Longer blocks are not cached: they hold large rows, and beside reading one of these a system
-/// call is cheap.
+/// Longer blocks are not cached: they hold large rows, and a system call is cheap compared with
+/// reading such a row.
 const CACHED_BYTES_MAX: usize = 2 * BLOCK_BYTES;
 
 /// The number of a file, and the index of a block in it.
@@ -37,8 +37,8 @@ impl BlockCache {
     }
 
     fn slot(&self, (file, block): BlockId) -> &RwLock<Slot> {
-        // Without it the first blocks of all files would share a few slots, as files are of similar
-        // size.
+        // Hash the file number. Otherwise the first blocks of all files would share a few slots, as
+        // files are of similar size.
         let spread = usize::try_from(file).unwrap_or(0).wrapping_mul(0x9e37_79b1);
         &self.slots[spread.wrapping_add(block) % self.slots.len()]
     }

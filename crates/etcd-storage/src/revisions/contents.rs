@@ -32,7 +32,7 @@ pub(super) enum BlockLocation {
     Block { file: usize, block: usize },
     /// The rows in memory.
     Buffer,
-    /// Behind the last row.
+    /// After the last row.
     End,
 }
 
@@ -54,7 +54,7 @@ impl<'r> BlockRows<'r> {
     }
 }
 
-/// Where a row is, and how long.
+/// The location and length of a row.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RowLocation {
     /// The number of its file.
@@ -103,7 +103,7 @@ impl Contents {
         }
     }
 
-    /// The location of a block; if its file has no such block, that of whatever comes next.
+    /// The location of a block, or the next valid location if the file has no such block.
     fn normalize(&self, file: usize, block: usize) -> BlockLocation {
         let blocks = |file| self.file(file).map_or(0, |file| file.blocks.len());
         if block < blocks(file) {
@@ -206,12 +206,12 @@ impl Contents {
                 let deleted = Arc::make_mut(&mut file.deleted);
                 rows.iter().for_each(|row| deleted.insert(row.row, row.len));
             };
-            let is_it = |file: &&mut IndexedFile| file.file.number == number;
-            match self.active.as_mut().filter(is_it) {
+            let has_number = |file: &&mut IndexedFile| file.file.number == number;
+            match self.active.as_mut().filter(has_number) {
                 Some(active) => mark(active),
                 None => Arc::make_mut(&mut self.closed)
                     .iter_mut()
-                    .find(is_it)
+                    .find(has_number)
                     .into_iter()
                     .for_each(mark),
             }

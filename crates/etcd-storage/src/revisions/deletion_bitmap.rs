@@ -49,7 +49,7 @@ impl DeletionBitmap {
         self.words.iter().for_each(|word| bytes.extend_from_slice(&word.to_le_bytes()));
     }
 
-    /// Returns `None` if `bytes` are no encoded bitmap.
+    /// Returns `None` if `bytes` are not an encoded bitmap.
     pub(super) fn decode(bytes: &[u8]) -> Option<DeletionBitmap> {
         let (size, bits) = bytes.split_first_chunk::<8>()?;
         let (words, []) = bits.as_chunks::<8>() else { return None };

@@ -1,4 +1,4 @@
-//! A file of revisions with what is kept of it in memory: its block index and its deletion bitmap.
+//! A revision file with its in-memory block index and deletion bitmap.
 
 use std::sync::Arc;
 

@@ -1,13 +1,13 @@
-//! The manifest of the files of revisions: which files there are, how long they are, and which of
-//! their rows are deleted.
+//! The manifest of the revision files: which files there are, how long they are, and which of their
+//! rows are deleted.
 //!
 //! It is stored in RocksDB, beside the tables. Only a flush writes it, together with all that was
 //! committed to the tables, so that after a crash the files and the tables are of the same moment.
 //! Anything in the directory that the manifest does not list is removed at the next start.
 //!
 //! Two counters guard this. Each change of revisions writes the first one, and each flush of this
-//! crate both. If RocksDB ever flushed on its own, ahead of the files of revisions, the counters
-//! would differ.
+//! crate both. If RocksDB ever flushed on its own, ahead of the revision files, the counters would
+//! differ.
 
 use rocksdb::{ColumnFamily, DB, IteratorMode, WriteBatch};
 
@@ -22,7 +22,7 @@ const CHANGES: [u8; 1] = [0x12];
 /// The key of the number of changes up to the last flush.
 const FLUSHED_CHANGES: [u8; 1] = [0x13];
 
-/// What the manifest says of one file.
+/// The manifest's entry for one file.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct FileEntry {
     pub(super) number: u64,

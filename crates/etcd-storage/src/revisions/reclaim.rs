@@ -11,21 +11,21 @@ use super::row_file::{FILE_BYTES, RowFile};
 use super::store::Revisions;
 use crate::Error;
 
-/// Finished blocks are written once they have so many bytes together.
+/// Finished blocks are written once their total size reaches this.
 const WRITE_BYTES: usize = 1 << 20;
 
 /// Which files are rewritten. Two neighbours that fit into one file are joined in any case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReclaimPolicy {
-    /// Those of which half is deleted.
+    /// Files in which at least half of the bytes are deleted.
     HalfDeleted,
-    /// Those in which any row is deleted.
+    /// Files with any deleted row.
     AnyDeleted,
 }
 
 impl Revisions {
-    /// Rewrites files until the policy names no more. The caller must hold the lock for deletions.
-    /// The old files are removed by the next flush.
+    /// Rewrites files until the policy selects no more. The caller must hold the lock for
+    /// deletions. The next flush removes the old files.
     pub(crate) fn reclaim(&self, policy: ReclaimPolicy) -> Result<(), Error> {
         self.close_active_file(policy)?;
         while let Some(files) = pick_files(&self.contents(), policy) {
@@ -36,7 +36,7 @@ impl Revisions {
         Ok(())
     }
 
-    /// Closes the active file if it should be rewritten: only closed files are.
+    /// Closes the active file if it should be rewritten, because only closed files are rewritten.
     fn close_active_file(&self, policy: ReclaimPolicy) -> Result<(), Error> {
         let mut appender = self.appender();
         let Contents { active: Some(active), buffered_rows, .. } = appender.contents() else {
@@ -78,7 +78,7 @@ fn copy_live_rows(contents: &Contents, target: Arc<RowFile>) -> Result<IndexedFi
     writer.finish()
 }
 
-/// Picks the next closed files to rewrite as one: a file that the policy names, or else two
+/// Picks the next closed files to rewrite as one: a file that the policy selects, or else two
 /// neighbours that fit into one file.
 fn pick_files(contents: &Contents, policy: ReclaimPolicy) -> Option<Vec<IndexedFile>> {
     let closed = &contents.closed[..];

@@ -1,4 +1,4 @@
-//! Opens the files of revisions at a start, as the last flush left them.
+//! Opens the revision files at a start, as the last flush left them.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use super::manifest::{FileEntry, Manifest};
 use super::row_file::{self, RowFile};
 use crate::Error;
 
-/// What a start finds.
+/// The result of [`recover`].
 pub(super) struct Recovered {
     pub(super) contents: Contents,
     /// The number of the next new file.
@@ -79,7 +79,7 @@ pub(super) fn remove_unflushed(directory: &Path, contents: &Contents) -> Result<
     Ok(())
 }
 
-/// The paths and numbers of all files of revisions in a directory.
+/// The paths and numbers of all revision files in a directory.
 pub(super) fn files(directory: &Path) -> impl Iterator<Item = (PathBuf, u64)> {
     let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
     entries.filter_map(|entry| {

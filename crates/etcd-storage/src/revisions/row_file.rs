@@ -1,4 +1,4 @@
-//! A file of revisions: a sequence of blocks, which are never changed once they are written.
+//! A revision file: a sequence of blocks, which are never changed once they are written.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind};
@@ -123,7 +123,7 @@ pub(super) fn file_name(number: u64) -> String {
     format!("{PREFIX}{number:016x}")
 }
 
-/// The number in the name of a file of revisions; `None` for other names.
+/// The number in the name of a revision file; `None` for other names.
 pub(super) fn parse_file_name(name: &str) -> Option<u64> {
     u64::from_str_radix(name.strip_prefix(PREFIX)?, 16).ok()
 }
@@ -134,10 +134,10 @@ mod tests {
 
     #[test]
     fn linking_twice_succeeds_and_never_overwrites_another_file() {
-        let home = tempfile::tempdir().expect("a folder");
-        let (own, other) = (home.path().join("own"), home.path().join("other"));
-        fs::create_dir(&own).expect("a new folder");
-        fs::create_dir(&other).expect("a new folder");
+        let root = tempfile::tempdir().expect("a directory");
+        let (own, other) = (root.path().join("own"), root.path().join("other"));
+        fs::create_dir(&own).expect("a new directory");
+        fs::create_dir(&other).expect("a new directory");
         let file = RowFile::create(&own, 7).expect("a new file");
         file.write(b"rows", 0).expect("written");
         for _ in 0..2 {
@@ -145,11 +145,11 @@ mod tests {
             assert_eq!(fs::read(other.join(file_name(7))).expect("a link"), b"rows");
         }
         // Another file with the same name stays as it is.
-        let stranger = RowFile::create(&own, 8).expect("a new file");
+        let conflicting = RowFile::create(&own, 8).expect("a new file");
         fs::write(other.join(file_name(8)), "others").expect("written");
-        stranger.link(&other).expect_err("there is one");
-        stranger.copy(&other.join(file_name(8))).expect_err("there is one");
-        assert_eq!(fs::read(other.join(file_name(8))).expect("it is there"), b"others");
+        conflicting.link(&other).expect_err("the name is taken");
+        conflicting.copy(&other.join(file_name(8))).expect_err("the name is taken");
+        assert_eq!(fs::read(other.join(file_name(8))).expect("the file exists"), b"others");
         file.copy(&other.join(file_name(9))).expect("copied");
         assert_eq!(fs::read(other.join(file_name(9))).expect("a copy"), b"rows");
     }

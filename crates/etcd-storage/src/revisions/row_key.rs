@@ -1,4 +1,4 @@
-//! The key of a row in a file of revisions.
+//! The key of a row in a revision file.
 
 /// A short key that is stored inline, without an allocation. Keys compare as their bytes do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -10,7 +10,7 @@ pub(crate) struct RowKey {
 }
 
 impl RowKey {
-    /// The longest key.
+    /// The maximum length of a key.
     pub(crate) const BYTES_MAX: usize = 23;
 
     /// Returns `None` if `key` is too long.

@@ -24,7 +24,7 @@ thread_local! {
     static READER: RefCell<BlockReader> = RefCell::default();
 }
 
-/// The table of revisions. There may be any number of readers beside one writer.
+/// The table of revisions. It allows one writer and any number of concurrent readers.
 pub(crate) struct Revisions {
     contents: Arc<RwLock<Contents>>,
     cache: BlockCache,
@@ -58,7 +58,7 @@ impl Revisions {
         Ok(Revisions { contents, cache: BlockCache::new(cache_bytes), appender, deleting })
     }
 
-    /// Whether a directory has files of revisions.
+    /// Whether a directory has revision files.
     pub(crate) fn exist_in(directory: &Path) -> bool {
         recovery::files(directory).next().is_some()
     }
