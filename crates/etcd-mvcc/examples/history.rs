@@ -1,4 +1,5 @@
-//! Writes, reads the past, compacts: `cargo run -p etcd-mvcc --example history`.
+//! Writes a key, reads its old revisions, and compacts them:
+//! `cargo run -p etcd-mvcc --example history`.
 
 #![allow(clippy::print_stdout, reason = "an example shows what it does")]
 
@@ -66,8 +67,8 @@ fn put(
 
 fn show(mvcc: &Mvcc, revision: i64) -> Result<String, Error> {
     let query = RangeQuery { key: Bytes::from("boat"), revision, ..RangeQuery::default() };
-    let answer = mvcc.range(&query)?;
-    Ok(match answer.kvs.first() {
+    let result = mvcc.range(&query)?;
+    Ok(match result.kvs.first() {
         None => "no boat".into(),
         Some(kv) => format!("{:?}", KeyValue::decode(kv.clone())),
     })

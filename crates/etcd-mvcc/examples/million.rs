@@ -1,7 +1,7 @@
 //! Measures a store of many keys: `cargo run --release -p etcd-mvcc --example million DIRECTORY`.
 //!
-//! The first run fills the directory with a million keys (or as many as a second argument says),
-//! the next ones only open and read it.
+//! The first run fills the directory with a million keys (a second argument sets another number).
+//! Later runs only open and read it.
 
 #![allow(clippy::print_stdout, reason = "an example shows what it measures")]
 
@@ -14,7 +14,7 @@ use etcd_mvcc::{
 use etcd_storage::{Batch, Storage, StorageOptions};
 
 const VALUE: &[u8] = &[b'v'; 256];
-/// Transactions of one batch, as an applier groups them.
+/// The number of transactions in a batch. The applier groups transactions in the same way.
 const BATCH: usize = 200;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
@@ -136,7 +136,7 @@ fn cpu_seconds() -> f64 {
     nanoseconds.map_or(0.0, |nanoseconds: f64| nanoseconds / 1e9)
 }
 
-/// Resident memory of this process.
+/// Prints the resident memory of this process.
 fn report_memory(when: &str) {
     let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
     let pages: u64 = statm.split(' ').nth(1).and_then(|pages| pages.parse().ok()).unwrap_or(0);

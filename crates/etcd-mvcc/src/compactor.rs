@@ -17,7 +17,7 @@ use crate::{Error, Revision};
 /// Options of the compactor.
 #[derive(Debug, Clone)]
 pub struct CompactorOptions {
-    /// The most records that are read or removed between two pauses.
+    /// The maximum number of records that are read or removed between two pauses.
     pub batch_limit: usize,
     /// The length of a pause.
     pub sleep_interval: Duration,
@@ -67,7 +67,7 @@ impl Compactor {
     /// `Storage` or `Damaged`: the process must stop.
     pub fn run(&self) -> Result<(), Error> {
         while let Some((job, epoch)) = self.store.schedule.next() {
-            self.carry_out(job, epoch)?;
+            self.run_job(job, epoch)?;
         }
         Ok(())
     }
@@ -79,7 +79,7 @@ impl Compactor {
     /// `Storage` or `Damaged`: the process must stop.
     pub fn run_scheduled(&self) -> Result<(), Error> {
         while let Some((job, epoch)) = self.store.schedule.try_next() {
-            self.carry_out(job, epoch)?;
+            self.run_job(job, epoch)?;
         }
         Ok(())
     }
@@ -89,16 +89,16 @@ impl Compactor {
         self.store.schedule.stop();
     }
 
-    fn carry_out(&self, job: Job, epoch: u64) -> Result<(), Error> {
+    fn run_job(&self, job: Job, epoch: u64) -> Result<(), Error> {
         tracing::debug!(revision = job.revision, "compaction begins");
         let begun = Lap::begin();
-        let hashed = self.options.hashing == Hashing::On && job.history == JobHistory::Whole;
+        let hashed = self.options.hashing == Hashing::On && job.history == JobHistory::Complete;
         if hashed && self.hash(job, epoch)? == Pause::Abandoned {
             return Ok(());
         }
         let Some(removed) = self.remove(job, epoch)? else { return Ok(()) };
         self.store.figures.compactions.note_time(begun.so_far());
-        self.store.figures.note_compaction();
+        self.store.figures.record_compaction();
         tracing::info!(revision = job.revision, removed, "compaction finished");
         self.store.schedule.finish(epoch);
         Ok(())

@@ -6,7 +6,7 @@ use crate::index::KeyState;
 use crate::store::Store;
 use crate::{Error, KeyRange};
 
-/// The most keys that one step visits: it locks the index for tens of microseconds.
+/// The maximum number of keys that one step visits: it locks the index for tens of microseconds.
 pub(crate) const STEP_KEYS: usize = 256;
 
 /// A cursor moves in steps, and locks the index only during a step. The store may change between

@@ -18,7 +18,7 @@ impl Mvcc {
     /// The earlier name of [`Mvcc::range_pages`].
     ///
     /// # Errors
-    /// As there.
+    /// See [`Mvcc::range_pages`].
     #[deprecated(note = "renamed to `range_pages`")]
     pub fn list(&self, query: &RangeQuery) -> Result<RangePages, Error> {
         self.range_pages(query)

@@ -19,7 +19,7 @@ pub enum Error {
     /// during the read, and the caller tries again, or storage is damaged.
     #[error("the record of revision {0} is missing")]
     Missing(Revision),
-    /// A stored row is no valid record. The process must stop.
+    /// A stored row is not a valid record. The process must stop.
     #[error("damaged record {key}: {reason}")]
     Damaged {
         /// The row's key in hexadecimal.

@@ -14,6 +14,6 @@ pub struct Event {
     pub revision: Revision,
     /// The key. It shares the buffer of `record`: copy it to keep it longer.
     pub key: Bytes,
-    /// An encoded `mvccpb.KeyValue`. That of a delete has only the key.
+    /// An encoded `mvccpb.KeyValue`. For a delete it has only the key.
     pub record: Bytes,
 }

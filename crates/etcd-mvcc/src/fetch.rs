@@ -14,21 +14,21 @@ use crate::parallel::read_parts;
 use crate::revision::RecordKey;
 use crate::{Error, Revision};
 
-/// For fewer revisions there is no scan.
+/// The minimum number of revisions for a scan. Fewer are looked up.
 const SCAN_MIN: usize = 64;
-/// A scan skips so many unwanted rows before it seeks the next wanted one: that costs about as much
-/// as a seek.
+/// A scan skips at most this many unwanted rows before it seeks the next wanted one. Skipping them
+/// costs about as much as a seek.
 const SKIPPED_MAX: usize = 32;
-/// A scan must find so many wanted rows for each seek, or else lookups are faster.
+/// A scan must find this many wanted rows per seek; otherwise lookups are faster.
 const FOUND_PER_SEEK: usize = 8;
-/// The scan is not judged before it has made so many seeks, as a range may start with a few
-/// scattered keys.
+/// A scan makes at least this many seeks before it may fall back to lookups, because a range may
+/// start with a few scattered keys.
 const SEEKS_MIN: usize = 4;
 /// How many records are looked up at once. They may be large.
 const LOOKUP_BATCH: usize = 32;
 /// Records that a scan finds are copied into shared buffers of this many bytes.
 const BUFFER_BYTES: usize = 64 << 10;
-/// A thread reads so many revisions of a long range at a time: that takes some milliseconds.
+/// A thread reads this many revisions of a long range at a time, which takes a few milliseconds.
 const PART_REVISIONS: usize = 16 << 10;
 /// The length of the pieces that are sorted first.
 const SORT_CHUNK: usize = 4096;
@@ -146,7 +146,7 @@ fn scan<'a>(
     let mut next_key = first.put_key();
     let mut last_found = *first;
     let (mut seeks, mut skipped) = (1, 0);
-    let mut is_over = false;
+    let mut is_done = false;
     let end = Revision { sub: last.sub + 1, ..*last }.put_key();
     storage.scan_with_seeks(Table::Key, &first.put_key()..&end, |key, value| {
         skipped += 1;
@@ -155,7 +155,7 @@ fn scan<'a>(
         {
             let is_found = key == &next_key[..];
             if take(*next, is_found.then_some(value)).is_break() {
-                (left, is_over) = (&[], true);
+                (left, is_done) = (&[], true);
                 return Seek::End;
             }
             left = rest;
@@ -168,7 +168,7 @@ fn scan<'a>(
             }
         }
         let [(next, _), ..] = left else {
-            is_over = true;
+            is_done = true;
             return Seek::End;
         };
         let is_near = skipped < SKIPPED_MAX
@@ -177,16 +177,16 @@ fn scan<'a>(
             return Seek::Next;
         }
         let found = sorted.len() - left.len();
-        is_over = found + SEEKS_MIN * FOUND_PER_SEEK < seeks * FOUND_PER_SEEK;
-        if is_over {
+        is_done = found + SEEKS_MIN * FOUND_PER_SEEK < seeks * FOUND_PER_SEEK;
+        if is_done {
             return Seek::End;
         }
         (seeks, skipped) = (seeks + 1, 0);
         Seek::To(next_key.to_vec())
     })?;
-    if !is_over {
-        // The scan reached its end, so the records that are left do not exist. Nothing is left to
-        // stop if `take` breaks.
+    if !is_done {
+        // The scan reached its end, so the remaining records do not exist. The function returns
+        // next, whether or not `take` breaks.
         let _ = left.iter().try_for_each(|absent| take(*absent, None));
         return Ok(&[]);
     }
@@ -199,7 +199,7 @@ fn rows_between(last_found: Revision, key: &[u8], next: Revision) -> usize {
     let Some(RecordKey { revision, .. }) = RecordKey::decode(key) else { return 0 };
     let step = revision.main - last_found.main;
     if step == 0 {
-        // Both are of one transaction, and its number of rows is unknown.
+        // Both rows belong to one transaction, whose number of rows is unknown.
         return 0;
     }
     let transactions = (next.main - revision.main) / step;
@@ -245,7 +245,7 @@ mod tests {
             }
         }
         storage.commit(batch).unwrap();
-        // Add some that do not exist, and shuffle all.
+        // Add revisions that do not exist, and shuffle the list.
         revisions.extend([Revision { main: 3, sub: 0 }, Revision { main: 501, sub: 7 }]);
         revisions
             .sort_by_key(|revision| (revision.main.wrapping_mul(0x9e37_79b9) % 997, *revision));
@@ -257,7 +257,7 @@ mod tests {
         check_fields(&storage, revisions, expected);
     }
 
-    /// Loads them as fields, with and without a missing one.
+    /// Loads the revisions as fields, with and without the missing ones.
     fn check_fields(
         storage: &Storage,
         mut revisions: Vec<Revision>,
@@ -268,7 +268,7 @@ mod tests {
         revisions.retain(|revision| revision.main % 2 == 0);
         records.retain(Option::is_some);
         let mut writer = FieldWriter::with_capacity(records.len());
-        records.iter().flatten().enumerate().for_each(|(place, record)| writer.push(place, record));
+        records.iter().flatten().enumerate().for_each(|(index, record)| writer.push(index, record));
         let expected = Fields::new(writer.finish(), records.len());
         let bytes = records.iter().flatten().map(Bytes::len).sum();
         let within = |limit| fields_within(storage, &revisions, limit).unwrap();

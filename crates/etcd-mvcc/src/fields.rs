@@ -59,7 +59,7 @@ impl FieldWriter {
         FieldWriter { runs: Vec::new(), left: keys, current: BytesMut::new(), indexes: 0..0 }
     }
 
-    /// Adds the record with this index. It continues the current run if the index does.
+    /// Adds the record with this index. It joins the current run if its index is the next one.
     pub(crate) fn push(&mut self, index: usize, record: &[u8]) {
         let len = field_bytes(record.len());
         let has_room = self.current.capacity() - self.current.len() >= len;
@@ -103,7 +103,7 @@ mod tests {
         KeyValue { key, value: vec![7; value_bytes].into(), ..KeyValue::default() }
     }
 
-    /// Adds records in the order of `indexes`, and expects them in ascending order in so many
+    /// Adds records in the order of `indexes`, and expects them in ascending order in `chunks`
     /// chunks.
     fn check(indexes: &[usize], value_bytes: usize, chunks: usize) {
         let mut writer = FieldWriter::with_capacity(indexes.len());

@@ -83,7 +83,7 @@ impl Figures {
     }
 
     /// Sets the time of the last compaction to now.
-    pub(crate) fn note_compaction(&self) {
+    pub(crate) fn record_compaction(&self) {
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
         let seconds = now.map_or(0, |since| since.as_secs());
         self.last_compaction.store(seconds, Ordering::Relaxed);

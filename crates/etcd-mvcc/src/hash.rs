@@ -105,7 +105,7 @@ pub(crate) fn compute(store: &Store, requested: i64) -> Result<KeyValueHash, Err
         return Err(Error::FutureRevision);
     }
     if revision < 0 {
-        // etcd does not refuse it, and hashes no record.
+        // etcd accepts a negative revision, and hashes no record.
         let hash = crc32c::crc32c(TABLE_NAME);
         return Ok(KeyValueHash { hash, compact_revision: compacted, hash_revision: revision });
     }

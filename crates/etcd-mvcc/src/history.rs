@@ -33,7 +33,7 @@ pub struct HistoryLimits {
 }
 
 impl Default for HistoryLimits {
-    /// As many revisions as etcd puts into one watch response.
+    /// Allows as many revisions as etcd puts into one watch response.
     fn default() -> HistoryLimits {
         HistoryLimits { revisions: 1000, bytes: 1 << 20, looked_at: 10_000 }
     }

@@ -15,7 +15,7 @@ pub enum KeyRange {
 }
 
 impl KeyRange {
-    /// The range that a request names, unless it is a watch: there the rules are different.
+    /// The range that a request names. Watch requests follow different rules.
     pub fn new(key: Bytes, range_end: Bytes) -> KeyRange {
         match &range_end[..] {
             [] => KeyRange::One(key),

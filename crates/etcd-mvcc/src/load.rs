@@ -22,9 +22,9 @@ const RUN_ROWS: usize = 1 << 15;
 /// About how much of storage a thread reads at a time. Parts are inserted in order, so with larger
 /// ones the other threads would wait.
 const PART_BYTES: u64 = 8 << 20;
-/// The most parts.
+/// The maximum number of parts.
 const PARTS_MAX: u64 = 4096;
-/// The most threads that read.
+/// The maximum number of reader threads.
 const READERS_MAX: usize = 4;
 /// How many runs a thread may be ahead of the index.
 const RUNS_AHEAD: usize = 2;
@@ -58,10 +58,10 @@ impl Loaded {
     }
 }
 
-/// The range of a part as keys of rows. An empty start or end means none.
+/// The row keys of a part. An empty start or end is unbounded.
 type Part = Range<Vec<u8>>;
 /// What a reading thread sends: a run of its current part, or `None` at the end of the part.
-type Sent = Result<Option<Run>, Error>;
+type ReaderMessage = Result<Option<Run>, Error>;
 
 /// Builds the index of all records. Reads them in at most `count` parts, several at a time. Also
 /// returns the last main revision.
@@ -84,7 +84,7 @@ fn read_parts(storage: &Storage, count: i64) -> Result<(Index, i64), Error> {
             });
             received
         };
-        let received: Vec<Receiver<Sent>> = (0..readers).map(start).collect();
+        let received: Vec<Receiver<ReaderMessage>> = (0..readers).map(start).collect();
         for part in 0..parts.len() {
             let runs = &received[part % readers];
             while let Some(run) =
@@ -111,7 +111,7 @@ fn parts(last: i64, count: i64) -> Vec<Part> {
 }
 
 /// Reads a part and sends its runs. Breaks if the receiver is gone.
-fn read_part(storage: &Storage, part: &Part, runs: &SyncSender<Sent>) -> ControlFlow<()> {
+fn read_part(storage: &Storage, part: &Part, runs: &SyncSender<ReaderMessage>) -> ControlFlow<()> {
     let send = |sent| match runs.send(sent) {
         Ok(()) => ControlFlow::Continue(()),
         Err(_) => ControlFlow::Break(()),
@@ -247,12 +247,12 @@ mod tests {
     fn the_index_does_not_depend_on_the_number_of_parts() {
         let directory = tempfile::tempdir().unwrap();
         let storage = filled(directory.path(), None);
-        let (whole, last) = read_parts(&storage, 1).unwrap();
-        assert_eq!((whole.keys(), last), (50, 1999));
+        let (expected, last) = read_parts(&storage, 1).unwrap();
+        assert_eq!((expected.keys(), last), (50, 1999));
         for count in [2, 7, 1998, 5000] {
             let (index, last) = read_parts(&storage, count).unwrap();
             assert_eq!(last, 1999);
-            assert_eq!(states(&index), states(&whole), "{count} parts");
+            assert_eq!(states(&index), states(&expected), "{count} parts");
         }
     }
 

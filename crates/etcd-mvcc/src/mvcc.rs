@@ -18,7 +18,7 @@ use crate::store::Store;
 use crate::writer::Writer;
 use crate::{Error, Figures, KeyRange};
 
-/// How often a read of the current revision is tried again when it is compacted meanwhile.
+/// How often a read of the current revision is retried if a compaction overtakes it.
 const RETRIES_MAX: usize = 8;
 
 /// A multi-version store of keys, for readers. It is cheap to clone. All calls may block on
@@ -35,7 +35,7 @@ impl Mvcc {
     /// once, and a [`Compactor`] continues it.
     ///
     /// # Errors
-    /// `Damaged` if a row is no valid record, `Storage` if reading fails.
+    /// `Damaged` if a row is not a valid record, `Storage` if reading fails.
     pub fn open(storage: Storage) -> Result<(Mvcc, Writer), Error> {
         let store = Arc::new(Store::open(storage)?);
         Ok((Mvcc { store: Arc::clone(&store) }, Writer::new(store)))

@@ -8,8 +8,8 @@ use crate::Error;
 /// The number of helper threads in the whole process.
 static HELPERS: AtomicUsize = AtomicUsize::new(0);
 
-/// Reads all parts, and returns the results in any order. This thread is helped by one for each
-/// other processor, as far as these do not help with another read. So the number of threads stays
+/// Reads all parts, and returns the results in any order. The calling thread starts helper threads,
+/// of which the process has at most one per additional processor. So the number of threads stays
 /// bounded when there are many long reads at once.
 pub(crate) fn read_parts<P: Sync, T: Send>(
     parts: &[P],
@@ -32,7 +32,7 @@ pub(crate) fn read_parts<P: Sync, T: Send>(
     };
     scope(|scope| {
         let start = |_| {
-            let helper = Helper::acquire()?;
+            let helper = HelperPermit::acquire()?;
             let help = move || {
                 let _helper = helper;
                 work()
@@ -49,19 +49,19 @@ pub(crate) fn read_parts<P: Sync, T: Send>(
     })
 }
 
-/// One of the allowed helper threads, as long as it exists.
-struct Helper;
+/// The permit to run one helper thread. Dropping it releases the permit.
+struct HelperPermit;
 
-impl Helper {
-    /// `None` if there is a helper for every other processor.
-    fn acquire() -> Option<Helper> {
+impl HelperPermit {
+    /// Returns `None` if all permits are taken. There is one per additional processor.
+    fn acquire() -> Option<HelperPermit> {
         let limit = available_parallelism().map_or(0, |all| all.get() - 1);
         let more = |helpers: usize| (helpers < limit).then_some(helpers + 1);
-        HELPERS.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more).ok().map(|_| Helper)
+        HELPERS.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more).ok().map(|_| HelperPermit)
     }
 }
 
-impl Drop for Helper {
+impl Drop for HelperPermit {
     fn drop(&mut self) {
         HELPERS.fetch_sub(1, Ordering::Relaxed);
     }
@@ -89,7 +89,7 @@ mod tests {
     #[test]
     fn there_is_at_most_one_helper_for_each_other_processor() {
         let limit = available_parallelism().unwrap().get() - 1;
-        let helpers: Vec<_> = std::iter::from_fn(Helper::acquire).take(limit + 1).collect();
+        let helpers: Vec<_> = std::iter::from_fn(HelperPermit::acquire).take(limit + 1).collect();
         assert!(helpers.len() <= limit);
     }
 

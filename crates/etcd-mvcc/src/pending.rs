@@ -19,7 +19,7 @@ pub(crate) struct Pending {
     records: Vec<u8>,
 }
 
-/// An empty one, for readers of published revisions.
+/// An empty set of records, for readers of published revisions.
 pub(crate) static EMPTY: Pending = Pending { ends: Vec::new(), records: Vec::new() };
 
 impl Pending {

@@ -15,7 +15,7 @@ pub struct RangeQuery {
     pub range_end: Bytes,
     /// The main revision to read. Zero and less mean the current one.
     pub revision: i64,
-    /// The most key-values to return. Zero and less mean no limit.
+    /// The maximum number of key-values to return. Zero and less mean no limit.
     pub limit: i64,
     /// The direction in which to sort.
     pub sort_order: SortOrder,
@@ -89,9 +89,9 @@ pub struct RangeResult<K = Vec<Bytes>> {
 /// The key-values of a short or a long result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum KeyValues {
-    /// Each as an encoded `mvccpb.KeyValue`.
+    /// One encoded `mvccpb.KeyValue` per key.
     Records(Vec<Bytes>),
-    /// Many encoded in one buffer.
+    /// Encoded fields of a response, many per buffer.
     Fields(Fields),
 }
 
@@ -104,7 +104,7 @@ impl KeyValues {
         }
     }
 
-    /// Whether there is none.
+    /// Whether there are no key-values.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -128,7 +128,7 @@ impl RangeQuery {
         KeyRange::new(self.key.clone(), self.range_end.clone())
     }
 
-    /// The most key-values to return.
+    /// The maximum number of key-values to return.
     pub(crate) fn limit(&self) -> usize {
         match usize::try_from(self.limit) {
             Ok(0) | Err(_) => usize::MAX,
@@ -169,7 +169,7 @@ impl RangeQuery {
     }
 
     /// Whether the index has all that is needed, and no record has to be read.
-    pub(crate) fn is_answered_by_index(&self) -> bool {
+    pub(crate) fn is_index_only(&self) -> bool {
         self.content == Content::KeysOnly && self.sort_target != SortTarget::Value
     }
 }

@@ -76,7 +76,7 @@ impl Reader<'_> {
         let mut result = self.result(1);
         let admitted = query.admits(state.revision.main, state.create_revision);
         if query.content != Content::CountOnly && admitted {
-            let record = match query.is_answered_by_index() {
+            let record = match query.is_index_only() {
                 true => without_value(key, &state, &mut BytesMut::new()),
                 false => self.record_of(at, state.revision)?,
             };
@@ -93,7 +93,7 @@ impl Reader<'_> {
         limit: usize,
         query: &RangeQuery,
     ) -> Result<Vec<Bytes>, Error> {
-        if !query.is_answered_by_index() {
+        if !query.is_index_only() {
             let revisions = self.revisions(cursor, limit)?;
             return self.records(cursor.revision(), &revisions);
         }
@@ -112,7 +112,7 @@ impl Reader<'_> {
         limit: usize,
         query: &RangeQuery,
     ) -> Result<Fields, Error> {
-        if !query.is_answered_by_index() {
+        if !query.is_index_only() {
             let revisions = self.revisions(cursor, limit)?;
             return self.fields(cursor.revision(), revisions);
         }
@@ -149,7 +149,7 @@ impl Reader<'_> {
         let mut buffer = BytesMut::new();
         cursor.step(self.store, limit, |key, state| {
             if query.admits(state.revision.main, state.create_revision) {
-                let record = match query.is_answered_by_index() {
+                let record = match query.is_index_only() {
                     true => without_value(key, &state, &mut buffer),
                     false => Bytes::new(),
                 };
@@ -188,7 +188,7 @@ impl Reader<'_> {
 
     /// The key-values of the keys that were found.
     fn load(&self, at: i64, query: &RangeQuery, found: Vec<Found>) -> Result<Vec<Bytes>, Error> {
-        if query.is_answered_by_index() {
+        if query.is_index_only() {
             return Ok(found.into_iter().map(|found| found.record).collect());
         }
         let revisions: Vec<_> = found.iter().map(|found| found.state.revision).collect();
@@ -205,7 +205,7 @@ fn without_value(key: &[u8], state: &KeyState, buffer: &mut BytesMut) -> Bytes {
 
 /// Removes the values if they were loaded only to sort by them.
 fn strip(query: &RangeQuery, kvs: &mut [Bytes]) -> Result<(), Error> {
-    if query.content == Content::KeysOnly && !query.is_answered_by_index() {
+    if query.content == Content::KeysOnly && !query.is_index_only() {
         for kv in kvs {
             *kv = record::strip_value(&parse(Revision::default(), kv)?);
         }

@@ -13,8 +13,8 @@ const VERSION: u32 = 4;
 const VALUE: u32 = 5;
 const LEASE: u32 = 6;
 
-/// The most bytes of a record beside its key and value.
-const NUMBERS_BYTES: usize = 64;
+/// The maximum bytes of a record in addition to its key and value.
+const OVERHEAD_BYTES_MAX: usize = 64;
 
 /// A decoded record, borrowed from its bytes.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -72,7 +72,7 @@ fn skip(bytes: &mut &[u8], len: usize) -> Result<(), &'static str> {
 /// Appends an encoded record.
 pub(crate) fn encode(record: &Record<'_>, buffer: &mut Vec<u8>) {
     let Record { key, create_revision, mod_revision, version, value, lease } = *record;
-    buffer.reserve(key.len() + value.len() + NUMBERS_BYTES);
+    buffer.reserve(key.len() + value.len() + OVERHEAD_BYTES_MAX);
     encode_without_value(key, create_revision, mod_revision, version, buffer);
     encode_bytes(VALUE, value, buffer);
     encode_number(LEASE, lease, buffer);
@@ -194,12 +194,12 @@ mod tests {
     }
 
     #[test]
-    fn a_truncated_record_is_refused() {
+    fn a_truncated_record_is_rejected() {
         let bytes = put(&sample());
-        let whole = [5, 7, 9, 11, 16];
+        let field_ends = [5, 7, 9, 11, 16];
         for len in 0..bytes.len() {
             let parsed = Record::parse(&bytes[..len]);
-            assert_eq!(parsed.is_ok(), len == 0 || whole.contains(&len), "{len} bytes");
+            assert_eq!(parsed.is_ok(), len == 0 || field_ends.contains(&len), "{len} bytes");
         }
     }
 

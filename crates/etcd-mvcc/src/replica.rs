@@ -10,7 +10,7 @@ use crate::record::{self, Record};
 use crate::revision::{Kind, RecordKey};
 use crate::{Error, Revision};
 
-/// How far a copy of another store has got.
+/// The progress of a copy of another store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Replica {
     /// The revision of the last change. `sub` is 0 if a compaction has removed the change.
@@ -20,10 +20,10 @@ pub struct Replica {
 }
 
 impl Replica {
-    /// Reads how far the copy in `storage` has got. Does not read the whole copy.
+    /// Reads the progress of the copy in `storage`. Does not read the whole copy.
     ///
     /// # Errors
-    /// `Damaged` if a row is no valid record, `Storage` if reading fails.
+    /// `Damaged` if a row is not a valid record, `Storage` if reading fails.
     pub fn load(storage: &Storage) -> Result<Replica, Error> {
         let finished = compaction_revision(storage, FINISHED)?.unwrap_or(-1);
         let compact_revision = compaction_revision(storage, SCHEDULED)?.unwrap_or(-1).max(finished);

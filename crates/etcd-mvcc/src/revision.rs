@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn other_bytes_are_no_record_key() {
+    fn invalid_record_keys_are_rejected() {
         let key = RecordKey { revision: Revision { main: 2, sub: 0 }, kind: Kind::Tombstone };
         let good = key.encode();
         for wrong in [&good[..16], &[&good[..], b"t"].concat(), b"", &good[1..]] {

@@ -15,11 +15,11 @@ pub(crate) struct Job {
     pub(crate) history: JobHistory,
 }
 
-/// Whether all records that a compaction finds are still there.
+/// Whether storage still has all records that the previous compaction left.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum JobHistory {
-    /// Nothing was removed since the compaction before it.
-    Whole,
+    /// Nothing was removed since the previous compaction.
+    Complete,
     /// An earlier process started the compaction, and may have removed some records.
     Interrupted,
 }
@@ -28,7 +28,7 @@ pub(crate) enum JobHistory {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Pause {
     /// The job may continue.
-    Over,
+    Resumed,
     /// The job must not continue: the compactor stops, or the state was replaced.
     Abandoned,
 }
@@ -45,7 +45,7 @@ pub(crate) struct Schedule {
 
 #[derive(Default)]
 struct State {
-    /// The first one may be running.
+    /// The first job may be running.
     jobs: VecDeque<Job>,
     callbacks: Vec<(i64, OnCompacted)>,
     /// Incremented when the whole queue is replaced.
@@ -97,10 +97,10 @@ impl Schedule {
         let mut state = self.state.lock();
         let may_continue = |state: &State| !state.stopping && state.epoch == epoch;
         if !interval.is_zero() {
-            let may_pause = |state: &mut State| may_continue(state) && !state.is_behind();
+            let may_pause = |state: &mut State| may_continue(state) && !state.has_backlog();
             self.changed.wait_while_for(&mut state, may_pause, interval);
         }
-        if may_continue(&state) { Pause::Over } else { Pause::Abandoned }
+        if may_continue(&state) { Pause::Resumed } else { Pause::Abandoned }
     }
 
     /// Removes the first job, which was taken in `epoch` and is finished.
@@ -136,7 +136,7 @@ impl Schedule {
 impl State {
     /// Whether another job waits for the running one. Then the compactor makes no pauses: if
     /// clients write more than it removes, the store would grow without bound.
-    fn is_behind(&self) -> bool {
+    fn has_backlog(&self) -> bool {
         self.jobs.len() > 1
     }
 
@@ -173,10 +173,10 @@ mod tests {
     use super::*;
 
     fn job(revision: i64) -> Job {
-        Job { revision, previous: -1, history: JobHistory::Whole }
+        Job { revision, previous: -1, history: JobHistory::Complete }
     }
 
-    fn note(into: &Arc<AtomicI64>, number: i64) -> OnCompacted {
+    fn add_on_call(into: &Arc<AtomicI64>, number: i64) -> OnCompacted {
         let into = Arc::clone(into);
         Box::new(move || {
             into.fetch_add(number, Ordering::SeqCst);
@@ -187,12 +187,12 @@ mod tests {
     fn callbacks_are_called_when_all_jobs_up_to_their_revision_are_finished() {
         let schedule = Schedule::default();
         let called = Arc::new(AtomicI64::new(0));
-        schedule.on_compacted(5, note(&called, 1));
+        schedule.on_compacted(5, add_on_call(&called, 1));
         assert_eq!(called.load(Ordering::SeqCst), 1, "nothing is scheduled");
 
         schedule.push([job(5), job(9)]);
-        schedule.on_compacted(9, note(&called, 100));
-        schedule.on_compacted(5, note(&called, 10));
+        schedule.on_compacted(9, add_on_call(&called, 100));
+        schedule.on_compacted(5, add_on_call(&called, 10));
         let (first, epoch) = schedule.next().unwrap();
         assert_eq!(first, job(5));
         schedule.finish(epoch);
@@ -207,7 +207,7 @@ mod tests {
         let schedule = Schedule::default();
         schedule.push([job(5)]);
         let (_, epoch) = schedule.next().unwrap();
-        assert_eq!(schedule.pause(epoch, Duration::ZERO), Pause::Over);
+        assert_eq!(schedule.pause(epoch, Duration::ZERO), Pause::Resumed);
         schedule.replace(Some(job(7)));
         assert_eq!(schedule.pause(epoch, Duration::from_secs(3600)), Pause::Abandoned);
         schedule.finish(epoch);
@@ -226,10 +226,10 @@ mod tests {
         schedule.push([job(9)]);
         assert_eq!(
             thread.join().unwrap(),
-            Pause::Over,
+            Pause::Resumed,
             "the other job came before or during the pause"
         );
-        assert_eq!(schedule.pause(epoch, Duration::from_secs(3600)), Pause::Over);
+        assert_eq!(schedule.pause(epoch, Duration::from_secs(3600)), Pause::Resumed);
     }
 
     #[test]

@@ -93,7 +93,8 @@ impl Store {
         drop(index);
         drop(old);
         self.schedule.replace(job);
-        // Only now: until its job is replaced, a compaction of the old records can still add a hash.
+        // The cache is cleared last: until its job is replaced, a compaction of the old records can
+        // still add a hash.
         self.hashes.lock().clear();
         Ok(())
     }
@@ -110,7 +111,7 @@ impl Store {
     pub(crate) fn cache_hash(&self, hash: KeyValueHash, epoch: u64) -> Pause {
         let mut hashes = self.hashes.lock();
         let pause = self.schedule.pause(epoch, Duration::ZERO);
-        if pause == Pause::Over {
+        if pause == Pause::Resumed {
             hashes.insert(hash);
         }
         pause
@@ -137,14 +138,14 @@ mod tests {
 
     #[test]
     fn the_hash_of_replaced_records_is_not_cached() {
-        let home = tempfile::tempdir().expect("a folder");
-        let storage = Storage::open(home.path(), StorageOptions::default()).expect("a state");
+        let directory = tempfile::tempdir().expect("a directory");
+        let storage = Storage::open(directory.path(), StorageOptions::default()).expect("a state");
         let store = Store::open(storage.clone()).expect("a store");
         let hash = KeyValueHash { hash: 7, compact_revision: -1, hash_revision: 1 };
-        let job = Job { revision: 1, previous: -1, history: JobHistory::Whole };
+        let job = Job { revision: 1, previous: -1, history: JobHistory::Complete };
         store.schedule.push([job]);
         let (_, epoch) = store.schedule.try_next().expect("a job");
-        assert_eq!(store.cache_hash(hash, epoch), Pause::Over);
+        assert_eq!(store.cache_hash(hash, epoch), Pause::Resumed);
         assert_eq!(store.hashes.lock().get(1), Some(hash));
         store.reload(storage).expect("it is readable");
         assert_eq!(store.cache_hash(hash, epoch), Pause::Abandoned);

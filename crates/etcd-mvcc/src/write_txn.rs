@@ -62,7 +62,7 @@ pub struct DeleteOutcome {
     pub deleted: i64,
     /// The previous key-values in key order, if they were wanted.
     pub previous: Vec<Bytes>,
-    /// The deleted keys that had a lease, each after its lease, in key order.
+    /// The lease and the key of each deleted key that had a lease, in key order.
     pub detached: Vec<(i64, Bytes)>,
 }
 
@@ -126,7 +126,7 @@ impl WriteTxn<'_> {
     /// Executes a range query on the current state of the transaction: see [`Reader::range`].
     ///
     /// # Errors
-    /// As there.
+    /// See [`Reader::range`].
     pub fn range(&mut self, query: &RangeQuery) -> Result<RangeResult, Error> {
         self.operations.ranges += 1;
         self.reader().range(query)

@@ -75,7 +75,7 @@ impl Writer {
             return Err(Error::FutureRevision);
         }
         batch.put(Table::Meta, SCHEDULED, &Revision::first_of(revision).put_key());
-        let history = JobHistory::Whole;
+        let history = JobHistory::Complete;
         self.scheduled.push(Job { revision, previous: self.compacted, history });
         self.compacted = revision;
         Ok(())

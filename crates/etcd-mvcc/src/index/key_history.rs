@@ -223,7 +223,7 @@ impl KeyHistory {
 
     fn make_many(&mut self) -> &mut Changes {
         if let &mut KeyHistory::One { main, sub, create_revision, version, lease } = self {
-            // Few keys change more often between two compactions.
+            // Few keys change more than once between two compactions.
             let mut revisions = Vec::with_capacity(2);
             revisions.push(KeyRevision { main, sub, kind: Kind::Put });
             let tombstones = Vec::new();
@@ -310,7 +310,7 @@ mod tests {
     }
 
     /// The main revision, create revision and version at a revision.
-    fn seen(history: &KeyHistory, at: i64) -> Option<(i64, i64, i64)> {
+    fn state_at(history: &KeyHistory, at: i64) -> Option<(i64, i64, i64)> {
         history.at(at).map(|state| (state.revision.main, state.create_revision, state.version))
     }
 
@@ -334,14 +334,14 @@ mod tests {
             (8, 0, Change::Put { lease: 5 }),
             (9, 0, PUT),
         ]);
-        assert_eq!(seen(&history, 1), None);
-        assert_eq!(seen(&history, 2), Some((2, 2, 1)));
-        assert_eq!(seen(&history, 3), Some((2, 2, 1)));
-        assert_eq!(seen(&history, 5), Some((4, 2, 2)));
-        assert_eq!(seen(&history, 6), None);
-        assert_eq!(seen(&history, 7), None);
-        assert_eq!(seen(&history, 8), Some((8, 8, 1)));
-        assert_eq!(seen(&history, 100), Some((9, 8, 2)));
+        assert_eq!(state_at(&history, 1), None);
+        assert_eq!(state_at(&history, 2), Some((2, 2, 1)));
+        assert_eq!(state_at(&history, 3), Some((2, 2, 1)));
+        assert_eq!(state_at(&history, 5), Some((4, 2, 2)));
+        assert_eq!(state_at(&history, 6), None);
+        assert_eq!(state_at(&history, 7), None);
+        assert_eq!(state_at(&history, 8), Some((8, 8, 1)));
+        assert_eq!(state_at(&history, 100), Some((9, 8, 2)));
         assert_eq!(history.newest().unwrap().lease, Some(0));
         assert_eq!(history.at(8).unwrap().lease, None, "an older put's lease is in its record");
     }
@@ -349,16 +349,16 @@ mod tests {
     #[test]
     fn the_highest_sub_of_a_main_revision_wins() {
         let history = history_of(&[(2, 0, PUT), (3, 0, PUT), (3, 4, Change::Tombstone)]);
-        assert_eq!(seen(&history, 3), None);
-        assert_eq!(seen(&history, 2), Some((2, 2, 1)));
+        assert_eq!(state_at(&history, 3), None);
+        assert_eq!(state_at(&history, 2), Some((2, 2, 1)));
     }
 
     #[test]
     fn compaction_keeps_the_newest_change_at_its_revision() {
         let mut history = history_of(&[(2, 0, PUT), (4, 0, PUT), (6, 0, PUT), (8, 0, PUT)]);
         assert_eq!(dropped(&mut history, 6), (vec![2, 4], false));
-        assert_eq!(seen(&history, 6), Some((6, 2, 3)));
-        assert_eq!(seen(&history, 8), Some((8, 2, 4)));
+        assert_eq!(state_at(&history, 6), Some((6, 2, 3)));
+        assert_eq!(state_at(&history, 8), Some((8, 2, 4)));
         assert_eq!(dropped(&mut history, 7), (vec![], false));
         assert_eq!(dropped(&mut history, 20), (vec![6], false));
         assert!(matches!(history, KeyHistory::One { version: 4, create_revision: 2, .. }));
@@ -368,7 +368,7 @@ mod tests {
     fn compaction_keeps_a_tombstone_at_its_revision_until_the_next() {
         let mut history = history_of(&[(2, 0, PUT), (4, 0, Change::Tombstone)]);
         assert_eq!(dropped(&mut history, 4), (vec![2], false));
-        assert_eq!(seen(&history, 4), None);
+        assert_eq!(state_at(&history, 4), None);
         assert!(!history.is_live());
         assert_eq!(dropped(&mut history, 5), (vec![4], true));
     }
@@ -378,36 +378,36 @@ mod tests {
         let mut history =
             history_of(&[(2, 0, PUT), (3, 0, Change::Tombstone), (5, 0, PUT), (6, 0, PUT)]);
         assert_eq!(dropped(&mut history, 4), (vec![2, 3], false));
-        assert_eq!(seen(&history, 4), None);
-        assert_eq!(seen(&history, 5), Some((5, 5, 1)));
-        assert_eq!(seen(&history, 6), Some((6, 5, 2)));
+        assert_eq!(state_at(&history, 4), None);
+        assert_eq!(state_at(&history, 5), Some((5, 5, 1)));
+        assert_eq!(state_at(&history, 6), Some((6, 5, 2)));
     }
 
     #[test]
     fn a_put_after_a_kept_tombstone_starts_a_new_generation() {
         let mut history = history_of(&[(2, 0, PUT), (4, 0, Change::Tombstone), (7, 0, PUT)]);
         assert_eq!(dropped(&mut history, 4), (vec![2], false));
-        assert_eq!(seen(&history, 7), Some((7, 7, 1)));
+        assert_eq!(state_at(&history, 7), Some((7, 7, 1)));
         assert_eq!(dropped(&mut history, 7), (vec![4], false));
-        assert_eq!(seen(&history, 7), Some((7, 7, 1)));
+        assert_eq!(state_at(&history, 7), Some((7, 7, 1)));
     }
 
     #[test]
     fn a_key_deleted_and_put_by_one_transaction_survives_compaction_at_it() {
         let mut history = history_of(&[(2, 0, PUT), (3, 0, Change::Tombstone), (3, 1, PUT)]);
         assert_eq!(dropped(&mut history, 3), (vec![2], false));
-        assert_eq!(seen(&history, 3), Some((3, 3, 1)));
+        assert_eq!(state_at(&history, 3), Some((3, 3, 1)));
         assert_eq!(dropped(&mut history, 4), (vec![3], false));
-        assert_eq!(seen(&history, 4), Some((3, 3, 1)));
+        assert_eq!(state_at(&history, 4), Some((3, 3, 1)));
     }
 
     #[test]
     fn a_loaded_record_keeps_the_version_of_compacted_puts() {
         let load = Change::Load { create_revision: 2, version: 7, lease: 3 };
         let mut history = history_of(&[(9, 0, load)]);
-        assert_eq!(seen(&history, 9), Some((9, 2, 7)));
+        assert_eq!(state_at(&history, 9), Some((9, 2, 7)));
         assert_eq!(history.newest().unwrap().lease, Some(3));
         history.push(Revision { main: 10, sub: 0 }, PUT);
-        assert_eq!(seen(&history, 10), Some((10, 2, 8)));
+        assert_eq!(state_at(&history, 10), Some((10, 2, 8)));
     }
 }

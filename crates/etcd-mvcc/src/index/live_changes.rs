@@ -1,4 +1,4 @@
-//! The keys that were recently created or deleted, by which an older count of keys is computed.
+//! Recently created and deleted keys, from which the key count at an older revision is computed.
 //!
 //! The tree counts the keys that are live after all changes, published or not. A reader mostly asks
 //! for a slightly older revision: one without the applier's unpublished batch, or the one at which
@@ -33,7 +33,7 @@ pub(super) enum LiveChangeKind {
 }
 
 impl LiveChanges {
-    /// Nothing is known of the changes up to the main revision `main`.
+    /// An empty list that covers the changes after the main revision `main`.
     pub(super) fn starting_after(main: i64) -> LiveChanges {
         LiveChanges { changes: VecDeque::new(), complete_after: main }
     }

@@ -1,4 +1,4 @@
-//! The index against a simple model, with random changes.
+//! Tests the index against a simple model, with random changes.
 
 use std::collections::BTreeMap;
 
@@ -175,6 +175,6 @@ fn a_key_with_one_revision_costs_little_memory() {
         index.load(key.as_bytes(), Revision::first_of(2), Change::Put { lease: 0 });
     }
     let overhead = (index.tree.heap_bytes() - key_bytes) / count;
-    assert!(overhead <= 70, "{overhead} bytes a key beside the key itself");
+    assert!(overhead <= 70, "{overhead} bytes of overhead per key");
     assert_eq!(index.tree.check(), count);
 }

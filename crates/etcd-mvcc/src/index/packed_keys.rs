@@ -39,8 +39,8 @@ impl PackedKeys {
         let mut low = self.slots.partition_point(|slot| slot.head < head);
         let Some(last) = self.len().checked_sub(1) else { return Err(0) };
         // The heads are meaningless for a key that does not start with the common prefix. Any key
-        // of the list can tell whether it does. This one is compared next anyway, so it costs no
-        // other cache miss.
+        // of the list provides that prefix. The key at `low` is compared next anyway, so reading it
+        // causes no extra cache miss.
         let common = &self.get(low.min(last))[..prefix_len];
         match key[..key.len().min(prefix_len)].cmp(common) {
             Ordering::Less => return Err(0),
@@ -50,7 +50,7 @@ impl PackedKeys {
         if self.slots.get(low).is_none_or(|slot| slot.head != head) {
             return Err(low);
         }
-        // Few keys have the same head, unless they differ only far behind the common prefix.
+        // Few keys have the same head, unless they differ only long after the common prefix.
         let same_head = self.slots[low..].iter().take_while(|slot| slot.head == head).count();
         let mut high = low + same_head;
         while low < high {
@@ -191,16 +191,16 @@ fn offset(len: usize) -> u32 {
 pub(super) fn grow<T>(vec: &mut Vec<T>, extra: usize) {
     let wanted = vec.len() + extra;
     if vec.capacity() < wanted {
-        let whole = size_class(wanted * size_of::<T>()) / size_of::<T>();
-        vec.reserve_exact(whole - vec.len());
+        let rounded = size_class(wanted * size_of::<T>()) / size_of::<T>();
+        vec.reserve_exact(rounded - vec.len());
     }
 }
 
-/// The least size class of an allocator that holds so many bytes. There are four between two powers
-/// of two (jemalloc's documentation, "Size classes").
+/// The smallest size class of the allocator that holds `bytes`. There are four classes between two
+/// powers of two (jemalloc's documentation, "Size classes").
 fn size_class(bytes: usize) -> usize {
-    const LEAST_STEP: usize = 16;
-    let step = (bytes.next_power_of_two() / 8).max(LEAST_STEP);
+    const MIN_STEP: usize = 16;
+    let step = (bytes.next_power_of_two() / 8).max(MIN_STEP);
     bytes.next_multiple_of(step)
 }
 
@@ -220,7 +220,7 @@ mod tests {
     /// Searches for every key and for some absent ones, and compares with a binary search.
     fn check_search(sorted: &[Vec<u8>]) {
         let mut packed = PackedKeys::default();
-        // From the middle outwards, so that the common prefix shrinks on both sides.
+        // Insert from the middle outwards, so that the common prefix shrinks on both sides.
         let mut order: Vec<_> = (0..sorted.len()).collect();
         order.sort_by_key(|index| index.abs_diff(sorted.len() / 2));
         for index in order {

@@ -11,10 +11,11 @@ use super::packed_keys::{PackedKeys, grow};
 use crate::Revision;
 use crate::revision::Kind;
 
-/// The most keys of a leaf, and the most children of a branch. A node has one more right before it
-/// is split, which makes its vectors exactly as long as the allocator's size classes.
+/// The maximum number of keys of a leaf, and of children of a branch. A node has one more right
+/// before it is split, which makes its vectors exactly as long as the allocator's size classes.
 const FANOUT: usize = 63;
-/// A node with fewer is merged with a neighbour if the two have at most `MERGED_MAX` together.
+/// A node with fewer entries is merged with a neighbour if the two have at most `MERGED_MAX`
+/// together.
 const MERGE_BELOW: usize = FANOUT / 4;
 const MERGED_MAX: usize = FANOUT * 3 / 4;
 
@@ -48,8 +49,8 @@ struct Leaf {
 
 #[derive(Debug)]
 struct Branch {
-    /// Invariant: there is one fewer than children. All keys below child `i` are less than
-    /// separator `i`, and all keys below child `i + 1` are not.
+    /// Invariant: there is one separator fewer than there are children. All keys below child `i`
+    /// are less than separator `i`, and no key below child `i + 1` is.
     separators: PackedKeys,
     children: Vec<Node>,
     /// The number of live keys below each child.
@@ -436,7 +437,10 @@ fn check_node(node: &Node, low: Option<&[u8]>, high: Option<&[u8]>) -> (usize, u
                 live += live_below;
                 heights.push(height);
             }
-            assert!(heights.windows(2).all(|pair| pair[0] == pair[1]), "all leaves are level");
+            assert!(
+                heights.windows(2).all(|pair| pair[0] == pair[1]),
+                "all leaves have the same depth"
+            );
             (keys, live, heights[0] + 1)
         }
     }

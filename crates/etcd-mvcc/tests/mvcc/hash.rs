@@ -4,143 +4,143 @@ use etcd_mvcc::{Error, KeyValueHash, LeaseChange, Previous, PutArgs};
 
 use crate::support::*;
 
-fn check(bench: &Bench, revision: i64, hash: u32, compact_revision: i64, hash_revision: i64) {
+fn check(store: &TestStore, revision: i64, hash: u32, compact_revision: i64, hash_revision: i64) {
     let expected = KeyValueHash { hash, compact_revision, hash_revision };
-    assert_eq!(bench.mvcc.hash_kv(revision).unwrap(), expected);
+    assert_eq!(store.mvcc.hash_kv(revision).unwrap(), expected);
 }
 
-fn long_history() -> Bench {
-    let mut bench = Bench::new();
-    bench.put("foo", "bar");
-    bench.delete("foo", "");
+fn long_history() -> TestStore {
+    let mut store = TestStore::new();
+    store.put("foo", "bar");
+    store.delete("foo", "");
     for (key, value) in [("a", "1"), ("b", "2"), ("c", "3"), ("a", "4")] {
-        bench.put(key, value);
+        store.put(key, value);
     }
-    bench.txn(|txn| {
+    store.txn(|txn| {
         txn.put(put("a", "x")).unwrap();
         assert_eq!(txn.delete_range(span("a", "\0"), Previous::Ignored).unwrap().deleted, 3);
     });
-    bench.txn(|txn| {
+    store.txn(|txn| {
         let lease = LeaseChange::Set(0x4ee7_a201_b659_9619);
         txn.put(PutArgs { lease, ..put("lock/4ee7a201b6599619", "") }).unwrap();
     });
-    bench
+    store
 }
 
 #[test]
 fn hashes_equal_those_of_etcd_on_the_same_history() {
-    let mut bench = Bench::new();
-    check(&bench, 0, 1_084_519_789, -1, 1);
-    bench.put("foo", "bar");
-    check(&bench, 0, 3_305_255_506, -1, 2);
-    bench.delete("foo", "");
-    check(&bench, 0, 2_489_925_301, -1, 3);
-    check(&bench, 2, 3_305_255_506, -1, 2);
-    let mut bench = Bench::new();
-    bench.put("foo", "bar");
-    bench.put("foo", "bar2");
-    check(&bench, 0, 3_581_052_765, -1, 3);
+    let mut store = TestStore::new();
+    check(&store, 0, 1_084_519_789, -1, 1);
+    store.put("foo", "bar");
+    check(&store, 0, 3_305_255_506, -1, 2);
+    store.delete("foo", "");
+    check(&store, 0, 2_489_925_301, -1, 3);
+    check(&store, 2, 3_305_255_506, -1, 2);
+    let mut store = TestStore::new();
+    store.put("foo", "bar");
+    store.put("foo", "bar2");
+    check(&store, 0, 3_581_052_765, -1, 3);
 }
 
 #[test]
 fn hashes_after_a_compaction_equal_those_of_etcd() {
-    let mut bench = long_history();
-    bench.compact(6).unwrap();
+    let mut store = long_history();
+    store.compact(6).unwrap();
     for is_finished in [false, true] {
         if is_finished {
-            bench.run_compactions();
+            store.run_compactions();
         }
-        check(&bench, 7, 1_311_410_638, 6, 7);
-        check(&bench, 8, 1_179_139_755, 6, 8);
-        check(&bench, 9, 1_035_257_213, 6, 9);
-        check(&bench, 0, 1_035_257_213, 6, 9);
-        assert!(matches!(bench.mvcc.hash_kv(5), Err(Error::Compacted)));
-        assert!(matches!(bench.mvcc.hash_kv(10), Err(Error::FutureRevision)));
+        check(&store, 7, 1_311_410_638, 6, 7);
+        check(&store, 8, 1_179_139_755, 6, 8);
+        check(&store, 9, 1_035_257_213, 6, 9);
+        check(&store, 0, 1_035_257_213, 6, 9);
+        assert!(matches!(store.mvcc.hash_kv(5), Err(Error::Compacted)));
+        assert!(matches!(store.mvcc.hash_kv(10), Err(Error::FutureRevision)));
     }
 }
 
 #[test]
 fn a_compaction_caches_the_hash_of_the_records_before_it() {
-    let mut bench = long_history();
-    let before = bench.mvcc.hash_kv(6).unwrap();
-    bench.compact(6).unwrap();
-    let computed = bench.mvcc.hash_kv(6).unwrap();
+    let mut store = long_history();
+    let before = store.mvcc.hash_kv(6).unwrap();
+    store.compact(6).unwrap();
+    let computed = store.mvcc.hash_kv(6).unwrap();
     assert_eq!((computed.compact_revision, computed.hash_revision), (6, 6));
-    bench.run_compactions();
-    assert_eq!(bench.mvcc.hash_kv(6).unwrap(), before, "with the compact revision before");
+    store.run_compactions();
+    assert_eq!(store.mvcc.hash_kv(6).unwrap(), before, "it has the previous compact revision");
     assert_eq!(before.compact_revision, -1);
 
     // At 8 no key is live, so a client's hash covers all records that a compaction at 6 keeps. But
     // the compaction at 8 also keeps the tombstones at its own revision, so its hash skips the
     // older records.
-    check(&bench, 8, 1_179_139_755, 6, 8);
-    bench.compact(8).unwrap();
-    bench.compact(9).unwrap();
-    bench.run_compactions();
-    check(&bench, 8, 724_032_081, 6, 8);
-    assert_eq!(bench.mvcc.hash_kv(9).unwrap().compact_revision, 8);
+    check(&store, 8, 1_179_139_755, 6, 8);
+    store.compact(8).unwrap();
+    store.compact(9).unwrap();
+    store.run_compactions();
+    check(&store, 8, 724_032_081, 6, 8);
+    assert_eq!(store.mvcc.hash_kv(9).unwrap().compact_revision, 8);
 }
 
-/// As in etcd, a later request for 0, which means the current revision, returns that hash.
+/// As in etcd, a later request for 0, which means the current revision, returns the cached hash.
 #[test]
 fn a_compaction_at_zero_caches_its_hash_too() {
-    let mut bench = Bench::new();
-    bench.compact(0).unwrap();
-    bench.run_compactions();
-    bench.put("foo", "bar");
-    check(&bench, 0, 1_084_519_789, -1, 0);
-    check(&bench, 2, 3_305_255_506, 0, 2);
-    assert_eq!(bench.mvcc.hash_now().unwrap(), bench.mvcc.hash_kv(2).unwrap());
+    let mut store = TestStore::new();
+    store.compact(0).unwrap();
+    store.run_compactions();
+    store.put("foo", "bar");
+    check(&store, 0, 1_084_519_789, -1, 0);
+    check(&store, 2, 3_305_255_506, 0, 2);
+    assert_eq!(store.mvcc.hash_now().unwrap(), store.mvcc.hash_kv(2).unwrap());
 }
 
 #[test]
 fn a_key_deleted_and_put_again_by_one_transaction_is_not_kept_at_its_revision() {
-    let mut bench = Bench::new();
-    bench.put("a", "");
-    bench.put("c", "");
-    bench.txn(|txn| {
+    let mut store = TestStore::new();
+    store.put("a", "");
+    store.put("c", "");
+    store.txn(|txn| {
         assert_eq!(txn.delete_range(span("\0", "\0"), Previous::Ignored).unwrap().deleted, 2);
         txn.put(put("c", "")).unwrap();
     });
-    bench.compact(2).unwrap();
-    check(&bench, 0, 2_354_145_911, 2, 4);
-    let mut bench = Bench::new();
-    bench.put("a", "");
-    bench.compact(2).unwrap();
-    bench.txn(|txn| {
+    store.compact(2).unwrap();
+    check(&store, 0, 2_354_145_911, 2, 4);
+    let mut store = TestStore::new();
+    store.put("a", "");
+    store.compact(2).unwrap();
+    store.txn(|txn| {
         assert_eq!(txn.delete_range(span("\0", "\0"), Previous::Ignored).unwrap().deleted, 1);
         txn.put(put("a", "")).unwrap();
     });
-    check(&bench, 0, 2_108_271_305, 2, 3);
+    check(&store, 0, 2_108_271_305, 2, 3);
 }
 
 #[test]
 fn the_hash_of_an_interrupted_compaction_is_not_cached() {
-    let mut bench = long_history();
-    bench.compact(6).unwrap();
-    let bench = bench.restarted();
-    bench.run_compactions();
-    assert_eq!(bench.mvcc.hash_kv(6).unwrap().compact_revision, 6);
+    let mut store = long_history();
+    store.compact(6).unwrap();
+    let store = store.restarted();
+    store.run_compactions();
+    assert_eq!(store.mvcc.hash_kv(6).unwrap().compact_revision, 6);
 }
 
 #[test]
 fn ten_hashes_of_compactions_are_cached() {
-    let mut bench = Bench::new();
+    let mut store = TestStore::new();
     for value in 0..13 {
-        bench.put("k", &value.to_string());
+        store.put("k", &value.to_string());
     }
     for revision in 2..=13 {
-        bench.compact(revision).unwrap();
-        bench.run_compactions();
+        store.compact(revision).unwrap();
+        store.run_compactions();
     }
-    assert!(matches!(bench.mvcc.hash_kv(3), Err(Error::Compacted)));
-    assert_eq!(bench.mvcc.hash_kv(4).unwrap().compact_revision, 3);
-    assert_eq!(bench.mvcc.hash_kv(13).unwrap().compact_revision, 12);
+    assert!(matches!(store.mvcc.hash_kv(3), Err(Error::Compacted)));
+    assert_eq!(store.mvcc.hash_kv(4).unwrap().compact_revision, 3);
+    assert_eq!(store.mvcc.hash_kv(13).unwrap().compact_revision, 12);
 }
 
 #[test]
 fn a_negative_revision_covers_nothing() {
-    let mut bench = Bench::new();
-    bench.put("foo", "bar");
-    check(&bench, -4, 1_084_519_789, -1, -4);
+    let mut store = TestStore::new();
+    store.put("foo", "bar");
+    check(&store, -4, 1_084_519_789, -1, -4);
 }

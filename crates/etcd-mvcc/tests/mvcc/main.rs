@@ -1,4 +1,4 @@
-//! The store as its users see it.
+//! Tests of the store through its public API.
 
 #![allow(clippy::unwrap_used, reason = "a test that fails may panic")]
 

@@ -1,4 +1,4 @@
-//! The whole store against a simple model, with random changes and queries.
+//! Tests the whole store against a simple model, with random changes and queries.
 
 use std::collections::BTreeMap;
 
@@ -184,10 +184,10 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-fn apply_txns(bench: &mut Bench, model: &mut Model, txns: &[Vec<Change>]) {
+fn apply_txns(store: &mut TestStore, model: &mut Model, txns: &[Vec<Change>]) {
     let mut batch = Batch::new();
     for changes in txns {
-        let mut txn = bench.writer.begin(&mut batch);
+        let mut txn = store.writer.begin(&mut batch);
         let main = model.main + 1;
         let before = model.records.len();
         for change in changes {
@@ -237,11 +237,11 @@ fn apply_txns(bench: &mut Bench, model: &mut Model, txns: &[Vec<Change>]) {
         assert_eq!(outcome.revision, model.main);
         assert_eq!(outcome.events.len(), model.records.len() - before);
     }
-    bench.commit(batch);
+    store.commit(batch);
 }
 
-fn check_query(bench: &Bench, model: &Model, query: &RangeQuery) {
-    match (bench.range(query), model.range(query)) {
+fn check_query(store: &TestStore, model: &Model, query: &RangeQuery) {
+    match (store.range(query), model.range(query)) {
         (Ok(result), Ok((kvs, count, more))) => {
             let seen: Vec<_> = result.kvs.iter().map(decode).collect();
             assert_eq!((seen, result.count, result.more), (kvs, count, more), "{query:?}");
@@ -258,41 +258,42 @@ proptest! {
 
     #[test]
     fn the_store_agrees_with_the_list_of_its_records(steps in vec(step(), 1..30)) {
-        let mut bench = Bench::new();
+        let mut store = TestStore::new();
         let mut model = Model { main: 1, compacted: -1, ..Model::default() };
         for step in steps {
             match step {
-                Step::Batch(txns) => apply_txns(&mut bench, &mut model, &txns),
+                Step::Batch(txns) => apply_txns(&mut store, &mut model, &txns),
                 Step::Compact { share } => {
                     let revision = model.main * i64::from(share) / 255;
-                    let compacted = bench.compact(revision);
+                    let compacted = store.compact(revision);
                     prop_assert_eq!(compacted.is_ok(), revision > model.compacted);
                     model.compacted = model.compacted.max(revision);
                 }
                 Step::RunCompactions => {
-                    // Hashes do not depend on how far the compaction is, but the compaction leaves
-                    // one at its own revision that covers what it removed.
+                    // Hashes do not depend on the progress of a compaction. The exception is the
+                    // compact revision, where the compaction caches a hash that covers the removed
+                    // records.
                     let hashed = model.compacted.max(1) + 1..=model.main;
-                    let hashes = |bench: &Bench| {
-                        let hash = |revision| bench.mvcc.hash_kv(revision).unwrap();
+                    let hashes = |store: &TestStore| {
+                        let hash = |revision| store.mvcc.hash_kv(revision).unwrap();
                         hashed.clone().map(hash).collect::<Vec<_>>()
                     };
-                    let before = hashes(&bench);
-                    bench.run_compactions();
-                    prop_assert_eq!(hashes(&bench), before);
+                    let before = hashes(&store);
+                    store.run_compactions();
+                    prop_assert_eq!(hashes(&store), before);
                 }
-                Step::Restart => bench = bench.restarted(),
+                Step::Restart => store = store.restarted(),
                 Step::Query(queries) => for query in &queries {
-                    check_query(&bench, &model, query);
+                    check_query(&store, &model, query);
                 }
             }
-            prop_assert_eq!(bench.mvcc.revision(), model.main);
-            prop_assert_eq!(bench.mvcc.compact_revision(), model.compacted);
+            prop_assert_eq!(store.mvcc.revision(), model.main);
+            prop_assert_eq!(store.mvcc.compact_revision(), model.compacted);
         }
-        bench.run_compactions();
-        let bench = bench.restarted();
+        store.run_compactions();
+        let store = store.restarted();
         for revision in model.compacted.max(1)..=model.main {
-            check_query(&bench, &model, &RangeQuery { revision, ..all() });
+            check_query(&store, &model, &RangeQuery { revision, ..all() });
         }
     }
 }

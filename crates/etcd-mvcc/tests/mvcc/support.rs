@@ -1,4 +1,4 @@
-//! A store in a temporary directory, and short ways to use it.
+//! A store in a temporary directory, and helpers for tests.
 
 use bytes::Bytes;
 use etcd_mvcc::{
@@ -12,7 +12,7 @@ use prost::Message;
 use std::time::Duration;
 use tempfile::TempDir;
 
-pub(crate) struct Bench {
+pub(crate) struct TestStore {
     pub(crate) mvcc: Mvcc,
     pub(crate) writer: Writer,
     pub(crate) storage: Storage,
@@ -21,26 +21,26 @@ pub(crate) struct Bench {
     directory: TempDir,
 }
 
-impl Bench {
-    pub(crate) fn new() -> Bench {
-        Bench::open(TempDir::new().unwrap())
+impl TestStore {
+    pub(crate) fn new() -> TestStore {
+        TestStore::open(TempDir::new().unwrap())
     }
 
-    fn open(directory: TempDir) -> Bench {
+    fn open(directory: TempDir) -> TestStore {
         let storage = Storage::open(directory.path(), StorageOptions::default()).unwrap();
         let (mvcc, writer) = Mvcc::open(storage.clone()).unwrap();
-        Bench { mvcc, writer, storage, directory }
+        TestStore { mvcc, writer, storage, directory }
     }
 
     /// Stops cleanly and starts again from what is on disk.
-    pub(crate) fn restarted(self) -> Bench {
-        let Bench { mvcc, writer, storage, directory } = self;
+    pub(crate) fn restarted(self) -> TestStore {
+        let TestStore { mvcc, writer, storage, directory } = self;
         storage.flush().unwrap();
         drop((mvcc, writer, storage));
-        Bench::open(directory)
+        TestStore::open(directory)
     }
 
-    /// One transaction in a batch of its own.
+    /// Runs one transaction in a batch of its own.
     pub(crate) fn txn(&mut self, changes: impl FnOnce(&mut WriteTxn<'_>)) -> TxnOutcome {
         let mut batch = Batch::new();
         let mut txn = self.writer.begin(&mut batch);
@@ -77,7 +77,7 @@ impl Bench {
     }
 
     pub(crate) fn compactor(&self) -> Compactor {
-        self.mvcc.compactor(quick(Hashing::On))
+        self.mvcc.compactor(fast_compaction(Hashing::On))
     }
 
     /// Carries out all published compactions.
@@ -107,7 +107,7 @@ impl Bench {
     }
 }
 
-pub(crate) fn quick(hashing: Hashing) -> CompactorOptions {
+pub(crate) fn fast_compaction(hashing: Hashing) -> CompactorOptions {
     CompactorOptions { batch_limit: 3, sleep_interval: Duration::ZERO, hashing }
 }
 
@@ -155,21 +155,21 @@ pub(crate) fn text(bytes: &[u8]) -> String {
 
 /// A result in one line: `key=value …`, `+` if there are more, and the count.
 pub(crate) fn show(result: &RangeResult) -> String {
-    let mut words: Vec<_> = result
+    let mut parts: Vec<_> = result
         .kvs
         .iter()
         .map(decode)
         .map(|kv| format!("{}={}", text(&kv.key), text(&kv.value)))
         .collect();
     if result.more {
-        words.push("+".into());
+        parts.push("+".into());
     }
-    words.push(format!("of {}", result.count));
-    words.join(" ")
+    parts.push(format!("of {}", result.count));
+    parts.join(" ")
 }
 
 pub(crate) fn show_events(events: &[Event]) -> String {
-    let word = |event: &Event| {
+    let show_event = |event: &Event| {
         let kv = decode(&event.record);
         let value = match event.kind {
             etcd_mvcc::Kind::Put => format!("={}", text(&kv.value)),
@@ -178,7 +178,7 @@ pub(crate) fn show_events(events: &[Event]) -> String {
         assert_eq!(event.key, kv.key);
         format!("{}:{}{value}", event.revision, text(&event.key))
     };
-    events.iter().map(word).collect::<Vec<_>>().join(" ")
+    events.iter().map(show_event).collect::<Vec<_>>().join(" ")
 }
 
 pub(crate) fn hex(bytes: &[u8]) -> String {
