@@ -13,7 +13,7 @@ use crate::{
 /// A member as its gRPC services see it. Clones share its state.
 #[derive(Clone)]
 pub struct Api {
-    /// Takes proposals and read indexes.
+    /// Serves proposals and read index requests.
     pub raft: Raft<Reply>,
     /// The state that this member has applied.
     pub views: Views,
@@ -29,7 +29,7 @@ pub struct Api {
     pub authentication: Authentication,
     /// The state for leases that is not replicated.
     pub leases: Leases,
-    /// The options for changes of the members.
+    /// The options for membership changes.
     pub reconfiguration: Reconfiguration,
     /// Lets this member raise one alarm at a time.
     pub alarming: AlarmLock,
@@ -62,8 +62,8 @@ impl std::fmt::Debug for Api {
 }
 
 impl Api {
-    /// The header of a response at `revision`. Its term is that of the last applied entry, not Raft's
-    /// current one.
+    /// The header of a response at `revision`. Its term is that of the last applied entry, not
+    /// Raft's current one.
     pub(crate) fn header(&self, revision: i64) -> ResponseHeader {
         ResponseHeader {
             cluster_id: self.cluster_id.0,

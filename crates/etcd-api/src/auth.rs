@@ -1,4 +1,4 @@
-//! The service Auth: users, roles, permissions and tokens.
+//! The Auth service: users, roles, permissions and tokens.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::deadline::Deadline;
 use crate::encoded_command::EncodedCommand;
 use crate::{Api, Error};
 
-/// The most attempts to replace an earlier permission.
+/// The maximum number of attempts to replace an earlier permission.
 const MAX_REPLACEMENTS: usize = 4;
 
 /// Makes a command of a request.
@@ -25,8 +25,8 @@ macro_rules! command {
     };
 }
 
-/// Proposes every request, reads included. So a response has all changes committed before it, and the
-/// caller's rights are checked when the command is applied.
+/// Proposes every request, reads included. So a response has all changes committed before it, and
+/// the caller's rights are checked when the command is applied.
 pub(crate) struct AuthService {
     api: Arc<Api>,
 }
@@ -79,9 +79,9 @@ impl AuthService {
     /// Grants a permission, which replaces an earlier one on the same range.
     ///
     /// The command alone may leave the earlier permission beside the new one
-    /// ([`Store::grant_permission`]), and the user would keep a right that the administrator wants to take
-    /// away. In that case this revokes all permissions on the range and grants the new one again. A new rule
-    /// for the command itself would make members of different releases diverge.
+    /// ([`Store::grant_permission`]), and the user would keep a right that the administrator wants
+    /// to take away. In that case this revokes all permissions on the range and grants the new one
+    /// again. A new rule for the command itself would make members of different releases diverge.
     ///
     /// [`Store::grant_permission`]: etcd_auth::Store::grant_permission
     async fn grant(
@@ -100,8 +100,9 @@ impl AuthService {
             let (key, range_end) = (permission.key.clone(), permission.range_end.clone());
             let revoke = AuthRoleRevokePermissionRequest { role: name.clone(), key, range_end };
             let revoke = command!(auth_role_revoke_permission)(revoke);
-            // Both are proposed at once, in this order, and share a log entry. So no user lacks a right that
-            // it keeps. The revocation fails if another administrator was faster.
+            // Both commands are proposed at once, in this order, and share a log entry. So no user
+            // temporarily loses a right that the new permission grants. The revocation fails if
+            // another administrator was faster.
             let (_, granted) =
                 join(self.propose(caller, revoke), self.propose(caller, grant())).await;
             (_, header) = granted?;
@@ -193,8 +194,8 @@ impl Auth for AuthService {
         Ok(Response::new(AuthUserDeleteResponse { header }))
     }
 
-    /// Without a password the hash of the request is stored, as in etcd. If that is empty, the user has no
-    /// valid password.
+    /// Without a password the hash of the request is stored, as in etcd. If that is empty, the user
+    /// has no valid password.
     async fn user_change_password(
         &self,
         mut request: Request<AuthUserChangePasswordRequest>,

@@ -17,9 +17,9 @@ use tonic::{Code, Request, Status, Streaming};
 use crate::harness::{Harness, Start, get, put};
 use crate::{Authentication, AuthenticationOptions, Limits, keep_tokens_fresh, reap_tokens};
 
-const EMPTY: &str = "etcdserver: user name is empty";
+const USER_EMPTY: &str = "etcdserver: user name is empty";
 const DENIED: &str = "etcdserver: permission denied";
-const INVALID: &str = "etcdserver: invalid auth token";
+const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
 
 #[track_caller]
 fn check<T>(result: Result<T, Status>, code: Code, text: &str) {
@@ -27,22 +27,22 @@ fn check<T>(result: Result<T, Status>, code: Code, text: &str) {
     assert_eq!((status.code(), status.message()), (code, text));
 }
 
-fn by<T>(token: &str, message: T) -> Request<T> {
+fn with_token<T>(token: &str, message: T) -> Request<T> {
     let mut request = Request::new(message);
     request.metadata_mut().insert("token", token.parse().expect("ASCII"));
     request
 }
 
-/// A member with the users root and ann, who may read and write from a up to c, and the tokens of
-/// both. Every password is its user's name.
-struct Guarded {
+/// A member with authentication enabled, and the tokens of its users root and ann. Ann may read and
+/// write the keys from a up to c. Every password is its user's name.
+struct AuthFixture {
     harness: Harness,
     root: String,
     ann: String,
 }
 
-impl Guarded {
-    async fn start() -> Guarded {
+impl AuthFixture {
+    async fn start() -> AuthFixture {
         let harness = Harness::alone().await;
         for user in ["root", "ann"] {
             harness.add_user(user).await;
@@ -59,11 +59,11 @@ impl Guarded {
         harness.auth().auth_enable(AuthEnableRequest {}).await.expect("enabled");
         let root = harness.login("root").await.expect("root's password");
         let ann = harness.login("ann").await.expect("ann's password");
-        Guarded { harness, root, ann }
+        AuthFixture { harness, root, ann }
     }
 
-    async fn change_something(&self) {
-        let add = by(&self.root, AuthRoleAddRequest { name: "new".to_owned() });
+    async fn bump_auth_revision(&self) {
+        let add = with_token(&self.root, AuthRoleAddRequest { name: "new".to_owned() });
         self.harness.auth().role_add(add).await.expect("added");
     }
 }
@@ -94,7 +94,7 @@ fn grant_a_to_c() -> AuthRoleGrantPermissionRequest {
 
 #[tokio::test]
 async fn only_the_right_password_gets_a_token() {
-    let Guarded { harness, ann, .. } = Guarded::start().await;
+    let AuthFixture { harness, ann, .. } = AuthFixture::start().await;
     let (letters, index) = ann.split_once('.').expect("a simple token");
     assert_eq!(letters.len(), 16);
     assert_eq!(index, harness.views.applied().index.to_string());
@@ -129,58 +129,58 @@ async fn a_password_is_stored_as_its_hash_and_never_put_into_the_log() {
 
 #[tokio::test]
 async fn reads_and_writes_need_the_right_to_all_their_keys() {
-    let Guarded { harness, ann, .. } = Guarded::start().await;
-    check(harness.kv().put(put("a", "1")).await, Code::InvalidArgument, EMPTY);
-    check(harness.kv().range(get("a")).await, Code::InvalidArgument, EMPTY);
-    harness.kv().put(by(&ann, put("a", "1"))).await.expect("hers");
-    harness.kv().range(by(&ann, get("a"))).await.expect("hers");
-    check(harness.kv().put(by(&ann, put("c", "1"))).await, Code::PermissionDenied, DENIED);
+    let AuthFixture { harness, ann, .. } = AuthFixture::start().await;
+    check(harness.kv().put(put("a", "1")).await, Code::InvalidArgument, USER_EMPTY);
+    check(harness.kv().range(get("a")).await, Code::InvalidArgument, USER_EMPTY);
+    harness.kv().put(with_token(&ann, put("a", "1"))).await.expect("permitted");
+    harness.kv().range(with_token(&ann, get("a"))).await.expect("permitted");
+    check(harness.kv().put(with_token(&ann, put("c", "1"))).await, Code::PermissionDenied, DENIED);
     for serializable in [false, true] {
         let range = |range_end: &'static str| {
-            by(&ann, RangeRequest { range_end: range_end.into(), serializable, ..get("a") })
+            with_token(&ann, RangeRequest { range_end: range_end.into(), serializable, ..get("a") })
         };
-        harness.kv().range(range("c")).await.expect("hers");
+        harness.kv().range(range("c")).await.expect("permitted");
         check(harness.kv().range(range("c\0")).await, Code::PermissionDenied, DENIED);
         let stream = harness.kv().range_stream(range("c\0")).await;
         check(stream, Code::PermissionDenied, DENIED);
         let read = |key: &'static str| {
             let range = Operation::RequestRange(RangeRequest { serializable, ..get(key) });
             let success = vec![RequestOp { request: Some(range) }];
-            by(&ann, TxnRequest { success, ..Default::default() })
+            with_token(&ann, TxnRequest { success, ..Default::default() })
         };
-        harness.kv().txn(read("a")).await.expect("hers");
+        harness.kv().txn(read("a")).await.expect("permitted");
         check(harness.kv().txn(read("c")).await, Code::PermissionDenied, DENIED);
     }
 }
 
 /// etcd replaces only the first permission on a key.
 #[tokio::test]
-async fn a_lower_grant_replaces_a_higher_one_at_any_place_in_the_role() {
-    let Guarded { harness, root, ann } = Guarded::start().await;
-    let of = |perm_type: Type, key: String, range_end: &str| {
+async fn a_weaker_permission_replaces_a_stronger_one_at_any_position_in_the_role() {
+    let AuthFixture { harness, root, ann } = AuthFixture::start().await;
+    let permission_on = |perm_type: Type, key: String, range_end: &str| {
         let (key, range_end) = (key.into(), range_end.to_owned().into());
         Permission { perm_type: perm_type as i32, key, range_end }
     };
     let grant = async |permission: &Permission| {
         let (name, perm) = ("r".to_owned(), Some(permission.clone()));
-        let grant = by(&root, AuthRoleGrantPermissionRequest { name, perm });
+        let grant = with_token(&root, AuthRoleGrantPermissionRequest { name, perm });
         harness.auth().role_grant_permission(grant).await.expect("granted");
     };
     for number in 10..24 {
-        grant(&of(Type::Read, format!("k{number}"), "")).await;
+        grant(&permission_on(Type::Read, format!("k{number}"), "")).await;
     }
-    let key = of(Type::Readwrite, "x".to_owned(), "");
-    let raised = of(Type::Readwrite, "x".to_owned(), "y");
-    for permission in [&key, &of(Type::Read, "x".to_owned(), "y"), &raised] {
+    let key = permission_on(Type::Readwrite, "x".to_owned(), "");
+    let raised = permission_on(Type::Readwrite, "x".to_owned(), "y");
+    for permission in [&key, &permission_on(Type::Read, "x".to_owned(), "y"), &raised] {
         grant(permission).await;
     }
-    harness.kv().put(by(&ann, put("x1", "1"))).await.expect("hers");
-    let lowered = of(Type::Read, "x".to_owned(), "y");
+    harness.kv().put(with_token(&ann, put("x1", "1"))).await.expect("permitted");
+    let lowered = permission_on(Type::Read, "x".to_owned(), "y");
     grant(&lowered).await;
-    check(harness.kv().put(by(&ann, put("x1", "2"))).await, Code::PermissionDenied, DENIED);
-    harness.kv().range(by(&ann, get("x1"))).await.expect("still hers to read");
-    harness.kv().put(by(&ann, put("x", "2"))).await.expect("another permission");
-    let request = by(&root, AuthRoleGetRequest { role: "r".to_owned() });
+    check(harness.kv().put(with_token(&ann, put("x1", "2"))).await, Code::PermissionDenied, DENIED);
+    harness.kv().range(with_token(&ann, get("x1"))).await.expect("reading is still permitted");
+    harness.kv().put(with_token(&ann, put("x", "2"))).await.expect("another permission");
+    let request = with_token(&root, AuthRoleGetRequest { role: "r".to_owned() });
     let listed = harness.auth().role_get(request).await.expect("listed").into_inner().perm;
     assert_eq!(listed[listed.len() - 2..], [key, lowered]);
     assert_eq!(listed.len(), 1 + 14 + 2);
@@ -188,19 +188,19 @@ async fn a_lower_grant_replaces_a_higher_one_at_any_place_in_the_role() {
 
 #[tokio::test]
 async fn a_slow_range_stream_ends_when_roles_change() {
-    let guarded = Guarded::start().await;
-    let (harness, root, ann) = (&guarded.harness, &guarded.root, &guarded.ann);
+    let fixture = AuthFixture::start().await;
+    let (harness, root, ann) = (&fixture.harness, &fixture.root, &fixture.ann);
     for number in 0..200 {
         let large = PutRequest { value: vec![7; 100_000].into(), ..put("b", "") };
         let large = PutRequest { key: format!("b{number}").into(), ..large };
-        harness.kv().put(by(root, large)).await.expect("a put");
+        harness.kv().put(with_token(root, large)).await.expect("a put");
     }
     for sort_target in [0, 3] {
         let range = RangeRequest { range_end: "c".into(), sort_target, ..get("b") };
-        let stream = harness.kv().range_stream(by(ann, range)).await.expect("a stream");
+        let stream = harness.kv().range_stream(with_token(ann, range)).await.expect("a stream");
         let mut messages = stream.into_inner();
-        messages.message().await.expect("the first message").expect("one more");
-        guarded.change_something().await;
+        messages.message().await.expect("the first message").expect("an open stream");
+        fixture.bump_auth_revision().await;
         let mut queued = 0;
         let ended = loop {
             match messages.message().await {
@@ -210,61 +210,74 @@ async fn a_slow_range_stream_ends_when_roles_change() {
             }
         };
         assert_eq!(ended.message(), "etcdserver: revision of auth store is old");
-        // These were in the queue before the change.
+        // These messages were queued before the change.
         assert!(queued <= 3, "{queued} more messages");
-        let delete = by(root, AuthRoleDeleteRequest { role: "new".to_owned() });
+        let delete = with_token(root, AuthRoleDeleteRequest { role: "new".to_owned() });
         harness.auth().role_delete(delete).await.expect("deleted");
     }
 }
 
 #[tokio::test]
-async fn an_invalid_token_is_refused_even_where_none_is_needed() {
-    let Guarded { harness, ann, .. } = Guarded::start().await;
-    harness.kv().txn(TxnRequest::default()).await.expect("an empty txn is everybody's");
-    harness.auth().auth_status(AuthStatusRequest {}).await.expect("the status is everybody's");
+async fn an_invalid_token_is_rejected_even_where_none_is_needed() {
+    let AuthFixture { harness, ann, .. } = AuthFixture::start().await;
+    harness.kv().txn(TxnRequest::default()).await.expect("an empty txn needs no user");
+    harness.auth().auth_status(AuthStatusRequest {}).await.expect("the status needs no user");
     for bad in ["", "x", ".1", &ann[..ann.len() - 1], &format!("{ann}0.1")] {
-        let empty = by(bad, TxnRequest::default());
-        check(harness.kv().txn(empty).await, Code::Unauthenticated, INVALID);
-        let status = by(bad, AuthStatusRequest {});
-        check(harness.auth().auth_status(status).await, Code::Unauthenticated, INVALID);
+        let empty = with_token(bad, TxnRequest::default());
+        check(harness.kv().txn(empty).await, Code::Unauthenticated, INVALID_TOKEN);
+        let status = with_token(bad, AuthStatusRequest {});
+        check(harness.auth().auth_status(status).await, Code::Unauthenticated, INVALID_TOKEN);
     }
-    // Another member may have issued it at that index, so this one waits until the client's deadline.
-    let mut future = by("abcdefghijklmnop.999999", get("a"));
+    // Another member may have issued the token at that index, so this member waits until the
+    // client's deadline.
+    let mut future = with_token("abcdefghijklmnop.999999", get("a"));
     future.set_timeout(Duration::from_millis(50));
-    check(harness.kv().range(future).await, Code::Unauthenticated, INVALID);
+    check(harness.kv().range(future).await, Code::Unauthenticated, INVALID_TOKEN);
 }
 
 #[tokio::test]
 async fn a_token_outlives_other_changes_but_not_those_of_its_user() {
-    let guarded = Guarded::start().await;
-    guarded.change_something().await;
-    let Guarded { harness, root, ann } = guarded;
-    harness.kv().range(by(&ann, get("a"))).await.expect("simple tokens do not age by changes");
+    let fixture = AuthFixture::start().await;
+    fixture.bump_auth_revision().await;
+    let AuthFixture { harness, root, ann } = fixture;
+    harness.kv().range(with_token(&ann, get("a"))).await.expect("the simple token is still valid");
     let (name, password) = ("ann".to_owned(), "new".to_owned());
     let change = AuthUserChangePasswordRequest { name, password, ..Default::default() };
-    harness.auth().user_change_password(by(&root, change)).await.expect("changed");
-    check(harness.kv().range(by(&ann, get("a"))).await, Code::Unauthenticated, INVALID);
+    harness.auth().user_change_password(with_token(&root, change)).await.expect("changed");
+    check(
+        harness.kv().range(with_token(&ann, get("a"))).await,
+        Code::Unauthenticated,
+        INVALID_TOKEN,
+    );
     let again = harness.login_with("ann", "new").await.expect("the new password");
-    harness.kv().range(by(&again, get("a"))).await.expect("hers");
+    harness.kv().range(with_token(&again, get("a"))).await.expect("permitted");
     let delete = AuthUserDeleteRequest { name: "ann".to_owned() };
-    harness.auth().user_delete(by(&root, delete)).await.expect("deleted");
-    check(harness.kv().range(by(&again, get("a"))).await, Code::Unauthenticated, INVALID);
+    harness.auth().user_delete(with_token(&root, delete)).await.expect("deleted");
+    check(
+        harness.kv().range(with_token(&again, get("a"))).await,
+        Code::Unauthenticated,
+        INVALID_TOKEN,
+    );
 }
 
 #[tokio::test]
 async fn an_unused_token_expires() {
-    let Guarded { harness, root, .. } = Guarded::start().await;
+    let AuthFixture { harness, root, .. } = AuthFixture::start().await;
     harness.views.auth.tokens().set_ttl(Duration::from_millis(300));
     let ann = harness.login("ann").await.expect("ann's password");
-    harness.kv().range(by(&ann, get("a"))).await.expect("hers");
+    harness.kv().range(with_token(&ann, get("a"))).await.expect("permitted");
     tokio::time::sleep(Duration::from_millis(400)).await;
-    check(harness.kv().range(by(&ann, get("a"))).await, Code::Unauthenticated, INVALID);
+    check(
+        harness.kv().range(with_token(&ann, get("a"))).await,
+        Code::Unauthenticated,
+        INVALID_TOKEN,
+    );
     tokio::spawn(reap_tokens(harness.views.auth.clone()));
     let counted = || format!("{:?}", harness.views.auth.tokens());
     while counted() != "SimpleTokens { held: 2 }" {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    harness.kv().range(by(&root, get("a"))).await.expect("the first two live longer");
+    harness.kv().range(with_token(&root, get("a"))).await.expect("root's token has the longer TTL");
 }
 
 fn create(key: &'static str, range_end: &'static str) -> WatchRequest {
@@ -274,30 +287,30 @@ fn create(key: &'static str, range_end: &'static str) -> WatchRequest {
 }
 
 #[tokio::test]
-async fn a_watch_is_refused_on_its_stream() {
-    let Guarded { harness, ann, .. } = Guarded::start().await;
+async fn a_watch_is_rejected_on_its_stream() {
+    let AuthFixture { harness, ann, .. } = AuthFixture::start().await;
     let requests = [create("a", "c\0"), create("", "\0"), create("a", "c")];
-    let stream = harness.watch().watch(by(&ann, tokio_stream::iter(requests))).await;
+    let stream = harness.watch().watch(with_token(&ann, tokio_stream::iter(requests))).await;
     let mut responses = stream.expect("a stream").into_inner();
     for _ in 0..2 {
-        let response = responses.message().await.expect("a response").expect("one more");
+        let response = responses.message().await.expect("a response").expect("an open stream");
         assert!(response.created && response.canceled);
         assert_eq!(response.watch_id, -1);
         let reason = format!("rpc error: code = PermissionDenied desc = {DENIED}");
         assert_eq!(response.cancel_reason, reason);
     }
-    let response = responses.message().await.expect("a response").expect("one more");
+    let response = responses.message().await.expect("a response").expect("an open stream");
     assert!(response.created && !response.canceled);
     for (token, reason) in [
-        (None, format!("rpc error: code = InvalidArgument desc = {EMPTY}")),
-        (Some("x"), format!("rpc error: code = Unauthenticated desc = {INVALID}")),
+        (None, format!("rpc error: code = InvalidArgument desc = {USER_EMPTY}")),
+        (Some("x"), format!("rpc error: code = Unauthenticated desc = {INVALID_TOKEN}")),
     ] {
         let mut request = Request::new(tokio_stream::iter([create("a", "")]));
         if let Some(token) = token {
             request.metadata_mut().insert("token", token.parse().expect("ASCII"));
         }
         let mut responses = harness.watch().watch(request).await.expect("a stream").into_inner();
-        let response = responses.message().await.expect("a response").expect("one more");
+        let response = responses.message().await.expect("a response").expect("an open stream");
         assert_eq!(response.cancel_reason, reason);
     }
 }
@@ -309,42 +322,46 @@ async fn a_member_without_a_leader_for_longer_than_the_ttl_rejects_tokens_of_oth
     let tokens = harness.views.auth.tokens();
     tokens.set_ttl(Duration::from_millis(1));
     tokio::spawn(keep_tokens_fresh(harness.views.auth.clone(), harness.raft.clone()));
-    let takes = |index: u64| {
+    let accepts_token = |index: u64| {
         tokens.assign_elsewhere("ann", "a", index);
         format!("{tokens:?}") != "SimpleTokens { held: 0 }"
     };
     let mut index = 0;
-    while takes(index) {
+    while accepts_token(index) {
         index += 1;
         tokens.clear();
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
 
-/// A client's stream of watchers that are all permitted.
-struct Watching {
+/// A watch stream whose watchers were all created successfully.
+struct WatchClient {
     responses: Streaming<WatchResponse>,
 }
 
-impl Watching {
-    async fn start(guarded: &Guarded, token: Option<&str>, keys: &[&'static str]) -> Watching {
+impl WatchClient {
+    async fn start(
+        fixture: &AuthFixture,
+        token: Option<&str>,
+        keys: &[&'static str],
+    ) -> WatchClient {
         let requests: Vec<_> = keys.iter().map(|key| create(key, "")).collect();
         // The watchers go on when the requests end.
         let mut request = Request::new(tokio_stream::iter(requests));
         if let Some(token) = token {
             request.metadata_mut().insert("token", token.parse().expect("ASCII"));
         }
-        let responses = guarded.harness.watch().watch(request).await.expect("a stream");
-        let mut watching = Watching { responses: responses.into_inner() };
+        let responses = fixture.harness.watch().watch(request).await.expect("a stream");
+        let mut client = WatchClient { responses: responses.into_inner() };
         for id in 0..keys.len() as i64 {
-            let response = watching.next().await;
+            let response = client.next().await;
             assert!(response.created && !response.canceled && response.watch_id == id);
         }
-        watching
+        client
     }
 
     async fn next(&mut self) -> WatchResponse {
-        self.responses.message().await.expect("a response").expect("one more")
+        self.responses.message().await.expect("a response").expect("an open stream")
     }
 
     /// The watcher of the next response, which has one event.
@@ -364,70 +381,70 @@ impl Watching {
 
 #[tokio::test]
 async fn a_watcher_is_canceled_before_it_sends_an_event_without_the_right() {
-    let guarded = Guarded::start().await;
-    let (harness, root) = (&guarded.harness, &guarded.root);
+    let fixture = AuthFixture::start().await;
+    let (harness, root) = (&fixture.harness, &fixture.root);
     let perm =
         Some(Permission { perm_type: Type::Read as i32, key: "x".into(), ..Default::default() });
     let grant = AuthRoleGrantPermissionRequest { name: "r".to_owned(), perm };
-    harness.auth().role_grant_permission(by(root, grant)).await.expect("granted");
-    let write = async |key| harness.kv().put(by(root, put(key, "1"))).await.expect("a put");
-    let mut watching = Watching::start(&guarded, Some(&guarded.ann), &["a", "x"]).await;
+    harness.auth().role_grant_permission(with_token(root, grant)).await.expect("granted");
+    let write = async |key| harness.kv().put(with_token(root, put(key, "1"))).await.expect("a put");
+    let mut client = WatchClient::start(&fixture, Some(&fixture.ann), &["a", "x"]).await;
     // The watcher keeps its right when the token expires.
     harness.views.auth.tokens().forget_user("ann");
-    guarded.change_something().await;
+    fixture.bump_auth_revision().await;
     write("x").await;
-    assert_eq!(watching.event().await, 1);
+    assert_eq!(client.event().await, 1);
     let revoke = AuthRoleRevokePermissionRequest {
         role: "r".to_owned(),
         key: "x".into(),
         range_end: "".into(),
     };
-    harness.auth().role_revoke_permission(by(root, revoke)).await.expect("revoked");
+    harness.auth().role_revoke_permission(with_token(root, revoke)).await.expect("revoked");
     write("x").await;
-    let reason = format!("rpc error: code = Unauthenticated desc = {INVALID}");
-    assert_eq!(watching.canceled().await, (1, reason));
+    let reason = format!("rpc error: code = Unauthenticated desc = {INVALID_TOKEN}");
+    assert_eq!(client.canceled().await, (1, reason));
     write("a").await;
-    assert_eq!(watching.event().await, 0, "the other watcher goes on");
+    assert_eq!(client.event().await, 0, "the other watcher goes on");
 }
 
 #[tokio::test]
-async fn a_watcher_is_canceled_with_the_reason_that_refuses_a_new_one() {
-    let guarded = Guarded::start().await;
-    let (harness, root) = (&guarded.harness, &guarded.root);
-    let write = async |key| harness.kv().put(by(root, put(key, "1"))).await.expect("a put");
-    let mut watching = Watching::start(&guarded, Some(&guarded.ann), &["a"]).await;
+async fn a_watcher_is_canceled_with_the_reason_that_rejects_a_new_one() {
+    let fixture = AuthFixture::start().await;
+    let (harness, root) = (&fixture.harness, &fixture.root);
+    let write = async |key| harness.kv().put(with_token(root, put(key, "1"))).await.expect("a put");
+    let mut client = WatchClient::start(&fixture, Some(&fixture.ann), &["a"]).await;
     let revoke = AuthUserRevokeRoleRequest { name: "ann".to_owned(), role: "r".to_owned() };
-    harness.auth().user_revoke_role(by(root, revoke)).await.expect("revoked");
+    harness.auth().user_revoke_role(with_token(root, revoke)).await.expect("revoked");
     write("a").await;
     let denied = format!("rpc error: code = PermissionDenied desc = {DENIED}");
-    assert_eq!(watching.canceled().await, (0, denied));
+    assert_eq!(client.canceled().await, (0, denied));
 
     let grant = AuthUserGrantRoleRequest { user: "ann".to_owned(), role: "r".to_owned() };
-    harness.auth().user_grant_role(by(root, grant)).await.expect("granted");
-    let mut watching = Watching::start(&guarded, Some(&guarded.ann), &["a"]).await;
+    harness.auth().user_grant_role(with_token(root, grant)).await.expect("granted");
+    let mut client = WatchClient::start(&fixture, Some(&fixture.ann), &["a"]).await;
     let (name, password) = ("ann".to_owned(), "new".to_owned());
     let change = AuthUserChangePasswordRequest { name, password, ..Default::default() };
-    harness.auth().user_change_password(by(root, change)).await.expect("changed");
+    harness.auth().user_change_password(with_token(root, change)).await.expect("changed");
     write("a").await;
-    let invalid = format!("rpc error: code = Unauthenticated desc = {INVALID}");
-    assert_eq!(watching.canceled().await, (0, invalid));
+    let invalid = format!("rpc error: code = Unauthenticated desc = {INVALID_TOKEN}");
+    assert_eq!(client.canceled().await, (0, invalid));
 
-    harness.auth().auth_disable(by(root, AuthDisableRequest {})).await.expect("disabled");
-    let mut watching = Watching::start(&guarded, None, &["a"]).await;
+    harness.auth().auth_disable(with_token(root, AuthDisableRequest {})).await.expect("disabled");
+    let mut client = WatchClient::start(&fixture, None, &["a"]).await;
     harness.auth().auth_enable(AuthEnableRequest {}).await.expect("enabled");
     let root = harness.login("root").await.expect("root's password");
-    harness.kv().put(by(&root, put("a", "1"))).await.expect("a put");
-    let empty = format!("rpc error: code = InvalidArgument desc = {EMPTY}");
-    assert_eq!(watching.canceled().await, (0, empty));
+    harness.kv().put(with_token(&root, put("a", "1"))).await.expect("a put");
+    let empty = format!("rpc error: code = InvalidArgument desc = {USER_EMPTY}");
+    assert_eq!(client.canceled().await, (0, empty));
 }
 
 #[tokio::test]
 async fn a_denied_write_is_in_the_log_and_changes_nothing() {
-    let Guarded { harness, ann, .. } = Guarded::start().await;
+    let AuthFixture { harness, ann, .. } = AuthFixture::start().await;
     let (applied, revision) = (harness.views.applied().index, harness.views.mvcc.revision());
-    check(harness.kv().put(by(&ann, put("c", "1"))).await, Code::PermissionDenied, DENIED);
+    check(harness.kv().put(with_token(&ann, put("c", "1"))).await, Code::PermissionDenied, DENIED);
     assert_eq!(harness.views.applied().index, applied + 1);
-    let compaction = by(&ann, CompactionRequest { revision: 1, physical: false });
+    let compaction = with_token(&ann, CompactionRequest { revision: 1, physical: false });
     check(harness.kv().compact(compaction).await, Code::PermissionDenied, DENIED);
     assert_eq!(harness.views.applied().index, applied + 1, "it is refused before the proposal");
     assert_eq!(harness.views.mvcc.revision(), revision);
@@ -435,29 +452,29 @@ async fn a_denied_write_is_in_the_log_and_changes_nothing() {
 
 #[tokio::test]
 async fn observing_an_election_without_the_right_ends_without_an_error() {
-    let Guarded { harness, root, ann } = Guarded::start().await;
+    let AuthFixture { harness, root, ann } = AuthFixture::start().await;
     let mut elections = ElectionClient::new(harness.router.clone());
-    harness.kv().put(by(&root, put("vote/1", "one"))).await.expect("written");
+    harness.kv().put(with_token(&root, put("vote/1", "one"))).await.expect("written");
     let request = LeaderRequest { name: "vote".into() };
-    let stream = elections.observe(by(&root, request.clone())).await.expect("a stream");
+    let stream = elections.observe(with_token(&root, request.clone())).await.expect("a stream");
     let leader = stream.into_inner().message().await.expect("no error").expect("a leader");
     assert_eq!(leader.kv.expect("a key-value").value, "one");
-    let stream = elections.observe(by(&ann, request)).await.expect("a stream");
+    let stream = elections.observe(with_token(&ann, request)).await.expect("a stream");
     assert_eq!(stream.into_inner().message().await.expect("no error"), None);
 }
 
 #[tokio::test]
 async fn an_observation_ends_with_the_right_to_see_the_election() {
-    let Guarded { harness, root, ann } = Guarded::start().await;
-    let write = async |value| harness.kv().put(by(&root, put("a/1", value))).await;
+    let AuthFixture { harness, root, ann } = AuthFixture::start().await;
+    let write = async |value| harness.kv().put(with_token(&root, put("a/1", value))).await;
     write("one").await.expect("written");
-    let request = by(&ann, LeaderRequest { name: "a".into() });
+    let request = with_token(&ann, LeaderRequest { name: "a".into() });
     let stream = ElectionClient::new(harness.router.clone()).observe(request).await;
     let mut leaders = stream.expect("a stream").into_inner();
     let leader = leaders.message().await.expect("no error").expect("a leader");
     assert_eq!(leader.kv.expect("a key-value").value, "one");
     let revoke = AuthUserRevokeRoleRequest { name: "ann".to_owned(), role: "r".to_owned() };
-    harness.auth().user_revoke_role(by(&root, revoke)).await.expect("revoked");
+    harness.auth().user_revoke_role(with_token(&root, revoke)).await.expect("revoked");
     write("two").await.expect("written");
     assert_eq!(leaders.message().await.expect("no error"), None);
 }
@@ -465,8 +482,8 @@ async fn an_observation_ends_with_the_right_to_see_the_election() {
 #[tokio::test]
 async fn while_authentication_is_disabled_tokens_are_ignored() {
     let harness = Harness::alone().await;
-    harness.kv().put(by("x", put("a", "1"))).await.expect("a put");
-    harness.kv().range(by("x", get("a"))).await.expect("a range");
+    harness.kv().put(with_token("x", put("a", "1"))).await.expect("a put");
+    harness.kv().range(with_token("x", get("a"))).await.expect("a range");
     let refused = harness.login("ann").await;
     let text = "etcdserver: authentication is not enabled";
     check(refused, Code::FailedPrecondition, text);
@@ -477,22 +494,22 @@ async fn the_number_of_passwords_hashed_at_once_is_limited() {
     let (tokens, bcrypt_cost, by_certificate) = (TokenKind::None, 4, false);
     let options = AuthenticationOptions { tokens, bcrypt_cost, by_certificate };
     let authentication = Authentication::new(options);
-    let most = std::thread::available_parallelism().map_or(1, |threads| threads.get() / 2).max(1);
-    let (running, most_seen) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
-    let works = (0..20).map(|_| {
-        let (authentication, running, most_seen) =
-            (authentication.clone(), running.clone(), most_seen.clone());
+    let limit = std::thread::available_parallelism().map_or(1, |threads| threads.get() / 2).max(1);
+    let (running, max_running) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+    let tasks = (0..20).map(|_| {
+        let (authentication, running, max_running) =
+            (authentication.clone(), running.clone(), max_running.clone());
         tokio::spawn(async move {
             let work = move || {
-                most_seen.fetch_max(running.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
+                max_running.fetch_max(running.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
                 std::thread::sleep(Duration::from_millis(5));
                 running.fetch_sub(1, Ordering::SeqCst);
             };
             authentication.work(work).await.expect("done");
         })
     });
-    for work in works.collect::<Vec<_>>() {
+    for work in tasks.collect::<Vec<_>>() {
         work.await.expect("no panic");
     }
-    assert!((1..=most).contains(&most_seen.load(Ordering::SeqCst)));
+    assert!((1..=limit).contains(&max_running.load(Ordering::SeqCst)));
 }

@@ -27,7 +27,8 @@ pub struct AuthenticationOptions {
     pub tokens: TokenKind,
     /// The cost of hashing a password, 4 to 31 (`--bcrypt-cost`).
     pub bcrypt_cost: u32,
-    /// Whether a client without a token is the user that its certificate names (`--client-cert-auth`).
+    /// Whether a client without a token is the user that its certificate names
+    /// (`--client-cert-auth`).
     pub by_certificate: bool,
 }
 
@@ -45,7 +46,8 @@ struct Shared {
 }
 
 impl Authentication {
-    /// Lets passwords use half of the processors, so that many logins do not starve other requests.
+    /// Limits password hashing to half of the processors, so that many logins do not starve other
+    /// requests.
     pub fn new(options: AuthenticationOptions) -> Authentication {
         let threads = available_parallelism().map_or(1, |threads| threads.get() / 2).max(1);
         let hashing = Arc::new(Semaphore::new(threads));
@@ -71,8 +73,8 @@ impl Authentication {
         self.work(move || password::fits(&password, &hash)).await
     }
 
-    /// Runs long work on a blocking thread, within the limit for passwords. If the client leaves while it
-    /// waits, the work does not run.
+    /// Runs long work on a blocking thread, within the limit for passwords. If the client leaves
+    /// while it waits, the work does not run.
     pub(crate) async fn work<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -88,8 +90,8 @@ impl Authentication {
     }
 }
 
-/// Rejects simple tokens while this member may have missed their expiry: after it had no leader for longer
-/// than an unused token lives, and until it has caught up. Runs until the member stops.
+/// Rejects simple tokens while this member may have missed their expiry: after it had no leader for
+/// longer than an unused token lives, and until it has caught up. Runs until the member stops.
 pub async fn keep_tokens_fresh(auth: Auth, raft: Raft<Reply>) {
     loop {
         raft.leader_lost().await;
@@ -102,7 +104,8 @@ pub async fn keep_tokens_fresh(auth: Auth, raft: Raft<Reply>) {
     }
 }
 
-/// Waits until this member has applied all committed entries. Never completes once the member stops.
+/// Waits until this member has applied all committed entries. Never completes once the member
+/// stops.
 async fn caught_up(raft: &Raft<Reply>) {
     while let Err(error) = raft.wait_for_read_index(Instant::now() + READ_INDEX_TIMEOUT).await {
         if error == ReadError::Stopped {

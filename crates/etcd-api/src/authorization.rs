@@ -1,4 +1,4 @@
-//! Authorization: which user a caller is, and whether it may do what it asks for.
+//! Authorization: identifies the user of a request, and checks its permissions.
 
 use etcd_apply::{Refusal, Views};
 use etcd_auth::{Identity, SimpleTokens, TokenKind};
@@ -9,11 +9,11 @@ use crate::deadline::Deadline;
 use crate::{Api, Error};
 
 impl Api {
-    /// The user that a caller has authenticated as. It is nobody without a token or certificate, and while
-    /// authentication is disabled.
+    /// The user that a caller has authenticated as. It is nobody without a token or certificate,
+    /// and while authentication is disabled.
     ///
     /// # Errors
-    /// The token is invalid, also if the caller has a certificate.
+    /// The token is invalid. A certificate does not make up for that.
     pub(crate) async fn identify(
         &self,
         caller: &Caller,
@@ -25,7 +25,8 @@ impl Api {
         if let Some(token) = caller.token() {
             return match self.authentication.tokens() {
                 TokenKind::None => Err(Error::InvalidAuthToken),
-                // Boxed, since most calls have no simple token, and it would make the future of all larger.
+                // Boxed, because this future would enlarge that of every call, and most calls have
+                // no simple token.
                 TokenKind::Simple => Box::pin(self.identify_simple(token, deadline)).await,
                 TokenKind::Jwt(jwt) => Ok(jwt.verify(token)?),
             };
@@ -39,8 +40,8 @@ impl Api {
         Ok(Identity::nobody())
     }
 
-    /// A client may use a token on this member before the command that issues it is applied here. So this
-    /// waits for the index that the token names.
+    /// A client may use a token on this member before the command that issues it is applied here.
+    /// So this waits for the index that the token names.
     async fn identify_simple(&self, token: &str, deadline: Deadline) -> Result<Identity, Error> {
         let index = SimpleTokens::index(token).ok_or(Error::InvalidAuthToken)?;
         if self.views.applied().index < index {
@@ -49,14 +50,15 @@ impl Api {
                 ReadError::TimedOut | ReadError::LeaderChanged => Error::InvalidAuthToken,
             })?;
         }
-        // The revision is read first: after a change in between the identity is outdated, and refused.
+        // The revision is read first. If the auth store changes between the two reads, the identity
+        // is outdated and is rejected.
         let revision = self.views.auth.store().revision();
         let user = self.views.auth.tokens().user(token).ok_or(Error::InvalidAuthToken)?;
         Ok(Identity { user: user.as_ref().to_owned(), revision })
     }
 
-    /// Checks whether a caller may do something, and returns its identity. Before the result of a read is
-    /// returned to the caller, [`Api::check_unchanged`] has to be called.
+    /// Checks whether a caller may do something, and returns its identity. Before the result of a
+    /// read is returned to the caller, [`Api::check_unchanged`] has to be called.
     pub(crate) async fn permit(
         &self,
         caller: &Caller,
@@ -91,7 +93,7 @@ impl Api {
         self.permit(caller, deadline, Views::check_admin).await.map(drop)
     }
 
-    /// Checks whether a caller is any user.
+    /// Checks that a caller is authenticated, as any user.
     pub(crate) async fn permit_any_user(
         &self,
         caller: &Caller,

@@ -27,10 +27,10 @@ pub enum Retention {
 /// Compacts revisions that are older than `retention`, whenever this member leads. Runs until it is
 /// dropped.
 ///
-/// The intervals are etcd's. To retain a number of revisions, it compacts every five minutes. To retain a
-/// period, it samples the current revision ten times per period, or ten times an hour for longer ones. The
-/// first compaction comes one period after the start, the next ones every period, or every hour for longer
-/// ones. Each compacts up to the oldest sample.
+/// The intervals are etcd's. To retain a number of revisions, it compacts every five minutes. To
+/// retain a period, it samples the current revision ten times per period, or ten times an hour for
+/// longer ones. The first compaction comes one period after the start, the next ones every period,
+/// or every hour for longer ones. Each compacts up to the oldest sample.
 pub async fn auto_compact(api: Api, retention: Retention) {
     let mut schedule = Schedule::new(retention, Instant::now());
     let mut next = Instant::now();
@@ -63,8 +63,8 @@ impl Api {
 /// When to compact, and up to which revision.
 struct Schedule {
     retention: Retention,
-    /// The current revision at the last samples, oldest first. The first one is as old as the period that
-    /// is retained.
+    /// The current revision at the last samples, oldest first. The first one is as old as the
+    /// period that is retained.
     samples: VecDeque<i64>,
     /// The time of the last compaction, or of the start.
     last: Instant,
@@ -127,8 +127,8 @@ mod tests {
 
     const MINUTE: Duration = Duration::from_secs(60);
 
-    /// Simulates a store that gains `growth` revisions between two samples. Returns the minute and the
-    /// revision of each compaction.
+    /// Simulates a store that gains `growth` revisions between two samples. Returns the minute and
+    /// the revision of each compaction.
     fn compactions(retention: Retention, time: Duration, growth: i64) -> Vec<(u64, i64)> {
         let start = Instant::now();
         let mut schedule = Schedule::new(retention, start);

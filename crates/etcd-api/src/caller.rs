@@ -28,8 +28,8 @@ impl Caller {
         (Caller { metadata, extensions }, message)
     }
 
-    /// The caller of a request that another member forwards. Only the token identifies it: the connection, with
-    /// its certificate, is the other member's.
+    /// The caller of a request that another member forwards. Only the token identifies it: the
+    /// connection, with its certificate, is the other member's.
     pub(crate) fn forwarded(token: Option<MetadataValue<Ascii>>) -> Caller {
         let mut metadata = MetadataMap::new();
         if let Some(token) = token {
@@ -58,15 +58,16 @@ impl Caller {
         self.extensions.get::<Connection>()
     }
 
-    /// The first token, valid or not. One that is not text is returned as an empty one, which is invalid.
+    /// The first token, valid or not. A token that is not text is returned as an empty string,
+    /// which is invalid.
     pub(crate) fn token(&self) -> Option<&str> {
         let value = self.metadata.get(TOKEN).or_else(|| self.metadata.get(AUTHORIZATION))?;
         let token = value.to_str().unwrap_or_default();
         Some(token.strip_prefix(BEARER).unwrap_or(token))
     }
 
-    /// The common name of the client's certificate, or an empty string if the certificate has none. `None`
-    /// for requests from a JSON gateway, whose certificate is not the client's.
+    /// The common name of the client's certificate, or an empty string if the certificate has none.
+    /// `None` for requests from a JSON gateway, whose certificate is not the client's.
     pub(crate) fn certificate_name(&self) -> Option<&str> {
         if self.metadata.contains_key(GATEWAY_ACCEPT) {
             return None;
@@ -83,7 +84,7 @@ mod tests {
     fn token(metadata: &[(&'static str, &str)]) -> Option<String> {
         let mut request = Request::new(());
         for (key, value) in metadata {
-            request.metadata_mut().append(*key, value.parse().expect("visible"));
+            request.metadata_mut().append(*key, value.parse().expect("ASCII"));
         }
         Caller::split(request).0.token().map(str::to_owned)
     }

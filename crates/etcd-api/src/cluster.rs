@@ -1,4 +1,4 @@
-//! The service Cluster.
+//! The Cluster service.
 
 use std::sync::Arc;
 

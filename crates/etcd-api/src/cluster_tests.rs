@@ -1,4 +1,4 @@
-//! Tests of the service Cluster.
+//! Tests of the Cluster service.
 
 use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::{
@@ -12,7 +12,7 @@ use crate::harness::{Harness, MEMBER};
 const NOT_ENOUGH: &str = "etcdserver: re-configuration failed due to not enough started members";
 const NOT_FOUND: &str = "etcdserver: member not found";
 
-fn addition(url: &str, is_learner: bool) -> MemberAddRequest {
+fn add_request(url: &str, is_learner: bool) -> MemberAddRequest {
     MemberAddRequest { peer_urls: vec![url.to_owned()], is_learner }
 }
 
@@ -21,12 +21,12 @@ async fn add(
     url: &str,
     is_learner: bool,
 ) -> Result<Response<MemberAddResponse>, Status> {
-    harness.cluster().member_add(addition(url, is_learner)).await
+    harness.cluster().member_add(add_request(url, is_learner)).await
 }
 
 #[track_caller]
-fn check<T: std::fmt::Debug>(answer: Result<T, Status>, code: Code, text: &str) {
-    let status = answer.expect_err("a refusal");
+fn check<T: std::fmt::Debug>(result: Result<T, Status>, code: Code, text: &str) {
+    let status = result.expect_err("an error");
     assert_eq!((status.code(), status.message()), (code, text));
 }
 
@@ -48,29 +48,30 @@ async fn a_learner_is_added_updated_and_removed() {
     check(add(&harness, "http://localhost:2380", true).await, Code::FailedPrecondition, text);
 
     let peer_urls = vec!["whatever".to_owned()];
-    let moved = MemberUpdateRequest { id: member.id, peer_urls: peer_urls.clone() };
-    let moved = harness.cluster().member_update(moved).await.expect("moved").into_inner();
-    let there = moved.members.iter().find(|other| other.id == member.id).expect("it is there");
-    assert_eq!((&there.peer_urls, there.is_learner), (&peer_urls, true));
+    let updated = MemberUpdateRequest { id: member.id, peer_urls: peer_urls.clone() };
+    let updated = harness.cluster().member_update(updated).await.expect("updated").into_inner();
+    let listed =
+        updated.members.iter().find(|other| other.id == member.id).expect("the member is listed");
+    assert_eq!((&listed.peer_urls, listed.is_learner), (&peer_urls, true));
 
     let text = "etcdserver: can only promote a learner member which is in sync with leader";
     let promoted = harness.cluster().member_promote(MemberPromoteRequest { id: member.id }).await;
     check(promoted, Code::FailedPrecondition, text);
 
-    let gone = MemberRemoveRequest { id: member.id };
-    let removed = harness.cluster().member_remove(gone).await.expect("removed").into_inner();
+    let removal = MemberRemoveRequest { id: member.id };
+    let removed = harness.cluster().member_remove(removal).await.expect("removed").into_inner();
     assert_eq!(removed.members.len(), 1);
     assert!(harness.views.cluster().members.is_removed(MemberId(member.id)));
-    check(harness.cluster().member_remove(gone).await, Code::NotFound, NOT_FOUND);
+    check(harness.cluster().member_remove(removal).await, Code::NotFound, NOT_FOUND);
 }
 
 #[tokio::test]
-async fn a_change_that_endangers_the_quorum_is_refused() {
+async fn a_change_that_endangers_the_quorum_is_rejected() {
     let harness = Harness::alone().await;
     // The only member has not published its name, so it does not count as started.
     check(add(&harness, "http://b:1", false).await, Code::Unknown, NOT_ENOUGH);
     harness.publish().await;
-    add(&harness, "http://b:1", false).await.expect("one may grow to two");
+    add(&harness, "http://b:1", false).await.expect("a single member may add a second");
     check(add(&harness, "http://c:1", false).await, Code::Unknown, NOT_ENOUGH);
     let own = harness.cluster().member_remove(MemberRemoveRequest { id: MEMBER.0 }).await;
     check(own, Code::Unknown, NOT_ENOUGH);
@@ -86,12 +87,12 @@ async fn the_urls_of_a_new_member_are_checked_first() {
     check(add(&harness, "b:1", false).await, Code::InvalidArgument, text);
     let text = "etcdserver: user name is empty";
     check(add(&harness, "http://b:1", true).await, Code::InvalidArgument, text);
-    // Without the right a client does not learn which members exist.
+    // A client without permission does not learn which members exist.
     let mut cluster = harness.cluster();
     let removed = cluster.member_remove(MemberRemoveRequest { id: 1 }).await;
     check(removed, Code::InvalidArgument, text);
-    let moved = cluster.member_update(MemberUpdateRequest { id: 1, peer_urls: Vec::new() }).await;
-    check(moved, Code::InvalidArgument, text);
+    let updated = cluster.member_update(MemberUpdateRequest { id: 1, peer_urls: Vec::new() }).await;
+    check(updated, Code::InvalidArgument, text);
     let promoted = cluster.member_promote(MemberPromoteRequest { id: 1 }).await;
     check(promoted, Code::InvalidArgument, text);
 }
@@ -111,7 +112,7 @@ async fn promotions_that_fail_are_counted_by_their_reason() {
     }
     let families = harness.registry.gather();
     let name = "etcd_server_learner_promote_failures";
-    let family = families.iter().find(|family| family.name() == name).expect("there are some");
+    let family = families.iter().find(|family| family.name() == name).expect("the metric exists");
     let failures: Vec<_> = family
         .get_metric()
         .iter()

@@ -9,7 +9,7 @@ use crate::{Error, Limits};
 /// Checks whether a client could have made this command. A deeply nested txn needs a large stack.
 ///
 /// # Errors
-/// The error of the service.
+/// The error that the service would return for the request.
 pub fn check_request(command: &InternalRaftRequest, limits: &Limits) -> Result<(), Error> {
     if let Some(range) = &command.range {
         check_range(range)?;

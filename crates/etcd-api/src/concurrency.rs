@@ -1,7 +1,7 @@
 //! Locks and elections on top of keys and leases, like etcd's package `clientv3/concurrency`.
 //!
-//! A caller has a key under the name of the lock or election. The keys with this prefix are a queue in the
-//! order of their creation, and the owner of the first one has the lock, or leads.
+//! A caller has a key under the name of the lock or election. The keys with this prefix are a queue
+//! in the order of their creation, and the owner of the first one has the lock, or leads.
 //!
 //! - [`client::Client`] makes the requests of a caller inside the member.
 //! - [`queue`] puts a caller's key into the queue, and waits until it is the first.

@@ -19,10 +19,10 @@ use tonic::{Code, Extensions, Request, Status, Streaming};
 use crate::harness::{Harness, get};
 
 /// Longer than any step of these tests takes.
-const LIMIT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-async fn in_time<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(LIMIT, future).await.expect("in time")
+async fn with_timeout<T>(future: impl Future<Output = T>) -> T {
+    tokio::time::timeout(TIMEOUT, future).await.expect("in time")
 }
 
 async fn grant(harness: &Harness, id: i64) {
@@ -30,7 +30,7 @@ async fn grant(harness: &Harness, id: i64) {
 }
 
 async fn revoke(harness: &Harness, id: i64) {
-    harness.lease().lease_revoke(LeaseRevokeRequest { id }).await.expect("it was there");
+    harness.lease().lease_revoke(LeaseRevokeRequest { id }).await.expect("the lease exists");
 }
 
 fn lock(harness: &Harness, lease: i64) -> JoinHandle<Result<LockResponse, Status>> {
@@ -40,13 +40,13 @@ fn lock(harness: &Harness, lease: i64) -> JoinHandle<Result<LockResponse, Status
 }
 
 async fn locked(harness: &Harness, lease: i64) -> (Bytes, i64) {
-    let response = in_time(lock(harness, lease)).await.expect("no panic").expect("the lock");
+    let response = with_timeout(lock(harness, lease)).await.expect("no panic").expect("the lock");
     (response.key, response.header.expect("a header").revision)
 }
 
 async fn unlock(harness: &Harness, key: &Bytes) -> i64 {
     let mut client = LockClient::new(harness.router.clone());
-    let response = client.unlock(UnlockRequest { key: key.clone() }).await.expect("always");
+    let response = client.unlock(UnlockRequest { key: key.clone() }).await.expect("unlocked");
     response.into_inner().header.expect("a header").revision
 }
 
@@ -65,9 +65,9 @@ async fn keys(harness: &Harness, prefix: &'static str, end: &'static str) -> Vec
     found.iter().map(|kv| format!("{}={}", text(&kv.key), text(&kv.value))).collect()
 }
 
-/// Waits until those keys, and only those, are under a prefix.
+/// Waits until exactly the given keys are under a prefix.
 async fn wait_for_keys(harness: &Harness, prefix: &'static str, end: &'static str, all: &[&str]) {
-    in_time(async {
+    with_timeout(async {
         while keys(harness, prefix, end).await != all {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
@@ -89,13 +89,13 @@ async fn callers_get_a_lock_in_the_order_of_their_calls() {
     let third = lock(&harness, 3);
     wait_for_keys(&harness, "lock/", "lock0", &["lock/1a=", "lock/-2b=", "lock/3="]).await;
     assert_eq!(unlock(&harness, &first).await, 5);
-    let second = in_time(second).await.expect("no panic").expect("the lock");
+    let second = with_timeout(second).await.expect("no panic").expect("the lock");
     assert_eq!(second.key, "lock/-2b");
     assert_eq!(second.header.expect("a header").revision, 5);
     assert!(!third.is_finished());
     // The lease of the lock's owner ends.
     revoke(&harness, -0x2b).await;
-    assert_eq!(in_time(third).await.expect("no panic").expect("the lock").key, "lock/3");
+    assert_eq!(with_timeout(third).await.expect("no panic").expect("the lock").key, "lock/3");
     assert_eq!(
         unlock(&harness, &first).await,
         6,
@@ -129,7 +129,7 @@ async fn a_caller_that_leaves_the_queue_does_not_delay_the_next_one() {
     second.abort();
     wait_for_keys(&harness, "lock/", "lock0", &["lock/1=", "lock/3="]).await;
     unlock(&harness, &first).await;
-    assert_eq!(in_time(third).await.expect("no panic").expect("the lock").key, "lock/3");
+    assert_eq!(with_timeout(third).await.expect("no panic").expect("the lock").key, "lock/3");
 }
 
 /// Waits for the lock, or to be elected, with this timeout of the client.
@@ -161,7 +161,7 @@ async fn a_wait_ends_at_the_clients_deadline_and_its_key_is_deleted() {
     elected(&harness, 1, "").await;
     let timeout = Duration::from_millis(200);
     for name in ["lock", "vote"] {
-        let code = in_time(wait_for(&harness, name, 2, timeout)).await;
+        let code = with_timeout(wait_for(&harness, name, 2, timeout)).await;
         assert_eq!(code, Code::DeadlineExceeded, "{name}");
     }
     wait_for_keys(&harness, "lock/", "lock0", &["lock/1="]).await;
@@ -180,12 +180,12 @@ async fn the_key_of_a_client_that_tries_again_at_once_is_kept() {
         let waiting = wait_for(&harness, "lock", 2, timeout);
         let (code, _) = tokio::join!(waiting, unlock(&harness, &first));
         let (key, _) = locked(&harness, 2).await;
-        // If the first call still deleted the key, this one would get the lock too.
+        // If the first call deleted the key now, the third call would get the lock too.
         let third = lock(&harness, 1);
         wait_for_keys(&harness, "lock/", "lock0", &["lock/2=", "lock/1="]).await;
         assert!(!third.is_finished(), "round {round}, {code:?}: two have the lock");
         unlock(&harness, &key).await;
-        let third = in_time(third).await.expect("no panic").expect("the lock").key;
+        let third = with_timeout(third).await.expect("no panic").expect("the lock").key;
         unlock(&harness, &third).await;
     }
 }
@@ -201,14 +201,14 @@ async fn a_member_that_stops_first_deletes_the_keys_of_waiting_callers() {
     let waiting: Vec<_> =
         (2..=10).map(|id| (lock(&harness, id), campaign(&harness, id, ""))).collect();
     let count = async |prefix, end| keys(&harness, prefix, end).await.len();
-    in_time(async {
+    with_timeout(async {
         while count("lock/", "lock0").await + count("vote/", "vote0").await < 20 {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     })
     .await;
     harness.stopping.stop();
-    in_time(harness.stopping.released()).await;
+    with_timeout(harness.stopping.released()).await;
     assert_eq!(harness.views.lessor.keys(1).len(), 2);
     assert!((2..=10).all(|id| harness.views.lessor.keys(id).is_empty()));
     for (lock, campaign) in waiting {
@@ -228,7 +228,7 @@ async fn waiting_for_a_lock_fails_when_the_lease_ends() {
     wait_for_keys(&harness, "lock/", "lock0", &["lock/1=", "lock/2="]).await;
     revoke(&harness, 2).await;
     unlock(&harness, &first).await;
-    let status = in_time(second).await.expect("no panic").expect_err("no lease, no lock");
+    let status = with_timeout(second).await.expect("no panic").expect_err("no lease, no lock");
     assert_eq!((status.code(), status.message()), (Code::Unknown, "mutex: session is expired"));
     let status = lock(&harness, 2).await.expect("no panic").expect_err("no lease, no lock");
     let text = "etcdserver: requested lease not found";
@@ -243,7 +243,7 @@ async fn a_campaign_fails_when_the_candidates_key_is_deleted() {
     }
     let (first, _) = elected(&harness, 1, "one").await;
     let (second, third) = (campaign(&harness, 2, "two"), campaign(&harness, 3, "three"));
-    in_time(async {
+    with_timeout(async {
         while keys(&harness, "vote/", "vote0").await.len() < 3 {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
@@ -253,14 +253,14 @@ async fn a_campaign_fails_when_the_candidates_key_is_deleted() {
     delete(&harness, "vote/3").await;
     resign(&harness, Some(first)).await.expect("no error");
     for campaign in [second, third] {
-        let refused = refused(in_time(campaign).await.expect("no panic"));
+        let refused = refused(with_timeout(campaign).await.expect("no panic"));
         assert_eq!(refused, (Code::Unknown, "election: not leader".to_owned()));
     }
     assert_eq!(keys(&harness, "vote/", "vote0").await, [""; 0]);
 }
 
-/// An earlier call of the same client on another member may write the key late, and then delete it, since
-/// that call has ended.
+/// An earlier call of the same client on another member may write the key late, and then delete it,
+/// since that call has ended.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_that_an_earlier_call_has_deleted_is_put_into_the_queue_again() {
     let harness = Harness::alone().await;
@@ -275,13 +275,13 @@ async fn a_key_that_an_earlier_call_has_deleted_is_put_into_the_queue_again() {
     for key in ["lock/2", "vote/2"] {
         let again = PutRequest { key: key.into(), ignore_value: true, ..PutRequest::default() };
         let again = PutRequest { ignore_lease: true, ..again };
-        harness.kv().put(again).await.expect("it is there");
+        harness.kv().put(again).await.expect("the key exists");
         delete(&harness, key).await;
     }
     unlock(&harness, &lock_key).await;
     resign(&harness, Some(leader)).await.expect("no error");
-    assert_eq!(in_time(lock).await.expect("no panic").expect("the lock").key, "lock/2");
-    let (leader, _) = in_time(campaign).await.expect("no panic").expect("it leads");
+    assert_eq!(with_timeout(lock).await.expect("no panic").expect("the lock").key, "lock/2");
+    let (leader, _) = with_timeout(campaign).await.expect("no panic").expect("it leads");
     assert_eq!(keys(&harness, "vote/", "vote0").await, ["vote/2=two"]);
     proclaim(&harness, Some(leader), "three").await.expect("it leads");
 }
@@ -295,7 +295,7 @@ async fn waiting_for_a_lock_fails_when_the_member_stops() {
     let second = lock(&harness, 2);
     wait_for_keys(&harness, "lock/", "lock0", &["lock/1=", "lock/2="]).await;
     harness.stopping.stop();
-    let status = in_time(second).await.expect("no panic").expect_err("the end");
+    let status = with_timeout(second).await.expect("no panic").expect_err("the member stops");
     assert_eq!(status.message(), "etcdserver: server stopped");
 }
 
@@ -318,7 +318,7 @@ fn campaign(
 }
 
 async fn elected(harness: &Harness, lease: i64, value: &'static str) -> (LeaderKey, i64) {
-    in_time(campaign(harness, lease, value)).await.expect("no panic").expect("it leads")
+    with_timeout(campaign(harness, lease, value)).await.expect("no panic").expect("it leads")
 }
 
 async fn proclaim(
@@ -349,7 +349,7 @@ async fn observe(harness: &Harness) -> Streaming<LeaderResponse> {
 
 /// The key, the value and the revision of the next response.
 async fn observed(stream: &mut Streaming<LeaderResponse>) -> (String, String, i64) {
-    let response = in_time(stream.message()).await.expect("no error").expect("an open stream");
+    let response = with_timeout(stream.message()).await.expect("no error").expect("an open stream");
     let kv = response.kv.expect("a key-value");
     let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
     (text(&kv.key), text(&kv.value), response.header.expect("a header").revision)
@@ -360,7 +360,7 @@ fn response(key: &str, value: &str, revision: i64) -> (String, String, i64) {
 }
 
 fn refused<T: std::fmt::Debug>(result: Result<T, Status>) -> (Code, String) {
-    let status = result.expect_err("a refusal");
+    let status = result.expect_err("an error");
     (status.code(), status.message().to_owned())
 }
 
@@ -368,13 +368,13 @@ fn refused<T: std::fmt::Debug>(result: Result<T, Status>) -> (Code, String) {
 async fn a_leader_is_elected_proclaims_values_and_resigns() {
     let harness = Harness::alone().await;
     grant(&harness, 0x1a).await;
-    let nobody = refused(leader(&harness).await);
-    assert_eq!(nobody, (Code::Unknown, "election: no leader".to_owned()));
+    let no_leader = refused(leader(&harness).await);
+    assert_eq!(no_leader, (Code::Unknown, "election: no leader".to_owned()));
     let (first, revision) = elected(&harness, 0x1a, "one").await;
     let expected = LeaderKey { name: "vote".into(), key: "vote/1a".into(), rev: 2, lease: 0x1a };
     assert_eq!((first.clone(), revision), (expected.clone(), 2));
     assert_eq!(leader(&harness).await.expect("a leader"), ("vote/1a".into(), "one".into()));
-    // The same candidate again, with the same value and with another one.
+    // The same candidate campaigns again, with the same value and then with another one.
     assert_eq!(elected(&harness, 0x1a, "one").await, (expected.clone(), 2));
     assert_eq!(
         elected(&harness, 0x1a, "two").await,
@@ -411,7 +411,7 @@ async fn candidates_lead_in_the_order_of_their_calls_unless_they_leave() {
     wait_for_keys(&harness, "vote/", "vote0", &["vote/1=one", "vote/3=three"]).await;
     assert!(!third.is_finished());
     resign(&harness, Some(first)).await.expect("no error");
-    let (third, revision) = in_time(third).await.expect("no panic").expect("it leads");
+    let (third, revision) = with_timeout(third).await.expect("no panic").expect("it leads");
     assert_eq!((third.rev, revision), (4, 4));
 }
 
@@ -433,13 +433,13 @@ async fn an_observer_gets_every_leader_and_all_its_values() {
         assert_eq!(observed(stream).await, response("vote/1", "more", 4));
     }
     revoke(&harness, 1).await;
-    in_time(second).await.expect("no panic").expect("it leads");
+    with_timeout(second).await.expect("no panic").expect("it leads");
     for stream in [&mut early, &mut late] {
         assert_eq!(observed(stream).await, response("vote/2", "two", 6));
     }
     let count = harness.kv().range(get("other")).await.expect("a range").into_inner().count;
     assert_eq!(count, 1);
     harness.stopping.stop();
-    let stopped = in_time(late.message()).await.expect_err("the end");
+    let stopped = with_timeout(late.message()).await.expect_err("the member stops");
     assert_eq!(stopped.message(), "etcdserver: server stopped");
 }

@@ -6,7 +6,8 @@ use etcd_proto::grpc_timeout::{self, GRPC_TIMEOUT};
 use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 
-/// When a request began, and when it ends: at the client's or the member's limit, whichever is earlier.
+/// When a request began, and when it ends: at the client's or the member's limit, whichever is
+/// earlier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Deadline {
     pub(crate) begun: Instant,
@@ -32,8 +33,8 @@ impl Deadline {
         Deadline { begun: Instant::now(), ..self }
     }
 
-    /// The client's deadline for a request that has no limit of the member's. Removes it from the
-    /// metadata, since every step of the request would count it anew.
+    /// Takes the client's deadline for a request that the member does not limit. Removes the
+    /// timeout from the metadata, because every step of the request would restart it.
     pub(crate) fn take_client_deadline(metadata: &mut MetadataMap) -> Option<Instant> {
         let value = metadata.remove(GRPC_TIMEOUT)?;
         Instant::now().checked_add(grpc_timeout::parse(value.to_str().ok()?).ok()?)

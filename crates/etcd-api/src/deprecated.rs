@@ -19,7 +19,7 @@ pub type Alarming = AlarmLock;
 /// The earlier name of [`check_request`](crate::check_request).
 ///
 /// # Errors
-/// The error that the service answers.
+/// The error that the service would return for the request.
 #[deprecated(note = "renamed to `check_request`")]
 pub fn check_shape(command: &InternalRaftRequest, limits: &Limits) -> Result<(), Error> {
     crate::check_request(command, limits)

@@ -68,7 +68,8 @@ impl Api {
         self.set_downgrade(caller, request, deadline).await
     }
 
-    /// Checks that the target is one minor version below the cluster's, and that no downgrade is in progress.
+    /// Checks that the target is one minor version below the cluster's, and that no downgrade is in
+    /// progress.
     async fn check_target(&self, target: Version, deadline: Deadline) -> Result<(), Error> {
         self.wait_for_read_index(deadline).await?;
         let cluster = self.views.cluster();

@@ -13,7 +13,11 @@ use tonic::{Code, Status};
 
 use crate::harness::Harness;
 
-async fn ask(harness: &Harness, action: i32, version: &str) -> Result<String, Status> {
+async fn request_downgrade(
+    harness: &Harness,
+    action: i32,
+    version: &str,
+) -> Result<String, Status> {
     let request = DowngradeRequest { action, version: version.to_owned() };
     let response = harness.maintenance().downgrade(request).await?.into_inner();
     let header = response.header.expect("a header");
@@ -22,11 +26,11 @@ async fn ask(harness: &Harness, action: i32, version: &str) -> Result<String, St
 }
 
 async fn check(harness: &Harness, action: DowngradeAction, version: &str, expected: &str) {
-    let answer = match ask(harness, action as i32, version).await {
+    let actual = match request_downgrade(harness, action as i32, version).await {
         Ok(version) => version,
         Err(status) => format!("{:?}: {}", status.code(), status.message()),
     };
-    assert_eq!(answer, expected, "{action:?} {version:?}");
+    assert_eq!(actual, expected, "{action:?} {version:?}");
 }
 
 async fn set_version(harness: &Harness, version: &str) {
@@ -83,6 +87,6 @@ async fn a_cluster_is_downgraded_by_one_minor_version() {
 #[tokio::test]
 async fn other_actions_are_unknown() {
     let harness = Harness::alone().await;
-    let refused = ask(&harness, 3, "3.6").await.expect_err("refused");
+    let refused = request_downgrade(&harness, 3, "3.6").await.expect_err("refused");
     assert_eq!((refused.code(), refused.message()), (Code::Unknown, "etcdserver: unknown method"));
 }

@@ -1,4 +1,4 @@
-//! The service Election: one leader of a name at a time, with a value that others observe.
+//! The Election service: one leader of a name at a time, with a value that others observe.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -37,8 +37,8 @@ impl ElectionService {
     }
 }
 
-/// The leadership that a client has won earlier, like the result of etcd's `ResumeElection`. The client still
-/// leads as long as the key has this create revision.
+/// The leadership that a client has won earlier, like the result of etcd's `ResumeElection`. The
+/// client still leads as long as the key has this create revision.
 #[derive(Clone)]
 struct ResumedElection {
     client: Arc<Client>,
@@ -69,7 +69,7 @@ impl ResumedElection {
         }
     }
 
-    /// Deletes the key. Succeeds also if the client does not lead any more.
+    /// Deletes the key. Succeeds even if the client no longer leads.
     async fn resign(&self) -> Result<Option<ResponseHeader>, Status> {
         let delete = vec![delete(&self.key)];
         let txn = if_create_revision(&self.key, self.create_revision, delete, vec![]);
@@ -77,7 +77,7 @@ impl ResumedElection {
     }
 }
 
-/// Waits until the caller leads. If this is dropped before, the caller's key is deleted.
+/// Waits until the caller leads. If the future is dropped earlier, the caller's key is deleted.
 async fn campaign(
     client: &Arc<Client>,
     request: CampaignRequest,
@@ -93,7 +93,8 @@ async fn campaign(
             match client.wait_for_turn(&candidate, &queued).await? {
                 WaitOutcome::First(_) => {}
                 WaitOutcome::Rewritten => continue,
-                // etcd responds that the caller leads, and the next candidate may get the same response.
+                // etcd responds that the caller leads, and the next candidate may get the same
+                // response.
                 WaitOutcome::Deleted => return Err(Status::unknown(NOT_LEADER)),
             }
         }

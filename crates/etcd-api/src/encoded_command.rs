@@ -13,7 +13,7 @@ use prost::encoding::{
 const PUT: u32 = 4;
 /// The field of the header. It is the last one, so it can be appended.
 const HEADER: u32 = 100;
-/// The most bytes of a field's key and length.
+/// The maximum number of bytes of a field's key and length.
 const FIELD_PREFIX_MAX: usize = 15;
 /// Capacity for the header, enough for most.
 const HEADER_CAPACITY: usize = 64;
@@ -22,7 +22,7 @@ const HEADER_CAPACITY: usize = 64;
 #[derive(Debug)]
 pub(crate) struct EncodedCommand {
     fields: BytesMut,
-    /// The bytes of the header, if it is appended.
+    /// The length of the header, once it is appended.
     header_len: Option<usize>,
 }
 
@@ -58,8 +58,9 @@ impl EncodedCommand {
         self.header_len = Some(header.encoded_len());
     }
 
-    /// The length that the command has in etcd, which the limit for requests applies to. There the header also
-    /// has the id of the request, whose upper 16 bits are the lower ones of the member id.
+    /// The length that the command has in etcd, which the limit for requests applies to. There the
+    /// header also has the id of the request, whose upper 16 bits are the lower ones of the member
+    /// id.
     pub(crate) fn len_in_etcd(&self, member: MemberId) -> usize {
         let in_command = |bytes: usize| key_len(HEADER) + encoded_len_varint(bytes as u64) + bytes;
         let id = RequestHeader { id: (member.0 << 48) | (1 << 47), ..RequestHeader::default() };
@@ -80,8 +81,8 @@ mod tests {
     use super::*;
     use etcd_proto::etcdserverpb::AuthRoleListRequest;
 
-    fn header(letters: usize) -> RequestHeader {
-        RequestHeader { username: "u".repeat(letters), auth_revision: 300, id: 0 }
+    fn header(name_len: usize) -> RequestHeader {
+        RequestHeader { username: "u".repeat(name_len), auth_revision: 300, id: 0 }
     }
 
     #[test]
@@ -101,13 +102,13 @@ mod tests {
         let request = PutRequest { key: "k".into(), value: "v".into(), ..PutRequest::default() };
         for header in [None, Some(header(0)), Some(header(200))] {
             let put = Some(request.clone());
-            let whole = InternalRaftRequest { header, put, ..InternalRaftRequest::default() };
-            let unsigned = InternalRaftRequest { header: None, ..whole.clone() };
+            let expected = InternalRaftRequest { header, put, ..InternalRaftRequest::default() };
+            let unsigned = InternalRaftRequest { header: None, ..expected.clone() };
             for mut command in [EncodedCommand::put(&request), EncodedCommand::of(&unsigned)] {
-                if let Some(header) = &whole.header {
+                if let Some(header) = &expected.header {
                     command.sign(header);
                 }
-                assert_eq!(command.into_bytes(), whole.encode_to_vec());
+                assert_eq!(command.into_bytes(), expected.encode_to_vec());
             }
         }
     }
@@ -117,8 +118,8 @@ mod tests {
         for member in [0, 1, 0x7f, 0xff, 0x100, 0x7fff, 0x8000, u64::MAX] {
             // The lower bits are a time and a counter.
             let id = (member << 48) | 0x9234_5678_9a01;
-            for letters in [None, Some(0), Some(3), Some(110), Some(125), Some(16_370)] {
-                let header = letters.map(header);
+            for name_len in [None, Some(0), Some(3), Some(110), Some(125), Some(16_370)] {
+                let header = name_len.map(header);
                 let mut ours = EncodedCommand::of(&InternalRaftRequest::default());
                 if let Some(header) = &header {
                     ours.sign(header);
@@ -127,7 +128,7 @@ mod tests {
                 let header = Some(with_id);
                 let etcds = InternalRaftRequest { header, ..InternalRaftRequest::default() };
                 let expected = etcds.encoded_len();
-                assert_eq!(ours.len_in_etcd(MemberId(member)), expected, "{member:x} {letters:?}");
+                assert_eq!(ours.len_in_etcd(MemberId(member)), expected, "{member:x} {name_len:?}");
             }
         }
     }

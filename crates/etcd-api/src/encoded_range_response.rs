@@ -9,11 +9,11 @@ use prost::{DecodeError, Message as _};
 
 use crate::Error;
 
-/// The most bytes of a frame, unless a single key-value is longer.
+/// The maximum number of bytes of a frame, unless a single key-value is longer.
 const FRAME_BYTES: usize = 64 << 10;
 /// A stored chunk of this length is a frame of its own, so that it is not copied.
 const UNCOPIED_BYTES: usize = 16 << 10;
-/// The most bytes of a field's key and length.
+/// The maximum number of bytes of a field's key and length.
 const FIELD_PREFIX_BYTES: usize = 11;
 
 /// A `RangeResponse` with encoded key-values.
@@ -60,8 +60,8 @@ impl EncodedRangeResponse {
         self.tail().encode_raw(target);
     }
 
-    /// Encodes the message with its gRPC prefix in frames. A long one is never in memory as a whole, and
-    /// frames are freed once they are sent.
+    /// Encodes the message with its gRPC prefix in frames. A long one is never in memory as a
+    /// whole, and frames are freed once they are sent.
     pub(crate) fn into_frames(self) -> Frames {
         let mut head = BytesMut::with_capacity(FRAME_BYTES);
         put_prefix(self.encoded_len(), &mut head);
@@ -116,7 +116,8 @@ pub(crate) struct Frames {
     /// The frame after it, if that is an uncopied chunk.
     next: Option<Bytes>,
     chunks: std::vec::IntoIter<Bytes>,
-    /// The most bytes of the field's prefix before each chunk; zero if chunks contain theirs.
+    /// The maximum number of bytes of the field's prefix before each chunk; zero if chunks contain
+    /// theirs.
     prefix_bytes: usize,
     /// The fields after the key-values, until they are in a frame.
     tail: Bytes,

@@ -65,7 +65,7 @@ impl EncodedWatchResponse {
     }
 }
 
-/// The last header of a stream, encoded. The responses of its watchers at one revision have the same.
+/// Caches the last encoded header of a stream. All responses at one revision have the same header.
 #[derive(Debug, Default)]
 pub(crate) struct HeaderCache {
     header: ResponseHeader,

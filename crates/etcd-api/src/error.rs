@@ -71,7 +71,7 @@ table! {
     MemberBadUrls = InvalidArgument, "etcdserver: given member URLs are invalid";
     /// No member has this id, or it was removed.
     MemberNotFound = NotFound, "etcdserver: member not found";
-    /// The member to promote is no learner.
+    /// The member to promote is not a learner.
     MemberNotLearner = FailedPrecondition, "etcdserver: can only promote a learner member";
     /// The learner has not caught up.
     LearnerNotReady = FailedPrecondition,
@@ -164,8 +164,8 @@ table! {
     Canceled = Cancelled, "etcdserver: request canceled";
     /// The client cancelled the call. The text is that of Go's `context`.
     ContextCanceled = Cancelled, "context canceled";
-    /// The client's deadline passed, or no leader accepted the proposal in time. The text is that of Go's
-    /// `context`.
+    /// The client's deadline passed, or no leader accepted the proposal in time. The text is that
+    /// of Go's `context`.
     DeadlineExceeded = DeadlineExceeded, "context deadline exceeded";
     /// The target did not become the leader in time.
     LeaderTransferTimeout = Unknown, "etcdserver: request timed out, leader transfer took too long";
@@ -185,7 +185,7 @@ impl Error {
         Error::Other(error.to_string())
     }
 
-    /// A command was answered with the reply of another kind, which does not happen.
+    /// The reply does not match the kind of its command, which would be a bug.
     pub(crate) fn unexpected_reply() -> Error {
         Error::other("etcdserver: the reply is of another kind than the request")
     }

@@ -4,7 +4,8 @@ use axum::http::{HeaderMap, Method, Request, header};
 use etcd_proto::grpc_timeout::{self, GRPC_TIMEOUT};
 use tonic::Status;
 
-/// Refuses a call that is no POST, has another content type than gRPC's, or a malformed time limit.
+/// Rejects a call that is not a POST, whose content type is not gRPC's, or whose timeout is
+/// malformed.
 pub(crate) fn check<B>(request: &Request<B>) -> Result<(), Status> {
     check_content_type(request.headers())?;
     if request.method() != Method::POST {
@@ -59,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn a_malformed_time_limit_is_refused() {
+    fn a_malformed_time_limit_is_rejected() {
         let request = |timeout: &str| {
             let request = Request::post("/").header(header::CONTENT_TYPE, "application/grpc");
             request.header(GRPC_TIMEOUT, timeout).body(()).expect("a request")

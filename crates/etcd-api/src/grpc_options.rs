@@ -1,10 +1,10 @@
 //! The limits and encodings of all gRPC services.
 
-/// Sets the largest messages that a server receives and sends, and lets it accept gzip. These are etcd's
-/// values. Responses are not compressed, which every client accepts.
+/// Sets the largest messages that a server receives and sends, and lets it accept gzip. These are
+/// etcd's values. Responses are not compressed, which every client accepts.
 ///
-/// This is a macro because generated servers and `tonic::server::Grpc` have the same methods, but no
-/// trait in common.
+/// This is a macro because generated servers and `tonic::server::Grpc` have the same methods, but
+/// no trait in common.
 macro_rules! with_grpc_options {
     ($server:expr, $limits:expr) => {
         $server

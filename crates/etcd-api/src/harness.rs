@@ -51,8 +51,8 @@ pub(crate) struct Harness {
     pub(crate) router: Services,
     pub(crate) api: Api,
     pub(crate) registry: prometheus::Registry,
-    /// The last field, so that the storage is closed before its files are removed. Otherwise it waits for
-    /// them for seconds.
+    /// Declared last, so that the storage is closed before its files are removed. Otherwise closing
+    /// it takes seconds.
     _directory: TempDir,
 }
 
@@ -198,7 +198,7 @@ fn authentication() -> AuthenticationOptions {
     AuthenticationOptions { tokens: TokenKind::Simple, bcrypt_cost: 4, by_certificate: false }
 }
 
-/// etcd's default times.
+/// Lease options with etcd's default intervals.
 pub(crate) fn leases() -> LeaseOptions {
     LeaseOptions {
         connect: Arc::new(|_| Err("there is nobody else".to_owned())),

@@ -8,9 +8,10 @@ use tokio::sync::watch;
 /// The status during a defragmentation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Defragmenting {
-    /// The member serves, which it does.
+    /// The member reports `SERVING`, as a defragmentation blocks no requests.
     Serving,
-    /// The member does not serve, so that clients use others (feature gate `StopGRPCServiceOnDefrag`).
+    /// The member reports `NOT_SERVING`, so that clients use other members (feature gate
+    /// `StopGRPCServiceOnDefrag`).
     NotServing,
 }
 
@@ -25,7 +26,7 @@ pub struct Health {
 pub(crate) struct Defragmentation<'h>(&'h Health);
 
 impl Health {
-    /// A member that serves: its listeners accept no client earlier.
+    /// Starts with the status `SERVING`: listeners accept no client before the member serves.
     pub fn new(defragmenting: Defragmenting) -> Health {
         let (status, _) = watch::channel(ServingStatus::Serving);
         Health { status: Arc::new(status), defragmenting }

@@ -1,4 +1,4 @@
-//! The service Health of gRPC.
+//! The Health service of gRPC.
 
 use std::collections::HashMap;
 use std::future::pending;
@@ -52,8 +52,8 @@ impl Health for HealthService {
         Ok(Response::new(HealthListResponse { statuses }))
     }
 
-    /// Streams the current status and each change. An unknown service gets one response, and the stream
-    /// stays open, as gRPC's health protocol demands.
+    /// Streams the current status and each change. An unknown service gets one response, and the
+    /// stream stays open, as gRPC's health protocol demands.
     async fn watch(
         &self,
         request: Request<HealthCheckRequest>,

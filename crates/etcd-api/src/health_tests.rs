@@ -1,4 +1,4 @@
-//! Tests of the service Health.
+//! Tests of the Health service.
 
 use std::time::Duration;
 
@@ -10,28 +10,29 @@ use tonic::{Code, Streaming};
 use crate::harness::Harness;
 use crate::{Defragmenting, Health, Services};
 
-/// Longer than anything here takes.
-const LIMIT: Duration = Duration::from_secs(20);
+/// A timeout that no step of these tests reaches.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn client(harness: &Harness) -> HealthClient<Services> {
     HealthClient::new(harness.router.clone())
 }
 
-fn of(service: &str) -> HealthCheckRequest {
+fn request_for(service: &str) -> HealthCheckRequest {
     HealthCheckRequest { service: service.to_owned() }
 }
 
 async fn next(stream: &mut Streaming<HealthCheckResponse>) -> ServingStatus {
-    let message = tokio::time::timeout(LIMIT, stream.message()).await.expect("in time");
-    message.expect("it goes on").expect("a status").status()
+    let message = tokio::time::timeout(TIMEOUT, stream.message()).await.expect("in time");
+    message.expect("no error").expect("a status").status()
 }
 
 #[tokio::test]
 async fn only_the_server_as_a_whole_has_a_status() {
     let harness = Harness::alone().await;
-    let checked = client(&harness).check(of("")).await.expect("a status").into_inner();
+    let checked = client(&harness).check(request_for("")).await.expect("a status").into_inner();
     assert_eq!(checked.status(), ServingStatus::Serving);
-    let unknown = client(&harness).check(of("etcdserverpb.KV")).await.expect_err("refused");
+    let unknown =
+        client(&harness).check(request_for("etcdserverpb.KV")).await.expect_err("refused");
     assert_eq!((unknown.code(), unknown.message()), (Code::NotFound, "unknown service"));
     let list = client(&harness).list(HealthListRequest {}).await.expect("a list").into_inner();
     let [(name, status)] = &list.statuses.into_iter().collect::<Vec<_>>()[..] else {
@@ -43,13 +44,14 @@ async fn only_the_server_as_a_whole_has_a_status() {
 #[tokio::test]
 async fn a_watch_reports_defragmentations_and_ends_when_the_member_stops() {
     let harness = Harness::alone().await;
-    let mut known = client(&harness).watch(of("")).await.expect("a stream").into_inner();
-    let mut unknown = client(&harness).watch(of("x")).await.expect("a stream").into_inner();
+    let mut known = client(&harness).watch(request_for("")).await.expect("a stream").into_inner();
+    let mut unknown =
+        client(&harness).watch(request_for("x")).await.expect("a stream").into_inner();
     assert_eq!(next(&mut known).await, ServingStatus::Serving);
     assert_eq!(next(&mut unknown).await, ServingStatus::ServiceUnknown);
     let defragmentation = harness.api.health.begin_defragmentation();
     assert_eq!(next(&mut known).await, ServingStatus::NotServing);
-    let checked = client(&harness).check(of("")).await.expect("a status").into_inner();
+    let checked = client(&harness).check(request_for("")).await.expect("a status").into_inner();
     assert_eq!(checked.status(), ServingStatus::NotServing);
     drop(defragmentation);
     assert_eq!(next(&mut known).await, ServingStatus::Serving);
@@ -68,6 +70,6 @@ async fn without_the_feature_gate_a_member_serves_during_a_defragmentation() {
     api.health = health.clone();
     let mut client = HealthClient::new(crate::routes(api));
     let _defragmentation = health.begin_defragmentation();
-    let checked = client.check(of("")).await.expect("a status").into_inner();
+    let checked = client.check(request_for("")).await.expect("a status").into_inner();
     assert_eq!(checked.status(), ServingStatus::Serving);
 }

@@ -7,7 +7,7 @@ use crate::methods::{self, RpcType};
 use crate::require_leader::requires_leader;
 use crate::{Api, Error, grpc_checks};
 
-/// Accepts or refuses a call. Methods that etcd counts have an [`RpcType`] here.
+/// Accepts or rejects a call. Methods that etcd counts have an [`RpcType`] here.
 pub(crate) fn check<B>(
     api: &Api,
     request: &Request<B>,
@@ -17,8 +17,8 @@ pub(crate) fn check<B>(
     Ok(check_member(api, request.uri().path(), request.headers(), rpc_type)?)
 }
 
-/// Checks whether this member can serve the call. The checks have etcd's order; the first that fails
-/// decides.
+/// Checks whether this member can serve the call. The checks have etcd's order; the first that
+/// fails decides.
 fn check_member(
     api: &Api,
     path: &str,

@@ -1,11 +1,11 @@
-//! Leadership of the lessor: whether the clocks of leases run on this member, and whether a quorum confirms
-//! that it leads.
+//! Leadership of the lessor: whether the clocks of leases run on this member, and whether a quorum
+//! confirms that it leads.
 //!
-//! A leader that was partitioned or paused may have been replaced without knowing it. The new leader
-//! restarts the time to live of all leases at its election, and grants new ones. So a leader replies to a
-//! question about a lease only after a quorum has confirmed it, in a round that began after the lease was
-//! read. A client counts the time to live from its own request, which is earlier than the election of any
-//! later leader.
+//! A leader that was partitioned or paused may have been replaced without knowing it. The new
+//! leader restarts the time to live of all leases at its election, and grants new ones. So a leader
+//! responds to a lease request only after a quorum has confirmed its leadership, in a round that
+//! began after the lease was read. A client counts the time to live from its own request, which is
+//! earlier than the election of any later leader.
 
 use std::time::Duration;
 
@@ -24,8 +24,9 @@ impl Api {
         self.raft.leader() == Some(self.member_id)
     }
 
-    /// Starts or stops the clocks of leases to match Raft's leader. Returns the term if they run here. They
-    /// start once this member has applied an entry of its own term, and so all entries of earlier terms.
+    /// Starts or stops the clocks of leases to match Raft's leader. Returns the term if they run
+    /// here. They start once this member has applied an entry of its own term, and so all entries
+    /// of earlier terms.
     pub(crate) fn primary_term(&self) -> Option<u64> {
         let status = self.raft.status();
         let lessor = &self.views.lessor;
@@ -48,8 +49,8 @@ impl Api {
         Some(status.term)
     }
 
-    /// Like [`Api::primary_term`], for a caller that polls. It also restarts the clocks if no quorum has
-    /// confirmed this member for too long.
+    /// Like [`Api::primary_term`], for a caller that polls. It also restarts the clocks if no
+    /// quorum has confirmed this member for too long.
     pub(crate) fn poll_primary(&self) -> Option<u64> {
         let term = self.primary_term()?;
         if let Some(confirmed) = self.raft.leader_confirmed() {
@@ -63,8 +64,8 @@ impl Api {
         self.confirm_leader().await.is_some_and(|position| position.term == term)
     }
 
-    /// Like [`Api::is_confirmed`], but also waits until this member has applied all entries that were
-    /// committed before the call. A lease that it does not have then does not exist.
+    /// Like [`Api::is_confirmed`], but also waits until this member has applied all entries that
+    /// were committed before the call. A lease that it does not have then does not exist.
     pub(crate) async fn is_up_to_date(&self, term: u64) -> Result<bool, Error> {
         match self.confirm_leader().await {
             Some(position) if position.term == term => {
@@ -84,7 +85,8 @@ impl Api {
     async fn confirm_leader(&self) -> Option<Position> {
         let (confirmation, must_start) = self.leases.confirmations().push();
         if must_start {
-            // A task of its own: other callers wait for it, and may outlast this one.
+            // This needs its own task, because other callers wait for it and may outlive this
+            // caller.
             tokio::spawn(request_confirmations(self.clone()));
         }
         // The channel is closed only when the member stops.

@@ -19,14 +19,14 @@ use crate::{Api, Error};
 
 /// How often a leader revokes expired leases (etcd: 500 ms).
 const REVOKE_INTERVAL: Duration = Duration::from_millis(500);
-/// How often a member checks whether it leads. A lease that is granted between its election and this check
-/// lives longer, like those of earlier terms.
+/// How often a member checks whether it leads. A lease that is granted between its election and
+/// this check lives longer, like those of earlier terms.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The most leases that are revoked at once. Other commands wait for them.
+/// The maximum number of leases that are revoked at once. Other commands wait for them.
 const REVOKE_BATCH: usize = 500;
-/// The most checkpoints in a command (etcd: 1000).
+/// The maximum number of checkpoints in a command (etcd: 1000).
 const CHECKPOINT_BATCH: usize = 1000;
-/// The most commands with checkpoints in a round (etcd: 500).
+/// The maximum number of commands with checkpoints in a round (etcd: 500).
 const CHECKPOINT_BATCHES_IN_ROUND: usize = 500;
 
 /// Revokes leases when they expire, whenever this member leads. Runs until it is dropped.
@@ -54,8 +54,8 @@ impl Api {
         futures_util::join!(self.revoke_all_expired(), self.checkpoint_due_leases());
     }
 
-    /// Revokes expired leases in batches until there are none. It pauses after each batch for as long as
-    /// that took, so that other commands get half of the time.
+    /// Revokes expired leases in batches until there are none. It pauses after each batch for as
+    /// long as that took, so that other commands get half of the time.
     async fn revoke_all_expired(&self) {
         loop {
             let begun = Instant::now();
@@ -80,8 +80,9 @@ impl Api {
 
     /// Revokes leases that have expired. Returns whether that succeeded for all.
     ///
-    /// Whether a lease has expired is decided when the commands enter the log, with no other command in
-    /// between: a client may have revoked a lease and granted another one with the same id.
+    /// Whether a lease has expired is decided when the commands enter the log, with no other
+    /// command in between: a client may have revoked a lease and granted another one with the same
+    /// id.
     pub(crate) async fn revoke_expired(&self, due: Due) -> bool {
         let due = self.confirmed_expired(due).await;
         if due.ids.is_empty() {
@@ -111,8 +112,8 @@ impl Api {
         false
     }
 
-    /// The leases that are still expired once a quorum has confirmed this member. Clients cannot renew
-    /// leases while there is no quorum.
+    /// The leases that are still expired once a quorum has confirmed this member. Clients cannot
+    /// renew leases while there is no quorum.
     async fn confirmed_expired(&self, due: Due) -> Due {
         let term = due.term;
         if due.ids.is_empty() {

@@ -1,4 +1,4 @@
-//! The service Lease on one member.
+//! The Lease service on one member.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use crate::harness::{CLUSTER, Harness, MEMBER, Start, get, leases as options, pu
 use crate::lease_leader::LeaseReply;
 use crate::{Api, LeaseOptions, Leases, Limits};
 
-/// Longer than anything here takes.
-const LIMIT: Duration = Duration::from_secs(20);
+/// A timeout that no step of these tests reaches.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 async fn grant(harness: &Harness, id: i64, ttl: i64) -> Result<(i64, i64), Status> {
     let response = harness.lease().lease_grant(LeaseGrantRequest { ttl, id }).await?.into_inner();
@@ -41,7 +41,7 @@ async fn time_to_live(harness: &Harness, id: i64) -> (i64, i64, Vec<bytes::Bytes
 }
 
 fn refused<T: std::fmt::Debug>(result: Result<T, Status>) -> (Code, String) {
-    let status = result.expect_err("a refusal");
+    let status = result.expect_err("an error");
     (status.code(), status.message().to_owned())
 }
 
@@ -63,7 +63,7 @@ impl KeepAlive {
     }
 
     async fn response(&mut self) -> Result<Option<LeaseKeepAliveResponse>, Status> {
-        let response = tokio::time::timeout(LIMIT, self.responses.message()).await;
+        let response = tokio::time::timeout(TIMEOUT, self.responses.message()).await;
         response.expect("a response in time")
     }
 
@@ -152,32 +152,32 @@ async fn a_lease_expires_with_its_keys_unless_it_is_renewed() {
         }
     };
     let begun = std::time::Instant::now();
-    tokio::time::timeout(LIMIT, gone).await.expect("it expires");
-    assert!(begun.elapsed() > Duration::from_millis(1500), "not before its time");
+    tokio::time::timeout(TIMEOUT, gone).await.expect("it expires");
+    assert!(begun.elapsed() > Duration::from_millis(1500), "the lease expired too early");
     assert_eq!(harness.kv().range(get("lost-1")).await.expect("a range").into_inner().count, 0);
     let kept = harness.kv().range(get("kept")).await.expect("a range").into_inner();
     assert_eq!((kept.count, kept.header.expect("a header").revision), (1, 5));
-    assert_eq!(stream.renew(7).await, 0, "too late");
+    assert_eq!(stream.renew(7).await, 0, "the lease has expired");
     assert_eq!(stream.renew(8).await, 2, "the stream goes on");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn renewing_an_expired_lease_waits_until_it_is_revoked() {
     let harness = Harness::alone().await;
-    // Nobody revokes anything here.
+    // The task that revokes expired leases does not run in this test.
     grant(&harness, 7, 2).await.expect("a lease");
     put_leased(&harness, "a", 7).await;
     let mut stream = KeepAlive::open(&harness).await;
     assert_eq!(stream.renew(7).await, 2);
     let expired = async {
         while time_to_live(&harness, 7).await.0 > 0 || {
-            // Rounded towards zero, less than a second is none.
-            harness.views.lessor.due(1, LIMIT).ids.is_empty()
+            // The TTL is rounded towards zero, so a TTL of 0 does not prove expiry.
+            harness.views.lessor.due(1, TIMEOUT).ids.is_empty()
         } {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(LIMIT, expired).await.expect("it expires");
+    tokio::time::timeout(TIMEOUT, expired).await.expect("it expires");
     stream.send(7).await;
     let early = tokio::time::timeout(Duration::from_millis(200), stream.responses.message()).await;
     assert!(early.is_err(), "it waits: {early:?}");
@@ -197,14 +197,14 @@ async fn many_expired_leases_are_returned_in_batches() {
         granted.expect("a lease");
     }
     let lessor = &harness.views.lessor;
-    // Rounded towards zero, even what has expired has none left for a second.
-    let has_time = |id: &i64| lessor.time_to_live(*id).expect("it is there").left_seconds >= 0;
+    // The TTL is rounded towards zero, so it turns negative only a second after expiry.
+    let has_time = |id: &i64| lessor.time_to_live(*id).expect("the lease exists").left_seconds >= 0;
     let expired = async {
         while lessor.ids().iter().any(has_time) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(LIMIT, expired).await.expect("they expire");
+    tokio::time::timeout(TIMEOUT, expired).await.expect("they expire");
     let mut batches = Vec::new();
     let mut seen = std::collections::BTreeSet::new();
     for _ in 0..4 {
@@ -212,19 +212,19 @@ async fn many_expired_leases_are_returned_in_batches() {
         batches.push(due.len());
         seen.extend(due);
     }
-    // Each is returned once, as long as its revocation may be in progress.
+    // No lease is returned twice while its revocation may be in progress.
     assert_eq!((batches, seen.len()), (vec![500, 500, 200, 0], 1200));
 }
 
-/// Grants leases from 1 on, and waits until all of them have expired. Nobody revokes them.
-async fn let_expire(harness: &Harness, leases: i64) {
+/// Grants leases with ids from 1, and waits until all have expired. They are not revoked.
+async fn grant_and_expire(harness: &Harness, leases: i64) {
     let granted = (1..=leases).map(|id| grant(harness, id, 2));
     for granted in futures_util::future::join_all(granted).await {
         granted.expect("a lease");
     }
     let lessor = &harness.views.lessor;
-    // Rounded towards zero, even what has expired has none left for a second.
-    let has_time = |id| lessor.time_to_live(id).expect("it is there").left_seconds >= 0;
+    // The TTL is rounded towards zero, so it turns negative only a second after expiry.
+    let has_time = |id| lessor.time_to_live(id).expect("the lease exists").left_seconds >= 0;
     let expired = async {
         while (1..=leases).any(has_time) {
             // The clocks restart unless a quorum has confirmed the leader lately.
@@ -232,14 +232,14 @@ async fn let_expire(harness: &Harness, leases: i64) {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    tokio::time::timeout(LIMIT, expired).await.expect("they expire");
+    tokio::time::timeout(TIMEOUT, expired).await.expect("they expire");
     harness.api.poll_primary();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_round_revokes_all_that_has_expired() {
+async fn one_round_revokes_all_expired_leases() {
     let harness = Harness::alone().await;
-    let_expire(&harness, 900).await;
+    grant_and_expire(&harness, 900).await;
     grant(&harness, -1, 60).await.expect("a lease");
     harness.api.lease_round().await;
     assert_eq!(harness.views.lessor.ids(), [-1]);
@@ -250,13 +250,13 @@ async fn a_lease_that_is_granted_again_is_not_revoked_with_the_expired_one() {
     const LEASES: i64 = 400;
     const RENEWED: i64 = 50;
     let harness = Harness::alone().await;
-    let_expire(&harness, LEASES).await;
+    grant_and_expire(&harness, LEASES).await;
     let due = harness.api.expired_leases().await;
     assert_eq!(due.ids.len(), LEASES as usize);
     let last: Vec<i64> = due.ids.iter().rev().take(RENEWED as usize).copied().collect();
     let renewed = async {
         for id in &last {
-            // It may be revoked already.
+            // The lease may be revoked already.
             let _ = harness.lease().lease_revoke(LeaseRevokeRequest { id: *id }).await;
             grant(&harness, *id, 60).await.expect("another lease");
         }
@@ -276,13 +276,14 @@ async fn a_batch_renews_leases_that_need_only_their_clock_set() {
         grant(&harness, id, ttl).await.expect("a lease");
     }
     let expired = async {
-        while harness.views.lessor.due(1, LIMIT).ids.is_empty() {
+        while harness.views.lessor.due(1, TIMEOUT).ids.is_empty() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    tokio::time::timeout(LIMIT, expired).await.expect("it expires");
+    tokio::time::timeout(TIMEOUT, expired).await.expect("it expires");
     assert!(time_to_live(&harness, 8).await.0 < 69);
-    // Lease 9 has expired and 10 does not exist: these are renewed alone, which may wait.
+    // Lease 9 has expired and 10 does not exist. The batch leaves both to individual renewals,
+    // which may wait.
     let renewed = async |api: &Api| match api.renew_leases_locally(&[8, 9, 10, 7, 8]).await {
         LeaseReply::Found(ttls) => Some(ttls),
         LeaseReply::NotFound | LeaseReply::NotPrimary => None,
@@ -345,7 +346,7 @@ async fn a_renewal_replaces_the_checkpoint_of_the_remaining_time() {
     let options = LeaseOptions { checkpoint: true, fast_keep_alive: false, ..options() };
     let api = Api { leases: Leases::new(MEMBER, options), ..harness.api.clone() };
     let lessor = &harness.views.lessor;
-    api.checkpoint_leases(vec![(7, 400), (8, 1)]).await.expect("noted");
+    api.checkpoint_leases(vec![(7, 400), (8, 1)]).await.expect("checkpointed");
     assert_eq!(lessor.remaining_at_checkpoint(7), 400);
     let left = time_to_live(&harness, 7).await.0;
     assert!(left > 900, "the clock here is not changed: {left}");

@@ -4,28 +4,28 @@ use std::time::Duration;
 
 use crate::Overload;
 
-/// The most bytes of a response message, as in etcd.
+/// The maximum number of bytes of a response message, as in etcd.
 pub(crate) const MAX_SENT_BYTES: usize = i32::MAX as usize;
 
-/// The limit of calls that take as long as their client waits.
+/// The timeout of calls that only the client's deadline limits.
 pub(crate) const NO_LIMIT: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
 /// The configured limits of requests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Limits {
-    /// The most compares, and the most operations in each branch, of a txn (`--max-txn-ops`). The limit of
-    /// a nested txn is the rest that its parent leaves.
+    /// The maximum number of compares, and of operations in each branch, of a txn
+    /// (`--max-txn-ops`). A nested txn may use what its parent leaves of the limit.
     pub max_txn_ops: usize,
-    /// The most bytes of a command (`--max-request-bytes`).
+    /// The maximum number of bytes of a command (`--max-request-bytes`).
     pub max_request_bytes: usize,
     /// How long a command or a read index may take: 5 s and two election timeouts.
     pub request_timeout: Duration,
-    /// The interval of progress notifications (`--watch-progress-notify-interval`). Each stream adds up to
-    /// a tenth.
+    /// The interval of progress notifications (`--watch-progress-notify-interval`). Each stream
+    /// adds up to 10% of jitter.
     pub watch_progress_interval: Duration,
     /// A unary call that takes longer is logged as a warning (`--warning-unary-request-duration`).
     pub slow_request: Duration,
-    /// Which commands are refused while many committed entries are not applied.
+    /// Which commands are rejected while many committed entries are not applied.
     pub overload: Overload,
 }
 
@@ -46,7 +46,7 @@ impl Limits {
     /// The bytes that a gRPC message may have in addition to its command.
     const MESSAGE_OVERHEAD_BYTES: usize = 512 << 10;
 
-    /// The most bytes of a request message.
+    /// The maximum number of bytes of a request message.
     pub fn max_message_bytes(&self) -> usize {
         self.max_request_bytes.saturating_add(Limits::MESSAGE_OVERHEAD_BYTES)
     }

@@ -1,4 +1,4 @@
-//! The service Lock: one owner of a name at a time. The others wait in the order of their calls.
+//! The Lock service: one owner of a name at a time. The others wait in the order of their calls.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::Api;
 use crate::concurrency::client::Client;
 use crate::concurrency::queue::{Contender, WaitOutcome};
 
-/// The error if the waiting key was deleted, as with its lease.
+/// The error if the waiting key was deleted, for example because its lease expired.
 const SESSION_EXPIRED: &str = "mutex: session is expired";
 
 pub(crate) struct LockService {
@@ -41,7 +41,7 @@ impl Lock for LockService {
     }
 }
 
-/// Waits for the lock. If this is dropped before, the caller's key is deleted.
+/// Waits for the lock. If the future is dropped earlier, the caller's key is deleted.
 async fn lock(client: &Arc<Client>, name: &[u8], lease: i64) -> Result<LockResponse, Status> {
     let contender = Contender::for_lock(name, client.session_lease(lease).await?);
     let key = contender.key.clone();

@@ -13,7 +13,8 @@ use crate::deadline::{Deadline, SetBy};
 use crate::{Api, Error};
 
 impl Api {
-    /// Checks a password and returns a token. Only the result goes through the log, not the password.
+    /// Checks a password and returns a token. Only the result goes through the log, not the
+    /// password.
     pub(crate) async fn authenticate(
         &self,
         caller: &Caller,
@@ -23,7 +24,8 @@ impl Api {
         let first = deadline();
         self.wait_for_read_index(first).await?;
         loop {
-            // Under load a check may wait for longer than the member's limit, so only the client's applies.
+            // Under load a check may wait for longer than the member's limit, so only the client's
+            // applies.
             let checked = self.check_password(&request);
             let revision = match first.set_by {
                 SetBy::Member => checked.await?,

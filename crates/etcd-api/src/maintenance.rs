@@ -1,4 +1,4 @@
-//! The service Maintenance.
+//! The Maintenance service.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Tests of the service Maintenance.
+//! Tests of the Maintenance service.
 
 use std::io::Write as _;
 use std::time::Duration;
@@ -66,7 +66,7 @@ async fn a_snapshot_is_sent_in_chunks_with_its_digest_last() {
     put_values(&harness, 10, 10_000).await;
     let mut stream = snapshot(&harness).await;
     let mut messages = Vec::new();
-    while let Some(message) = stream.message().await.expect("it goes on") {
+    while let Some(message) = stream.message().await.expect("no error") {
         messages.push(message);
     }
     assert!(messages.iter().all(|message| message.header.is_none()));
@@ -87,8 +87,8 @@ async fn a_snapshot_is_sent_in_chunks_with_its_digest_last() {
     messages.iter().for_each(|message| sha256.update(&message.blob));
     assert_eq!(digest.blob.as_ref(), sha256.finalize().as_slice());
 
-    let reader = BoltReader::of(file).expect("a whole file");
-    let mut buckets = reader.entries(&reader.root()).map(|bucket| bucket.expect("a whole file"));
+    let reader = BoltReader::of(file).expect("a valid file");
+    let mut buckets = reader.entries(&reader.root()).map(|bucket| bucket.expect("a valid file"));
     let keys = buckets.find(|bucket| bucket.key == "key").expect("the bucket of keys");
     let Content::Bucket(keys) = keys.content else { panic!("{keys:?}") };
     assert_eq!(reader.entries(&keys).count(), 10);
@@ -99,10 +99,10 @@ async fn writes_go_on_while_a_client_reads_its_snapshot_slowly() {
     let harness = Harness::alone().await;
     put_values(&harness, 30, 20_000).await;
     let mut stream = snapshot(&harness).await;
-    let first = stream.message().await.expect("it goes on").expect("a first message");
+    let first = stream.message().await.expect("no error").expect("a first message");
     put_values(&harness, 30, 20_000).await;
     let mut bytes = first.blob.len() as u64;
-    while let Some(message) = stream.message().await.expect("it goes on") {
+    while let Some(message) = stream.message().await.expect("no error") {
         bytes += message.blob.len() as u64;
     }
     // The snapshot does not have the later puts.
@@ -113,7 +113,7 @@ async fn writes_go_on_while_a_client_reads_its_snapshot_slowly() {
 async fn a_learner_sends_snapshots() {
     let harness = Harness::start(Start::Learner, Limits::default()).await;
     let mut stream = snapshot(&harness).await;
-    let first = stream.message().await.expect("it goes on").expect("a first message");
+    let first = stream.message().await.expect("no error").expect("a first message");
     assert_eq!(first.version, "", "the cluster has agreed on no version");
 }
 

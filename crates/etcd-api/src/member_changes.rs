@@ -1,4 +1,4 @@
-//! Changes of the members, and the checks that protect the quorum.
+//! Membership changes, and the checks that protect the quorum.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -12,8 +12,8 @@ use crate::{Api, Error, Strictness};
 /// How long a member must have been connected to count as healthy (etcd: 5 s).
 const HEALTH_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A new member with these URLs. Its id depends on the current time, so it is made here, before the change is
-/// replicated.
+/// A new member with these URLs. Its id depends on the current time, so it is made here, before the
+/// change is replicated.
 pub(crate) fn new_member(urls: &[String], is_learner: bool) -> Result<Member, Error> {
     let urls = PeerUrls::parse(urls).map_err(|_| Error::MemberBadUrls)?;
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -86,7 +86,7 @@ impl From<ChangeError> for Error {
     fn from(error: ChangeError) -> Error {
         match error {
             ChangeError::Refused(error) => error.into(),
-            // Changes of the members have no limit but the client's deadline.
+            // Only the client's deadline limits a membership change.
             ChangeError::TimedOut => Error::DeadlineExceeded,
             ChangeError::Stopped => Error::Stopped,
         }

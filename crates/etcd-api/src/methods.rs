@@ -1,5 +1,5 @@
-//! The table of gRPC methods: which there are, how they are called, and since when etcd's metrics show
-//! them.
+//! The table of gRPC methods: their names, their RPC types, and from when etcd exports their
+//! metrics.
 
 use etcd_proto::etcdserverpb::{
     auth_server, cluster_server, kv_server, lease_server, maintenance_server, watch_server,
@@ -17,8 +17,8 @@ pub(crate) const WATCH: &str = "/etcdserverpb.Watch/Watch";
 const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 
-/// The methods that a learner serves. It serves a range only if that is serializable, which the service
-/// checks.
+/// The methods that a learner serves. It serves a range only if that is serializable, which the
+/// service checks.
 pub(crate) const LEARNER_METHODS: &[&str] = &[STATUS, SNAPSHOT, RANGE];
 
 /// How many messages a method takes and returns.
@@ -101,15 +101,15 @@ pub(crate) struct Methods {
     pub(crate) service: GrpcService,
     pub(crate) rpc_type: RpcType,
     pub(crate) names: &'static [&'static str],
-    pub(crate) shown: Shown,
+    pub(crate) exported: Exported,
 }
 
-/// Since when metrics show a method.
+/// From when the metrics of a method are exported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Shown {
-    /// Since the start, at zero.
+pub(crate) enum Exported {
+    /// From the start, with the value zero.
     FromStart,
-    /// Since its first call: etcd registers these services after it has initialized the counters.
+    /// From the first call: etcd registers these services after it has initialized the counters.
     FromFirstCall,
 }
 
@@ -174,7 +174,7 @@ const fn from_start(
     rpc_type: RpcType,
     names: &'static [&'static str],
 ) -> Methods {
-    Methods { service, rpc_type, names, shown: Shown::FromStart }
+    Methods { service, rpc_type, names, exported: Exported::FromStart }
 }
 
 const fn from_first_call(
@@ -182,15 +182,15 @@ const fn from_first_call(
     rpc_type: RpcType,
     names: &'static [&'static str],
 ) -> Methods {
-    Methods { service, rpc_type, names, shown: Shown::FromFirstCall }
+    Methods { service, rpc_type, names, exported: Exported::FromFirstCall }
 }
 
 /// The type of the method at a path; `None` if there is no such method.
 pub(crate) fn rpc_type(path: &str) -> Option<RpcType> {
     let (service, name) = path.strip_prefix('/')?.split_once('/')?;
-    let is_it =
+    let has_method =
         |methods: &&Methods| methods.service.name() == service && methods.names.contains(&name);
-    ALL.iter().find(is_it).map(|methods| methods.rpc_type)
+    ALL.iter().find(has_method).map(|methods| methods.rpc_type)
 }
 
 #[cfg(test)]

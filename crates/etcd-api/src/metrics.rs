@@ -37,7 +37,7 @@ const CODES: [&str; method::CODES] = [
     "Unauthenticated",
 ];
 
-/// Which metrics there are (`--metrics`).
+/// The level of detail of the metrics (`--metrics`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Detail {
     /// Calls are counted.
@@ -61,9 +61,9 @@ impl Metrics {
     #[must_use]
     pub fn new(registry: &Registry, detail: Detail) -> Metrics {
         let latency = (detail == Detail::Extensive).then(|| register_latency(registry));
-        let methods = ALL.iter().flat_map(|Methods { service, rpc_type, names, shown }| {
+        let methods = ALL.iter().flat_map(|Methods { service, rpc_type, names, exported }| {
             let methods =
-                names.iter().map(|name| MethodMetrics::new(*service, name, *rpc_type, *shown));
+                names.iter().map(|name| MethodMetrics::new(*service, name, *rpc_type, *exported));
             methods.map(|mut method| {
                 if let Some(latency) = &latency {
                     method.time(latency);
@@ -136,14 +136,14 @@ fn collect_grpc(methods: &HashMap<String, Arc<MethodMetrics>>, families: &mut Fa
     ];
     for (name, help, counter) in counters {
         let counts = methods.values().map(|method| (method, counter(method)));
-        let shown = counts.filter(|(method, count)| method.shows(*count));
-        let counts = shown.map(|(method, count)| (labels(method), count));
+        let exported = counts.filter(|(method, count)| method.exports(*count));
+        let counts = exported.map(|(method, count)| (labels(method), count));
         families.counters(&format!("grpc_server_{name}_total"), help, counts);
     }
     let handled = methods.values().flat_map(|method| {
         let counts = CODES.into_iter().enumerate();
         let counts = counts.map(|(number, code)| (code, method.handled(number)));
-        counts.filter(|(_, count)| method.shows(*count)).map(|(code, count)| {
+        counts.filter(|(_, count)| method.exports(*count)).map(|(code, count)| {
             let labels = [("grpc_code", code)].into_iter().chain(labels(method));
             (labels.collect(), count)
         })

@@ -44,9 +44,9 @@ fn before_any_call_all_but_locks_and_elections_are_at_zero() {
 }
 
 #[tokio::test]
-async fn a_call_and_a_refused_call_are_counted_by_their_codes() {
+async fn a_call_and_a_rejected_call_are_counted_by_their_codes() {
     let harness = Harness::alone().await;
-    harness.kv().range(get("a")).await.expect("an answer");
+    harness.kv().range(get("a")).await.expect("a response");
     let one = ["handled OK 1", "msg_received 1", "msg_sent 1", "started 1"];
     assert_eq!(counted(&harness, "Range"), one);
     harness.kv().range(RangeRequest::default()).await.expect_err("a range needs a key");
@@ -60,14 +60,14 @@ async fn a_stream_is_counted_when_it_ends_and_with_its_status() {
     let refused = harness.kv().range_stream(RangeRequest::default()).await;
     match refused {
         Err(_) => {}
-        Ok(answer) => {
-            answer.into_inner().message().await.expect_err("a range needs a key");
+        Ok(response) => {
+            response.into_inner().message().await.expect_err("a range needs a key");
         }
     }
     let expected = ["handled InvalidArgument 1", "msg_received 1", "started 1"];
     assert_eq!(counted(&harness, "RangeStream"), expected);
     let mut stream = harness.kv().range_stream(get("a")).await.expect("a stream").into_inner();
-    while stream.message().await.expect("an answer").is_some() {}
+    while stream.message().await.expect("a response").is_some() {}
     assert!(counted(&harness, "RangeStream").contains(&"handled OK 1".to_owned()));
 }
 
@@ -79,7 +79,7 @@ async fn a_watch_that_its_client_drops_is_cancelled() {
     let create = WatchRequest { request_union: Some(create) };
     let requests = tokio_stream::StreamExt::chain(once(create), pending());
     let mut stream = harness.watch().watch(requests).await.expect("a stream").into_inner();
-    stream.message().await.expect("an answer").expect("the watch is there");
+    stream.message().await.expect("a response").expect("the watch is there");
     assert_eq!(counted(&harness, "Watch"), ["msg_received 1", "msg_sent 1", "started 1"]);
     drop(stream);
     let ended = ["handled Canceled 1", "msg_received 2", "msg_sent 1", "started 1"];
@@ -89,7 +89,7 @@ async fn a_watch_that_its_client_drops_is_cancelled() {
 }
 
 #[tokio::test]
-async fn a_call_that_the_interceptor_refuses_is_not_counted() {
+async fn a_call_that_the_interceptor_rejects_is_not_counted() {
     let harness = Harness::start(Start::Learner, Limits::default()).await;
     let refused = harness.lease().lease_leases(LeaseLeasesRequest {}).await;
     assert_eq!(refused.expect_err("a learner refuses").code(), Code::FailedPrecondition);
@@ -104,7 +104,7 @@ async fn a_call_of_an_unknown_method_is_not_counted() {
     client.ready().await.expect("the router is ready");
     let path = "/etcdserverpb.KV/Nothing".parse().expect("a path");
     let codec = tonic_prost::ProstCodec::<RangeRequest, RangeResponse>::default();
-    let answer = client.unary(tonic::Request::new(get("a")), path, codec).await;
-    assert_eq!(answer.expect_err("nothing is there").code(), Code::Unimplemented);
+    let response = client.unary(tonic::Request::new(get("a")), path, codec).await;
+    assert_eq!(response.expect_err("an unknown method").code(), Code::Unimplemented);
     assert_eq!(harness.registry.gather(), before);
 }

@@ -1,4 +1,4 @@
-//! Refuses a txn that writes a key twice, like etcd's `checkIntervals`.
+//! Rejects a txn that writes a key twice, like etcd's `checkIntervals`.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -7,8 +7,9 @@ use etcd_proto::etcdserverpb::{RequestOp, TxnRequest};
 
 use crate::Error;
 
-/// Checks that no branch of a txn puts a key twice, or puts and deletes it, nested txns included. Deletes may
-/// overlap. The two branches of a nested txn may write the same key, since only one of them runs.
+/// Checks that no branch of a txn puts a key twice, or puts and deletes it, nested txns included.
+/// Deletes may overlap. The two branches of a nested txn may write the same key, since only one of
+/// them runs.
 pub(crate) fn check_overlaps(request: &TxnRequest) -> Result<(), Error> {
     Writes::of(&request.success)?;
     Writes::of(&request.failure)?;
@@ -25,7 +26,8 @@ struct Writes<'a> {
 impl<'a> Writes<'a> {
     fn of(operations: &'a [RequestOp]) -> Result<Writes<'a>, Error> {
         let mut writes = Writes::default();
-        // Independent of their order, deletes are checked first, then nested txns, then puts, as in etcd.
+        // Independent of their order, deletes are checked first, then nested txns, then puts, as in
+        // etcd.
         for operation in operations {
             if let Some(Request::RequestDeleteRange(delete)) = &operation.request {
                 writes.deletes.insert(&delete.key, &delete.range_end);
@@ -65,7 +67,8 @@ impl<'a> Writes<'a> {
     }
 }
 
-/// Moves the smaller set into the larger one, so that deep nesting does not copy all keys at every level.
+/// Moves the smaller set into the larger one, so that deep nesting does not copy all keys at every
+/// level.
 fn absorb<'a>(set: &mut HashSet<&'a [u8]>, mut other: HashSet<&'a [u8]>) {
     if set.len() < other.len() {
         std::mem::swap(set, &mut other);
@@ -90,8 +93,8 @@ enum End<'a> {
 }
 
 impl<'a> Intervals<'a> {
-    /// Adds the range of a delete. A range end of one zero byte adds nothing, though such a delete reaches to
-    /// the last key: etcd compares it as an ordinary key here.
+    /// Adds the range of a delete. A range end of one zero byte adds nothing, though such a delete
+    /// reaches to the last key: etcd compares it as an ordinary key here.
     fn insert(&mut self, key: &'a [u8], range_end: &'a [u8]) {
         if range_end.is_empty() {
             self.add(key, End::After(key));
@@ -145,8 +148,8 @@ impl<'a> End<'a> {
         }
     }
 
-    /// The later of two ends. `After(k)` is later than `Before(k)`. No key lies between `After(k)` and
-    /// `Before(k + "\0")`.
+    /// The later of two ends. `After(k)` is later than `Before(k)`. No key lies between `After(k)`
+    /// and `Before(k + "\0")`.
     fn latest(self, other: End<'a>) -> End<'a> {
         let position = |end: End<'a>| match end {
             End::Before(key) => (key, 0),

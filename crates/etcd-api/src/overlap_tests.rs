@@ -1,4 +1,4 @@
-//! Tests the check against a model that compares every pair.
+//! Tests of the check for duplicate keys in a txn, also against a model that compares every pair.
 
 use super::*;
 use etcd_proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest};
@@ -49,11 +49,11 @@ fn passes(operations: &[RequestOp]) {
 fn is_refused(operations: &[RequestOp]) {
     assert_eq!(check(operations), Err(Error::DuplicateKey));
     let reversed: Vec<RequestOp> = operations.iter().rev().cloned().collect();
-    assert_eq!(check(&reversed), Err(Error::DuplicateKey), "the order does not count");
+    assert_eq!(check(&reversed), Err(Error::DuplicateKey), "the order does not matter");
 }
 
 #[test]
-fn a_key_put_twice_is_refused() {
+fn a_key_put_twice_is_rejected() {
     passes(&[put("a"), put("b"), range("a", "c")]);
     is_refused(&[put("a"), put("b"), put("a")]);
 }
@@ -66,7 +66,7 @@ fn both_branches_may_put_the_same_key() {
 }
 
 #[test]
-fn a_put_in_a_deleted_range_is_refused() {
+fn a_put_in_a_deleted_range_is_rejected() {
     is_refused(&[delete("a", ""), put("a")]);
     is_refused(&[delete("a", "c"), put("b")]);
     passes(&[delete("a", "c"), put("c")]);

@@ -1,8 +1,8 @@
-//! Refuses commands while many committed entries are not applied yet.
+//! Rejects commands while many committed entries are not applied yet.
 
 use etcd_apply::Kind;
 
-/// The most committed entries that are not applied before commands are refused (etcd: 5000).
+/// Commands are rejected while more committed entries than this are unapplied (etcd: 5000).
 const MAX_ENTRIES: u64 = 5000;
 /// The same limit for commands with priority.
 const MAX_ENTRIES_WITH_PRIORITY: u64 = 2 * MAX_ENTRIES;
@@ -18,7 +18,7 @@ pub enum Overload {
 }
 
 impl Overload {
-    /// Whether a command is accepted while this number of entries is not applied.
+    /// Whether a command is accepted while `entries` committed entries are unapplied.
     pub(crate) fn admits(self, kind: Kind, entries: u64) -> bool {
         entries <= MAX_ENTRIES
             || self == Overload::RevokesFirst

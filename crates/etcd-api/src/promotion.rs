@@ -20,8 +20,8 @@ const READY_PERCENT: u64 = 90;
 /// The pause before the leader is asked again (etcd: 500 ms).
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The handler of `/members/promote/ID` on the peer listener, which members without the service Promotion use. It
-/// promotes a learner as the user of the token.
+/// The handler of `/members/promote/ID` on the peer listener, which members without the Promotion
+/// service use. It promotes a learner as the user of the token.
 pub fn promoter(
     api: Api,
 ) -> impl Fn(MemberId, Option<HeaderValue>) -> BoxFuture<'static, Result<(), Status>> {

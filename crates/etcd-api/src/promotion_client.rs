@@ -11,13 +11,13 @@ use tonic::{Code, Status};
 use crate::caller::{AUTHORIZATION, Caller};
 use crate::{Api, Error};
 
-/// The path on the peer listener of members without the service Promotion. The id of the learner follows in
-/// decimal.
+/// The path on the peer listener of members without the Promotion service. The id of the learner
+/// follows in decimal.
 const PATH: &str = "/members/promote/";
 
 impl Api {
-    /// Asks the leader to promote a learner, as the user of the caller's token. Returns `None` if the request
-    /// should be repeated.
+    /// Asks the leader to promote a learner, as the user of the caller's token. Returns `None` if
+    /// the request should be repeated.
     pub(crate) async fn request_promotion(
         &self,
         leader: &Member,
@@ -59,8 +59,8 @@ impl Api {
         Ok(response.into_inner().outcome())
     }
 
-    /// Asks a leader that does not have the service Promotion, over plain HTTP: at each of its URLs, until one
-    /// responds.
+    /// Asks a leader that does not have the Promotion service, over plain HTTP: at each of its
+    /// URLs, until one responds.
     async fn post_promotion(
         &self,
         leader: &Member,
@@ -94,8 +94,8 @@ impl Api {
     }
 }
 
-/// The decision in an HTTP response; `None` if the request should be repeated. Two errors share a status and
-/// differ only in their texts.
+/// The decision in an HTTP response; `None` if the request should be repeated. Two errors share a
+/// status and differ only in their texts.
 fn decision(status: StatusCode, text: &str) -> Option<Result<(), Error>> {
     match status {
         StatusCode::OK => Some(Ok(())),
@@ -108,7 +108,8 @@ fn decision(status: StatusCode, text: &str) -> Option<Result<(), Error>> {
     }
 }
 
-/// The text of an error in etcd's HTTP responses between members, and in the metric of failed promotions.
+/// The text of an error in etcd's HTTP responses between members, and in the metric of failed
+/// promotions.
 pub(crate) fn failure_reason(error: &Error) -> String {
     use etcd_membership::Error as E;
     match error {

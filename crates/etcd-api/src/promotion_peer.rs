@@ -1,4 +1,5 @@
-//! The service Promotion of the peer listener: other members forward promotions of learners to the leader.
+//! The Promotion service of the peer listener: other members forward promotions of learners to the
+//! leader.
 
 use std::sync::Arc;
 

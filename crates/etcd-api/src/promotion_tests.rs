@@ -28,7 +28,7 @@ fn leader(grpc: Routes, http: Router) -> Member {
     Member::unstarted(MemberId(7), vec![url])
 }
 
-/// Another member of the same cluster, as far as forwarding needs one.
+/// A second member of the same cluster, with just enough state to forward requests.
 fn follower(harness: &Harness) -> Api {
     let dialer = Dialer::new(DialOptions::default());
     let connect = move |urls: &[String]| dialer.channel(urls).map_err(|error| error.to_string());

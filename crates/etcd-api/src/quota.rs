@@ -1,5 +1,5 @@
-//! The storage quota: requests that need more space are refused, and an alarm stops writes in the whole
-//! cluster.
+//! The storage quota: requests that need more space are rejected, and an alarm stops writes in the
+//! whole cluster.
 
 use etcd_apply::Alarms;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
@@ -10,8 +10,8 @@ use crate::caller::Caller;
 use crate::deadline::Deadline;
 use crate::{Api, Error};
 
-/// Raises an alarm whenever this member has applied a command that its quota has no space for. The command
-/// may come from any member. Runs until it is dropped.
+/// Raises an alarm whenever this member has applied a command that its quota has no space for. The
+/// command may come from any member. Runs until it is dropped.
 pub async fn raise_alarms(api: Api) {
     loop {
         api.views.quota.overrun().await;
@@ -20,8 +20,8 @@ pub async fn raise_alarms(api: Api) {
 }
 
 impl Api {
-    /// Checks that the quota has space for `cost` more bytes; for zero it always has. If it has not, raises
-    /// an alarm, unless the caller's token is invalid.
+    /// Checks that the quota has space for `cost` more bytes; a cost of zero always passes. If
+    /// there is no space, raises an alarm, unless the caller's token is invalid.
     ///
     /// # Errors
     /// `NoSpace`, also for an invalid token.
@@ -43,15 +43,15 @@ impl Api {
         Err(Error::NoSpace)
     }
 
-    /// Raises an alarm for a command that is applied already, unless any member has an active one: that
-    /// refuses the following commands too.
+    /// Raises an alarm for a command that is applied already. Does nothing if any member has an
+    /// active NOSPACE alarm, because that alarm rejects the following commands too.
     pub(crate) async fn report_overrun(&self, deadline: Deadline) {
         let is_active = |alarms: &Alarms| alarms.has(AlarmType::Nospace);
         Box::pin(self.raise_unless(is_active, deadline)).await;
     }
 
-    /// Raises this member's alarm unless `is_active` finds one. Callers box this future: it is rare, and
-    /// would make the future of every write larger.
+    /// Raises this member's alarm unless `is_active` finds one. Callers box this future: it is
+    /// rare, and would make the future of every write larger.
     async fn raise_unless(&self, is_active: impl Fn(&Alarms) -> bool, deadline: Deadline) {
         if is_active(&self.views.cluster().alarms) {
             return;

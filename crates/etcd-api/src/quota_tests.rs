@@ -20,7 +20,7 @@ fn alarms(harness: &Harness) -> Vec<AlarmMember> {
 }
 
 #[tokio::test]
-async fn a_put_beyond_the_quota_is_refused_and_raises_the_alarm_once() {
+async fn a_put_beyond_the_quota_is_rejected_and_raises_the_alarm_once() {
     let harness = Harness::alone().await;
     harness.views.quota.limit_to(1);
     let (kv, before) = (harness.kv(), harness.views.applied().index);
@@ -55,7 +55,7 @@ async fn another_members_put_raises_the_alarm_too() {
     let harness = Harness::alone().await;
     harness.run_alarms();
     harness.views.quota.limit_to(1);
-    // No service of this member waits for it, like for a put of another member.
+    // No service of this member waits for this put, as if another member had proposed it.
     let command = InternalRaftRequest { put: Some(put("a", "1")), ..Default::default() };
     let deadline = Instant::now() + Duration::from_secs(60);
     let reply = harness.raft.propose(command.encode_to_vec().into(), deadline).await;

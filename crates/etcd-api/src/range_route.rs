@@ -1,5 +1,5 @@
-//! The routes of Range and RangeStream. Their codec copies stored key-values, which the generated server would
-//! decode and encode again.
+//! The routes of Range and RangeStream. Their codec copies stored key-values, which the generated
+//! server would decode and encode again.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -99,7 +99,7 @@ impl UnaryService<RangeRequest> for Range {
     }
 }
 
-/// Adds the length of a response. Refuses one that is too long to be sent.
+/// Returns a response with its encoded length, or an error if it is too long to be sent.
 fn check_len(response: EncodedRangeResponse) -> Result<(EncodedRangeResponse, usize), Status> {
     let len = response.encoded_len();
     unary_fast_path::check_len(len)?;

@@ -22,7 +22,7 @@ use crate::{Api, Error};
 
 /// Key-values in the first message (etcd: 10).
 const FIRST_KEYS: usize = 10;
-/// The most messages that wait for a slow client.
+/// The maximum number of messages that wait for a slow client.
 const MESSAGE_QUEUE: usize = 2;
 
 /// The responses of a call.
@@ -42,7 +42,7 @@ pub(crate) fn decoded(messages: Messages) -> DecodedMessages {
     })
 }
 
-/// Refuses sort orders and filters, which a stream in key order does not support.
+/// Rejects sort orders and filters, which a stream in key order does not support.
 pub(crate) fn check(request: &RangeRequest) -> Result<(), Error> {
     let is_key_order = request.sort_order == SortOrder::None as i32
         || (request.sort_order == SortOrder::Ascend as i32
@@ -62,8 +62,9 @@ pub(crate) fn check(request: &RangeRequest) -> Result<(), Error> {
     Ok(())
 }
 
-/// Reads the range as fast as the client takes the messages. Each message is read on a blocking thread, and no
-/// thread waits for the client. The caller's rights are checked again before each message.
+/// Reads the range as fast as the client takes the messages. Each message is read on a blocking
+/// thread, and no thread waits for the client. The caller's rights are checked again before each
+/// message.
 pub(crate) fn start(
     api: Arc<Api>,
     request: RangeRequest,
@@ -126,9 +127,10 @@ impl Parts {
 /// A range in key order.
 struct ByKey {
     request: RangeRequest,
-    /// The rest of the list, and how many key-values of it to send. `None` before the first message.
+    /// The rest of the list, and how many key-values of it to send. `None` before the first
+    /// message.
     list: Option<(List, usize)>,
-    /// The most key-values in the next message.
+    /// The maximum number of key-values in the next message.
     max_keys: usize,
 }
 
@@ -168,8 +170,9 @@ fn part(kvs: KeyValues, revision: i64) -> EncodedRangeResponse {
     EncodedRangeResponse { header: Some(header), kvs, more: true, count }
 }
 
-/// A range with a sort target and no sort order. etcd sorts the keys of each message by the target, and starts
-/// the next message after the last key. So with several messages, keys are missing or duplicated.
+/// A range with a sort target and no sort order. etcd sorts the keys of each message by the target,
+/// and starts the next message after the last key. So with several messages, keys are missing or
+/// duplicated.
 struct Sorted {
     request: RangeRequest,
     limit: i64,
@@ -232,8 +235,8 @@ fn keys_to_send(request: &RangeRequest, list: &List) -> usize {
     }
 }
 
-/// The number of keys in the next message, after one with `keys` keys had `bytes` bytes. As in etcd, the target
-/// is the size of the largest request.
+/// The number of keys in the next message, after one with `keys` keys had `bytes` bytes. As in
+/// etcd, the target is the size of the largest request.
 fn next_size(keys: usize, bytes: usize, target: usize) -> usize {
     if bytes < target / 2 {
         keys.saturating_mul(2)
@@ -259,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn sort_orders_and_filters_are_refused() {
+    fn sort_orders_and_filters_are_rejected() {
         let with = |change: fn(&mut RangeRequest)| {
             let mut request = RangeRequest::default();
             change(&mut request);

@@ -11,14 +11,15 @@ use tokio::time::Instant;
 use crate::deadline::{Deadline, SetBy};
 use crate::{Api, Error};
 
-/// The most keys that are read on the task of the request, which includes the pages of 500 that Kubernetes
-/// reads. They take a fraction of a millisecond, about as long as passing the read to another thread takes
-/// under load. Longer reads would block the worker for other clients.
+/// The maximum number of keys that are read on the task of the request, which includes the pages of
+/// 500 that Kubernetes reads. They take a fraction of a millisecond, about as long as passing the
+/// read to another thread takes under load. Longer reads would block the worker for other clients.
 const INLINE_KEYS: i64 = 512;
-/// The most bytes that are read on the task of the request.
+/// The maximum number of bytes that are read on the task of the request.
 const INLINE_BYTES: usize = 1 << 20;
-/// The most keys that are read there if the bytes are not limited during the read.
-const INLINE_UNMEASURED: i64 = 32;
+/// The maximum number of keys that are read on the task of the request if the read has no byte
+/// limit.
+const INLINE_KEYS_WITHOUT_BYTE_LIMIT: i64 = 32;
 
 impl Api {
     /// Waits until this member has applied all entries that were committed before this call.
@@ -33,8 +34,8 @@ impl Api {
         })
     }
 
-    /// Reads a range from this member's state. Returns the time at which it ended. A caller that has just
-    /// read the clock passes the time as `begun`, which saves another read.
+    /// Reads a range from this member's state. Returns the time at which it ended. A caller that
+    /// has just read the clock passes the time as `begun`, which saves another read.
     pub(crate) async fn read_range(
         &self,
         request: &RangeRequest,
@@ -45,8 +46,8 @@ impl Api {
             let one = self.views.stored_range(request).map(RangeResult::from);
             return Ok(timed(&self.views, begun, one)?);
         }
-        let inline = if is_plain(request) { INLINE_KEYS } else { INLINE_UNMEASURED };
-        if keys_of_range(&self.views, request) <= inline
+        let inline = if is_plain(request) { INLINE_KEYS } else { INLINE_KEYS_WITHOUT_BYTE_LIMIT };
+        if estimate_range_keys(&self.views, request) <= inline
             && let Some(short) = self.views.range_within(request, INLINE_BYTES).transpose()
         {
             return Ok(timed(&self.views, begun, short)?);
@@ -61,14 +62,14 @@ impl Api {
         request: TxnRequest,
         begun: Instant,
     ) -> Result<(TxnResponse, Instant), Error> {
-        let keys = keys_of_txn(&self.views, &request);
+        let keys = estimate_txn_keys(&self.views, &request);
         let read = move |views: &Views| {
             let response = views.read_txn(&request);
             let ended = Instant::now();
             views.figures.note_slow(ended.saturating_duration_since(begun));
             Ok((response?, ended))
         };
-        if keys <= INLINE_UNMEASURED {
+        if keys <= INLINE_KEYS_WITHOUT_BYTE_LIMIT {
             return Ok(read(&self.views)?);
         }
         self.read_blocking(read).await
@@ -113,8 +114,8 @@ fn is_plain(request: &RangeRequest) -> bool {
     is_key_order && !is_filtered
 }
 
-/// An estimate of how many keys a range reads; the maximum if there is no fast one.
-fn keys_of_range(views: &Views, request: &RangeRequest) -> i64 {
+/// Estimates how many keys a range reads. Returns `i64::MAX` if there is no cheap estimate.
+fn estimate_range_keys(views: &Views, request: &RangeRequest) -> i64 {
     if request.range_end.is_empty() {
         return 1;
     }
@@ -138,13 +139,13 @@ fn keys_of_range(views: &Views, request: &RangeRequest) -> i64 {
 }
 
 /// An estimate of how many keys a txn reads.
-fn keys_of_txn(views: &Views, request: &TxnRequest) -> i64 {
+fn estimate_txn_keys(views: &Views, request: &TxnRequest) -> i64 {
     if request.compare.iter().any(|compare| !compare.range_end.is_empty()) {
         return i64::MAX;
     }
     let branch = |operations: &[RequestOp]| {
         let keys = operations.iter().map(|operation| match &operation.request {
-            Some(Request::RequestRange(range)) => keys_of_range(views, range),
+            Some(Request::RequestRange(range)) => estimate_range_keys(views, range),
             _ => i64::MAX,
         });
         keys.fold(0, i64::saturating_add)
@@ -157,7 +158,7 @@ pub(crate) fn is_read_only(request: &TxnRequest) -> bool {
     operations(request).all(|operation| matches!(operation.request, Some(Request::RequestRange(_))))
 }
 
-/// Whether all ranges of a read-only txn are serializable. A txn without ranges is.
+/// Whether all ranges of a read-only txn are serializable; true for a txn without ranges.
 pub(crate) fn is_serializable(request: &TxnRequest) -> bool {
     operations(request).all(|operation| {
         matches!(&operation.request, Some(Request::RequestRange(range)) if range.serializable)

@@ -1,8 +1,8 @@
-//! The options for changes of the members.
+//! The options for membership changes.
 
 use etcd_transport::Dialer;
 
-/// The options for changes of the members.
+/// The options for membership changes.
 #[derive(Clone)]
 pub struct Reconfiguration {
     /// Connects to the leader, which promotes learners.
@@ -11,11 +11,11 @@ pub struct Reconfiguration {
     pub strictness: Strictness,
 }
 
-/// Whether changes that endanger the quorum are refused (`--strict-reconfig-check`).
+/// Whether changes that endanger the quorum are rejected (`--strict-reconfig-check`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Strictness {
-    /// They are refused.
+    /// Such changes are rejected.
     Strict,
-    /// They are allowed.
+    /// Such changes are allowed.
     Lax,
 }

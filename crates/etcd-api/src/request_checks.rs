@@ -1,4 +1,5 @@
-//! Checks requests before anything is read or proposed, like etcd's `checkRangeRequest` and its siblings.
+//! Checks requests before anything is read or proposed, like etcd's `checkRangeRequest` and its
+//! siblings.
 
 use etcd_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use etcd_proto::etcdserverpb::request_op::Request;
@@ -36,8 +37,8 @@ pub(crate) fn check_delete_range(request: &DeleteRangeRequest) -> Result<(), Err
     check_key(&request.key)
 }
 
-/// Checks each compare and operation of a txn. It may have `max_ops` compares, and as many operations in each
-/// branch. The limit of a nested txn is the rest that this one leaves.
+/// Checks each compare and operation of a txn. It may have `max_ops` compares, and as many
+/// operations in each branch. A nested txn may use what this txn leaves of the limit.
 pub(crate) fn check_txn(request: &TxnRequest, max_ops: usize) -> Result<(), Error> {
     let operations = request.compare.len().max(request.success.len()).max(request.failure.len());
     let rest = max_ops.checked_sub(operations).ok_or(Error::TooManyOps)?;
@@ -56,7 +57,7 @@ fn check_operation(operation: &RequestOp, max_ops: usize) -> Result<(), Error> {
         Some(Request::RequestPut(put)) => check_put(put),
         Some(Request::RequestDeleteRange(delete)) => check_delete_range(delete),
         Some(Request::RequestTxn(txn)) => check_txn(txn, max_ops),
-        // etcd returns this error, though it does not fit.
+        // etcd returns this error for an empty operation, although its text is misleading.
         None => Err(Error::KeyNotFound),
     }
 }

@@ -1,4 +1,4 @@
-//! Tests of the checks, and of their order.
+//! Tests of the request checks, and of their order.
 
 use super::*;
 use etcd_proto::etcdserverpb::Compare;
@@ -29,7 +29,7 @@ fn every_request_needs_a_key() {
 }
 
 #[test]
-fn an_unknown_sort_order_is_refused() {
+fn an_unknown_sort_order_is_rejected() {
     let range = |sort_order, sort_target| RangeRequest {
         key: "a".into(),
         sort_order,

@@ -59,7 +59,8 @@ impl<'c> RequestStats<'c> {
         RequestStats { slow_request, begun, path, caller, request: Some(request) }
     }
 
-    /// Logs a call whose response was ready at `ended`. The response is measured only if it is logged.
+    /// Logs a call whose response was ready at `ended`. The response is measured only if it is
+    /// logged.
     pub(crate) fn responded(mut self, ended: Instant, size: impl FnOnce() -> ResponseSize) {
         let request = self.request.take();
         let spent = ended.saturating_duration_since(self.begun);

@@ -1,4 +1,4 @@
-//! Streams that the member ends: when it stops, and when it has lost its leader.
+//! Cancels streams when the member stops, or when it has lost the leader that a client requires.
 
 use std::pin::Pin;
 
@@ -13,9 +13,9 @@ const REQUIRE_LEADER: &str = "hasleader";
 pub(crate) type Cancellation = Pin<Box<dyn Future<Output = Error> + Send>>;
 
 impl Api {
-    /// The cancellation of a stream whose request has these headers. It completes when the member stops.
-    /// If the client [requires a leader](requires_leader), it also completes once this member has had
-    /// none at three samples in a row, one in each election timeout.
+    /// The cancellation of a stream whose request has these headers. It completes when the member
+    /// stops. If the client [requires a leader](requires_leader), it also completes once this
+    /// member has had no leader at three consecutive checks, one per election timeout.
     pub(crate) fn cancellation(&self, headers: &HeaderMap) -> Cancellation {
         let stopping = self.stopping.clone();
         let leader_lost = requires_leader(headers).then(|| self.raft.leader_lost());
@@ -34,7 +34,7 @@ impl Api {
     }
 }
 
-/// Whether the client wants its calls refused, and its streams ended, while there is no leader.
+/// Whether the client wants its calls rejected, and its streams ended, while there is no leader.
 pub(crate) fn requires_leader(headers: &HeaderMap) -> bool {
     headers.get(REQUIRE_LEADER).is_some_and(|value| value == "true")
 }

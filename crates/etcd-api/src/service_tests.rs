@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::request_op::Request as Operation;
-use etcd_proto::etcdserverpb::response_op::Response as Answer;
+use etcd_proto::etcdserverpb::response_op::Response as OperationResponse;
 use etcd_proto::etcdserverpb::{
     AlarmRequest, AlarmType, CompactionRequest, DeleteRangeRequest, HashKvRequest,
     InternalRaftRequest, MemberListRequest, PutRequest, RangeRequest, RequestHeader, RequestOp,
@@ -67,7 +67,7 @@ async fn headers_have_the_ids_the_revision_and_the_term() {
 }
 
 #[tokio::test]
-async fn malformed_requests_are_refused_before_anything_is_done() {
+async fn malformed_requests_are_rejected_before_anything_is_done() {
     use Code::InvalidArgument;
     let harness = Harness::alone().await;
     let (before, empty) = (harness.views.applied(), "etcdserver: key is not provided");
@@ -89,7 +89,7 @@ async fn malformed_requests_are_refused_before_anything_is_done() {
 }
 
 #[tokio::test]
-async fn a_command_that_is_refused_when_applied_returns_etcds_error() {
+async fn a_command_that_is_rejected_when_applied_returns_etcds_error() {
     let harness = Harness::alone().await;
     let kept = PutRequest { ignore_value: true, ..put("a", "") };
     check(harness.kv().put(kept).await, Code::InvalidArgument, "etcdserver: key not found");
@@ -116,7 +116,9 @@ async fn only_a_txn_that_may_write_goes_through_the_log() {
         let response = harness.kv().txn(txn).await.expect("a txn").into_inner();
         assert!(response.succeeded);
         assert_eq!(response.header.expect("a header").revision, 2);
-        let Some(Answer::ResponseRange(range)) = &response.responses[0].response else { panic!() };
+        let Some(OperationResponse::ResponseRange(range)) = &response.responses[0].response else {
+            panic!()
+        };
         assert_eq!((range.count, range.header.expect("a header").cluster_id), (1, 0));
     }
     assert_eq!(harness.views.applied().index, applied);
@@ -153,7 +155,9 @@ async fn long_and_short_ranges_return_the_same() {
         operation(Operation::RequestRange(RangeRequest { range_end: "\0".into(), ..get("k") }));
     let txn = TxnRequest { success: vec![ranges; 2], ..Default::default() };
     let txn = harness.kv().txn(txn).await.expect("a txn").into_inner();
-    let Some(Answer::ResponseRange(range)) = &txn.responses[1].response else { panic!() };
+    let Some(OperationResponse::ResponseRange(range)) = &txn.responses[1].response else {
+        panic!()
+    };
     assert_eq!(range.kvs, long.kvs);
 }
 
@@ -195,15 +199,15 @@ async fn a_command_may_have_as_many_bytes_as_in_etcd() {
             InternalRaftRequest { header: header.clone(), put: Some(put), ..Default::default() };
         command.encoded_len()
     };
-    let most = (0..1000).rfind(|value| size(*value) <= 1000).expect("some value fits");
-    let of = |value: usize| PutRequest { value: vec![0; value].into(), ..put("a", "") };
-    harness.kv().put(of(most)).await.expect("it fits");
+    let max_len = (0..1000).rfind(|value| size(*value) <= 1000).expect("some value fits");
+    let put_of_len = |value: usize| PutRequest { value: vec![0; value].into(), ..put("a", "") };
+    harness.kv().put(put_of_len(max_len)).await.expect("it fits");
     let text = "etcdserver: request is too large";
-    check(harness.kv().put(of(most + 1)).await, Code::InvalidArgument, text);
+    check(harness.kv().put(put_of_len(max_len + 1)).await, Code::InvalidArgument, text);
 }
 
 #[tokio::test]
-async fn a_message_beyond_the_limit_is_refused_with_etcds_status() {
+async fn a_message_beyond_the_limit_is_rejected_with_etcds_status() {
     let limits = Limits { max_request_bytes: 1000, ..Limits::default() };
     let harness = Harness::start(Start::Alone, limits).await;
     let put = PutRequest { value: vec![0; 1 << 20].into(), ..put("a", "") };
@@ -297,8 +301,8 @@ async fn without_a_leader_writes_and_reads_time_out_with_different_errors() {
     let text = "etcdserver: request timed out";
     check(harness.kv().range(get("a")).await, Code::Unavailable, text);
     // The client's deadline is earlier than the member's here.
-    let hurried = with_metadata(get("a"), "grpc-timeout", "10m");
-    check(harness.kv().range(hurried).await, Code::DeadlineExceeded, deadline);
+    let with_deadline = with_metadata(get("a"), "grpc-timeout", "10m");
+    check(harness.kv().range(with_deadline).await, Code::DeadlineExceeded, deadline);
     let local = RangeRequest { serializable: true, ..get("a") };
     assert_eq!(harness.kv().range(local).await.expect("a range").into_inner().count, 0);
     let empty = harness.kv().txn(TxnRequest::default()).await.expect("a txn without operations");
@@ -309,16 +313,16 @@ async fn without_a_leader_writes_and_reads_time_out_with_different_errors() {
 }
 
 #[tokio::test]
-async fn a_client_that_requires_a_leader_is_refused_at_once_without_one() {
+async fn a_client_that_requires_a_leader_is_rejected_at_once_without_one() {
     let harness = Harness::start(Start::Leaderless, Limits::default()).await;
     let local = RangeRequest { serializable: true, ..get("a") };
     let text = "etcdserver: no leader";
     let required = with_metadata(local.clone(), "hasleader", "true");
     check(harness.kv().range(required).await, Code::Unavailable, text);
-    let indifferent = with_metadata(local, "hasleader", "false");
-    harness.kv().range(indifferent).await.expect("a range");
-    let led = Harness::alone().await;
-    led.kv().range(with_metadata(get("a"), "hasleader", "true")).await.expect("a range");
+    let not_required = with_metadata(local, "hasleader", "false");
+    harness.kv().range(not_required).await.expect("a range");
+    let with_leader = Harness::alone().await;
+    with_leader.kv().range(with_metadata(get("a"), "hasleader", "true")).await.expect("a range");
 }
 
 #[tokio::test]
@@ -352,7 +356,7 @@ async fn a_learner_serves_its_status_and_serializable_ranges_only() {
 }
 
 #[tokio::test]
-async fn a_stopping_member_refuses_requests() {
+async fn a_stopping_member_rejects_requests() {
     let harness = Harness::start(Start::Leaderless, Limits::default()).await;
     let text = "etcdserver: server stopped";
     let mut kv = harness.kv();

@@ -13,20 +13,21 @@ use tonic::Status;
 
 use crate::{Api, Error};
 
-/// The most bytes of the file in a message (etcd: 32 KiB).
+/// The maximum number of bytes of the file in a message (etcd: 32 KiB).
 const CHUNK_BYTES: usize = 32 << 10;
-/// The most messages that wait for a slow client.
+/// The maximum number of messages that wait for a slow client.
 const MESSAGE_QUEUE: usize = 4;
 
 /// The responses of a call.
 pub(crate) type Messages = ReceiverStream<Result<SnapshotResponse, Status>>;
 
-/// The most snapshots that are sent at a time. Each has a thread, which waits for its client.
+/// The maximum number of snapshots that are sent at a time. Each has a thread, which waits for its
+/// client.
 const MAX_SNAPSHOTS: usize = 64;
 static PERMITS: Semaphore = Semaphore::const_new(MAX_SNAPSHOTS);
 
-/// Sends the current state as fast as the client takes it. It writes nothing to disk and blocks no write: the
-/// storage keeps replaced data until the stream ends.
+/// Sends the current state as fast as the client takes it. It writes nothing to disk and blocks no
+/// write: the storage keeps replaced data until the stream ends.
 pub(crate) fn start(api: Arc<Api>) -> Messages {
     let (sender, messages) = mpsc::channel(MESSAGE_QUEUE);
     tokio::spawn(async move {
@@ -34,9 +35,10 @@ pub(crate) fn start(api: Arc<Api>) -> Messages {
             permit = PERMITS.acquire() => permit.expect("the semaphore is never closed"),
             () = sender.closed() => return,
         };
-        // A thread of its own, since waiting for clients would use up the runtime's blocking threads.
+        // Use a dedicated thread, because waiting for clients would exhaust the runtime's blocking
+        // threads.
         let thread = std::thread::Builder::new().name("snapshot".to_owned());
-        let refused = sender.clone();
+        let error_sender = sender.clone();
         let sending = thread.spawn(move || {
             let _permit = permit;
             let begun = Lap::begin();
@@ -47,7 +49,7 @@ pub(crate) fn start(api: Arc<Api>) -> Messages {
             finish(sent, &sender);
         });
         if let Err(error) = sending {
-            let _ = refused.send(Err(Status::resource_exhausted(error.to_string()))).await;
+            let _ = error_sender.send(Err(Status::resource_exhausted(error.to_string()))).await;
         }
     });
     ReceiverStream::new(messages)

@@ -50,7 +50,7 @@ pub(crate) fn range(request: &RangeRequest) -> Vec<Attribute> {
     ]
 }
 
-/// Lacks `keys_only`, as in etcd.
+/// The attributes of a range without `keys_only`, as in etcd.
 pub(crate) fn range_stream(request: &RangeRequest) -> Vec<Attribute> {
     let mut attributes = range(request);
     attributes.retain(|attribute| attribute.name != KEYS_ONLY);

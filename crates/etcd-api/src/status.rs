@@ -5,7 +5,7 @@ use etcd_proto::etcdserverpb::{AlarmMember, AlarmType, DowngradeInfo, StatusResp
 
 use crate::{Api, Error};
 
-/// The current status of this member. It asks no other member.
+/// The current status of this member, from its local state only.
 pub(crate) fn status(api: &Api) -> StatusResponse {
     let raft = api.raft.status();
     let applied = api.views.applied();

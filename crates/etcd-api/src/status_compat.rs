@@ -1,4 +1,4 @@
-//! Statuses of the gRPC library in the words of grpc-go, which etcd uses: clients match on them.
+//! Converts tonic's statuses to those of grpc-go, which etcd uses, because clients match on them.
 
 use axum::http::Response;
 use tonic::body::Body;
@@ -6,25 +6,25 @@ use tonic::{Code, Status};
 
 use crate::methods::{self, GrpcService, RpcType};
 
-/// How tonic's text for a message that is too large begins; its size and the limit follow.
+/// The prefix of tonic's text for a message that is too large. The size and the limit follow.
 const TOO_LARGE: &str = "Error, decoded message length too large: found ";
 /// The text between the two numbers.
 const LIMIT: &str = " bytes, the limit is: ";
 
-/// How tonic's text for a message that is no valid protobuf begins; the reason follows.
+/// The prefix of tonic's text for a message that is not valid protobuf. The reason follows.
 const MALFORMED: &str = "failed to decode Protobuf message: ";
-/// How it ends if a string is not UTF-8.
+/// The suffix of that text if a string is not UTF-8.
 const NOT_UTF8: &str = "invalid string value: data is not UTF-8 encoded";
 
 /// The reasons as grpc-go gives them.
 const INVALID_WIRE_FORMAT: &str = "proto: cannot parse invalid wire-format data";
 const INVALID_UTF8: &str = "string field contains invalid UTF-8";
-/// How grpc-go's text begins for a unary call.
+/// The prefix of grpc-go's text for a unary call.
 const UNARY_CONTEXT: &str = "grpc: error unmarshalling request";
-/// How grpc-go's text begins for a call with a stream.
+/// The prefix of grpc-go's text for a streaming call.
 const STREAM_CONTEXT: &str = "grpc: failed to unmarshal the received message";
 
-/// Converts the response to a call of `path`, if tonic has refused the call.
+/// Converts the response to a call of `path`, if tonic has rejected the call.
 pub(crate) fn convert_response(response: Response<Body>, path: &str) -> Response<Body> {
     if is_unknown_method(&response) {
         return unknown_method(path).into_http();
@@ -42,7 +42,7 @@ pub(crate) fn convert_stream_status(status: Status) -> Status {
     convert(&status, STREAM_CONTEXT).unwrap_or(status)
 }
 
-/// `None` if grpc-go has the same status, or none of its own.
+/// Returns grpc-go's equivalent of a status; `None` if the status needs no conversion.
 fn convert(status: &Status, context: &str) -> Option<Status> {
     let converted = too_large(status).or_else(|| undecodable(status, context));
     converted.or_else(|| invalid_framing(status))
@@ -63,7 +63,8 @@ fn invalid_framing(status: &Status) -> Option<Status> {
             Some(limit) => Status::resource_exhausted(format!(
                 "grpc: received message after decompression larger than max {limit}"
             )),
-            // The two libraries describe damaged data differently. This is grpc-go's most frequent text.
+            // The two libraries describe damaged data differently. This is grpc-go's most frequent
+            // text.
             None => Status::internal("grpc: failed to read decompressed data: unexpected EOF"),
         });
     }
@@ -91,7 +92,7 @@ fn invalid_framing(status: &Status) -> Option<Status> {
     }
 }
 
-/// The status for a unary request that is no valid protobuf.
+/// The status for a unary request that is not valid protobuf.
 pub(crate) fn malformed() -> Status {
     unmarshal_error(INVALID_WIRE_FORMAT, UNARY_CONTEXT)
 }
@@ -116,8 +117,8 @@ fn undecodable(status: &Status, context: &str) -> Option<Status> {
     })
 }
 
-/// Whether tonic has found no method at the path. It sends no text then, unlike for other calls that are
-/// `Unimplemented`.
+/// Whether tonic has found no method at the path. It sends no text then, unlike for other calls
+/// that are `Unimplemented`.
 fn is_unknown_method(response: &Response<Body>) -> bool {
     let code = response.headers().get(Status::GRPC_STATUS);
     let has_no_text = response.headers().get(Status::GRPC_MESSAGE).is_none();
@@ -134,7 +135,7 @@ fn too_large(status: &Status) -> Option<Status> {
     Some(Status::resource_exhausted(text))
 }
 
-/// The status for a call of a method that there is not.
+/// The status for a call of an unknown method.
 pub(crate) fn unknown_method(path: &str) -> Status {
     let name = path.strip_prefix('/').unwrap_or(path);
     Status::unimplemented(match name.rsplit_once('/') {

@@ -1,4 +1,4 @@
-//! Signals that the member stops, and waits for tasks that need its raft until then.
+//! Signals that the member stops, and waits for the tasks that still need Raft.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use tokio::sync::watch;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-/// The signal that the member stops. Services refuse new requests from then on. Clones share it.
+/// The signal that the member stops. Services reject new requests from then on. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub struct Stopping {
     stopping: Arc<watch::Sender<bool>>,
@@ -24,7 +24,7 @@ impl Stopping {
         *self.stopping.borrow()
     }
 
-    /// Waits for the signal, with which streams end.
+    /// Waits for the signal. Streams end when it comes.
     pub async fn stopped(&self) {
         let mut stopping = self.stopping.subscribe();
         let signal = stopping.wait_for(|is_stopping| *is_stopping).await;
@@ -37,7 +37,7 @@ impl Stopping {
         self.holds.wait().await;
     }
 
-    /// Lets [`Stopping::released`] wait until the hold is dropped.
+    /// Returns a hold: [`Stopping::released`] waits until it is dropped.
     pub(crate) fn hold(&self) -> TaskTrackerToken {
         self.holds.token()
     }

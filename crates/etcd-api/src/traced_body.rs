@@ -19,14 +19,14 @@ pub(crate) struct TraceGuard(pub(crate) Request);
 impl TraceGuard {
     /// Ends the trace with the status of this response, which a stream has in its trailers.
     pub(crate) fn end_with(self, response: Response<ResponseBody>) -> Response<ResponseBody> {
-        if self.note_status(response.headers()) {
+        if self.end_on_status(response.headers()) {
             return response;
         }
         response.map(|body| body.wrap(|body| Body::new(TracedBody { body, guard: self })))
     }
 
-    /// Ends the trace if these headers or trailers have a status. Returns whether they have.
-    fn note_status(&self, headers: &HeaderMap) -> bool {
+    /// Ends the trace if these headers or trailers have a status. Returns whether they have one.
+    fn end_on_status(&self, headers: &HeaderMap) -> bool {
         let Some(status) = Status::from_header_map(headers) else { return false };
         self.0.end(status.code(), status.message());
         true
@@ -58,7 +58,7 @@ impl HttpBody for TracedBody {
         if let Some(Ok(frame)) = &frame
             && let Some(trailers) = frame.trailers_ref()
         {
-            guard.note_status(trailers);
+            guard.end_on_status(trailers);
         }
         Poll::Ready(frame)
     }

@@ -1,11 +1,11 @@
 //! The keys with which callers of this member wait for locks and elections.
 //!
-//! Several calls may wait with one key: a client that had no response in time tries again with the same
-//! lease. The key is deleted when the last of them has gone. A call that comes during the delete waits for
-//! its end, since it must not rely on a key that disappears.
+//! Several calls may wait with one key: a client that had no response in time tries again with the
+//! same lease. The key is deleted when the last of them has gone. A call that comes during the
+//! delete waits for its end, since it must not rely on a key that disappears.
 //!
-//! The client may also try again on another member. So a key is deleted only at the mod revision of the last
-//! write for calls of this member.
+//! The client may also try again on another member. So a key is deleted only at the mod revision of
+//! the last write for calls of this member.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -25,7 +25,8 @@ pub(crate) struct WaitingKeys {
 #[derive(Debug, Default)]
 struct WaitingKey {
     calls: usize,
-    /// The mod revision at which the key has to be deleted; `None` if this member has not written it.
+    /// The mod revision at which the key has to be deleted; `None` if this member has not written
+    /// it.
     mod_revision: Option<i64>,
     /// The client knows that it has the lock, or leads, and deletes the key itself.
     is_kept: bool,
@@ -33,7 +34,8 @@ struct WaitingKey {
 }
 
 impl WaitingKeys {
-    /// Adds a call that waits with this key. If the key is being deleted, this waits until that is done.
+    /// Adds a call that waits with this key. If the key is being deleted, this waits until that is
+    /// done.
     pub(crate) async fn add_call(&self, key: &Bytes) {
         loop {
             let deleted = self.deleted.notified();
@@ -53,7 +55,7 @@ impl WaitingKeys {
         !waiting.is_being_deleted
     }
 
-    /// Notes a write of the key. Writes may be noted in any order.
+    /// Records a write of the key. Writes may be recorded in any order.
     pub(crate) fn set_mod_revision(&self, key: &Bytes, revision: i64) {
         if let Some(waiting) = self.keys.lock().get_mut(key) {
             waiting.mod_revision = waiting.mod_revision.max(Some(revision));
@@ -72,8 +74,8 @@ impl WaitingKeys {
         }
     }
 
-    /// Removes a call. Returns a mod revision if the caller of this function has to delete the key at that
-    /// revision, and then to call [`WaitingKeys::deleted`].
+    /// Removes a call. Returns a mod revision if the caller of this function has to delete the key
+    /// at that revision, and then to call [`WaitingKeys::deleted`].
     pub(crate) fn remove_call(&self, key: &Bytes) -> Option<i64> {
         let mut keys = self.keys.lock();
         let Entry::Occupied(mut waiting) = keys.entry(key.clone()) else { return None };

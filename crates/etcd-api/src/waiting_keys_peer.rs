@@ -1,5 +1,5 @@
-//! The service WaitingKeys of the peer listener: members ask each other whether they may delete a key with
-//! which a caller waits for a lock or an election.
+//! The WaitingKeys service of the peer listener: members ask each other whether they may delete a
+//! key with which a caller waits for a lock or an election.
 
 use std::sync::Arc;
 
@@ -32,9 +32,9 @@ impl WaitingKeys for WaitingKeysService {
 }
 
 impl Api {
-    /// Whether another member may delete an existing key when its callers have gone. That is assumed of
-    /// members that do not respond. A member that denies it will not do so later: its next callers with this
-    /// key find that it exists.
+    /// Whether another member may delete an existing key when its callers have gone. A member that
+    /// does not respond counts as one that may. A member that responds with `false` will not delete
+    /// the key later either: its next callers with this key find that it exists.
     pub(crate) async fn may_be_deleted_elsewhere(&self, key: &Bytes) -> bool {
         let cluster = self.views.cluster();
         let others = cluster.members.iter().filter(|member| member.id != self.member_id);

@@ -24,19 +24,20 @@ use crate::watch_permit::WatchPermit;
 use crate::watch_response::{events, fragments};
 use crate::{Api, Error, status_compat};
 
-/// The watch id in responses that refuse a watcher or concern all of a stream.
+/// The watch id in responses that reject a watcher or concern the whole stream.
 const NO_WATCHER: i64 = -1;
-/// The most previous values that are read on the task of the stream. More are read on a thread that may
-/// block.
+/// The maximum number of previous values that are read on the task of the stream. More are read on
+/// a thread that may block.
 const INLINE_PREVIOUS: usize = 64;
 
-/// The most responses that are made in a row: polling for requests costs more than a response.
+/// The maximum number of responses that are made in a row: polling for requests costs more than a
+/// response.
 const RESPONSES_AT_ONCE: usize = 16;
 
 /// The watchers of one client, and their responses.
 pub(crate) struct WatchCall {
     api: Arc<Api>,
-    /// Its rights are checked for each new watcher.
+    /// The caller's permissions are checked for each new watcher.
     caller: Caller,
     permit: WatchPermit,
     stream: WatchStream,
@@ -67,9 +68,9 @@ struct WatchOptions {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Progress {
     Unwanted,
-    /// At the next tick.
+    /// The watcher gets a notification at the next tick.
     Due,
-    /// Not at the next tick: it has had events since the last one.
+    /// The next tick skips the watcher, because it has had events since the last tick.
     Elided,
 }
 
@@ -109,7 +110,7 @@ impl WatchCall {
             tokio::select! {
                 // etcd answers a progress request even if more requests follow.
                 request = next_request(&mut self.requests), if !self.stream.has_pending_progress() =>
-                match self.note_failure(request)? {
+                match self.count_failure(request)? {
                     Some(request) => self.execute(request).await,
                     None => self.requests = None,
                 },
@@ -124,7 +125,7 @@ impl WatchCall {
     }
 
     /// Counts a stream that broke, unless its client meant to end it.
-    fn note_failure<T>(&self, received: Result<T, Status>) -> Result<T, Status> {
+    fn count_failure<T>(&self, received: Result<T, Status>) -> Result<T, Status> {
         if received.as_ref().is_err_and(is_failure) {
             self.api.metrics.requests().count_failed_stream(ClientStream::Watch);
         }
@@ -147,7 +148,7 @@ impl WatchCall {
                 self.cancel(request.watch_id, String::new());
             }
             Some(RequestUnion::ProgressRequest(_)) => self.stream.request_progress(),
-            // etcd passes over requests of a kind that it does not know.
+            // etcd ignores requests of an unknown kind.
             None => {}
         }
     }
@@ -160,7 +161,7 @@ impl WatchCall {
             fragments: request.fragment,
             progress: if request.progress_notify { Progress::Due } else { Progress::Unwanted },
         };
-        let response = match self.begin(request).await {
+        let response = match self.create_watcher(request).await {
             Ok(Created { id, revision }) => {
                 self.watchers.insert(id, options);
                 let traced = self.api.traced(&self.caller).zip(attributes);
@@ -180,8 +181,8 @@ impl WatchCall {
         self.send(response);
     }
 
-    /// Creates a watcher, or returns why it is refused. The checks have etcd's order.
-    async fn begin(&mut self, request: WatchCreateRequest) -> Result<Created, String> {
+    /// Creates a watcher, or returns why it is rejected. The checks have etcd's order.
+    async fn create_watcher(&mut self, request: WatchCreateRequest) -> Result<Created, String> {
         let WatchCreateRequest { mut key, range_end, start_revision, filters, watch_id, .. } =
             request;
         if key.is_empty() {
@@ -191,22 +192,22 @@ impl WatchCall {
             return Err(Status::from(Error::Compacted).message().to_owned());
         }
         if self.permit.is_outdated(&self.api) {
-            self.check_rights().await;
+            self.reauthorize_watchers().await;
         }
         self.permit.authorize(&self.api, &self.caller, &key, &range_end).await?;
-        let leaves_out = |kind: FilterType| filters.contains(&(kind as i32));
+        let has_filter = |kind: FilterType| filters.contains(&(kind as i32));
         let filter = Filter {
-            no_puts: leaves_out(FilterType::Noput),
-            no_deletes: leaves_out(FilterType::Nodelete),
+            no_puts: has_filter(FilterType::Noput),
+            no_deletes: has_filter(FilterType::Nodelete),
         };
         let range = KeyRange::new(key, range_end);
         let interest = Interest { range, start_revision, filter };
         self.stream.watch(watch_id, interest).map_err(|error| error.to_string())
     }
 
-    /// Cancels watchers whose client has lost the right to read their keys, with the text that refuses a new
-    /// one. etcd does not.
-    async fn check_rights(&mut self) {
+    /// Cancels watchers whose client has lost the permission to read their keys, with the reason
+    /// that would reject a new watcher. etcd lets such watchers continue.
+    async fn reauthorize_watchers(&mut self) {
         self.permit.mark_checked(&self.api);
         let ids: Vec<i64> = self.watchers.keys().copied().collect();
         for id in ids {
@@ -217,7 +218,7 @@ impl WatchCall {
         }
     }
 
-    /// Unknown ids get no response, as in etcd.
+    /// Cancels a watcher. An unknown id gets no response, as in etcd.
     fn cancel(&mut self, id: i64, cancel_reason: String) {
         if let Some(revision) = self.stream.cancel(id) {
             self.watchers.remove(&id);
@@ -235,12 +236,12 @@ impl WatchCall {
             let Some(next) = self.stream.next_ready() else { break };
             self.respond(next).await?;
         }
-        self.note_responses(begun.so_far());
+        self.record_response_time(begun.so_far());
         Ok(())
     }
 
-    /// Notes how long the responses to send took to make, all together.
-    fn note_responses(&self, took: Duration) {
+    /// Records the total time that building the queued responses took.
+    fn record_response_time(&self, took: Duration) {
         let events: usize = self.responses.iter().map(EncodedWatchResponse::events).sum();
         if events > 0 {
             let (metrics, responses) = (self.api.metrics.requests(), self.responses.len() as u64);
@@ -252,7 +253,7 @@ impl WatchCall {
     async fn respond(&mut self, notification: Notification) -> Result<(), Status> {
         if self.permit.is_outdated(&self.api) {
             // Boxed: it is rare, and would make the future of every response larger.
-            Box::pin(self.check_rights()).await;
+            Box::pin(self.reauthorize_watchers()).await;
         }
         match notification {
             Notification::Changed(changed) => return self.respond_with_events(changed).await,
@@ -282,7 +283,8 @@ impl WatchCall {
         }
         let header = self.api.header(revision);
         let WatchOptions { previous, fragments: fragmented, .. } = *options;
-        // Other responses consist of stored bytes, which `EncodedWatchResponse` copies as they are.
+        // Without previous values or fragments, a response consists of stored bytes, which
+        // `EncodedWatchResponse` copies as they are.
         if !previous && (!fragmented || changed.count() == 1) {
             self.responses.push_back(EncodedWatchResponse::Changed(header, changed));
             return Ok(());
@@ -300,8 +302,8 @@ impl WatchCall {
         let header = Some(header);
         let response = WatchResponse { header, watch_id: id, events, ..WatchResponse::default() };
         if fragmented {
-            let most = self.api.limits.max_message_bytes();
-            fragments(response, most).into_iter().for_each(|part| self.send(part));
+            let max_bytes = self.api.limits.max_message_bytes();
+            fragments(response, max_bytes).into_iter().for_each(|part| self.send(part));
         } else {
             self.send(response);
         }
@@ -320,11 +322,11 @@ impl WatchCall {
     }
 
     fn collect_due(&mut self) {
-        // Those that still wait since the last tick go first.
-        let is_free = self.due.is_empty();
+        // Watchers that are still queued from the last tick go first.
+        let was_empty = self.due.is_empty();
         for (id, WatchOptions { progress, .. }) in &mut self.watchers {
             match progress {
-                Progress::Due if is_free => self.due.push_back(*id),
+                Progress::Due if was_empty => self.due.push_back(*id),
                 Progress::Unwanted | Progress::Due => {}
                 Progress::Elided => *progress = Progress::Due,
             }
@@ -347,11 +349,12 @@ impl WatchCall {
 /// Whether a stream failed without the client having cancelled it, reached its deadline or lost its
 /// connection. In the last case the transport's error is the source of the status.
 pub(crate) fn is_failure(status: &Status) -> bool {
-    let is_left = matches!(status.code(), Code::Cancelled | Code::DeadlineExceeded);
-    !is_left && status.source().is_none()
+    let client_left = matches!(status.code(), Code::Cancelled | Code::DeadlineExceeded);
+    !client_left && status.source().is_none()
 }
 
-/// Waits for the next request. Returns `None` once when the client closes its side, then waits for ever.
+/// Waits for the next request. Returns `None` once when the client closes its side, then waits for
+/// ever.
 async fn next_request(
     requests: &mut Option<Streaming<WatchRequest>>,
 ) -> Result<Option<WatchRequest>, Status> {
@@ -371,7 +374,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_cannot_be_read_is_a_failure_and_a_client_that_left_is_none() {
+    fn a_malformed_message_is_a_failure_but_a_disconnect_is_not() {
         assert!(is_failure(&Status::internal("failed to unmarshal the received message")));
         assert!(!is_failure(&Status::cancelled("the client")));
         assert!(!is_failure(&Status::deadline_exceeded("the client's")));

@@ -1,4 +1,5 @@
-//! Checks whether a client may watch a range, and whether it still may after users or roles have changed.
+//! Checks whether a client may watch a range, and whether it still may after users or roles have
+//! changed.
 
 use bytes::Bytes;
 use etcd_auth::{Identity, Refusal, Right, Store};
@@ -11,11 +12,12 @@ use crate::{Api, Error};
 /// The rights of a watch stream's client.
 #[derive(Debug)]
 pub(crate) struct WatchPermit {
-    /// The number of [changes](etcd_auth::Auth::changes) of users and roles when all watchers were checked.
+    /// The number of [changes](etcd_auth::Auth::changes) of users and roles when all watchers were
+    /// checked.
     changes: u64,
     /// The client's identity when it was last authenticated.
     identity: Identity,
-    /// The hash of its password at that time. A new password invalidates tokens.
+    /// The hash of the user's password at that time. A new password invalidates tokens.
     password: Result<Bytes, Refusal>,
 }
 
@@ -35,7 +37,8 @@ impl WatchPermit {
         self.changes != api.views.auth.changes()
     }
 
-    /// Notes that the watchers are checked against the current users and roles. The caller does that next.
+    /// Marks the watchers as checked against the current users and roles. The caller must check
+    /// them next.
     pub(crate) fn mark_checked(&mut self, api: &Api) {
         self.changes = api.views.auth.changes();
     }
@@ -43,7 +46,8 @@ impl WatchPermit {
     /// Authenticates the client, and checks whether it may watch a range.
     ///
     /// # Errors
-    /// The text of the status in Go's format. Most errors are reported as `PermissionDenied`, as in etcd.
+    /// The text of the status in Go's format. Most errors are reported as `PermissionDenied`, as in
+    /// etcd.
     pub(crate) async fn authorize(
         &mut self,
         api: &Api,
@@ -59,11 +63,11 @@ impl WatchPermit {
         Ok(())
     }
 
-    /// Checks whether a watcher of a range may continue. A user that still has the right is not authenticated
-    /// again, since its token may have expired, or may be older than the change.
+    /// Checks whether a watcher of a range may continue. A user that still has the right is not
+    /// authenticated again, since its token may have expired, or may be older than the change.
     ///
     /// # Errors
-    /// The text with which a new watcher is refused.
+    /// The text with which a new watcher is rejected.
     pub(crate) async fn reauthorize(
         &mut self,
         api: &Api,

@@ -22,8 +22,8 @@ pub(crate) fn events(
     events
 }
 
-/// Splits a response into fragments of less than `max_bytes`. A larger event has a fragment of its own. All
-/// fragments but the last have the flag `fragment`.
+/// Splits a response into fragments of less than `max_bytes`. A larger event has a fragment of its
+/// own. All fragments but the last have the flag `fragment`.
 pub(crate) fn fragments(mut response: WatchResponse, max_bytes: usize) -> Vec<WatchResponse> {
     if response.encoded_len() < max_bytes || response.events.len() < 2 {
         return vec![response];
@@ -35,15 +35,15 @@ pub(crate) fn fragments(mut response: WatchResponse, max_bytes: usize) -> Vec<Wa
     let mut bytes = empty_bytes;
     for event in events {
         let event_bytes = message::encoded_len(EVENTS, &event);
-        let last = fragments.last().expect("there is one from the start");
+        let last = fragments.last().expect("the list is never empty");
         if !last.events.is_empty() && bytes + event_bytes >= max_bytes {
             fragments.push(empty.clone());
             bytes = empty_bytes;
         }
         bytes += event_bytes;
-        fragments.last_mut().expect("there is one from the start").events.push(event);
+        fragments.last_mut().expect("the list is never empty").events.push(event);
     }
-    fragments.last_mut().expect("there is one from the start").fragment = false;
+    fragments.last_mut().expect("the list is never empty").fragment = false;
     fragments
 }
 
@@ -67,22 +67,22 @@ mod tests {
     }
 
     /// Checks which values are in the same fragment.
-    fn check(values: &[usize], most: usize, expected: &[&[usize]]) {
-        let whole = response(values);
-        let parts = fragments(whole.clone(), most);
+    fn check(values: &[usize], max_bytes: usize, expected: &[&[usize]]) {
+        let original = response(values);
+        let parts = fragments(original.clone(), max_bytes);
         let sizes = |part: &WatchResponse| -> Vec<_> {
             part.events.iter().map(|event| event.kv.as_ref().expect("a kv").value.len()).collect()
         };
         assert_eq!(parts.iter().map(sizes).collect::<Vec<_>>(), expected);
         for (index, part) in parts.iter().enumerate() {
             assert_eq!(part.fragment, index + 1 < parts.len());
-            assert_eq!((part.watch_id, &part.header), (3, &whole.header));
-            assert!(part.events.len() < 2 || part.encoded_len() < most);
+            assert_eq!((part.watch_id, &part.header), (3, &original.header));
+            assert!(part.events.len() < 2 || part.encoded_len() < max_bytes);
         }
     }
 
     #[test]
-    fn a_long_response_is_split_where_the_next_event_would_be_too_much() {
+    fn a_long_response_is_split_before_the_event_that_reaches_the_limit() {
         check(&[100, 100, 100], 1000, &[&[100, 100, 100]]);
         check(&[100, 100, 100], 300, &[&[100, 100], &[100]]);
         check(&[500, 100, 100, 500], 300, &[&[500], &[100, 100], &[500]]);
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fragment_has_less_than_the_most_bytes() {
+    fn a_fragment_stays_below_the_limit() {
         let both = WatchResponse { fragment: true, ..response(&[100, 100]) }.encoded_len();
         check(&[100, 100, 0], both + 1, &[&[100, 100], &[0]]);
         check(&[100, 100, 0], both, &[&[100], &[100, 0]]);

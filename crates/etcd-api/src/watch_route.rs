@@ -1,5 +1,5 @@
-//! The route of Watch. Its codec copies stored changes, which the generated server would encode again for every
-//! watcher.
+//! The route of Watch. Its codec copies stored changes, which the generated server would encode
+//! again for every watcher.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -44,7 +44,8 @@ impl StreamingService<WatchRequest> for Watch {
     type ResponseStream = Responses;
     type Future = std::future::Ready<Result<Response<Responses>, Status>>;
 
-    /// The stream has no task of its own. It runs as the client reads responses, and is dropped with the call.
+    /// The stream has no task of its own. It runs as the client reads responses, and is dropped
+    /// with the call.
     fn call(&mut self, request: Request<Streaming<WatchRequest>>) -> Self::Future {
         let cancellation = self.0.cancellation(request.metadata().as_ref());
         let (caller, requests) = Caller::split(request);

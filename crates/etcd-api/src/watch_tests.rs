@@ -1,4 +1,4 @@
-//! Tests of the service Watch.
+//! Tests of the Watch service.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -51,7 +51,7 @@ impl Client {
     }
 
     async fn next(&mut self) -> WatchResponse {
-        self.responses.message().await.expect("no error").expect("no end")
+        self.responses.message().await.expect("no error").expect("an open stream")
     }
 
     /// The next response as text, without the ids in its header.
@@ -60,19 +60,19 @@ impl Client {
         let header = response.header.expect("a header");
         assert_eq!((header.cluster_id, header.member_id), (CLUSTER.0, MEMBER.0));
         assert!(header.raft_term > 0);
-        let mut words = vec![format!("{} @{}", response.watch_id, header.revision)];
-        words.extend(response.created.then(|| "created".to_owned()));
-        words.extend(response.canceled.then(|| "canceled".to_owned()));
+        let mut fields = vec![format!("{} @{}", response.watch_id, header.revision)];
+        fields.extend(response.created.then(|| "created".to_owned()));
+        fields.extend(response.canceled.then(|| "canceled".to_owned()));
         let compact_revision = response.compact_revision;
-        words.extend((compact_revision != 0).then(|| format!("compacted {compact_revision}")));
+        fields.extend((compact_revision != 0).then(|| format!("compacted {compact_revision}")));
         let reason = response.cancel_reason;
-        words.extend((!reason.is_empty()).then(|| format!("({reason})")));
-        words.extend(response.fragment.then(|| "fragment".to_owned()));
-        words.extend(response.events.iter().map(show));
-        words.join(" ")
+        fields.extend((!reason.is_empty()).then(|| format!("({reason})")));
+        fields.extend(response.fragment.then(|| "fragment".to_owned()));
+        fields.extend(response.events.iter().map(show));
+        fields.join(" ")
     }
 
-    fn assert_silent(&mut self) {
+    fn assert_no_response(&mut self) {
         if let Some(response) = self.responses.message().now_or_never() {
             panic!("{response:?}");
         }
@@ -123,7 +123,7 @@ async fn a_watcher_is_created_gets_events_and_is_canceled() {
     client.cancel(0);
     assert_eq!(client.text().await, "0 @5 canceled");
     harness.put("a", "3").await;
-    client.assert_silent();
+    client.assert_no_response();
 }
 
 #[tokio::test]
@@ -165,7 +165,7 @@ async fn previous_values_of_a_long_history_are_read_on_another_thread() {
 }
 
 #[tokio::test]
-async fn an_invalid_watcher_is_refused_without_ending_the_stream() {
+async fn an_invalid_watcher_is_rejected_without_ending_the_stream() {
     let harness = Harness::alone().await;
     let mut client = Client::open(&harness).await;
     client.create(WatchCreateRequest { watch_id: 5, ..on("a") });
@@ -243,7 +243,7 @@ async fn progress_notifications_come_periodically_unless_there_were_events() {
     assert_eq!(client.text().await, "0 @2");
 }
 
-/// They do not all fit into the queue of the stream.
+/// There are more notifications than fit into the queue of the stream.
 #[tokio::test]
 async fn each_of_many_watchers_gets_progress_notifications() {
     const MANY: usize = 300;
@@ -254,11 +254,11 @@ async fn each_of_many_watchers_gets_progress_notifications() {
     for _ in 0..MANY {
         client.create(WatchCreateRequest { progress_notify: true, ..on("a") });
     }
-    let mut silent: BTreeSet<i64> = (0..MANY as i64).collect();
-    while !silent.is_empty() {
+    let mut not_notified: BTreeSet<i64> = (0..MANY as i64).collect();
+    while !not_notified.is_empty() {
         let response = client.next().await;
         if !response.created {
-            silent.remove(&response.watch_id);
+            not_notified.remove(&response.watch_id);
         }
     }
 }
@@ -321,7 +321,7 @@ async fn streams_end_when_the_member_stops() {
     let mut client = Client::open(&harness).await;
     client.create(on("a"));
     assert_eq!(client.text().await, "0 @1 created");
-    client.assert_silent();
+    client.assert_no_response();
     harness.stopping.stop();
     let status = client.responses.message().await.expect_err("ended");
     assert_eq!(

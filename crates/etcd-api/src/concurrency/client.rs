@@ -23,7 +23,8 @@ use crate::kv::KvService;
 use crate::lease::LeaseService;
 use crate::{Api, Error};
 
-/// The time to live of a lease that is granted for a caller without one, in seconds (etcd: a minute).
+/// The time to live of a lease that is granted for a caller without one, in seconds (etcd: a
+/// minute).
 const SESSION_TTL_SECONDS: i64 = 60;
 
 /// Makes requests with the credentials of a caller.
@@ -37,7 +38,7 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// A client for the caller of this request, and the message.
+    /// Splits a request into a client for its caller and its message.
     pub(crate) fn for_caller<T>(api: &Arc<Api>, request: Request<T>) -> (Arc<Client>, T) {
         let (mut metadata, extensions, message) = request.into_parts();
         let deadline = Deadline::take_client_deadline(&mut metadata);
@@ -45,8 +46,8 @@ impl Client {
         (Arc::new(Client { api: api.clone(), kv, deadline, metadata, extensions }), message)
     }
 
-    /// The same client without the caller's deadline, and with this limit for each request instead of the
-    /// member's.
+    /// The same client without the caller's deadline, and with this limit for each request instead
+    /// of the member's.
     pub(crate) fn with_timeout(&self, timeout: Duration) -> Client {
         let mut api = Api::clone(&self.api);
         api.limits.request_timeout = timeout;
@@ -74,8 +75,8 @@ impl Client {
         Caller::split(self.request(())).0
     }
 
-    /// The lease of the caller's session: the given one, which is not checked, or for zero a new one, which
-    /// the caller has to keep alive.
+    /// The lease of the caller's session: the given one, which is not checked, or for zero a new
+    /// one, which the caller has to keep alive.
     pub(crate) async fn session_lease(&self, lease: i64) -> Result<i64, Status> {
         if lease != 0 {
             return Ok(lease);
@@ -102,8 +103,9 @@ impl Client {
         Ok(response.into_inner())
     }
 
-    /// Waits until all keys with this prefix that were created up to a revision are deleted. It watches only
-    /// the newest of them at a time, so that each delete wakes one caller, like etcd's `waitDeletes`.
+    /// Waits until all keys with this prefix that were created up to a revision are deleted. It
+    /// watches only the newest of them at a time, so that each delete wakes one caller, like etcd's
+    /// `waitDeletes`.
     pub(crate) async fn wait_for_deletes(
         &self,
         prefix: &Bytes,
@@ -143,8 +145,8 @@ impl Client {
     }
 }
 
-/// Replaces the code of an error by `Unknown`, as etcd's services Lock and Election do: they get errors from
-/// a client, which keeps only their texts.
+/// Replaces the code of an error by `Unknown`, as etcd's services Lock and Election do: they get
+/// errors from a client, which keeps only their texts.
 pub(crate) fn without_code(status: Status) -> Status {
     match status.code() {
         Code::DeadlineExceeded | Code::Cancelled => status,

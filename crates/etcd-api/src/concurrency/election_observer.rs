@@ -46,8 +46,8 @@ impl ElectionObserver {
         &self.client
     }
 
-    /// The next response. After a failure the stream ends without an error, as in etcd, unless the member
-    /// stops.
+    /// The next response. After a failure the stream ends without an error, as in etcd, unless the
+    /// member stops.
     pub(crate) async fn next(&mut self) -> Result<Option<LeaderResponse>, Status> {
         loop {
             if let Some(response) = self.responses.pop_front() {
@@ -60,8 +60,8 @@ impl ElectionObserver {
         }
     }
 
-    /// Whether the caller may read the keys of the election. The rights are checked at first, and again after
-    /// changes of users or roles.
+    /// Whether the caller may read the keys of the election. The rights are checked at first, and
+    /// again after changes of users or roles.
     async fn is_permitted(&mut self) -> bool {
         let api = &self.client.api;
         let end = end_of(&self.prefix);

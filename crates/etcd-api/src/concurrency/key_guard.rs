@@ -12,12 +12,13 @@ use super::requests::{delete, if_mod_revision};
 use crate::deadline::{Deadline, SetBy};
 use crate::{Api, Error};
 
-/// The pause before the first retry of a delete. It doubles with each retry, up to `MAX_RETRY_PAUSE`.
+/// The pause before the first retry of a delete. It doubles with each retry, up to
+/// `MAX_RETRY_PAUSE`.
 const MIN_RETRY_PAUSE: Duration = Duration::from_millis(20);
 const MAX_RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// Deletes a key when it is dropped, unless another call of this member waits with the same key. If the key
-/// stayed, the next callers would wait until its lease expires.
+/// Deletes a key when it is dropped, unless another call of this member waits with the same key. If
+/// the key stayed, the next callers would wait until its lease expires.
 pub(crate) struct KeyGuard {
     api: Arc<Api>,
     key: Bytes,
@@ -27,8 +28,8 @@ pub(crate) struct KeyGuard {
 }
 
 impl KeyGuard {
-    /// Registers a call that waits with this key. If the key is being deleted for earlier calls, this waits
-    /// until that is done.
+    /// Registers a call that waits with this key. If the key is being deleted for earlier calls,
+    /// this waits until that is done.
     pub(crate) async fn new(api: &Arc<Api>, key: &Bytes, lease: i64) -> Result<KeyGuard, Error> {
         let registered = api.leases.waiting_keys().add_call(key);
         let limit = api.limits.request_timeout;
@@ -37,12 +38,13 @@ impl KeyGuard {
         Ok(KeyGuard { api: api.clone(), key: key.clone(), lease, hold })
     }
 
-    /// Allows to delete the key as long as it has this mod revision.
+    /// Allows the guard to delete the key as long as the key has this mod revision.
     pub(crate) fn set_mod_revision(&self, revision: i64) {
         self.api.leases.waiting_keys().set_mod_revision(&self.key, revision);
     }
 
-    /// Keeps the key: the caller is told that it has the lock, or leads, and deletes the key itself.
+    /// Keeps the key: the caller has acquired the lock or won the election, and deletes the key
+    /// itself.
     pub(crate) fn keep(self) {
         self.api.leases.waiting_keys().keep(&self.key);
     }
@@ -63,11 +65,11 @@ impl Drop for KeyGuard {
 }
 
 impl Api {
-    /// Deletes a key if it has this mod revision. Retries until the key or its lease is gone. The member does
-    /// this as root, since the token of the caller that has gone may have expired.
+    /// Deletes a key if it has this mod revision. Retries until the key or its lease is gone. The
+    /// member does this as root, since the token of the caller that has gone may have expired.
     ///
-    /// Without a leader this may take so long that the client asks another member with the same lease. That
-    /// member writes the key again, which changes the mod revision, and the key stays.
+    /// Without a leader this may take so long that the client asks another member with the same
+    /// lease. That member writes the key again, which changes the mod revision, and the key stays.
     async fn delete_abandoned(&self, key: &Bytes, revision: i64, lease: i64) {
         let txn = if_mod_revision(key, revision, vec![delete(key)]);
         let command = InternalRaftRequest { txn: Some(txn), ..InternalRaftRequest::default() };

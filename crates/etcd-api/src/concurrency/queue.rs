@@ -1,9 +1,10 @@
 //! Puts a caller's key into the queue of a lock or an election, and waits until it is the first.
 //!
-//! A client that had no response in time tries again with the same lease, and so with the same key, often on
-//! another member. The first member deletes the key some time after its caller has gone. To prevent that, the
-//! second one writes the key again if other members may delete it: they delete it only at the mod revision of
-//! their own write. The create revision, which decides the order of the queue, stays the same.
+//! A client that had no response in time tries again with the same lease, and so with the same key,
+//! often on another member. The first member deletes the key some time after its caller has gone.
+//! To prevent that, the second one writes the key again if other members may delete it: they delete
+//! it only at the mod revision of their own write. The create revision, which decides the order of
+//! the queue, stays the same.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,8 +25,8 @@ use super::requests::{
 };
 use crate::Error;
 
-/// How long a member waits for the result of a write after its caller has gone. Later the lease of the key
-/// has expired, unless the client still renews it and wants the key.
+/// How long a member waits for the result of a write after its caller has gone. Later the lease of
+/// the key has expired, unless the client still renews it and wants the key.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A caller that wants a lock, or to lead.
@@ -61,20 +62,20 @@ impl Contender {
 /// A contender's key in the queue.
 pub(crate) struct QueuedKey {
     pub(crate) header: Option<ResponseHeader>,
-    /// The lowest create revision is the first in the queue.
+    /// The key with the lowest create revision is the first in the queue.
     pub(crate) create_revision: i64,
-    /// A higher one later means that another call of the same client has written the key.
+    /// If the key later has a higher mod revision, another call of the same client has written it.
     pub(crate) mod_revision: i64,
     pub(crate) is_first: bool,
     pub(crate) guard: KeyGuard,
 }
 
-/// How the wait for the keys before a contender's has ended.
+/// The result of waiting for the keys ahead of a contender's key.
 pub(crate) enum WaitOutcome {
     /// The key is the first now.
     First(Option<ResponseHeader>),
-    /// Another call of the same client has written the key, and may have deleted it since. The key has to be
-    /// put into the queue again.
+    /// Another call of the same client has written the key, and may have deleted it since. The key
+    /// has to be put into the queue again.
     Rewritten,
     /// The key was deleted, or its lease has ended.
     Deleted,
@@ -101,8 +102,8 @@ impl Client {
         }
     }
 
-    /// Whether the first change of a key after this revision was a put. Returns `false` if that revision is
-    /// compacted.
+    /// Whether the first change of a key after this revision was a put. Returns `false` if that
+    /// revision is compacted.
     async fn was_put_after(&self, key: &Bytes, revision: i64) -> Result<bool, Status> {
         let range = KeyRange::new(key.clone(), Bytes::new());
         let (start_revision, filter) = (revision + 1, Filter::default());
@@ -158,7 +159,8 @@ impl Client {
                     });
                 }
                 if !self.api.may_be_deleted_elsewhere(key).await {
-                    // A member that says so may have deleted the key just before. So it is read again.
+                    // Another member may have deleted the key just before it responded, so read the
+                    // key again.
                     safe_revision = Some(mod_revision);
                     continue;
                 }
@@ -173,8 +175,9 @@ impl Client {
         }
     }
 
-    /// Writes an existing key again, if it is still the same: with the contender's value if that replaces the
-    /// key's. If that fails, deletes the key, since a candidate must not lead with another value.
+    /// Writes an existing key again, unless it has changed. Writes the contender's value if that
+    /// replaces the current value. If such a write fails, deletes the key, because a candidate must
+    /// not lead with another value.
     async fn rewrite(
         self: &Arc<Client>,
         contender: &Contender,
@@ -190,14 +193,15 @@ impl Client {
         if written.is_err() && changes_value {
             let delete = vec![delete(key)];
             let txn = if_create_revision(key, kv.create_revision, delete, vec![]);
-            // The caller gets the error of the write, whatever comes of the delete.
+            // The caller gets the error of the write, whether or not the delete succeeds.
             let _ = self.txn(txn).await;
         }
         written
     }
 
-    /// Runs a txn that may write the key and then reads the first key of the queue. The txn goes on if the
-    /// caller leaves or its time is up: a key that is written later has to be deleted by the guard.
+    /// Runs a txn that may write the key and then reads the first key of the queue. The txn goes on
+    /// if the caller leaves or its time is up: a key that is written later has to be deleted by the
+    /// guard.
     async fn write(
         self: &Arc<Client>,
         key: &Bytes,
@@ -237,7 +241,8 @@ enum Write {
     Rewrite,
 }
 
-/// Whether a key is the first of the queue. The second operation of all txns here reads the first key.
+/// Whether a key is the first of the queue. The second operation of all txns here reads the first
+/// key.
 fn is_first(response: &TxnResponse, key: &Bytes) -> bool {
     found(response, 1).is_some_and(|first| first.key == *key)
 }

@@ -18,7 +18,8 @@ pub(crate) fn prefix_of(name: &[u8]) -> Bytes {
     prefix.freeze()
 }
 
-/// The key of a lease's owner: the prefix and the lease in hexadecimal, as Go writes signed numbers.
+/// The key of a lease's owner: the prefix and the lease in hexadecimal, as Go writes signed
+/// numbers.
 pub(crate) fn key_of(prefix: &Bytes, lease: i64) -> Bytes {
     let sign = if lease < 0 { "-" } else { "" };
     let number = format!("{sign}{:x}", lease.unsigned_abs());

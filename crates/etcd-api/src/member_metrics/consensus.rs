@@ -31,18 +31,18 @@ fn collect_leader(api: &Api, families: &mut Families) {
         ("is_learner", "Whether this member has no vote.", flag(status.is_learner)),
     ];
     for (name, help, value) in gauges {
-        families.whole_gauge(&format!("etcd_server_{name}"), help, value);
+        families.int_gauge(&format!("etcd_server_{name}"), help, value);
     }
     families.counters(
         "etcd_server_leader_changes_seen_total",
         "Leader changes that this member has seen.",
         [(Labels::new(), api.raft.leader_changes())],
     );
-    families.whole_gauge("etcd_raft_term", "The current term.", status.term);
+    families.int_gauge("etcd_raft_term", "The current term.", status.term);
     let late = "Heartbeats that this member sent late as the leader.";
     let late_heartbeats = &api.raft.figures().late_heartbeats;
     families.counter("etcd_server_heartbeat_send_failures_total", late, late_heartbeats);
-    families.whole_gauge(
+    families.int_gauge(
         "etcd_server_snapshot_apply_in_progress_total",
         "Whether a received snapshot is being installed.",
         api.raft.figures().installing.get(),
@@ -61,7 +61,7 @@ fn collect_proposals(api: &Api, families: &mut Families) {
         ),
     ];
     for (name, help, value) in gauges {
-        families.whole_gauge(&format!("etcd_server_proposals_{name}"), help, value);
+        families.int_gauge(&format!("etcd_server_proposals_{name}"), help, value);
     }
     families.counter(
         "etcd_server_proposals_failed_total",
@@ -101,7 +101,7 @@ fn collect_queues(api: &Api, families: &mut Families) {
         ]);
     }
     for (name, help, value) in gauges {
-        families.whole_gauge(&format!("etcd_raft_{name}"), help, value);
+        families.int_gauge(&format!("etcd_raft_{name}"), help, value);
     }
 }
 

@@ -15,7 +15,7 @@ pub(super) fn collect(api: &Api, families: &mut Families) {
 fn collect_log(api: &Api, families: &mut Families) {
     let Some(log) = api.raft.log_stats() else { return };
     let written = log.written_bytes;
-    families.whole_gauge("etcd_disk_wal_write_bytes_total", "Bytes written to the log.", written);
+    families.int_gauge("etcd_disk_wal_write_bytes_total", "Bytes written to the log.", written);
     families.histograms(
         "etcd_disk_wal_write_duration_seconds",
         "Duration of a write to the log, which has all operations of the queue.",
@@ -26,7 +26,7 @@ fn collect_log(api: &Api, families: &mut Families) {
         "Duration of an fsync of the log.",
         [(Labels::new(), log.syncs)],
     );
-    families.whole_gauge("etcd_raft_log_segments", "Files of the log.", log.segments);
+    families.int_gauge("etcd_raft_log_segments", "Files of the log.", log.segments);
 }
 
 fn collect_state(api: &Api, families: &mut Families) {
@@ -44,7 +44,7 @@ fn collect_state(api: &Api, families: &mut Families) {
         "Duration of a defragmentation.",
         &figures.compactions,
     );
-    families.whole_gauge(
+    families.int_gauge(
         "etcd_disk_defrag_inflight",
         "Whether a defragmentation is in progress.",
         figures.compacting.get().min(1),
@@ -55,11 +55,7 @@ fn collect_state(api: &Api, families: &mut Families) {
         &applied.copies,
     );
     let files = api.views.storage.revision_files() as u64;
-    families.whole_gauge(
-        "etcd_state_revision_files",
-        "Files that hold the keys' revisions.",
-        files,
-    );
+    families.int_gauge("etcd_state_revision_files", "Files that hold the keys' revisions.", files);
 }
 
 fn collect_snapshots(api: &Api, families: &mut Families) {
@@ -110,7 +106,7 @@ fn collect_engine(api: &Api, families: &mut Families) {
         }),
     ];
     for (name, help, property) in gauges {
-        families.whole_gauge(&format!("etcd_rocksdb_{name}"), help, property(&engine));
+        families.int_gauge(&format!("etcd_rocksdb_{name}"), help, property(&engine));
     }
     let levels = (0..).map(|level: u32| level.to_string()).zip(&engine.files);
     let levels: Vec<_> = levels.collect();

@@ -23,7 +23,7 @@ fn collect_operations(views: &Views, families: &mut Families) {
     families.counter("etcd_mvcc_range_total", "Ranges.", &figures.ranges);
     let txns = "Transactions of more than one operation.";
     families.counter("etcd_mvcc_txn_total", txns, &figures.txns);
-    families.whole_gauge(
+    families.int_gauge(
         "etcd_debugging_mvcc_total_put_size_in_bytes",
         "Bytes of keys and values in puts.",
         figures.put_bytes.get(),
@@ -45,12 +45,12 @@ fn collect_revisions(views: &Views, families: &mut Families) {
     }
     let sizes = views.storage.sizes();
     let total = "Size of the state on disk, in bytes.";
-    families.whole_gauge("etcd_mvcc_db_total_size_in_bytes", total, sizes.total);
+    families.int_gauge("etcd_mvcc_db_total_size_in_bytes", total, sizes.total);
     let in_use = "Size of the state without free space, in bytes.";
-    families.whole_gauge("etcd_mvcc_db_total_size_in_use_in_bytes", in_use, sizes.in_use);
+    families.int_gauge("etcd_mvcc_db_total_size_in_use_in_bytes", in_use, sizes.in_use);
     let help = "Read transactions in progress.";
     let held = views.storage.engine_stats().views;
-    families.whole_gauge("etcd_mvcc_db_open_read_transactions", help, held);
+    families.int_gauge("etcd_mvcc_db_open_read_transactions", help, held);
     families.gauge(
         "etcd_server_quota_backend_bytes",
         "The storage quota, in bytes.",
@@ -68,7 +68,7 @@ fn collect_compactions(views: &Views, families: &mut Families) {
         "Revisions that compactions have removed.",
         &figures.compacted,
     );
-    families.whole_gauge(
+    families.int_gauge(
         "etcd_debugging_mvcc_db_compaction_last",
         "Unix time of the last compaction, in seconds.",
         figures.last_compaction(),
@@ -99,7 +99,7 @@ fn collect_watches(views: &Views, families: &mut Families) {
         ("watcher_total", "Watchers.", figures.watchers.get()),
     ];
     for (name, help, value) in gauges {
-        families.whole_gauge(&format!("etcd_debugging_mvcc_{name}"), help, value);
+        families.int_gauge(&format!("etcd_debugging_mvcc_{name}"), help, value);
     }
 }
 
@@ -115,7 +115,7 @@ fn collect_leases(views: &Views, families: &mut Families) {
     }
     let ttls = "Time to live of granted leases, in seconds.";
     families.histogram("etcd_debugging_lease_ttl_total", ttls, &figures.ttls);
-    families.whole_gauge("etcd_lease_leases", "Leases.", views.lessor.count() as u64);
+    families.int_gauge("etcd_lease_leases", "Leases.", views.lessor.count() as u64);
 }
 
 fn collect_commands(views: &Views, families: &mut Families) {
@@ -165,13 +165,13 @@ fn collect_cluster(views: &Views, families: &mut Families) {
 
 fn collect_index(views: &Views, families: &mut Families) {
     let keys = "Keys in the index, deleted ones included.";
-    families.whole_gauge("etcd_index_keys", keys, views.mvcc.indexed_keys() as u64);
-    families.whole_gauge(
+    families.int_gauge("etcd_index_keys", keys, views.mvcc.indexed_keys() as u64);
+    families.int_gauge(
         "etcd_index_bytes",
         "Bytes of memory of the index, without the earlier revisions of keys.",
         views.mvcc.index_bytes() as u64,
     );
-    families.whole_gauge(
+    families.int_gauge(
         "etcd_index_compactions_waiting",
         "Compactions in the queue.",
         views.mvcc.compaction_backlog() as u64,

@@ -32,7 +32,7 @@ fn collect_memory(families: &mut Families) {
         let line = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?;
         line.trim().strip_suffix("kB")?.trim().parse::<f64>().ok()
     };
-    // No limit is the largest number, as in the Go client of Prometheus.
+    // "Unlimited" is reported as the largest number, as in the Go client of Prometheus.
     let limit = getrlimit(Resource::As).current.map_or(u64::MAX as f64, |limit| limit as f64);
     let bytes = |name| kilobytes(name).map(|kilobytes| kilobytes * 1024.0);
     for (name, help, value) in [
@@ -46,7 +46,7 @@ fn collect_memory(families: &mut Families) {
 
 fn collect_time(families: &mut Families) {
     let stat = fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // The name of the process stands in parentheses, and may contain spaces and parentheses.
+    // The name of the process is in parentheses, and may contain spaces and parentheses.
     let fields: Vec<f64> = match stat.rsplit_once(')') {
         Some((_, rest)) => rest.split_whitespace().map(|f| f.parse().unwrap_or(0.0)).collect(),
         None => return,

@@ -20,8 +20,8 @@ impl Families {
         self.gauges(name, help, [(Labels::new(), value)]);
     }
 
-    /// Adds a gauge of whole numbers.
-    pub(crate) fn whole_gauge(&mut self, name: &str, help: &str, value: u64) {
+    /// Adds a gauge with an integer value.
+    pub(crate) fn int_gauge(&mut self, name: &str, help: &str, value: u64) {
         self.gauge(name, help, value as f64);
     }
 
@@ -44,7 +44,7 @@ impl Families {
         self.counters(name, help, [(Labels::new(), count.get())]);
     }
 
-    /// Adds a counter that is not a whole number.
+    /// Adds a counter with a fractional value.
     pub(crate) fn float_counter(&mut self, name: &str, help: &str, value: f64) {
         self.add(name, help, MetricType::COUNTER, [(Labels::new(), value)], set_counter);
     }

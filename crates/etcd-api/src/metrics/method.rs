@@ -1,4 +1,4 @@
-//! The counters of one method, and a call that they count.
+//! The counters of one gRPC method, and the guard that counts one call.
 
 use std::sync::{Arc, OnceLock};
 
@@ -7,19 +7,19 @@ use etcd_figures::{Count, Lap};
 use prometheus::{Histogram, HistogramVec};
 use tonic::Code;
 
-use crate::methods::{GrpcService, RpcType, Shown};
+use crate::methods::{Exported, GrpcService, RpcType};
 
 /// The number of gRPC's status codes.
 pub(super) const CODES: usize = 17;
 
-/// The counters of one method. Each call raises as few as possible: numbers that follow from others are
-/// computed when the metrics are collected.
+/// The counters of one method. Each call increments as few as possible: derived values are computed
+/// when the metrics are collected.
 pub(crate) struct MethodMetrics {
     pub(crate) path: String,
     pub(crate) service: GrpcService,
     pub(crate) name: &'static str,
     pub(crate) rpc_type: RpcType,
-    shown: Shown,
+    exported: Exported,
     started: Count,
     /// Messages received, if requests are a stream.
     received: Count,
@@ -54,14 +54,14 @@ impl MethodMetrics {
         service: GrpcService,
         name: &'static str,
         rpc_type: RpcType,
-        shown: Shown,
+        exported: Exported,
     ) -> MethodMetrics {
         MethodMetrics {
             path: format!("/{}/{name}", service.name()),
             service,
             name,
             rpc_type,
-            shown,
+            exported,
             started: Count::new(),
             received: Count::new(),
             sent: Count::new(),
@@ -73,11 +73,11 @@ impl MethodMetrics {
         }
     }
 
-    /// Lets each call be timed in a histogram of `family`.
+    /// Records the duration of each call in a histogram of `family`.
     pub(super) fn time(&mut self, family: &HistogramVec) {
         let labels = [self.name, self.service.name(), self.rpc_type.label()];
         let latency = Latency { family: family.clone(), labels, histogram: OnceLock::new() };
-        if self.shown == Shown::FromStart {
+        if self.exported == Exported::FromStart {
             latency.histogram();
         }
         self.latency = Some(latency);
@@ -93,9 +93,9 @@ impl MethodMetrics {
         self.sent.raise();
     }
 
-    /// Whether metrics show a counter with this value.
-    pub(super) fn shows(&self, count: u64) -> bool {
-        self.shown == Shown::FromStart || count > 0
+    /// Whether a counter with this value is exported.
+    pub(super) fn exports(&self, count: u64) -> bool {
+        self.exported == Exported::FromStart || count > 0
     }
 
     pub(super) fn started(&self) -> u64 {
@@ -110,8 +110,8 @@ impl MethodMetrics {
         }
     }
 
-    /// Messages sent. For unary calls etcd counts the results of the handlers: also errors, and responses
-    /// that do not reach the client.
+    /// Messages sent. For unary calls etcd counts the results of the handlers: also errors, and
+    /// responses that do not reach the client.
     pub(super) fn sent(&self) -> u64 {
         match self.rpc_type {
             RpcType::Unary => self.handled.iter().map(Count::get).sum(),

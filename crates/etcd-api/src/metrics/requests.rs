@@ -13,7 +13,8 @@ use crate::metrics::families::Families;
 
 /// The buckets of all durations here, as in etcd.
 const SCALE: Scale = Scale::seconds(0.001, 14);
-/// The most client versions with counters of their own. Any further one counts as unknown.
+/// The maximum number of client versions with counters of their own. Any further one counts as
+/// unknown.
 const MAX_VERSIONS: usize = 32;
 /// The label of clients without a version.
 const UNKNOWN: &str = "unknown";
@@ -37,14 +38,14 @@ pub(crate) enum ClientStream {
 pub(crate) struct RequestMetrics {
     /// Calls of clients without a version: unary ones and streams.
     unversioned: [Count; 2],
-    /// The same by version.
+    /// Calls of clients with a version, by version: unary ones and streams.
     versions: [OnceLock<(Box<str>, [Count; 2])>; MAX_VERSIONS],
     /// Streams whose next request could not be received, by [`ClientStream`].
     failed_streams: [Count; 2],
     /// Durations of requests: two histograms for each type, of failed and of successful ones.
     durations: Histograms,
-    /// Durations until responses of watches are made: with events, the same per event, to requests, and
-    /// with progress notifications.
+    /// The time to build watch responses: those with events, the same time per event, responses to
+    /// requests, and progress notifications.
     pub(crate) watch_events: Histogram,
     pub(crate) watch_single_events: Histogram,
     pub(crate) watch_control: Histogram,
@@ -53,7 +54,7 @@ pub(crate) struct RequestMetrics {
     pub(crate) leases_expired: Count,
     /// Learners that this member has promoted.
     pub(crate) learners_promoted: Count,
-    /// Learners that this member has not promoted, by the reason.
+    /// Failed promotions of learners, by reason.
     failed_promotions: Mutex<BTreeMap<String, u64>>,
 }
 
@@ -108,7 +109,7 @@ impl RequestMetrics {
         self.unversioned[index].raise();
     }
 
-    /// Counts a learner that was not promoted. There are few reasons.
+    /// Counts a failed promotion. The map stays small, because there are few reasons.
     pub(crate) fn count_failed_promotion(&self, reason: String) {
         *self.failed_promotions.lock().entry(reason).or_default() += 1;
     }
