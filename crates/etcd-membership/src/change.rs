@@ -16,7 +16,7 @@ pub enum Change {
 }
 
 impl Change {
-    /// The member that it changes.
+    /// The id of the affected member.
     #[must_use]
     pub fn member(&self) -> MemberId {
         match self {
@@ -43,7 +43,7 @@ impl Change {
         }
     }
 
-    /// Whether this is the error of a change that was made before.
+    /// Whether `error` is what repeating this change returns after it has been applied.
     #[must_use]
     pub fn is_refused_once_done(&self, error: &Error) -> bool {
         let expected = match self {
@@ -61,7 +61,7 @@ impl Members {
     ///
     /// # Errors
     ///
-    /// Those of [`Members::add`], [`Members::remove`], [`Members::update_peer_urls`] and
+    /// The errors of [`Members::add`], [`Members::remove`], [`Members::update_peer_urls`] and
     /// [`Members::promote`].
     pub fn change(&mut self, change: &Change, max_learners: usize) -> Result<(), Error> {
         match change {
@@ -95,9 +95,9 @@ mod tests {
             Change::Remove(MemberId(2)),
         ] {
             assert!(!change.is_done(&members), "{change:?}");
-            members.change(&change, 1).expect("nothing speaks against it");
+            members.change(&change, 1).expect("the change is valid");
             assert!(change.is_done(&members), "{change:?}");
-            // Only other URLs may be given twice.
+            // Only an update of the peer URLs succeeds a second time.
             match members.change(&change, 1) {
                 Ok(()) => assert!(matches!(change, Change::UpdatePeerUrls(..))),
                 Err(error) => assert!(change.is_refused_once_done(&error), "{error}"),
@@ -105,14 +105,14 @@ mod tests {
         }
     }
 
-    /// A snapshot may bring a change and its end at once.
+    /// One snapshot may contain both a change and the later removal of its member.
     #[test]
     fn a_change_stays_done_when_its_member_is_removed() {
         let mut members = Members::new([member(1), member(2)]).expect("ids differ");
         let learner = Member { is_learner: true, ..member(3) };
         let changes = [Change::Add(learner), Change::Promote(MemberId(3))];
         for change in changes.iter().chain([&Change::Remove(MemberId(3))]) {
-            members.change(change, 1).expect("nothing speaks against it");
+            members.change(change, 1).expect("the change is valid");
         }
         for change in changes {
             assert!(change.is_done(&members), "{change:?}");

@@ -8,7 +8,7 @@ pub enum Error {
     /// A member with this id was removed. Its id can never be used again.
     #[error("membership: ID removed")]
     IdRemoved,
-    /// A member with this id is there already.
+    /// A member with this id already exists.
     #[error("membership: ID exists")]
     IdExists,
     /// No member has this id.
@@ -26,7 +26,7 @@ pub enum Error {
     /// The change would remove the last voter.
     #[error("membership: no voter would be left")]
     LastVoter,
-    /// A URL, or a list of them, that no member can have.
+    /// A URL or a list of URLs is invalid.
     #[error("{0}")]
     InvalidUrls(String),
     /// An id that is not hexadecimal text of at most 64 bits.
@@ -61,12 +61,12 @@ pub enum Error {
     NoMatch {
         /// The running cluster's member.
         id: MemberId,
-        /// Its peer URLs, separated by spaces.
+        /// The member's peer URLs, separated by spaces.
         urls: String,
         /// Why the last entry that was compared does not match.
         reason: String,
     },
-    /// A stored member record that is not one.
+    /// A stored member record cannot be decoded.
     #[error("malformed member record: {0}")]
     MalformedRecord(String),
 }

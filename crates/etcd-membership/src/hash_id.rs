@@ -22,7 +22,7 @@ pub fn member_id(peer_urls: &PeerUrls, token: &str, unix_seconds: Option<u64>) -
     MemberId(first_eight_bytes(hash))
 }
 
-/// The id of the cluster with these founding members, in any order.
+/// The id of the cluster with these initial members, in any order.
 #[must_use]
 pub fn cluster_id(ids: impl IntoIterator<Item = MemberId>) -> ClusterId {
     let mut ids: Vec<MemberId> = ids.into_iter().collect();
@@ -63,12 +63,12 @@ mod tests {
 
     #[test]
     fn the_order_of_urls_does_not_change_an_id_but_token_and_time_do() {
-        let there = PeerUrls::parse(["http://a:1", "http://b:1"]).expect("URLs");
-        let back = PeerUrls::parse(["http://b:1", "http://a:1"]).expect("URLs");
-        assert_eq!(member_id(&there, "t", None), member_id(&back, "t", None));
-        assert_ne!(member_id(&there, "t", None), member_id(&there, "u", None));
-        assert_ne!(member_id(&there, "t", None), member_id(&there, "t", Some(1)));
+        let ordered = PeerUrls::parse(["http://a:1", "http://b:1"]).expect("URLs");
+        let reversed = PeerUrls::parse(["http://b:1", "http://a:1"]).expect("URLs");
+        assert_eq!(member_id(&ordered, "t", None), member_id(&reversed, "t", None));
+        assert_ne!(member_id(&ordered, "t", None), member_id(&ordered, "u", None));
+        assert_ne!(member_id(&ordered, "t", None), member_id(&ordered, "t", Some(1)));
         // The seconds follow the token as decimal text, nothing between them.
-        assert_eq!(member_id(&there, "12", None), member_id(&there, "", Some(12)));
+        assert_eq!(member_id(&ordered, "12", None), member_id(&ordered, "", Some(12)));
     }
 }

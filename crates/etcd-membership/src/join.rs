@@ -25,7 +25,7 @@ pub fn take_over_ids(
     }
     let mut running: Vec<&Member> = running.iter().collect();
     running.sort_unstable_by_key(|member| member.id);
-    let mut taken = Vec::with_capacity(running.len());
+    let mut matched = Vec::with_capacity(running.len());
     for member in running {
         let mut reason = String::new();
         let entry = configured.iter().find(|(_, urls)| {
@@ -41,13 +41,13 @@ pub fn take_over_ids(
             let urls = member.peer_urls.join(" ");
             return Err(Error::NoMatch { id: member.id, urls, reason });
         };
-        taken.push(Member {
+        matched.push(Member {
             name: (*name).to_owned(),
             is_learner: member.is_learner,
             ..Member::unstarted(member.id, peer_urls.clone())
         });
     }
-    Members::new(taken)
+    Members::new(matched)
 }
 
 #[cfg(test)]
@@ -59,7 +59,7 @@ mod tests {
         Member::unstarted(MemberId(id), vec![url.to_owned()])
     }
 
-    fn nobody(address: &str) -> Result<String, String> {
+    fn resolve_nothing(address: &str) -> Result<String, String> {
         Err(format!("lookup {address}: no such host"))
     }
 
@@ -70,8 +70,9 @@ mod tests {
     #[test]
     fn ids_and_learners_come_from_the_running_cluster_and_names_from_the_configuration() {
         let learner = Member { is_learner: true, ..running(7, "http://127.0.0.1:2") };
-        let there = [learner, running(9, "http://127.0.0.1:1")];
-        let members = take_over_ids(&configured(), &there, &mut nobody).expect("they match");
+        let existing = [learner, running(9, "http://127.0.0.1:1")];
+        let members =
+            take_over_ids(&configured(), &existing, &mut resolve_nothing).expect("they match");
         let seen: Vec<_> =
             members.iter().map(|m| (m.id.0, m.name.as_str(), m.is_learner)).collect();
         assert_eq!(seen, [(7, "b", true), (9, "a", false)]);
@@ -79,15 +80,17 @@ mod tests {
 
     #[test]
     fn a_cluster_of_another_size_is_refused() {
-        let there = [running(9, "http://127.0.0.1:1")];
-        let error = take_over_ids(&configured(), &there, &mut nobody).expect_err("one is missing");
+        let existing = [running(9, "http://127.0.0.1:1")];
+        let error = take_over_ids(&configured(), &existing, &mut resolve_nothing)
+            .expect_err("one is missing");
         assert_eq!(error.to_string(), "member count is unequal");
     }
 
     #[test]
     fn a_running_member_that_is_not_configured_is_refused() {
-        let there = [running(0x1a, "http://127.0.0.1:1"), running(0x1b, "http://127.0.0.1:3")];
-        let error = take_over_ids(&configured(), &there, &mut nobody).expect_err("no such entry");
+        let existing = [running(0x1a, "http://127.0.0.1:1"), running(0x1b, "http://127.0.0.1:3")];
+        let error = take_over_ids(&configured(), &existing, &mut resolve_nothing)
+            .expect_err("no such entry");
         assert_eq!(
             error.to_string(),
             "PeerURLs: no match found for existing member (1b, [http://127.0.0.1:3]), \
@@ -98,9 +101,9 @@ mod tests {
 
     #[test]
     fn a_running_member_known_by_name_is_found_by_address() {
-        let there = [running(1, "http://one:1"), running(2, "http://127.0.0.1:2")];
+        let existing = [running(1, "http://one:1"), running(2, "http://127.0.0.1:2")];
         let mut resolve = |address: &str| Ok(address.replace("one", "127.0.0.1"));
-        let members = take_over_ids(&configured(), &there, &mut resolve).expect("one resolves");
+        let members = take_over_ids(&configured(), &existing, &mut resolve).expect("one resolves");
         assert_eq!(members.get(MemberId(1)).map(|m| m.name.as_str()), Some("a"));
     }
 }

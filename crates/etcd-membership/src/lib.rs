@@ -19,20 +19,20 @@ mod hash_id;
 mod member;
 mod members;
 mod change;
-mod initial;
+mod initial_cluster;
 mod join;
 
 pub use change::Change;
 pub use error::Error;
 pub use hash_id::{cluster_id, member_id};
 pub use id::{ClusterId, MemberId};
-pub use initial::InitialCluster;
+pub use initial_cluster::InitialCluster;
 pub use join::take_over_ids;
 pub use member::Member;
 pub use members::{Members, REMOVED_RECORD};
 pub use urls::{PeerUrls, Resolve};
 
-/// The README's example, kept true.
+/// Runs the README's example as a doctest.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

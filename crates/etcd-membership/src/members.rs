@@ -12,8 +12,8 @@ pub const REMOVED_RECORD: &[u8] = b"removed";
 /// operation that fails changes nothing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Members {
-    /// Invariant: no id is also in `removed`. Two members never have the same peer URL, unless the stored records
-    /// are like this.
+    /// Invariant: no id is also in `removed`. Two members never share a peer URL, unless they did
+    /// in the stored records.
     members: BTreeMap<MemberId, Member>,
     removed: BTreeSet<MemberId>,
 }
@@ -197,9 +197,9 @@ impl Members {
         started + 1 >= quorum(voters + 1)
     }
 
-    /// The numbers of voters and of started voters, without `left_out`.
-    fn count_voters(&self, left_out: Option<MemberId>) -> (usize, usize) {
-        let counted = || self.voters().filter(|member| Some(member.id) != left_out);
+    /// The numbers of voters and of started voters, without `excluded`.
+    fn count_voters(&self, excluded: Option<MemberId>) -> (usize, usize) {
+        let counted = || self.voters().filter(|member| Some(member.id) != excluded);
         (counted().count(), counted().filter(|member| member.is_started()).count())
     }
 

@@ -1,4 +1,4 @@
-//! What changes do to the member set.
+//! Tests of changes to the member set.
 
 use super::*;
 
@@ -30,7 +30,7 @@ fn a_member_is_added_once_and_never_after_its_removal() {
     assert!(members.is_removed(MemberId(2)));
     assert_eq!(members, {
         let mut only = set([member(1), member(2)]);
-        only.remove(MemberId(2)).expect("it is there");
+        only.remove(MemberId(2)).expect("the member exists");
         only
     });
 }
@@ -38,11 +38,15 @@ fn a_member_is_added_once_and_never_after_its_removal() {
 #[test]
 fn no_two_members_share_a_peer_url() {
     let mut members = set([member(1), member(2)]);
-    let thief = Member { peer_urls: member(1).peer_urls, ..member(3) };
-    assert_eq!(members.add(thief, 1), Err(Error::PeerUrlExists));
+    let duplicate = Member { peer_urls: member(1).peer_urls, ..member(3) };
+    assert_eq!(members.add(duplicate, 1), Err(Error::PeerUrlExists));
     let urls = member(1).peer_urls;
     assert_eq!(members.update_peer_urls(MemberId(2), urls.clone()), Err(Error::PeerUrlExists));
-    assert_eq!(members.update_peer_urls(MemberId(1), urls), Ok(&member(1)), "its own");
+    assert_eq!(
+        members.update_peer_urls(MemberId(1), urls),
+        Ok(&member(1)),
+        "a member may keep its own URLs"
+    );
     assert_eq!(members, set([member(1), member(2)]));
 }
 
@@ -50,7 +54,7 @@ fn no_two_members_share_a_peer_url() {
 fn new_peer_urls_do_not_change_the_rest_of_a_member() {
     let mut members = set([Member { client_urls: vec!["http://c:1".to_owned()], ..learner(1) }]);
     let moved = members.update_peer_urls(MemberId(1), vec!["http://d:1".to_owned()]);
-    let moved = moved.expect("it is there");
+    let moved = moved.expect("the member exists");
     assert!(moved.is_learner);
     assert_eq!(moved.peer_urls, ["http://d:1"]);
     assert_eq!(moved.client_urls, ["http://c:1"]);
@@ -73,7 +77,7 @@ fn learners_are_limited_and_only_learners_can_be_promoted() {
 #[test]
 fn attributes_are_set_on_members_only() {
     let mut members = set([member(1), member(2)]);
-    members.remove(MemberId(2)).expect("it is there");
+    members.remove(MemberId(2)).expect("the member exists");
     let urls = vec!["http://c:1".to_owned()];
     let now = members.set_attributes(MemberId(1), "m1".to_owned(), urls.clone());
     assert_eq!(now, Ok(&Member { client_urls: urls, ..started(1) }));
@@ -86,7 +90,7 @@ fn attributes_are_set_on_members_only() {
 #[test]
 fn a_set_is_read_back_from_its_records() {
     let mut members = set([started(1), learner(2), member(3)]);
-    members.remove(MemberId(3)).expect("it is there");
+    members.remove(MemberId(3)).expect("the member exists");
     let records: Vec<_> = members.iter().map(Member::encode).collect();
     let removed: Vec<_> = members.removed().map(|id| id.to_string()).collect();
     assert_eq!(Members::from_records(records, removed), Ok(members));
@@ -108,7 +112,10 @@ fn a_voter_is_added_only_while_the_new_quorum_has_started() {
 
 #[test]
 fn a_voter_is_removed_only_while_the_others_have_a_started_quorum() {
-    assert!(!set([started(1)]).is_ready_to_remove_voter(MemberId(1)), "never the last");
+    assert!(
+        !set([started(1)]).is_ready_to_remove_voter(MemberId(1)),
+        "the last voter cannot be removed"
+    );
     assert!(set([started(1), member(2)]).is_ready_to_remove_voter(MemberId(2)));
     assert!(!set([started(1), member(2)]).is_ready_to_remove_voter(MemberId(1)));
     let three = set([started(1), started(2), member(3)]);

@@ -1,4 +1,4 @@
-//! Ids from hexadecimal text.
+//! Parses ids from hexadecimal text.
 
 use crate::{ClusterId, Error, MemberId};
 use std::str::FromStr;

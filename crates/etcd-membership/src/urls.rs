@@ -24,7 +24,7 @@ impl PeerUrls {
     ///
     /// # Errors
     ///
-    /// [`Error::InvalidUrls`] in etcd's words: an empty list, a scheme other than http, https,
+    /// [`Error::InvalidUrls`] with etcd's message: an empty list, a scheme other than http, https,
     /// unix and unixs, http(s) without `host:port` or with a path.
     pub fn parse<T: AsRef<str>>(urls: impl IntoIterator<Item = T>) -> Result<PeerUrls, Error> {
         let mut texts = Vec::new();
@@ -111,7 +111,7 @@ mod tests {
         urls.iter().map(|&url| url.to_owned()).collect()
     }
 
-    /// Knows one name; being asked for an address is a failure of the code under test.
+    /// Resolves only the host `a`. The code under test must not call it for an IP address.
     fn only_a(address: &str) -> Result<String, String> {
         match address {
             "a:1" => Ok("10.0.0.1:1".to_owned()),
@@ -150,7 +150,7 @@ mod tests {
             r#"len(["http://127.0.0.1:1"]) != len(["http://127.0.0.1:1" "http://127.0.0.2:1"])"#
         );
         assert_eq!(
-            check_same(&one, &other, &mut only_a).expect_err("places differ"),
+            check_same(&one, &other, &mut only_a).expect_err("hosts differ"),
             r#"resolved urls: "http://127.0.0.1:1" != "http://localhost:1""#
         );
         assert_eq!(

@@ -1,4 +1,5 @@
-//! `--initial-cluster`: the founding members of a new cluster, or the members of the one to join.
+//! `--initial-cluster`: the initial members of a new cluster, or the members of the cluster to
+//! join.
 
 use crate::urls::{self, Resolve};
 use crate::{Error, Member, Members, PeerUrls, member_id};
@@ -45,7 +46,7 @@ impl InitialCluster {
         self.members.iter().map(|(name, urls)| (name.as_str(), urls))
     }
 
-    /// Checks that a member can found this cluster, with etcd's checks in etcd's order.
+    /// Checks that a member can bootstrap this cluster, with etcd's checks in etcd's order.
     ///
     /// `advertised` is `--initial-advertise-peer-urls`. It is compared as text first; only when
     /// that differs, names are resolved.
@@ -78,7 +79,7 @@ impl InitialCluster {
         self.check_urls_differ()
     }
 
-    /// The founding members with their ids and names. They have no client URLs yet.
+    /// The initial members with their ids and names. They have no client URLs yet.
     ///
     /// # Errors
     ///
@@ -158,5 +159,5 @@ fn entries_of<'u>(name: &str, urls: impl Iterator<Item = &'u str>) -> Vec<String
 }
 
 #[cfg(test)]
-#[path = "initial_tests.rs"]
+#[path = "initial_cluster_tests.rs"]
 mod tests;

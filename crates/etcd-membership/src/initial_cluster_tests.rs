@@ -5,32 +5,32 @@ use crate::cluster_id;
 use expect_test::{Expect, expect};
 use proptest::prelude::*;
 
-const SEED: &str = "etcd01=https://10.0.52.13:2380,etcd02=https://10.0.52.14:2380,\
+const THREE_MEMBERS: &str = "etcd01=https://10.0.52.13:2380,etcd02=https://10.0.52.14:2380,\
                     etcd03=https://10.0.52.6:2380";
 
 fn parse(text: &str) -> InitialCluster {
     InitialCluster::parse(text).expect("well-formed")
 }
 
-fn nobody(address: &str) -> Result<String, String> {
+fn resolve_nothing(address: &str) -> Result<String, String> {
     Err(format!("lookup {address}: no such host"))
 }
 
-/// Shows what comes of founding `cluster` as member `a` that advertises `advertised`.
+/// Checks the result of bootstrapping `cluster` as member `a` that advertises `advertised`.
 fn check(cluster: &str, advertised: &[&str], expect: &Expect) {
     let advertised = PeerUrls::parse(advertised).expect("well-formed");
-    let shown = match InitialCluster::parse(cluster)
-        .and_then(|cluster| cluster.check_new("a", &advertised, &mut nobody))
+    let actual = match InitialCluster::parse(cluster)
+        .and_then(|cluster| cluster.check_new("a", &advertised, &mut resolve_nothing))
     {
         Ok(()) => "founds".to_owned(),
         Err(error) => error.to_string(),
     };
-    expect.assert_eq(&shown);
+    expect.assert_eq(&actual);
 }
 
 #[test]
-fn the_seeds_members_have_the_ids_of_a_running_etcd() {
-    let members = parse(SEED).members("etcd-cluster").expect("ids differ");
+fn three_members_have_the_same_ids_as_in_etcd() {
+    let members = parse(THREE_MEMBERS).members("etcd-cluster").expect("ids differ");
     let mut ids: Vec<String> =
         members.iter().map(|member| format!("{} {}", member.name, member.id)).collect();
     ids.sort();
@@ -51,7 +51,7 @@ fn a_member_with_several_urls_has_several_entries() {
 }
 
 #[test]
-fn a_member_with_a_matching_entry_can_found_the_cluster() {
+fn a_member_with_a_matching_entry_can_bootstrap_the_cluster() {
     check("a=http://a:1,b=http://b:1", &["http://a:1"], &expect!["founds"]);
     check("a=http://b:1,a=http://a:1", &["http://a:1", "http://b:1"], &expect!["founds"]);
 }
@@ -72,7 +72,7 @@ fn a_cluster_without_the_member_itself_is_refused() {
     check("b=http://b:1", &["http://b:1"], &missing);
     check(",,", &["http://b:1"], &missing);
     let unnamed = PeerUrls::parse(["http://a:1"]).expect("well-formed");
-    let empty = parse("").check_new("", &unnamed, &mut nobody);
+    let empty = parse("").check_new("", &unnamed, &mut resolve_nothing);
     assert_eq!(empty, Err(Error::EmptyCluster));
 }
 
@@ -88,7 +88,7 @@ fn a_url_that_two_members_have_is_refused() {
 }
 
 #[test]
-fn a_member_that_advertises_otherwise_is_refused() {
+fn a_member_that_advertises_other_urls_is_refused() {
     check(
         "a=http://127.0.0.2:1",
         &["http://127.0.0.1:1"],
