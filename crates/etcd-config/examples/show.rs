@@ -1,4 +1,4 @@
-//! Prints the configuration that flags, variables and a file make together.
+//! Prints the effective configuration for the given flags, variables and file.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "printing is what it is for")]
 

@@ -1,18 +1,18 @@
-//! What must hold between the settings, in the order in which etcd checks it.
+//! Validates the settings, in the same order as etcd.
 
 mod addresses;
 mod bootstrap;
 mod logging;
-mod pace;
+mod tuning;
 mod tls;
 
-use crate::fault::Fault;
+use crate::diagnostic::Diagnostic;
 use crate::sections::auth;
 use crate::sections::clustering::auto_compaction;
 use crate::settings::Settings;
 
-/// One check: adds what is wrong.
-type Check = fn(&Settings, &mut Vec<Fault>);
+/// A check appends a diagnostic for each problem that it finds.
+type Check = fn(&Settings, &mut Vec<Diagnostic>);
 
 const CHECKS: &[Check] = &[
     bootstrap::fallback,
@@ -22,16 +22,16 @@ const CHECKS: &[Check] = &[
     logging::format_and_level,
     addresses::bindable,
     addresses::reachable,
-    bootstrap::one_way,
+    bootstrap::single_source,
     bootstrap::discovery,
-    pace::elections,
+    tuning::elections,
     addresses::advertised,
-    pace::compaction_mode,
-    pace::tracing,
-    pace::leases,
-    pace::hash_check,
+    tuning::compaction_mode,
+    tuning::tracing,
+    tuning::leases,
+    tuning::hash_check,
     tls::versions,
-    // From here on etcd checks while it starts.
+    // etcd runs the remaining checks later, during startup.
     tls::cipher_suites,
     tls::pairs,
     tls::allowed_names,
@@ -42,27 +42,27 @@ const CHECKS: &[Check] = &[
     token,
 ];
 
-/// Every fault of settings that could be read.
-pub(crate) fn run(settings: &Settings) -> Vec<Fault> {
-    let mut faults = Vec::new();
+/// Runs all checks on the parsed settings.
+pub(crate) fn run(settings: &Settings) -> Vec<Diagnostic> {
+    let mut diagnostics = Vec::new();
     for check in CHECKS {
-        check(settings, &mut faults);
+        check(settings, &mut diagnostics);
     }
-    faults
+    diagnostics
 }
 
-fn retention(settings: &Settings, faults: &mut Vec<Fault>) {
+fn retention(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let name = "auto-compaction-retention";
-    if let Err(message) = auto_compaction(pace::mode(settings), &settings.text(name)) {
+    if let Err(message) = auto_compaction(tuning::mode(settings), &settings.text(name)) {
         let advice = "write a whole number or a duration such as 90m";
-        faults.push(settings.fault(name, message, advice));
+        diagnostics.push(settings.diagnostic(name, message, advice));
     }
 }
 
-fn token(settings: &Settings, faults: &mut Vec<Fault>) {
+fn token(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let name = "auth-token";
     if let Err(message) = auth::token(&settings.text(name)) {
         let advice = "write simple, or jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=5m";
-        faults.push(settings.fault(name, message, advice));
+        diagnostics.push(settings.diagnostic(name, message, advice));
     }
 }

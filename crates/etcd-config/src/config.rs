@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::fault::Fault;
+use crate::diagnostic::Diagnostic;
 use crate::sections::auth::Auth;
 use crate::sections::clustering::Clustering;
 use crate::sections::discovery::Discovery;
@@ -15,40 +15,40 @@ use crate::sections::tuning::Tuning;
 use crate::sections::unsafe_flags::UnsafeFlags;
 use crate::settings::Settings;
 
-/// The checked configuration of a member, to be taken apart by whoever starts one.
+/// The validated configuration of a member. The server passes each section to its component.
 ///
 /// It serializes as one flat mapping from flag names to values, the TLS settings nested as in a
 /// YAML file; passwords are left out.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Config {
-    /// Who this member is, where its data lies, where it listens, what it allows.
+    /// The member's name, directories, listeners and limits.
     #[serde(flatten)]
     pub member: Member,
-    /// What this member tells the cluster, and how the cluster begins.
+    /// The advertised URLs and the bootstrap settings.
     #[serde(flatten)]
     pub clustering: Clustering,
-    /// How the first members find each other without a list.
+    /// Discovery of the initial members through a discovery service or DNS.
     #[serde(flatten)]
     pub discovery: Discovery,
-    /// Certificates of both sides, and who may speak HTTP.
+    /// Client and peer TLS, and HTTP access control.
     #[serde(flatten)]
     pub security: Security,
-    /// What proves a user, and how passwords are kept.
+    /// Auth tokens and password hashing.
     #[serde(flatten)]
     pub auth: Auth,
-    /// What the member shows about itself.
+    /// Metrics and profiling.
     #[serde(flatten)]
     pub monitoring: Monitoring,
-    /// What is logged, how, and where to.
+    /// The log level, format and outputs.
     #[serde(flatten)]
     pub logging: Logging,
-    /// Where spans go.
+    /// The export of OpenTelemetry spans.
     #[serde(flatten)]
     pub tracing: Tracing,
-    /// Checks that run by themselves, and their pace.
+    /// Intervals and limits of background tasks.
     #[serde(flatten)]
     pub tuning: Tuning,
-    /// What can lose data.
+    /// Flags that can cause data loss.
     #[serde(flatten)]
     pub hazards: UnsafeFlags,
 }
@@ -63,7 +63,7 @@ impl Config {
     }
 
     /// Reads all sections.
-    pub(crate) fn extract(settings: &Settings) -> Result<Config, Fault> {
+    pub(crate) fn extract(settings: &Settings) -> Result<Config, Diagnostic> {
         Ok(Config {
             member: settings.section()?,
             clustering: settings.section()?,

@@ -1,4 +1,4 @@
-//! Durations as etcd's flags write them: `300ms`, `1.5s`, `1h2m3s`.
+//! Parses and formats Go durations: `300ms`, `1.5s`, `1h2m3s`.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ const MAX_NANOS: u128 = 1 << 63;
 /// Fraction digits beyond this many are below a nanosecond for every unit.
 const MAX_FRACTION_DIGITS: usize = 18;
 
-/// Reads a signed duration into nanoseconds; the error is the text that etcd gives.
+/// Parses a signed duration into nanoseconds. The error is etcd's message.
 pub fn parse(text: &str) -> Result<i64, String> {
     let invalid = || format!("time: invalid duration {text:?}");
     let (negative, mut rest) = match text.as_bytes() {
@@ -68,7 +68,8 @@ pub fn format(duration: Duration) -> String {
     }
 }
 
-/// Nanoseconds as a duration; a negative count, which every duration flag takes for "off", is zero.
+/// Converts nanoseconds to a duration. Negative values, which mean "off" for every duration flag,
+/// become zero.
 pub fn from_nanos(nanos: i64) -> Duration {
     Duration::from_nanos(u64::try_from(nanos).unwrap_or(0))
 }

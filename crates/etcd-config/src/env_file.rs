@@ -1,13 +1,14 @@
-//! The lines of an environment file, read as systemd reads `EnvironmentFile=`.
+//! Parses an environment file with the syntax of systemd's `EnvironmentFile=`.
 //!
-//! A value may stand bare, in single or in double quotes, and in several such pieces. A backslash
-//! joins lines; in a bare value it makes the next character plain, in double quotes only `"`, `\`,
-//! `` ` `` and `$`. Lines beginning with `#` or `;` are comments. Nothing is expanded.
+//! A value may be unquoted, single-quoted, double-quoted, or a concatenation of such parts. A
+//! backslash at the end of a line continues it. In an unquoted value a backslash escapes any
+//! character; in double quotes only `"`, `\`, `` ` `` and `$`. Lines that start with `#` or `;` are
+//! comments. Variables are not expanded.
 
 use std::iter::Peekable;
 use std::str::Chars;
 
-use crate::fault::Position;
+use crate::diagnostic::Position;
 
 /// One `NAME=value`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,7 +19,7 @@ pub(crate) struct Line {
     pub(crate) position: Position,
 }
 
-/// Something that is no `NAME=value`.
+/// A line that is not a valid `NAME=value`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BadLine {
     pub(crate) position: Position,
@@ -26,7 +27,7 @@ pub(crate) struct BadLine {
     pub(crate) advice: &'static str,
 }
 
-/// Reads all lines; what cannot be read does not keep the rest from being read.
+/// Parses all lines, continuing after invalid ones.
 pub(crate) fn parse(text: &str) -> (Vec<Line>, Vec<BadLine>) {
     let mut reader = Reader { rest: text.chars().peekable(), line: 1, column: 1 };
     let (mut lines, mut bad_lines) = (Vec::new(), Vec::new());
@@ -97,8 +98,8 @@ impl Reader<'_> {
         if name.is_empty() || !name.chars().all(plain) || name.starts_with(char::is_numeric) {
             return Err(BadLine {
                 position,
-                message: format!("{name:?} is no variable's name"),
-                advice: "a name has letters, digits and _ alone",
+                message: format!("{name:?} is not a valid variable name"),
+                advice: "use only letters, digits and _",
             });
         }
         Ok(Line { name, value, position })
@@ -134,7 +135,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Reads up to the closing quote; `None` where there is none.
+    /// Reads up to the closing quote; `None` if it is missing.
     fn quoted(&mut self, quote: char, value: &mut String) -> Option<()> {
         loop {
             match self.next()? {
@@ -149,9 +150,10 @@ impl Reader<'_> {
         }
     }
 
-    /// Reads a bare value to the end of its line; what stands before, blanks too, is kept.
+    /// Appends an unquoted value up to the end of the line. Trailing whitespace is trimmed from
+    /// this part only.
     fn bare(&mut self, value: &mut String) {
-        // Everything up to here stays when blanks at the end are dropped.
+        // The length of the value without trailing whitespace.
         let mut kept = value.len();
         while let Some(next) = self.next() {
             match next {
@@ -194,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn values_stand_bare_or_in_quotes() {
+    fn values_may_be_quoted_or_unquoted() {
         check(
             "A=bare words  \nB=\"two  words \"\nC='single \"x\"'\nD=\nE = spaced\n",
             expect![[r#"
@@ -246,14 +248,14 @@ mod tests {
     }
 
     #[test]
-    fn bad_lines_are_all_named() {
+    fn all_invalid_lines_are_reported() {
         check(
             "[Member]\nA=1\nexport B=2\n1C=x\nD=\"open\n",
             expect![[r#"
                 2:1 A="1"
                 1:1 expected NAME=value, found "[Member]"; put a # before a heading or a comment
-                3:1 "export B" is no variable's name; a name has letters, digits and _ alone
-                4:1 "1C" is no variable's name; a name has letters, digits and _ alone
+                3:1 "export B" is not a valid variable name; use only letters, digits and _
+                4:1 "1C" is not a valid variable name; use only letters, digits and _
                 5:3 the quote that opens here is not closed; close it with the same quote
             "#]],
         );

@@ -1,10 +1,10 @@
-//! What stops a start: the two ways in which etcd ends over its configuration.
+//! Configuration errors, with etcd's two exit statuses.
 
 use std::fmt;
 
-use crate::fault::{Fault, Place};
+use crate::diagnostic::{Diagnostic, Location};
 
-/// The short usage that follows a fault on the command line and opens the help.
+/// The short usage text, printed after a command line error and at the top of the help.
 pub(crate) const USAGE: &str = "\
 Usage:
 
@@ -21,23 +21,23 @@ Usage:
     Print every flag.
 ";
 
-/// Every fault that was found, by what the caller does about them.
+/// A configuration error with all its diagnostics. The variant tells the caller how to exit.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The command line cannot be read: print this error, which ends with the usage, to stderr and
     /// exit with status 2.
     #[error("{}\n{USAGE}", lines(.0))]
-    Usage(Vec<Fault>),
-    /// The configuration is wrong: log the faults and exit with status 1.
+    Usage(Vec<Diagnostic>),
+    /// The configuration is invalid: log the diagnostics and exit with status 1.
     #[error("{}", lines(.0))]
-    Invalid(Vec<Fault>),
+    Invalid(Vec<Diagnostic>),
 }
 
 impl Error {
-    /// Every fault that was found, the first one as etcd would find it first.
-    pub fn faults(&self) -> &[Fault] {
+    /// All diagnostics. The first one is the error that etcd would report.
+    pub fn diagnostics(&self) -> &[Diagnostic] {
         match self {
-            Error::Usage(faults) | Error::Invalid(faults) => faults,
+            Error::Usage(diagnostics) | Error::Invalid(diagnostics) => diagnostics,
         }
     }
 
@@ -50,11 +50,11 @@ impl Error {
     }
 
     pub(crate) fn invalid(message: String) -> Error {
-        Error::Invalid(vec![Fault::new(Place::Default, message, "")])
+        Error::Invalid(vec![Diagnostic::new(Location::Default, message, "")])
     }
 }
 
-/// Prints one fault a line.
-fn lines(faults: &[Fault]) -> impl fmt::Display {
-    faults.iter().map(Fault::to_string).collect::<Vec<String>>().join("\n")
+/// Formats one diagnostic per line.
+fn lines(diagnostics: &[Diagnostic]) -> impl fmt::Display {
+    diagnostics.iter().map(Diagnostic::to_string).collect::<Vec<String>>().join("\n")
 }

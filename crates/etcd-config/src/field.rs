@@ -1,10 +1,10 @@
-//! How the fields of the configuration's sections are read from values and printed.
+//! Serde adapters for the fields of the configuration sections.
 
 use std::path::PathBuf;
 
 use serde::{Deserialize, Deserializer};
 
-/// An empty text is no path.
+/// Deserializes a path; an empty string is `None`.
 pub(crate) fn optional_path<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<PathBuf>, D::Error> {
@@ -12,7 +12,7 @@ pub(crate) fn optional_path<'de, D: Deserializer<'de>>(
     Ok((!text.is_empty()).then(|| PathBuf::from(text)))
 }
 
-/// A count that etcd keeps signed: below zero is zero.
+/// Deserializes a count that is signed in etcd. Negative values become zero.
 pub(crate) fn count<'de, D: Deserializer<'de>>(deserializer: D) -> Result<usize, D::Error> {
     Ok(usize::try_from(i64::deserialize(deserializer)?.max(0)).unwrap_or(usize::MAX))
 }

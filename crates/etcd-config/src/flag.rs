@@ -1,6 +1,6 @@
-//! One row of the table of flags.
+//! The definition of one flag in the flag table.
 
-use crate::kind::Kind;
+use crate::flag_kind::Kind;
 
 /// One flag, with everything that the command line, the environment, a file and the help need.
 #[derive(Debug)]
@@ -8,13 +8,13 @@ pub(crate) struct Flag {
     /// The name without dashes.
     pub(crate) name: &'static str,
     pub(crate) kind: Kind,
-    /// The default as a word of the command line.
+    /// The default value in command line syntax.
     pub(crate) default: &'static str,
-    /// Where the value lies in the tree that the sections are read from.
+    /// The dotted path in the value tree from which the sections are deserialized.
     pub(crate) key: &'static str,
-    /// Where a YAML file has it; `None` where a file cannot set it.
+    /// The dotted path in a YAML file; `None` if YAML cannot set this flag.
     pub(crate) yaml: Option<&'static str>,
-    /// What it means, for the help.
+    /// The description in `--help`.
     pub(crate) help: &'static str,
 }
 
@@ -29,17 +29,17 @@ impl Flag {
         Flag { name, kind, default, key: name, yaml: Some(name), help }
     }
 
-    /// The same flag with another key in a YAML file.
+    /// Sets the flag's path in a YAML file.
     pub(crate) const fn in_yaml(self, path: &'static str) -> Flag {
         Flag { yaml: Some(path), ..self }
     }
 
-    /// The same flag with another key in a YAML file and in the tree.
+    /// Sets the flag's path both in a YAML file and in the value tree.
     pub(crate) const fn nested(self, path: &'static str) -> Flag {
         Flag { key: path, yaml: Some(path), ..self }
     }
 
-    /// The same flag, which a YAML file cannot set.
+    /// Marks the flag as unavailable in a YAML file.
     pub(crate) const fn not_in_yaml(self) -> Flag {
         Flag { yaml: None, ..self }
     }
@@ -49,9 +49,9 @@ impl Flag {
         format!("ETCD_{}", self.name.to_ascii_uppercase().replace('-', "_"))
     }
 
-    /// Whether a YAML key under `outer` (empty, or ending in a dot) is this flag's or leads to it,
-    /// letter by letter.
-    pub(crate) fn is_spelt(&self, outer: &str, key: &str) -> bool {
+    /// Whether `key` is the next segment of this flag's YAML path after `outer` (empty, or ending
+    /// in a dot). The comparison is case-sensitive.
+    pub(crate) fn matches_exactly(&self, outer: &str, key: &str) -> bool {
         let rest = self.yaml.and_then(|path| path.strip_prefix(outer));
         rest.is_some_and(|rest| rest.split('.').next() == Some(key))
     }

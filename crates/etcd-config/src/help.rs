@@ -1,24 +1,23 @@
-//! The text of `etcd --help`: every flag by its section.
+//! The text of `etcd --help`: all flags, grouped by section.
 
 use crate::error::USAGE;
 use crate::flag::Flag;
-use crate::kind::Kind;
-use crate::table::SECTIONS;
+use crate::flag_kind::Kind;
+use crate::flag_table::SECTIONS;
 
-/// What some flags mean where they are not given, as etcd's help shows it.
-const SHOWN: &[(&str, &str)] = &[
+/// The effective defaults that etcd's help shows instead of an empty or zero value.
+const DISPLAYED_DEFAULTS: &[(&str, &str)] = &[
     ("data-dir", "${name}.etcd"),
     ("backend-bbolt-freelist-type", "map"),
     ("compaction-batch-limit", "1000"),
     ("watch-progress-notify-interval", "10m"),
 ];
 
-/// The whole text.
 pub(crate) fn text() -> String {
     let mut text = USAGE.to_owned();
     text.push_str(
         "\nEvery flag has a variable: ETCD_ and its name in capitals, - written as _.\n\
-         A boolean flag takes its value behind =; alone it means true.\n",
+         A boolean flag takes its value after =; alone it means true.\n",
     );
     let mut title = "";
     for section in SECTIONS {
@@ -29,7 +28,7 @@ pub(crate) fn text() -> String {
         for flag in section.flags {
             let default = match flag.kind {
                 Kind::Ignored => String::new(),
-                _ => format!(" '{}'", shown(flag)),
+                _ => format!(" '{}'", displayed_default(flag)),
             };
             text.push_str(&format!("  --{}{default}\n    {}\n", flag.name, flag.help));
         }
@@ -37,19 +36,19 @@ pub(crate) fn text() -> String {
     text
 }
 
-fn shown(flag: &Flag) -> &'static str {
-    let listed = SHOWN.iter().find(|(name, _)| *name == flag.name);
-    listed.map_or(flag.default, |(_, shown)| shown)
+fn displayed_default(flag: &Flag) -> &'static str {
+    let listed = DISPLAYED_DEFAULTS.iter().find(|(name, _)| *name == flag.name);
+    listed.map_or(flag.default, |(_, displayed_default)| displayed_default)
 }
 
 #[cfg(test)]
 mod tests {
-    use crate::table;
+    use crate::flag_table;
 
     #[test]
     fn every_flag_is_listed_once() {
         let text = super::text();
-        for flag in table::flags() {
+        for flag in flag_table::flags() {
             let listed = text.lines().filter(|line| {
                 line.strip_prefix("  --").and_then(|rest| rest.split(' ').next()) == Some(flag.name)
             });

@@ -1,42 +1,42 @@
-//! Flags, `ETCD_*` variables and configuration files become one checked [`Config`].
+//! Loads flags, `ETCD_*` variables and configuration files into one validated [`Config`].
 //!
-//! [`Config::load`] takes the words of the command line and the environment, reads the
-//! configuration file if they name one, and answers with a [`Loaded`]: a [`Config`] to run with its
-//! [`Warning`]s, the help, or a wish for the version. An [`Error`] carries every [`Fault`] that was
-//! found, each with its [`Place`] and what to do about it. One table of flags drives all sources,
-//! the checks' places, the help and the warnings.
+//! [`Config::load`] takes the command line arguments and the environment, reads the configuration
+//! file if they name one, and returns a [`Loaded`]: a [`Config`] with its [`Warning`]s, the help
+//! text, or a request for the version. An [`Error`] has a [`Diagnostic`] for every problem found,
+//! each with its [`Location`] and advice. One flag table drives all sources, the error locations,
+//! the help and the warnings.
 //!
 //! Names, types, defaults, rules of precedence and messages are those of etcd 3.7. One thing is
 //! added: the configuration file may also have lines `ETCD_NAME="value"`.
 //!
-//! Never in this crate: opening any other file than the configuration file, sockets, member ids,
-//! logging (warnings are values), printing, and keeping a configuration.
+//! Never in this crate: opening files other than the configuration file, sockets, member ids,
+//! logging (warnings are returned as values), printing, and storing a configuration.
 
 pub mod number;
 pub mod duration;
-mod fault;
+mod diagnostic;
 mod error;
 mod url;
 mod warning;
 mod field;
-mod gates;
-mod kind;
+mod feature_gates;
+mod flag_kind;
 mod flag;
 mod sections;
-mod table;
+mod flag_table;
 mod without_effect;
 mod yaml;
 mod origin;
-mod file;
+mod config_file;
 mod settings;
-mod document;
+mod yaml_document;
 mod env_file;
 mod variables;
 mod command_line;
 mod checks;
 mod config;
-mod derive;
-mod cautions;
+mod derived_values;
+mod warning_checks;
 mod help;
 mod load;
 mod deprecated;
@@ -44,10 +44,10 @@ mod deprecated;
 pub use crate::command_line::without_passwords;
 pub use crate::config::Config;
 #[expect(deprecated, reason = "programs that use the earlier names still compile")]
-pub use crate::deprecated::Hazards;
+pub use crate::deprecated::{Fault, Hazards, Place};
+pub use crate::diagnostic::{Diagnostic, Location, Position};
 pub use crate::error::Error;
-pub use crate::fault::{Fault, Place, Position};
-pub use crate::gates::FeatureGates;
+pub use crate::feature_gates::FeatureGates;
 pub use crate::load::Loaded;
 pub use crate::sections::auth::{Auth, AuthToken, JwtOptions};
 pub use crate::sections::clustering::{
@@ -66,7 +66,7 @@ pub use crate::sections::unsafe_flags::UnsafeFlags;
 pub use crate::url::{Address, Scheme, Url};
 pub use crate::warning::{Warning, WarningLevel};
 
-/// The README's example is a test.
+/// Runs the README's example as a doctest.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

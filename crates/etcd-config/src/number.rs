@@ -1,6 +1,6 @@
-//! Numbers and booleans in the forms that etcd's flags read.
+//! Parses numbers and booleans with the syntax of Go's flags.
 
-/// Why a text is no number: the two cases that etcd's messages tell apart.
+/// Why a number cannot be parsed. etcd's messages distinguish these two cases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NumberFault {
     /// The text is not written as a number.
@@ -9,7 +9,7 @@ pub enum NumberFault {
     Range,
 }
 
-/// Reads the eleven spellings of a boolean.
+/// Parses a boolean in any of the twelve spellings that Go accepts.
 pub fn parse_bool(text: &str) -> Option<bool> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Some(true),
@@ -18,8 +18,8 @@ pub fn parse_bool(text: &str) -> Option<bool> {
     }
 }
 
-/// Reads a whole number in decimal, `0x`, `0o`, `0b` or leading-zero octal form, with `_` between
-/// digits, that is at most `max`.
+/// Parses an integer of at most `max` in decimal, `0x`, `0o`, `0b` or leading-zero octal form.
+/// Digits may be separated by `_`.
 pub fn parse_uint(text: &str, max: u64) -> Result<u64, NumberFault> {
     let lower = text.to_ascii_lowercase();
     let (radix, digits, prefixed) = match lower.as_bytes() {
@@ -29,7 +29,7 @@ pub fn parse_uint(text: &str, max: u64) -> Result<u64, NumberFault> {
         [b'0', _, ..] => (8, &lower[1..], true),
         _ => (10, lower.as_str(), false),
     };
-    // A separator may stand between two digits or after a prefix, never first, last or doubled.
+    // An underscore is valid between two digits or after a prefix, never first, last or doubled.
     let separated =
         digits.ends_with('_') || digits.contains("__") || (digits.starts_with('_') && !prefixed);
     let plain = digits.replace('_', "");
@@ -42,7 +42,7 @@ pub fn parse_uint(text: &str, max: u64) -> Result<u64, NumberFault> {
     }
 }
 
-/// Reads a signed whole number in the forms of [`parse_uint`] behind an optional sign.
+/// Parses an optional sign followed by an integer in one of the forms of [`parse_uint`].
 pub fn parse_int(text: &str) -> Result<i64, NumberFault> {
     let (negative, digits) = match text.as_bytes() {
         [b'-', ..] => (true, &text[1..]),
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn booleans_have_eleven_spellings_and_no_other() {
+    fn booleans_have_twelve_spellings_and_no_other() {
         for text in ["1", "t", "T", "true", "TRUE", "True"] {
             assert_eq!(parse_bool(text), Some(true), "{text}");
         }
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn a_bad_number_is_told_from_a_large_one() {
+    fn syntax_errors_are_distinguished_from_range_errors() {
         for text in ["", "-1", "+1", "x", "1.5", "08", "_1", "1_", "1__0", "0x", " 1"] {
             assert_eq!(parse_uint(text, u64::MAX), Err(NumberFault::Syntax), "{text}");
         }
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn signed_numbers_reach_both_ends() {
+    fn signed_numbers_cover_the_range_of_i64() {
         assert_eq!(parse_int("-9223372036854775808"), Ok(i64::MIN));
         assert_eq!(parse_int("+9223372036854775807"), Ok(i64::MAX));
         assert_eq!(parse_int("9223372036854775808"), Err(NumberFault::Range));

@@ -1,8 +1,8 @@
-//! Where an assignment stands, before anyone asks for its place.
+//! The origin of an assignment. It is resolved to a location only when a message needs one.
 
-use crate::fault::Position;
+use crate::diagnostic::Position;
 
-/// Where an assignment stands.
+/// The source that an assignment comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
     /// On the command line.

@@ -1,4 +1,4 @@
-//! All given values over all defaults, each with the place where it was given.
+//! The given values layered over the defaults, each with its origin.
 
 use std::collections::BTreeMap;
 
@@ -6,18 +6,18 @@ use figment::value::{Dict, Map, Tag, Value};
 use figment::{Figment, Metadata, Profile, Provider};
 use serde::de::DeserializeOwned;
 
-use crate::fault::{Fault, Place};
-use crate::file::ConfigFile;
+use crate::config_file::ConfigFile;
+use crate::diagnostic::{Diagnostic, Location};
 use crate::flag::Flag;
+use crate::flag_table;
 use crate::origin::Origin;
-use crate::table;
 use crate::url::Url;
 
 /// A flag that was given.
 #[derive(Clone, Debug)]
 pub(crate) struct Assignment {
     pub(crate) flag: &'static Flag,
-    /// The value; `None` where it leaves the default, as an empty URL list does.
+    /// The value; `None` keeps the default, as an empty URL list does.
     pub(crate) value: Option<Value>,
     pub(crate) origin: Origin,
 }
@@ -25,13 +25,13 @@ pub(crate) struct Assignment {
 /// Which of etcd's two sets of rules applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Rules {
-    /// Those for flags and variables, from an environment file too.
-    Words,
-    /// Those for a YAML file.
+    /// The rules for flags and variables, including an environment file.
+    Flags,
+    /// The rules for a YAML file.
     Document,
 }
 
-/// All given values over all defaults.
+/// The given values layered over the defaults.
 pub(crate) struct Settings {
     figment: Figment,
     /// Invariant: has an entry for exactly the flags that were given.
@@ -44,7 +44,7 @@ pub(crate) struct Settings {
 struct Layer(&'static str, Dict);
 
 impl Settings {
-    /// Puts the layers over the defaults, each over those before it.
+    /// Merges the layers over the defaults. Later layers take precedence.
     pub(crate) fn new(
         layers: Vec<Vec<Assignment>>,
         file: Option<ConfigFile>,
@@ -66,11 +66,11 @@ impl Settings {
     }
 
     /// Whether the rules for flags and variables apply, not those for a YAML file.
-    pub(crate) fn has_word_rules(&self) -> bool {
-        self.rules == Rules::Words
+    pub(crate) fn has_flag_rules(&self) -> bool {
+        self.rules == Rules::Flags
     }
 
-    /// Whether the flag was given, wherever.
+    /// Whether the flag was given in any source.
     pub(crate) fn is_given(&self, name: &str) -> bool {
         self.origins.contains_key(name)
     }
@@ -80,23 +80,23 @@ impl Settings {
         self.origins.keys().copied()
     }
 
-    /// Whether the flag has another value than its default.
+    /// Whether the flag's value differs from its default.
     pub(crate) fn is_changed(&self, name: &str) -> bool {
-        table::find(name).is_some_and(|flag| default(flag) != self.value(name))
+        flag_table::find(name).is_some_and(|flag| default(flag) != self.value(name))
     }
 
-    /// Replaces a value that etcd's rules replace; the place of the flag stays.
+    /// Overrides the value of a flag, and keeps its origin.
     pub(crate) fn replace(&mut self, name: &str, value: impl Into<Value>) {
         let mut values = Dict::new();
         insert(&mut values, key(name), value.into());
         self.figment = self.figment.clone().merge(Layer("rule", values));
     }
 
-    /// The value of a flag as any type that it can be read as.
+    /// Deserializes the value of a flag.
     ///
     /// # Panics
     ///
-    /// On a name that is not in the table and on a type that is not the flag's kind.
+    /// If the flag is not in the table, or `T` does not match its kind.
     pub(crate) fn get<T: DeserializeOwned>(&self, name: &str) -> T {
         self.figment.extract_inner(key(name)).expect("every flag has a value of its kind")
     }
@@ -117,37 +117,39 @@ impl Settings {
         self.get(name)
     }
 
-    /// A whole section.
-    pub(crate) fn section<T: DeserializeOwned>(&self) -> Result<T, Fault> {
-        self.figment.extract().map_err(|error| Fault::new(Place::Default, error.to_string(), ""))
+    /// Deserializes a section.
+    pub(crate) fn section<T: DeserializeOwned>(&self) -> Result<T, Diagnostic> {
+        self.figment
+            .extract()
+            .map_err(|error| Diagnostic::new(Location::Default, error.to_string(), ""))
     }
 
     /// Where a flag was given.
-    pub(crate) fn place(&self, name: &str) -> Place {
+    pub(crate) fn location(&self, name: &str) -> Location {
         match (self.origins.get(name), &self.file) {
-            (None, _) => Place::Default,
-            (Some(Origin::CommandLine), _) => Place::Flag(name.to_owned()),
-            (Some(origin), Some(file)) => file.place(origin),
+            (None, _) => Location::Default,
+            (Some(Origin::CommandLine), _) => Location::Flag(name.to_owned()),
+            (Some(origin), Some(file)) => file.location(origin),
             (Some(_), None) => {
-                let variable = table::find(name).map(Flag::variable);
-                Place::Variable(variable.unwrap_or_default())
+                let variable = flag_table::find(name).map(Flag::variable);
+                Location::Variable(variable.unwrap_or_default())
             }
         }
     }
 
-    /// The file that the settings come from, or nothing.
+    /// The path of the configuration file; empty if there is none.
     pub(crate) fn file_path(&self) -> String {
         self.file.as_ref().map(|file| file.path.display().to_string()).unwrap_or_default()
     }
 
-    /// A fault at the place of a flag.
-    pub(crate) fn fault(
+    /// Creates a diagnostic at the location where a flag was given.
+    pub(crate) fn diagnostic(
         &self,
         name: &str,
         message: impl Into<String>,
         advice: impl Into<String>,
-    ) -> Fault {
-        Fault::new(self.place(name), message, advice)
+    ) -> Diagnostic {
+        Diagnostic::new(self.location(name), message, advice)
     }
 
     fn value(&self, name: &str) -> Value {
@@ -166,12 +168,12 @@ impl Provider for Layer {
 }
 
 fn key(name: &str) -> &'static str {
-    table::find(name).expect("the name stands in the table").key
+    flag_table::find(name).expect("the flag is in the table").key
 }
 
 fn defaults() -> Dict {
     let mut values = Dict::new();
-    for flag in table::flags() {
+    for flag in flag_table::flags() {
         insert(&mut values, flag.key, default(flag));
     }
     values

@@ -1,4 +1,4 @@
-//! The URLs that members listen on and tell others, in etcd's form.
+//! Listen URLs and advertised URLs, parsed as in etcd.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -43,7 +43,7 @@ impl Url {
         &self.text
     }
 
-    /// How to speak at the address.
+    /// The scheme, which selects TCP or a Unix socket, with or without TLS.
     pub fn scheme(&self) -> Scheme {
         self.scheme
     }
@@ -53,7 +53,7 @@ impl Url {
         &self.address
     }
 
-    /// The same scheme and port at the host `ip`; a Unix URL stays as it is.
+    /// Returns a URL with the same scheme at `ip` and `port`, or this URL if the result is invalid.
     pub(crate) fn at(&self, ip: IpAddr, port: u16) -> Url {
         let scheme = self.text.split(':').next().unwrap_or_default();
         let host = if ip.is_ipv6() { format!("[{ip}]") } else { ip.to_string() };
@@ -93,7 +93,7 @@ impl<'de> Deserialize<'de> for Url {
     }
 }
 
-/// Reads a comma-separated list: trimmed, sorted, each URL once.
+/// Parses a comma-separated list. The URLs are trimmed, sorted and deduplicated.
 pub(crate) fn parse_list(text: &str) -> Result<Vec<Url>, String> {
     if text.trim().is_empty() {
         return Err("no valid URLs given".to_owned());
@@ -160,7 +160,7 @@ mod tests {
         }));
     }
 
-    fn check_fault(text: &str, expect: Expect) {
+    fn check_error(text: &str, expect: Expect) {
         expect.assert_eq(&parse_list(text).expect_err("the URL is refused"));
     }
 
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn ipv6_hosts_stand_in_brackets() {
+    fn ipv6_hosts_are_in_brackets() {
         let url: Url = "https://[::1]:2379".parse().expect("a valid URL");
         assert_eq!(url.address(), &Address::Tcp { host: "::1".to_owned(), port: 2379 });
         assert!(url.scheme().is_tls());
@@ -223,31 +223,31 @@ mod tests {
 
     #[test]
     fn a_bad_url_gets_etcds_message() {
-        check_fault("", expect!["no valid URLs given"]);
-        check_fault(
+        check_error("", expect!["no valid URLs given"]);
+        check_error(
             "10.0.0.1:2380",
             expect![[r#"parse "10.0.0.1:2380": first path segment in URL cannot contain colon"#]],
         );
-        check_fault(
+        check_error(
             "ftp://a:1",
             expect!["URL scheme must be http, https, unix, or unixs: ftp://a:1"],
         );
-        check_fault("http://a:1,", expect!["URL scheme must be http, https, unix, or unixs: "]);
-        check_fault(
+        check_error("http://a:1,", expect!["URL scheme must be http, https, unix, or unixs: "]);
+        check_error(
             "http://a",
             expect![[r#"URL address does not have the form "host:port": http://a"#]],
         );
-        check_fault(
+        check_error(
             "http:a:1",
             expect![[r#"URL address does not have the form "host:port": http:a:1"#]],
         );
-        check_fault(
+        check_error(
             "http://::1:2379",
             expect![[r#"URL address does not have the form "host:port": http://::1:2379"#]],
         );
-        check_fault("http://a:1/", expect!["URL must not contain a path: http://a:1/"]);
-        check_fault("http://a:x", expect![[r#"invalid port "x" in URL: http://a:x"#]]);
-        check_fault("http://a:70000", expect![[r#"invalid port "70000" in URL: http://a:70000"#]]);
+        check_error("http://a:1/", expect!["URL must not contain a path: http://a:1/"]);
+        check_error("http://a:x", expect![[r#"invalid port "x" in URL: http://a:x"#]]);
+        check_error("http://a:70000", expect![[r#"invalid port "70000" in URL: http://a:70000"#]]);
     }
 
     #[test]

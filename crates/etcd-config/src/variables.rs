@@ -3,20 +3,20 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 
+use crate::config_file::ConfigFile;
+use crate::diagnostic::{Diagnostic, Location};
 use crate::env_file::{self, BadLine, Line};
-use crate::fault::{Fault, Place};
-use crate::file::ConfigFile;
 use crate::flag::Flag;
-use crate::kind::Kind;
+use crate::flag_kind::Kind;
+use crate::flag_table;
 use crate::origin::Origin;
 use crate::sections::process::{CONFIG_FILE, VERSION};
 use crate::settings::Assignment;
-use crate::table;
 use crate::warning::Warning;
 
 const PREFIX: &str = "ETCD_";
 
-/// Read by etcd before any flag, on processors that it is not tested on.
+/// etcd reads this variable on unsupported architectures. It has no flag, and causes no warning.
 const UNSUPPORTED_ARCH: &str = "ETCD_UNSUPPORTED_ARCH";
 
 /// The `ETCD_*` variables of one source.
@@ -24,7 +24,7 @@ pub(crate) struct Variables {
     variables: Vec<Variable>,
     file: Option<ConfigFile>,
     pub(crate) warnings: Vec<Warning>,
-    pub(crate) faults: Vec<Fault>,
+    pub(crate) diagnostics: Vec<Diagnostic>,
 }
 
 struct Variable {
@@ -34,11 +34,11 @@ struct Variable {
 }
 
 impl Variables {
-    /// Takes the process's environment; what is not etcd's is left alone.
-    pub(crate) fn of_process(
+    /// Collects the `ETCD_*` variables of the process environment.
+    pub(crate) fn from_process(
         environment: impl IntoIterator<Item = (OsString, OsString)>,
     ) -> Variables {
-        let (mut variables, mut faults) = (Vec::new(), Vec::new());
+        let (mut variables, mut diagnostics) = (Vec::new(), Vec::new());
         for (name, value) in environment {
             if !name.as_encoded_bytes().starts_with(PREFIX.as_bytes()) {
                 continue;
@@ -49,19 +49,19 @@ impl Variables {
                 }
                 (name, _) => {
                     let name = name.unwrap_or_else(|name| name.to_string_lossy().into_owned());
-                    faults.push(Fault::new(
-                        Place::Variable(name),
+                    diagnostics.push(Diagnostic::new(
+                        Location::Variable(name),
                         "name or value is not UTF-8",
                         "set it to UTF-8 text or unset it",
                     ));
                 }
             }
         }
-        Variables { variables, file: None, warnings: Vec::new(), faults }
+        Variables { variables, file: None, warnings: Vec::new(), diagnostics }
     }
 
-    /// Takes the lines of an environment file.
-    pub(crate) fn of_file(file: &ConfigFile) -> Variables {
+    /// Collects the `ETCD_*` variables of an environment file, and warns about others.
+    pub(crate) fn from_file(file: &ConfigFile) -> Variables {
         let (lines, bad_lines) = env_file::parse(&file.text);
         let (mut variables, mut warnings) = (Vec::new(), Vec::new());
         for Line { name, value, position } in lines {
@@ -70,15 +70,15 @@ impl Variables {
                 variables.push(Variable { name, value, origin });
             } else {
                 let warning = Warning::warn("variable in the configuration file is not etcd's");
-                let warning = warning.with("place", file.place(&origin));
+                let warning = warning.with("place", file.location(&origin));
                 warnings.push(warning.with("variable", name));
             }
         }
-        let fault = |BadLine { position, message, advice }| {
-            Fault::new(file.place(&Origin::Line(position)), message, advice)
+        let diagnostic = |BadLine { position, message, advice }| {
+            Diagnostic::new(file.location(&Origin::Line(position)), message, advice)
         };
-        let faults = bad_lines.into_iter().map(fault).collect();
-        Variables { variables, file: Some(file.clone()), warnings, faults }
+        let diagnostics = bad_lines.into_iter().map(diagnostic).collect();
+        Variables { variables, file: Some(file.clone()), warnings, diagnostics }
     }
 
     /// The value of a variable, if it is there and not empty.
@@ -92,11 +92,11 @@ impl Variables {
         self.variables.iter().map(|variable| variable.name.as_str())
     }
 
-    /// Reads every variable as its flag; adds to the faults and warnings what stands in the way.
+    /// Parses each variable as its flag. Problems are added to `diagnostics` and `warnings`.
     pub(crate) fn assignments(&mut self, on_command_line: &BTreeSet<&str>) -> Vec<Assignment> {
         let mut assignments = Vec::new();
         for variable in std::mem::take(&mut self.variables) {
-            let flag = table::flags().find(|flag| flag.variable() == variable.name);
+            let flag = flag_table::flags().find(|flag| flag.variable() == variable.name);
             match flag {
                 None if variable.name == UNSUPPORTED_ARCH => {}
                 None => self.warnings.push(self.unknown(&variable)),
@@ -106,8 +106,8 @@ impl Variables {
                     }
                 }
                 Some(flag) if on_command_line.contains(flag.name) => {
-                    self.faults.push(Fault::new(
-                        self.place(&variable),
+                    self.diagnostics.push(Diagnostic::new(
+                        self.location(&variable),
                         "conflicting environment variable is shadowed by corresponding \
                          command-line flag (either unset environment variable or disable flag))",
                         format!("give either {} or --{}", variable.name, flag.name),
@@ -123,7 +123,11 @@ impl Variables {
                         let Variable { name, value, .. } = &variable;
                         let message = format!("invalid value {value:?} for {name}: {reason}");
                         let advice = flag.kind.advice();
-                        self.faults.push(Fault::new(self.place(&variable), message, advice));
+                        self.diagnostics.push(Diagnostic::new(
+                            self.location(&variable),
+                            message,
+                            advice,
+                        ));
                     }
                 },
             }
@@ -131,35 +135,36 @@ impl Variables {
         assignments
     }
 
-    fn place(&self, variable: &Variable) -> Place {
+    fn location(&self, variable: &Variable) -> Location {
         match &self.file {
-            Some(file) => file.place(&variable.origin),
-            None => Place::Variable(variable.name.clone()),
+            Some(file) => file.location(&variable.origin),
+            None => Location::Variable(variable.name.clone()),
         }
     }
 
     fn unknown(&self, variable: &Variable) -> Warning {
-        let warning = self.about(variable, Warning::warn("unrecognized environment variable"));
-        match table::nearest(&variable.name, named_variable) {
-            Some(meant) => warning.with("perhaps", meant),
+        let warning =
+            self.with_variable(variable, Warning::warn("unrecognized environment variable"));
+        match flag_table::nearest(&variable.name, suggestible_name) {
+            Some(suggestion) => warning.with("perhaps", suggestion),
             None => warning,
         }
     }
 
     fn misplaced(&self, variable: &Variable) -> Warning {
         let message = "environment variable has no meaning here and is ignored";
-        self.about(variable, Warning::warn(message))
+        self.with_variable(variable, Warning::warn(message))
     }
 
-    fn about(&self, variable: &Variable, warning: Warning) -> Warning {
+    fn with_variable(&self, variable: &Variable, warning: Warning) -> Warning {
         let warning = warning.with("environment-variable", &variable.name);
         match self.file {
-            Some(_) => warning.with("place", self.place(variable)),
+            Some(_) => warning.with("place", self.location(variable)),
             None => warning,
         }
     }
 }
 
-fn named_variable(flag: &Flag) -> Option<String> {
+fn suggestible_name(flag: &Flag) -> Option<String> {
     (flag.kind != Kind::Ignored).then(|| flag.variable())
 }

@@ -1,20 +1,20 @@
-//! Something the operator should know that does not stop the start.
+//! A message for the operator that does not prevent startup.
 
 /// One line for the log, to be written once logging is set up.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Warning {
-    /// How loud the line is.
+    /// The log level.
     pub level: WarningLevel,
     /// The line's message; never contains a value.
     pub message: String,
-    /// The line's further fields, names and values.
+    /// The structured log fields, as names and values.
     pub fields: Vec<(&'static str, String)>,
 }
 
-/// How loud a warning is.
+/// The log level of a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WarningLevel {
-    /// For the record.
+    /// Informational only.
     Info,
     /// Probably not what the operator wants.
     Warn,

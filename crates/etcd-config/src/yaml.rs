@@ -1,4 +1,4 @@
-//! YAML and JSON text as figment values, and the place of a key inside such a text.
+//! Parses YAML and JSON into figment values, and finds the position of a value in the text.
 
 use std::cell::Cell;
 use std::fmt;
@@ -9,12 +9,12 @@ use serde::de::{
     DeserializeOwned, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor,
 };
 
-use crate::fault::Position;
+use crate::diagnostic::Position;
 
-/// How many values under the same keys are told apart.
+/// The maximum number of occurrences of a duplicate key that are searched.
 const MAX_REPEATS: usize = 16;
 
-/// YAML 1.2, of which JSON is a part.
+/// YAML 1.2, which is a superset of JSON.
 pub(crate) struct Yaml;
 
 impl Format for Yaml {
@@ -27,38 +27,38 @@ impl Format for Yaml {
     }
 }
 
-/// The mapping that a text is; an empty text is an empty mapping.
+/// Parses a mapping. An empty text is an empty mapping.
 pub(crate) fn read(text: &str) -> Result<Dict, yaml_serde::Error> {
     Ok(Yaml::from_str::<Option<Dict>>(text)?.unwrap_or_default())
 }
 
-/// The place of an error inside its text.
 pub(crate) fn position(error: &yaml_serde::Error) -> Option<Position> {
     let location = error.location()?;
     Some(Position { line: location.line(), column: location.column() })
 }
 
-/// The place of the value under nested keys, of the last one if the keys are repeated.
+/// Returns the position of the value under nested keys; for duplicate keys, of the last value.
 ///
-/// The reader gives places to errors alone, so this reads the text again and fails on purpose at
-/// the value.
+/// The parser reports positions only in errors, so this parses the text again and fails on purpose
+/// at the value.
 pub(crate) fn locate(text: &str, keys: &[String]) -> Option<Position> {
     (0..MAX_REPEATS).map_while(|earlier| occurrence(text, keys, earlier)).last()
 }
 
-/// Whether there are several values under the same keys; the last one counts.
+/// Whether the nested keys occur more than once.
 pub(crate) fn is_repeated(text: &str, keys: &[String]) -> bool {
     occurrence(text, keys, 1).is_some()
 }
 
-/// The place of the value that has `earlier` others under the same keys before it.
+/// Returns the position of the value under `keys`, after skipping `earlier` occurrences.
 fn occurrence(text: &str, keys: &[String], earlier: usize) -> Option<Position> {
     let document = yaml_serde::Deserializer::from_str(text);
     let earlier = Cell::new(earlier);
     Seek { keys, earlier: &earlier }.deserialize(document).err().as_ref().and_then(position)
 }
 
-/// Walks down the keys and fails at their end, behind the values that are to be left out.
+/// A visitor that descends along `keys` and fails at their value, after skipping `earlier`
+/// occurrences.
 #[derive(Clone, Copy)]
 struct Seek<'k> {
     keys: &'k [String],
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn of_repeated_values_the_last_is_located() {
+    fn the_last_of_duplicate_keys_is_located() {
         let text = "a: {b: 1}\nc: [a, {b: 1}]\na:\n  b: 2\n  b: [3]\n";
         check(text, &["a", "b"], 5, 6);
         check(text, &["a"], 4, 3);
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_is_not_there_has_no_place() {
+    fn a_missing_key_has_no_position() {
         assert_eq!(locate("a: 1", &["b".to_owned()]), None);
         assert_eq!(locate("a: 1", &["a".to_owned(), "b".to_owned()]), None);
     }

@@ -1,8 +1,8 @@
-//! Checks of the URLs that are listened on and told to others.
+//! Checks of the listen URLs and the advertised URLs.
 
 use std::net::IpAddr;
 
-use crate::fault::Fault;
+use crate::diagnostic::Diagnostic;
 use crate::settings::Settings;
 use crate::url::{self, Address, Url};
 
@@ -10,19 +10,19 @@ use crate::url::{self, Address, Url};
 const LISTENERS: &[&str] =
     &["listen-peer-urls", "listen-client-urls", "listen-client-http-urls", "listen-metrics-urls"];
 
-/// A listener needs an address of this machine, not a name.
-pub(super) fn bindable(settings: &Settings, faults: &mut Vec<Fault>) {
+/// A listen URL needs an IP address or `localhost`, not a host name.
+pub(super) fn bindable(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     for name in LISTENERS {
         for url in settings.urls(name).iter().filter(|url| !is_bindable(url)) {
             let message = format!("expected IP in URL for binding ({url})");
             let advice = "write an IP address, 0.0.0.0 for all of them, or localhost";
-            faults.push(settings.fault(name, message, advice));
+            diagnostics.push(settings.diagnostic(name, message, advice));
         }
     }
 }
 
-/// Whoever is told a URL needs a host to connect to.
-pub(super) fn reachable(settings: &Settings, faults: &mut Vec<Fault>) {
+/// An advertised URL needs a host.
+pub(super) fn reachable(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let forms = [
         ("initial-advertise-peer-urls", r#"must be "host:port""#),
         (
@@ -37,32 +37,32 @@ pub(super) fn reachable(settings: &Settings, faults: &mut Vec<Fault>) {
             let all = url::join(&urls);
             let message = format!("--{name} {all:?} {form} (unexpected empty host ({url}))");
             let advice = "name the host at which others reach this member";
-            faults.push(settings.fault(name, message, advice));
+            diagnostics.push(settings.diagnostic(name, message, advice));
         }
     }
 }
 
-/// Who listens elsewhere than by default must say where it is reached.
-pub(super) fn advertised(settings: &Settings, faults: &mut Vec<Fault>) {
+/// `--listen-client-urls` requires `--advertise-client-urls`, except in a YAML file.
+pub(super) fn advertised(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let missing =
         settings.is_given("listen-client-urls") && !settings.is_given("advertise-client-urls");
-    if settings.has_word_rules() && missing {
+    if settings.has_flag_rules() && missing {
         let message = "--advertise-client-urls is required when --listen-client-urls is set \
                        explicitly";
         let advice = "set it to the URLs at which clients reach this member";
-        faults.push(settings.fault("listen-client-urls", message, advice));
+        diagnostics.push(settings.diagnostic("listen-client-urls", message, advice));
     }
 }
 
-/// One address cannot both speak gRPC and speak HTTP alone.
-pub(super) fn distinct(settings: &Settings, faults: &mut Vec<Fault>) {
+/// The gRPC listeners and the HTTP-only listeners must not share an address.
+pub(super) fn distinct(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let name = "listen-client-http-urls";
     let client_urls = settings.urls("listen-client-urls");
     for url in settings.urls(name) {
         if client_urls.iter().any(|client_url| client_url.address() == url.address()) {
             let message =
                 format!("cannot bind both --listen-client-urls and --{name} on the same url {url}");
-            faults.push(settings.fault(name, message, "give each its own port"));
+            diagnostics.push(settings.diagnostic(name, message, "give each its own port"));
         }
     }
 }

@@ -1,32 +1,32 @@
-//! Checks of how the first members find each other.
+//! Checks of the bootstrap and discovery settings.
 
-use crate::fault::Fault;
+use crate::diagnostic::Diagnostic;
 use crate::settings::Settings;
 
 const SOURCES: &[&str] = &["initial-cluster", "discovery-srv", "discovery-endpoints"];
 
-/// Falling back to a proxy is gone.
-pub(super) fn fallback(settings: &Settings, faults: &mut Vec<Fault>) {
+/// The fallback to the v2 proxy is no longer supported.
+pub(super) fn fallback(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let name = "discovery-fallback";
     if settings.text(name) == "proxy" {
         let message =
             format!("v2 proxy is deprecated, and --{name} can't be configured as \"proxy\"");
-        faults.push(settings.fault(name, message, "leave it out"));
+        diagnostics.push(settings.diagnostic(name, message, "leave it out"));
     }
 }
 
-/// A file may say any word; the command line may not.
-pub(super) fn cluster_state(settings: &Settings, faults: &mut Vec<Fault>) {
+/// Validates a value from a YAML file. Flags and variables are already validated by their parser.
+pub(super) fn cluster_state(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let name = "initial-cluster-state";
     let state = settings.text(name);
     if !["new", "existing"].contains(&state.as_str()) {
         let message = format!("unexpected clusterState {state:?}");
-        faults.push(settings.fault(name, message, "write new or existing"));
+        diagnostics.push(settings.diagnostic(name, message, "write new or existing"));
     }
 }
 
-/// There is one way to find the first members.
-pub(super) fn one_way(settings: &Settings, faults: &mut Vec<Fault>) {
+/// At most one source of the initial cluster may be set.
+pub(super) fn single_source(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let mut set: Vec<&str> = Vec::new();
     for name in SOURCES {
         let is_set = match *name {
@@ -41,12 +41,12 @@ pub(super) fn one_way(settings: &Settings, faults: &mut Vec<Fault>) {
         let message = "multiple discovery or bootstrap flags are set. Choose one of \
                        \"initial-cluster\", \"discovery-endpoints\" or \"discovery-srv\"";
         let advice = format!("here {} are set", set.join(" and "));
-        faults.push(settings.fault(second, message, advice));
+        diagnostics.push(settings.diagnostic(second, message, advice));
     }
 }
 
-/// A token and endpoints belong together.
-pub(super) fn discovery(settings: &Settings, faults: &mut Vec<Fault>) {
+/// The discovery token and the endpoints require each other, and no endpoint may be empty.
+pub(super) fn discovery(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let endpoints = settings.texts("discovery-endpoints");
     let has_token = !settings.text("discovery-token").is_empty();
     if has_token == endpoints.is_empty() {
@@ -55,11 +55,11 @@ pub(super) fn discovery(settings: &Settings, faults: &mut Vec<Fault>) {
             false => ("discovery-endpoints", "discovery-token"),
         };
         let message = "both --discovery-token and --discovery-endpoints must be set";
-        faults.push(settings.fault(given, message, format!("give --{missing} too")));
+        diagnostics.push(settings.diagnostic(given, message, format!("give --{missing} too")));
     }
     if endpoints.iter().any(String::is_empty) {
         let name = "discovery-endpoints";
         let message = format!("--{name} must not contain empty endpoints");
-        faults.push(settings.fault(name, message, "remove the comma that is too many"));
+        diagnostics.push(settings.diagnostic(name, message, "remove the extra comma"));
     }
 }

@@ -1,11 +1,11 @@
-//! Checks of the TLS settings, as far as they need no file.
+//! Checks of the TLS settings that do not need to read any file.
 
-use crate::fault::Fault;
+use crate::diagnostic::Diagnostic;
 use crate::sections::security::TlsVersion;
 use crate::settings::Settings;
 use crate::url::{Address, Url};
 
-/// The names that a cipher suite may have: those of IANA that Go implements, and two older ones.
+/// The valid cipher suite names: the IANA names that Go implements, and two legacy names.
 const CIPHER_SUITES: &[&str] = &[
     "TLS_AES_128_GCM_SHA256",
     "TLS_AES_256_GCM_SHA384",
@@ -36,12 +36,16 @@ const CIPHER_SUITES: &[&str] = &[
     "TLS_RSA_WITH_RC4_128_SHA",
 ];
 
-/// The versions have names and an order.
-pub(super) fn versions(settings: &Settings, faults: &mut Vec<Fault>) {
+/// The TLS versions must be known and form a range. A minimum of TLS 1.3 excludes cipher suites.
+pub(super) fn versions(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let (min_name, max_name) = ("tls-min-version", "tls-max-version");
     let mut read = |name: &str| {
         TlsVersion::parse(&settings.text(name)).unwrap_or_else(|message| {
-            faults.push(settings.fault(name, message, "write one of them or leave it out"));
+            diagnostics.push(settings.diagnostic(
+                name,
+                message,
+                "write one of them or leave it out",
+            ));
             None
         })
     };
@@ -49,44 +53,49 @@ pub(super) fn versions(settings: &Settings, faults: &mut Vec<Fault>) {
     if min.zip(max).is_some_and(|(min, max)| min > max) {
         let (min, max) = (settings.text(min_name), settings.text(max_name));
         let message = format!("min version ({min}) is greater than max version ({max})");
-        faults.push(settings.fault(max_name, message, "raise it or leave it out"));
+        diagnostics.push(settings.diagnostic(max_name, message, "raise it or leave it out"));
     }
     if min == Some(TlsVersion::Tls13) && !settings.texts("cipher-suites").is_empty() {
         let message = "cipher suites cannot be configured when only TLS1.3 is enabled";
-        faults.push(settings.fault("cipher-suites", message, "leave them out"));
+        diagnostics.push(settings.diagnostic("cipher-suites", message, "leave them out"));
     }
 }
 
 /// Every suite has a known name.
-pub(super) fn cipher_suites(settings: &Settings, faults: &mut Vec<Fault>) {
+pub(super) fn cipher_suites(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let name = "cipher-suites";
     for suite in settings.texts(name) {
         if !CIPHER_SUITES.contains(&suite.as_str()) {
             let message = format!("unexpected TLS cipher suite {suite:?}");
             let advice = "write names such as TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256";
-            faults.push(settings.fault(name, message, advice));
+            diagnostics.push(settings.diagnostic(name, message, advice));
         }
     }
 }
 
-/// A certificate needs its key. Only sides that speak TLS are looked at: peers do once they have a
-/// certificate.
-pub(super) fn pairs(settings: &Settings, faults: &mut Vec<Fault>) {
+/// A certificate and its key require each other. Only sides that use TLS are checked; peers use it
+/// if they have a certificate.
+pub(super) fn pairs(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let clients = ["listen-client-urls", "listen-client-http-urls", "listen-metrics-urls"];
     let clients_use_tls =
         clients.iter().any(|name| settings.urls(name).iter().any(|url| url.scheme().is_tls()));
     for (prefix, is_used) in [("", clients_use_tls), ("peer-", has_certificate(settings, "peer-"))]
     {
         if is_used {
-            pair(settings, &format!("{prefix}cert-file"), &format!("{prefix}key-file"), faults);
+            pair(
+                settings,
+                &format!("{prefix}cert-file"),
+                &format!("{prefix}key-file"),
+                diagnostics,
+            );
             let (cert, key) =
                 (format!("{prefix}client-cert-file"), format!("{prefix}client-key-file"));
-            pair(settings, &cert, &key, faults);
+            pair(settings, &cert, &key, diagnostics);
         }
     }
 }
 
-fn pair(settings: &Settings, cert_name: &str, key_name: &str, faults: &mut Vec<Fault>) {
+fn pair(settings: &Settings, cert_name: &str, key_name: &str, diagnostics: &mut Vec<Diagnostic>) {
     let (cert, key) = (settings.text(cert_name), settings.text(key_name));
     if cert.is_empty() == key.is_empty() {
         return;
@@ -101,11 +110,11 @@ fn pair(settings: &Settings, cert_name: &str, key_name: &str, faults: &mut Vec<F
     };
     let (given, missing) =
         if key.is_empty() { (cert_name, key_name) } else { (key_name, cert_name) };
-    faults.push(settings.fault(given, message, format!("give --{missing} too")));
+    diagnostics.push(settings.diagnostic(given, message, format!("give --{missing} too")));
 }
 
-/// Certificates are told by one kind of name.
-pub(super) fn allowed_names(settings: &Settings, faults: &mut Vec<Fault>) {
+/// Allowed common names and allowed host names are mutually exclusive.
+pub(super) fn allowed_names(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let name = "peer-cert-allowed-hostname";
     let (cns, hostnames) = (settings.texts("peer-cert-allowed-cn"), settings.texts(name));
     if !cns.is_empty() && !hostnames.is_empty() && has_certificate(settings, "peer-") {
@@ -117,12 +126,12 @@ pub(super) fn allowed_names(settings: &Settings, faults: &mut Vec<Fault>) {
             quoted(&cns),
             quoted(&hostnames)
         );
-        faults.push(settings.fault(name, message, "leave one of the two out"));
+        diagnostics.push(settings.diagnostic(name, message, "leave one of the two out"));
     }
 }
 
-/// A listener that speaks TLS needs a certificate, given or generated.
-pub(super) fn certificates(settings: &Settings, faults: &mut Vec<Fault>) {
+/// A TLS listener needs a certificate, given or generated.
+pub(super) fn certificates(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let advice = |prefix: &str| {
         format!("give --{prefix}cert-file and --{prefix}key-file or --{prefix}auto-tls")
     };
@@ -134,7 +143,7 @@ pub(super) fn certificates(settings: &Settings, faults: &mut Vec<Fault>) {
             };
             let message =
                 format!("cannot listen on TLS for {at}: KeyFile and CertFile are not presented");
-            faults.push(settings.fault("listen-peer-urls", message, advice("peer-")));
+            diagnostics.push(settings.diagnostic("listen-peer-urls", message, advice("peer-")));
         }
     }
     if has_certificate(settings, "") {
@@ -146,25 +155,25 @@ pub(super) fn certificates(settings: &Settings, faults: &mut Vec<Fault>) {
                 "TLS key/cert (--cert-file, --key-file) must be provided for client url {url} \
                  with HTTPS scheme"
             );
-            faults.push(settings.fault(name, message, advice("")));
+            diagnostics.push(settings.diagnostic(name, message, advice("")));
         }
     }
     let name = "listen-metrics-urls";
     if !tls_urls(settings, name).is_empty() {
         let message = "client TLS key/cert (--cert-file, --key-file) must be provided for metrics \
                        secure url";
-        faults.push(settings.fault(name, message, advice("")));
+        diagnostics.push(settings.diagnostic(name, message, advice("")));
     }
 }
 
-/// A generated certificate must be valid for some time.
-pub(super) fn validity(settings: &Settings, faults: &mut Vec<Fault>) {
+/// The validity period of a generated certificate must be positive.
+pub(super) fn validity(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let name = "self-signed-cert-validity";
     let generates =
         |prefix: &str| settings.is_on(&format!("{prefix}auto-tls")) && !has_files(settings, prefix);
     if settings.get::<u64>(name) == 0 && (generates("") || generates("peer-")) {
         let message = "selfSignedCertValidity is invalid,it should be greater than 0";
-        faults.push(settings.fault(name, message, "write a number of years"));
+        diagnostics.push(settings.diagnostic(name, message, "write a number of years"));
     }
 }
 

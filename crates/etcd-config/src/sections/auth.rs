@@ -1,4 +1,4 @@
-//! Section Auth: what proves a user, and how passwords are kept.
+//! Section Auth: auth tokens and password hashing.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,14 +6,14 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::flag::Flag;
-use crate::kind::Kind;
+use crate::flag_kind::Kind;
 
-/// The bcrypt cost where the given one is out of range.
+/// The bcrypt cost that is used if the given one is out of range.
 pub(crate) const DEFAULT_BCRYPT_COST: u64 = 10;
-/// The bcrypt costs that there are.
+/// The valid bcrypt costs.
 pub(crate) const BCRYPT_COSTS: std::ops::RangeInclusive<u64> = 4..=31;
 
-/// What proves a user, and how passwords are kept.
+/// The settings for auth tokens and password hashing.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Auth {
@@ -30,7 +30,7 @@ pub struct Auth {
 pub enum AuthToken {
     /// None: users cannot authenticate.
     None,
-    /// Random words that this member remembers.
+    /// Random strings that the member keeps in memory.
     Simple,
     /// Signed tokens.
     Jwt(JwtOptions),
@@ -39,22 +39,21 @@ pub enum AuthToken {
 /// How tokens are signed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JwtOptions {
-    /// The method, as `RS256`.
+    /// The signing algorithm, such as `RS256`.
     pub sign_method: String,
-    /// The file of the key that checks them.
+    /// The key file for verifying tokens.
     pub public_key: Option<PathBuf>,
-    /// The file of the key that signs them.
+    /// The key file for signing tokens.
     pub private_key: Option<PathBuf>,
-    /// How long a token is good; a negative time is none.
+    /// How long a token is valid. A negative setting becomes zero.
     pub ttl: Duration,
-    /// Options that nobody knows.
+    /// The names of unrecognized options.
     pub unknown: Vec<String>,
 }
 
-/// How long a signed token is good when nothing else is said.
 const DEFAULT_JWT_TTL: Duration = Duration::from_secs(300);
 
-/// What etcd says to options that it does not understand.
+/// etcd's error for invalid token options.
 const BAD_OPTIONS: &str = "auth: invalid auth options";
 
 /// The algorithms that can sign a token.
@@ -64,8 +63,7 @@ const SIGN_METHODS: &[&str] = &[
 ];
 
 impl Auth {
-    /// The kind of token; the error is etcd's text for options that it refuses, which a loaded
-    /// configuration does not have.
+    /// Parses `auth_token`. The error is etcd's message; it cannot occur in a loaded configuration.
     pub fn token(&self) -> Result<AuthToken, String> {
         token(&self.auth_token)
     }
@@ -74,11 +72,11 @@ impl Auth {
 /// See [`Auth::token`].
 pub(crate) fn token(text: &str) -> Result<AuthToken, String> {
     let bad_options = || BAD_OPTIONS.to_owned();
-    let mut words = text.split(',');
-    let kind = words.next().unwrap_or_default();
+    let mut parts = text.split(',');
+    let kind = parts.next().unwrap_or_default();
     let mut options: Vec<(String, String)> = Vec::new();
-    for word in words {
-        let (name, value) = word.split_once('=').ok_or_else(bad_options)?;
+    for part in parts {
+        let (name, value) = part.split_once('=').ok_or_else(bad_options)?;
         if options.iter().any(|(given, _)| given == name) {
             return Err(bad_options());
         }

@@ -1,4 +1,4 @@
-//! Section Clustering: what this member tells the cluster, and how the cluster begins.
+//! Section Clustering: the advertised URLs and the bootstrap settings.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::duration;
 use crate::flag::Flag;
-use crate::kind::Kind;
+use crate::flag_kind::Kind;
 use crate::url::Url;
 
 /// The default of `--initial-advertise-peer-urls`.
@@ -16,7 +16,7 @@ pub(crate) const DEFAULT_CLIENT_URL: &str = "http://localhost:2379";
 /// The default of `--initial-cluster`.
 pub(crate) const DEFAULT_INITIAL_CLUSTER: &str = "default=http://localhost:2380";
 
-/// What this member tells the cluster, and how the cluster begins.
+/// The advertised URLs, the bootstrap settings and auto-compaction.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Clustering {
@@ -24,25 +24,25 @@ pub struct Clustering {
     pub initial_advertise_peer_urls: Vec<Url>,
     /// `name=url,name=url,...` as given; empty when the cluster is discovered.
     pub initial_cluster: String,
-    /// Whether the cluster begins or is joined.
+    /// Whether the member bootstraps a new cluster or joins an existing one.
     pub initial_cluster_state: InitialClusterState,
-    /// What the member ids and the cluster id are hashed with.
+    /// The token that is hashed into the member ids, and through them the cluster id.
     pub initial_cluster_token: String,
     /// Where clients reach this member; sorted.
     pub advertise_client_urls: Vec<Url>,
     /// Whether membership changes that would lose the quorum are refused.
     pub strict_reconfig_check: bool,
-    /// Whether a member asks for votes first without raising the term.
+    /// Whether raft's pre-vote phase is enabled.
     pub pre_vote: bool,
     /// The retention as given; see [`Clustering::auto_compaction`].
     pub auto_compaction_retention: String,
-    /// What the retention counts.
+    /// Whether the retention is a time or a number of revisions.
     pub auto_compaction_mode: AutoCompactionMode,
     /// Always write-only: etcd ignores the flag.
     pub v2_deprecation: V2Deprecation,
 }
 
-/// Whether the cluster begins or is joined.
+/// Whether a member bootstraps a new cluster or joins an existing one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum InitialClusterState {
@@ -52,28 +52,28 @@ pub enum InitialClusterState {
     Existing,
 }
 
-/// What the retention of automatic compaction counts.
+/// The unit of the auto-compaction retention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum AutoCompactionMode {
-    /// Time.
+    /// The retention is a duration.
     Periodic,
-    /// Revisions.
+    /// The retention is a number of revisions.
     Revision,
 }
 
-/// How far the second API is gone; only one value is left.
+/// The deprecation stage of the v2 store. Only one stage is supported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum V2Deprecation {
-    /// Its store is written and never read.
+    /// The v2 store is written but never read.
     WriteOnly,
 }
 
 /// How much history automatic compaction keeps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AutoCompaction {
-    /// Nothing is compacted by itself.
+    /// Auto-compaction is disabled.
     Off,
     /// Everything younger than this is kept.
     Periodic(Duration),
@@ -84,9 +84,9 @@ pub enum AutoCompaction {
 impl Clustering {
     /// How much history automatic compaction keeps: mode and retention together.
     ///
-    /// A retention that is a whole number counts hours or revisions, any other is a duration (whose
-    /// nanoseconds are the revisions in mode revision). The error is etcd's text for a retention
-    /// that is neither; a loaded configuration has no such retention.
+    /// An integer retention is a number of hours or revisions. Any other retention is a duration;
+    /// in revision mode its nanoseconds are taken as revisions. The error is etcd's message; it
+    /// cannot occur in a loaded configuration.
     pub fn auto_compaction(&self) -> Result<AutoCompaction, String> {
         auto_compaction(self.auto_compaction_mode, &self.auto_compaction_retention)
     }
@@ -98,8 +98,8 @@ pub(crate) fn auto_compaction(
     retention: &str,
 ) -> Result<AutoCompaction, String> {
     const HOUR_NANOS: i64 = 3_600_000_000_000;
-    let whole = retention.parse::<i64>().ok().filter(|number| *number >= 0);
-    let number = match (whole, mode) {
+    let integer = retention.parse::<i64>().ok().filter(|number| *number >= 0);
+    let number = match (integer, mode) {
         (Some(hours), AutoCompactionMode::Periodic) => hours.saturating_mul(HOUR_NANOS),
         (Some(revisions), AutoCompactionMode::Revision) => revisions,
         (None, _) => duration::parse(retention)
@@ -123,13 +123,13 @@ pub(crate) const FLAGS: &[Flag] = &[
         "initial-cluster",
         Kind::Text,
         DEFAULT_INITIAL_CLUSTER,
-        "All first members as name=url, this one too, separated by commas.",
+        "Initial members as name=url, including this one, separated by commas.",
     ),
     Flag::new(
         "initial-cluster-state",
         Kind::Choice(&["new", "existing"]),
         "new",
-        "'new' to begin a cluster, 'existing' to join one; ignored once there is data.",
+        "'new' to bootstrap a cluster, 'existing' to join one; ignored once there is data.",
     ),
     Flag::new(
         "initial-cluster-token",
@@ -160,7 +160,7 @@ pub(crate) const FLAGS: &[Flag] = &[
         "auto-compaction-mode",
         Kind::Text,
         "periodic",
-        "What the retention counts: 'periodic' or 'revision'.",
+        "Unit of the retention: 'periodic' or 'revision'.",
     ),
     Flag::new(
         "v2-deprecation",
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn any_other_retention_is_a_fault() {
+    fn any_other_retention_is_an_error() {
         assert_eq!(
             auto_compaction(AutoCompactionMode::Periodic, "-1"),
             Err("error parsing CompactionRetention: time: missing unit in duration \"-1\""

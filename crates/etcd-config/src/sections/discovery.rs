@@ -1,4 +1,4 @@
-//! Section Discovery: how the first members find each other without a list.
+//! Section Discovery: finding the initial members through a discovery service or DNS.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -8,9 +8,9 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use crate::field;
 use crate::flag::Flag;
-use crate::kind::Kind;
+use crate::flag_kind::Kind;
 
-/// How the first members find each other without a list.
+/// The settings for finding the initial members through a discovery service or DNS.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Discovery {
@@ -18,32 +18,32 @@ pub struct Discovery {
     pub discovery_token: String,
     /// The discovery service's endpoints; empty: no discovery service.
     pub discovery_endpoints: Vec<String>,
-    /// How long connecting to it may take.
+    /// The timeout for connecting to the discovery service.
     #[serde(with = "field::nanos")]
     pub discovery_dial_timeout: Duration,
-    /// How long a request to it may take.
+    /// The timeout of a discovery request.
     #[serde(with = "field::nanos")]
     pub discovery_request_timeout: Duration,
-    /// The time between pings to it.
+    /// The interval of keepalive pings.
     #[serde(with = "field::nanos")]
     pub discovery_keepalive_time: Duration,
-    /// How long an answer to a ping may take.
+    /// The timeout of a keepalive ping.
     #[serde(with = "field::nanos")]
     pub discovery_keepalive_timeout: Duration,
-    /// Whether it is spoken to without TLS.
+    /// Whether to connect without TLS.
     pub discovery_insecure_transport: bool,
-    /// Whether its certificate is not verified.
+    /// Whether to skip the verification of the service's certificate.
     pub discovery_insecure_skip_tls_verify: bool,
-    /// The client certificate for it.
+    /// The client certificate for the discovery service.
     #[serde(deserialize_with = "field::optional_path")]
     pub discovery_cert: Option<PathBuf>,
     /// The certificate's key.
     #[serde(deserialize_with = "field::optional_path")]
     pub discovery_key: Option<PathBuf>,
-    /// The CA that its certificate is verified with.
+    /// The CA that verifies the service's certificate.
     #[serde(deserialize_with = "field::optional_path")]
     pub discovery_cacert: Option<PathBuf>,
-    /// The user's name; a password behind a colon has moved to `discovery_password`.
+    /// The user name. A `:password` suffix is moved to `discovery_password` if that is empty.
     #[serde(serialize_with = "user_without_password")]
     pub discovery_user: String,
     /// The user's password.
@@ -56,52 +56,53 @@ pub struct Discovery {
     pub discovery_srv_name: String,
 }
 
-/// What happens when discovery fails; only one choice is left.
+/// The action when discovery fails. Only one is supported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiscoveryFallback {
-    /// The member ends.
+    /// The process exits.
     Exit,
 }
 
-/// Stands for a password.
-const HIDDEN: &str = "***";
+/// The placeholder for a password.
+const REDACTED: &str = "***";
 
-/// A text that is never printed.
+/// A string that is redacted in debug output and when serialized.
 #[derive(Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(transparent)]
 pub struct Secret(pub String);
 
 impl fmt::Debug for Secret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.shown())
+        f.write_str(self.redact())
     }
 }
 
 impl Serialize for Secret {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(self.shown())
+        serializer.serialize_str(self.redact())
     }
 }
 
 impl Secret {
-    fn shown(&self) -> &'static str {
-        if self.0.is_empty() { "" } else { HIDDEN }
+    fn redact(&self) -> &'static str {
+        if self.0.is_empty() { "" } else { REDACTED }
     }
 }
 
-/// A flag's value as anybody may read it.
-pub(crate) fn shown(flag: &str, value: &str) -> String {
+/// Returns a flag's value with any password redacted.
+pub(crate) fn redact(flag: &str, value: &str) -> String {
     match (flag, value.split_once(':')) {
-        ("discovery-password", _) => Secret(value.to_owned()).shown().to_owned(),
-        ("discovery-user", Some((name, _))) => format!("{name}:{HIDDEN}"),
+        ("discovery-password", _) => Secret(value.to_owned()).redact().to_owned(),
+        ("discovery-user", Some((name, _))) => format!("{name}:{REDACTED}"),
         _ => value.to_owned(),
     }
 }
 
-/// Where a password was given for itself, one behind the name has stayed there.
+/// Redacts a `:password` suffix, which remains in the user name if `--discovery-password` is also
+/// set.
 fn user_without_password<S: Serializer>(user: &str, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.serialize_str(&shown("discovery-user", user))
+    serializer.serialize_str(&redact("discovery-user", user))
 }
 
 const fn client(
@@ -134,14 +135,14 @@ pub(crate) const FLAGS: &[Flag] = &[
         Kind::Duration,
         "2s",
         "discovery-config.client.dial-timeout",
-        "Longest time to connect to the discovery service.",
+        "Timeout for connecting to the discovery service.",
     ),
     client(
         "discovery-request-timeout",
         Kind::Duration,
         "5s",
         "discovery-config.client.request-timeout",
-        "Longest time of a request to the discovery service.",
+        "Timeout of a request to the discovery service.",
     ),
     client(
         "discovery-keepalive-time",
@@ -155,14 +156,14 @@ pub(crate) const FLAGS: &[Flag] = &[
         Kind::Duration,
         "6s",
         "discovery-config.client.keepalive-timeout",
-        "Longest wait for the answer to such a ping.",
+        "Timeout of a ping to the discovery service.",
     ),
     client(
         "discovery-insecure-transport",
         Kind::Bool,
         "true",
         "discovery-config.client.secure.insecure-transport",
-        "Speak to the discovery service without TLS.",
+        "Connect to the discovery service without TLS.",
     ),
     client(
         "discovery-insecure-skip-tls-verify",
@@ -204,13 +205,13 @@ pub(crate) const FLAGS: &[Flag] = &[
         Kind::Text,
         "",
         "discovery-config.client.auth.password",
-        "Password of that user, if it does not stand behind the name.",
+        "Password of that user, unless --discovery-user includes it.",
     ),
     Flag::new(
         "discovery-fallback",
         Kind::Choice(&["exit", "proxy"]),
         "exit",
-        "What to do when discovery fails; only 'exit' is left.",
+        "What to do when discovery fails; only 'exit' is supported.",
     )
     .not_in_yaml(),
     Flag::new("discovery-srv", Kind::Text, "", "DNS domain whose SRV records name the members."),

@@ -1,4 +1,4 @@
-//! Section Logging: what is logged, how, and where to.
+//! Section Logging: the log level, format and outputs.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,24 +7,24 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::field;
 use crate::flag::Flag;
-use crate::kind::Kind;
+use crate::flag_kind::Kind;
 use crate::sections::rotation::LogRotation;
 
-/// The slow-request threshold where `--warning-unary-request-duration` is 0.
+/// The slow-request threshold if `--warning-unary-request-duration` is 0.
 pub(crate) const DEFAULT_SLOW_REQUEST: Duration = Duration::from_millis(300);
 
-/// What is logged, how, and where to.
+/// The log level, format and outputs.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Logging {
     /// Always `zap`.
     pub logger: String,
-    /// Where lines go; never empty.
+    /// The log destinations; never empty.
     #[serde(deserialize_with = "outputs")]
     pub log_outputs: Vec<LogOutput>,
-    /// The least level that is logged.
+    /// The minimum level that is logged.
     pub log_level: LogLevel,
-    /// How a line looks.
+    /// The encoding of log lines.
     pub log_format: LogFormat,
     /// Whether the one file output is rotated.
     pub enable_log_rotation: bool,
@@ -35,7 +35,7 @@ pub struct Logging {
     pub warning_unary_request_duration: Duration,
 }
 
-/// Where log lines go.
+/// A log destination.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LogOutput {
@@ -50,42 +50,41 @@ pub enum LogOutput {
     File(PathBuf),
 }
 
-/// The least level that is logged.
+/// The minimum level that is logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase", try_from = "String")]
 pub enum LogLevel {
-    /// Everything.
+    /// Details for debugging.
     Debug,
-    /// What happens.
+    /// Events of normal operation.
     Info,
-    /// What is odd.
+    /// Unexpected conditions.
     Warn,
-    /// What needs a person.
+    /// Errors that need an operator's attention.
     Error,
-    /// What ends a development build.
+    /// Errors on which zap panics in development mode.
     Dpanic,
-    /// What ends the process by a panic.
+    /// Errors that cause a panic.
     Panic,
-    /// What ends the process.
+    /// Errors after which the process exits.
     Fatal,
 }
 
-/// How a log line looks.
+/// The encoding of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LogFormat {
-    /// One JSON object a line.
+    /// One JSON object per line.
     #[serde(alias = "")]
     Json,
-    /// Text.
+    /// Tab-separated text.
     Console,
 }
 
 impl Logging {
-    /// How the log file is rotated; `None` where it is not.
+    /// Parses the rotation settings; `None` if rotation is disabled.
     ///
-    /// The error begins with etcd's text for settings that it refuses, which a loaded configuration
-    /// does not have.
+    /// The error starts with etcd's message; it cannot occur in a loaded configuration.
     pub fn rotation(&self) -> Result<Option<LogRotation>, String> {
         if !self.enable_log_rotation {
             return Ok(None);
@@ -109,7 +108,7 @@ impl TryFrom<String> for LogLevel {
     type Error = String;
 
     fn try_from(text: String) -> Result<LogLevel, String> {
-        // In letters of any case, and empty for the default.
+        // Levels are case-insensitive, and an empty string means the default.
         Ok(match text.to_ascii_lowercase().as_str() {
             "debug" => LogLevel::Debug,
             "info" | "" => LogLevel::Info,
@@ -123,7 +122,7 @@ impl TryFrom<String> for LogLevel {
     }
 }
 
-/// No output at all means the default one.
+/// Deserializes the outputs. An empty list means standard error.
 fn outputs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<LogOutput>, D::Error> {
     let texts = Vec::<String>::deserialize(deserializer)?;
     if texts.is_empty() {
@@ -133,16 +132,16 @@ fn outputs<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<LogOutput>,
 }
 
 pub(crate) const FLAGS: &[Flag] = &[
-    Flag::new("logger", Kind::Text, "zap", "The logger; only 'zap' is left."),
+    Flag::new("logger", Kind::Text, "zap", "The logger; only 'zap' is supported."),
     Flag::new(
         "log-outputs",
         Kind::Set,
         "default",
-        "Where lines go: 'stderr', 'stdout', 'systemd/journal' or files, separated by commas.",
+        "Log outputs: 'stderr', 'stdout', 'systemd/journal' or files, separated by commas.",
     ),
     Flag::new("log-level", Kind::Text, "info", "debug, info, warn, error, panic or fatal."),
-    Flag::new("log-format", Kind::Text, "json", "How a line looks: 'json' or 'console'."),
-    Flag::new("enable-log-rotation", Kind::Bool, "false", "Rotate the one file of the outputs."),
+    Flag::new("log-format", Kind::Text, "json", "Log format: 'json' or 'console'."),
+    Flag::new("enable-log-rotation", Kind::Bool, "false", "Rotate the file in --log-outputs."),
     Flag::new(
         "log-rotation-config-json",
         Kind::Text,

@@ -1,29 +1,29 @@
-//! Section Member: who this member is, where its data lies, where it listens, what it allows.
+//! Section Member: the member's name, directories, listeners and limits.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::feature_gates::FeatureGates;
 use crate::field;
 use crate::flag::Flag;
-use crate::gates::FeatureGates;
-use crate::kind::Kind;
+use crate::flag_kind::Kind;
 use crate::url::Url;
 
-/// The backend's size limit where `--quota-backend-bytes` is 0, in bytes.
+/// The backend's size limit if `--quota-backend-bytes` is 0, in bytes.
 pub(crate) const DEFAULT_QUOTA_BYTES: i64 = 2 * 1024 * 1024 * 1024;
-/// The time between backend commits where `--backend-batch-interval` is 0.
+/// The time between backend commits if `--backend-batch-interval` is 0.
 pub(crate) const DEFAULT_BATCH_INTERVAL: Duration = Duration::from_millis(100);
-/// The operations between backend commits where `--backend-batch-limit` is 0.
+/// The operations between backend commits if `--backend-batch-limit` is 0.
 pub(crate) const DEFAULT_BATCH_LIMIT: usize = 10_000;
-/// The least read and write timeout of peer connections.
+/// The minimum read and write timeout of peer connections.
 pub(crate) const MIN_PEER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Who this member is, where its data lies, where it listens, what it allows.
+/// The member's name, directories, listeners and limits.
 ///
-/// Each field is the flag of its name. Values that etcd derives (a data directory from the name,
-/// limits given as 0) are already derived.
+/// Each field holds the flag of the same name. Values that etcd derives (the data directory from
+/// the name, limits given as 0) are already filled in.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Member {
@@ -31,7 +31,7 @@ pub struct Member {
     pub name: String,
     /// The data directory; `<name>.etcd` unless given.
     pub data_dir: PathBuf,
-    /// A directory of its own for the log; `None`: inside the data directory.
+    /// A separate directory for the raft log; `None` keeps it in the data directory.
     #[serde(deserialize_with = "field::optional_path")]
     pub wal_dir: Option<PathBuf>,
     /// Applied entries between two snapshots.
@@ -39,7 +39,7 @@ pub struct Member {
     /// The leader's heartbeat period, which is raft's tick.
     #[serde(with = "field::millis")]
     pub heartbeat_interval: Duration,
-    /// How long a follower hears nothing before it stands for election; at least five heartbeats.
+    /// How long a follower waits for a leader before it campaigns; at least five heartbeats.
     #[serde(with = "field::millis")]
     pub election_timeout: Duration,
     /// Whether most of the first election wait is skipped.
@@ -48,11 +48,11 @@ pub struct Member {
     pub listen_peer_urls: Vec<Url>,
     /// Where clients connect; sorted, never empty.
     pub listen_client_urls: Vec<Url>,
-    /// Listeners for HTTP alone; when not empty, `listen_client_urls` speak gRPC alone.
+    /// HTTP-only listeners. If there are any, `listen_client_urls` serve only gRPC.
     pub listen_client_http_urls: Vec<Url>,
-    /// Kept snapshot files, 0 for all.
+    /// The number of snapshot files to retain; 0 retains all.
     pub max_snapshots: u64,
-    /// Kept log files, 0 for all.
+    /// The number of WAL files to retain; 0 retains all.
     pub max_wals: u64,
     /// Whether the backend's pages stay in memory.
     pub memory_mlock: bool,
@@ -63,22 +63,22 @@ pub struct Member {
     /// The longest time between two backend commits.
     #[serde(with = "field::nanos")]
     pub backend_batch_interval: Duration,
-    /// The most operations between two backend commits.
+    /// The maximum number of operations between two backend commits.
     #[serde(deserialize_with = "field::count")]
     pub backend_batch_limit: usize,
-    /// The most operations of one transaction.
+    /// The maximum number of operations in a transaction.
     pub max_txn_ops: u64,
     /// The largest request in bytes, measured as the replicated command.
     pub max_request_bytes: u64,
-    /// The most concurrent HTTP/2 streams of one client connection.
+    /// The maximum number of concurrent HTTP/2 streams per client connection.
     pub max_concurrent_streams: u32,
-    /// The least time between a client's pings; zero: not enforced.
+    /// The minimum time between a client's pings; zero: not enforced.
     #[serde(with = "field::nanos")]
     pub grpc_keepalive_min_time: Duration,
     /// The time between the server's pings; zero: none.
     #[serde(with = "field::nanos")]
     pub grpc_keepalive_interval: Duration,
-    /// How long an answer to a server's ping may take; zero: no pings.
+    /// The timeout of the server's pings; zero: no pings.
     #[serde(with = "field::nanos")]
     pub grpc_keepalive_timeout: Duration,
     /// Whether listeners set SO_REUSEPORT.
@@ -100,7 +100,7 @@ pub struct Member {
 pub(crate) const FLAGS: &[Flag] = &[
     Flag::new("name", Kind::Text, "default", "Name of this member; no two members share one."),
     Flag::new("data-dir", Kind::Text, "", "Directory of the data; empty means '<name>.etcd'."),
-    Flag::new("wal-dir", Kind::Text, "", "Directory of the log, if it lies outside the data."),
+    Flag::new("wal-dir", Kind::Text, "", "Separate directory for the raft log."),
     Flag::new("snapshot-count", Kind::Uint, "10000", "Applied entries between two snapshots."),
     Flag::new("heartbeat-interval", Kind::Uint, "100", "Period of heartbeats in milliseconds."),
     Flag::new("election-timeout", Kind::Uint, "1000", "Election timeout in milliseconds."),
@@ -110,14 +110,19 @@ pub(crate) const FLAGS: &[Flag] = &[
         "true",
         "Skip most of the first election wait at start.",
     ),
-    Flag::new("listen-peer-urls", Kind::Urls, "http://localhost:2380", "URLs to hear peers on."),
+    Flag::new(
+        "listen-peer-urls",
+        Kind::Urls,
+        "http://localhost:2380",
+        "URLs to listen on for peers.",
+    ),
     Flag::new(
         "listen-client-urls",
         Kind::Urls,
         "http://localhost:2379",
-        "URLs to hear clients on: gRPC, and HTTP unless --listen-client-http-urls is given.",
+        "URLs to listen on for clients: gRPC, and HTTP unless --listen-client-http-urls is given.",
     ),
-    Flag::new("listen-client-http-urls", Kind::Urls, "", "URLs to hear HTTP clients on, no gRPC."),
+    Flag::new("listen-client-http-urls", Kind::Urls, "", "URLs to listen on for HTTP only."),
     Flag::new("max-snapshots", Kind::Uint, "5", "Snapshot files to keep, 0 for all. Deprecated."),
     Flag::new("max-wals", Kind::Uint, "5", "Log files to keep, 0 for all."),
     Flag::new("memory-mlock", Kind::Bool, "false", "Lock the backend's pages in memory."),
@@ -143,21 +148,21 @@ pub(crate) const FLAGS: &[Flag] = &[
         "backend-batch-limit",
         Kind::Int,
         "0",
-        "Most operations between backend commits; 0 means 10000.",
+        "Maximum number of operations between backend commits; 0 means 10000.",
     ),
-    Flag::new("max-txn-ops", Kind::Uint, "128", "Most operations in one transaction."),
+    Flag::new("max-txn-ops", Kind::Uint, "128", "Maximum number of operations in one transaction."),
     Flag::new("max-request-bytes", Kind::Uint, "1572864", "Largest client request in bytes."),
     Flag::new(
         "max-concurrent-streams",
         Kind::Uint32,
         "4294967295",
-        "Most concurrent streams of one client connection.",
+        "Maximum number of concurrent streams of one client connection.",
     ),
     Flag::new(
         "grpc-keepalive-min-time",
         Kind::Duration,
         "5s",
-        "Least time between two pings of a client; 0 allows any.",
+        "Minimum time between two pings of a client; 0 allows any.",
     ),
     Flag::new(
         "grpc-keepalive-interval",
@@ -169,7 +174,7 @@ pub(crate) const FLAGS: &[Flag] = &[
         "grpc-keepalive-timeout",
         Kind::Duration,
         "20s",
-        "Wait for a ping's answer before the connection is closed; 0 sends no pings.",
+        "Timeout of a ping, after which the connection is closed; 0 sends no pings.",
     ),
     Flag::new("socket-reuse-port", Kind::Bool, "false", "Set SO_REUSEPORT on listeners.")
         .in_yaml("socket-options.reuse-port"),

@@ -1,12 +1,12 @@
-//! Section Profiling and Monitoring: what the member shows about itself.
+//! Section Profiling and Monitoring: metrics and profiles.
 
 use serde::{Deserialize, Serialize};
 
 use crate::flag::Flag;
-use crate::kind::Kind;
+use crate::flag_kind::Kind;
 use crate::url::Url;
 
-/// What the member shows about itself.
+/// The settings for metrics and profiling.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Monitoring {

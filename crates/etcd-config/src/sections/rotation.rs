@@ -1,4 +1,4 @@
-//! How a log file is rotated.
+//! The log rotation settings (`--log-rotation-config-json`).
 
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::error::Category;
@@ -7,7 +7,7 @@ use serde_json::error::Category;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct LogRotation {
-    /// The size at which a file ends, in MiB; 0 means 100.
+    /// The size at which a file is rotated, in MiB; 0 means 100.
     #[serde(rename = "maxsize", deserialize_with = "count")]
     pub max_size: u64,
     /// How long old files are kept, in days; 0: for ever.
@@ -36,7 +36,7 @@ impl LogRotation {
     }
 }
 
-/// A count that etcd keeps signed: below zero is as zero.
+/// Deserializes a count that is signed in etcd. Negative values become zero.
 fn count<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
     Ok(i64::deserialize(deserializer)?.max(0).unsigned_abs())
 }
@@ -46,17 +46,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_named_is_zero() {
+    fn missing_and_negative_values_are_zero() {
         let rotation = LogRotation::parse(r#"{"maxsize": 7, "maxage": -1, "compress": true}"#);
         let expected = LogRotation { max_size: 7, compress: true, ..LogRotation::default() };
         assert_eq!(rotation, Ok(expected));
     }
 
     #[test]
-    fn bad_json_is_told_from_a_bad_type() {
-        let fault = LogRotation::parse("{").expect_err("half a document");
-        assert!(fault.starts_with("improperly formatted log rotation config: "), "{fault}");
-        let fault = LogRotation::parse(r#"{"maxsize": "7"}"#).expect_err("a text for a number");
-        assert!(fault.starts_with("invalid log rotation config: "), "{fault}");
+    fn syntax_errors_are_distinguished_from_type_errors() {
+        let error = LogRotation::parse("{").expect_err("half a document");
+        assert!(error.starts_with("improperly formatted log rotation config: "), "{error}");
+        let error = LogRotation::parse(r#"{"maxsize": "7"}"#).expect_err("a text for a number");
+        assert!(error.starts_with("invalid log rotation config: "), "{error}");
     }
 }

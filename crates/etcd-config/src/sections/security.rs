@@ -1,34 +1,34 @@
-//! Section Security: certificates of both sides, and who may speak HTTP.
+//! Section Security: client and peer TLS, and HTTP access control.
 
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::flag::Flag;
-use crate::kind::Kind;
+use crate::flag_kind::Kind;
 use crate::sections::tls::TlsSettings;
 
-/// Certificates of both sides, and who may speak HTTP.
+/// The settings for client and peer TLS, and for HTTP access control.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Security {
-    /// TLS towards clients.
+    /// The TLS settings for client connections.
     #[serde(rename = "client-transport-security")]
     pub client: TlsSettings,
-    /// TLS towards peers.
+    /// The TLS settings for peer connections.
     #[serde(rename = "peer-transport-security")]
     pub peer: TlsSettings,
     /// How long generated certificates are valid, in years of 365 days.
     pub self_signed_cert_validity: u64,
     /// Names of the cipher suites that TLS 1.2 may use; empty: the library's choice.
     pub cipher_suites: Vec<String>,
-    /// The least TLS version; `None`: TLS 1.2.
+    /// The minimum TLS version; `None`: TLS 1.2.
     #[serde(deserialize_with = "version", serialize_with = "version_text")]
     pub tls_min_version: Option<TlsVersion>,
-    /// The greatest TLS version; `None`: the newest there is.
+    /// The maximum TLS version; `None`: the newest supported one.
     #[serde(deserialize_with = "version", serialize_with = "version_text")]
     pub tls_max_version: Option<TlsVersion>,
-    /// Origins that browsers may call from; `*` is any.
+    /// The allowed CORS origins; `*` allows all.
     pub cors: Vec<String>,
-    /// Host names that HTTP without TLS may ask for; `*` or an empty list is any.
+    /// The allowed host names of HTTP requests without TLS; `*` or an empty list allows all.
     pub host_whitelist: Vec<String>,
 }
 
@@ -42,7 +42,7 @@ pub enum TlsVersion {
 }
 
 impl TlsVersion {
-    /// Reads a version as the flags name it; empty is no version.
+    /// Parses `TLS1.2` or `TLS1.3`; an empty string is `None`.
     pub(crate) fn parse(text: &str) -> Result<Option<TlsVersion>, String> {
         match text {
             "" => Ok(None),
@@ -82,7 +82,7 @@ const fn list(name: &'static str, path: &'static str, help: &'static str) -> Fla
     Flag::new(name, Kind::List, "", help).nested(path)
 }
 
-/// What etcd lets only a YAML file set.
+/// Settings that etcd accepts only in a YAML file.
 pub(crate) const ONLY_IN_YAML: &[Flag] = &[list(
     "client-cert-allowed-cn",
     "client-transport-security.allowed-cn",
@@ -109,7 +109,7 @@ pub(crate) const FLAGS: &[Flag] = &[
     switch(
         "client-cert-auth",
         "client-transport-security.client-cert-auth",
-        "Ask clients for a certificate.",
+        "Require a certificate from clients.",
     ),
     text(
         "client-crl-file",
@@ -151,7 +151,7 @@ pub(crate) const FLAGS: &[Flag] = &[
     switch(
         "peer-client-cert-auth",
         "peer-transport-security.client-cert-auth",
-        "Ask peers for a certificate.",
+        "Require a certificate from peers.",
     ),
     text(
         "peer-trusted-ca-file",
@@ -182,8 +182,8 @@ pub(crate) const FLAGS: &[Flag] = &[
         "Years that generated certificates are valid.",
     ),
     Flag::new("cipher-suites", Kind::List, "", "TLS 1.2 cipher suites, separated by commas."),
-    Flag::new("tls-min-version", Kind::Text, "TLS1.2", "Least TLS version: TLS1.2 or TLS1.3."),
-    Flag::new("tls-max-version", Kind::Text, "", "Greatest TLS version; empty for the newest."),
+    Flag::new("tls-min-version", Kind::Text, "TLS1.2", "Minimum TLS version: TLS1.2 or TLS1.3."),
+    Flag::new("tls-max-version", Kind::Text, "", "Maximum TLS version; empty for the newest."),
     Flag::new("cors", Kind::Origins, "*", "Origins that browsers may call from, or '*' for any."),
     Flag::new(
         "host-whitelist",

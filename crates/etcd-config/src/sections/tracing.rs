@@ -1,11 +1,11 @@
-//! Section Distributed tracing: where spans go.
+//! Section Distributed tracing: the export of OpenTelemetry spans.
 
 use serde::{Deserialize, Serialize};
 
 use crate::flag::Flag;
-use crate::kind::Kind;
+use crate::flag_kind::Kind;
 
-/// Where spans go.
+/// The settings for exporting OpenTelemetry spans.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Tracing {

@@ -1,4 +1,4 @@
-//! Section Features: checks that run by themselves, and their pace.
+//! Section Features: intervals and limits of background tasks.
 
 use std::time::Duration;
 
@@ -6,18 +6,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::field;
 use crate::flag::Flag;
-use crate::kind::Kind;
+use crate::flag_kind::Kind;
 
-/// The revisions of one compaction batch where `--compaction-batch-limit` is 0.
+/// The revisions of one compaction batch if `--compaction-batch-limit` is 0.
 pub(crate) const DEFAULT_COMPACTION_BATCH: usize = 1_000;
-/// The pause between compaction batches where `--compaction-sleep-interval` is 0.
+/// The pause between compaction batches if `--compaction-sleep-interval` is 0.
 pub(crate) const DEFAULT_COMPACTION_SLEEP: Duration = Duration::from_millis(10);
-/// The watch progress period where `--watch-progress-notify-interval` is 0.
+/// The watch progress period if `--watch-progress-notify-interval` is 0.
 pub(crate) const DEFAULT_PROGRESS_INTERVAL: Duration = Duration::from_secs(600);
 /// The shortest watch progress period.
 pub(crate) const MIN_PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Checks that run by themselves, and their pace.
+/// Intervals and limits of background tasks, such as compaction and corruption checks.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Tuning {
@@ -27,21 +27,21 @@ pub struct Tuning {
     /// The period in which compaction hashes are compared; never zero.
     #[serde(with = "field::nanos")]
     pub compact_hash_check_time: Duration,
-    /// The most revisions that one compaction batch deletes.
+    /// The maximum number of revisions that one compaction batch deletes.
     #[serde(deserialize_with = "field::count")]
     pub compaction_batch_limit: usize,
     /// The pause between two compaction batches.
     #[serde(with = "field::nanos")]
     pub compaction_sleep_interval: Duration,
-    /// The period of progress notices to watchers; at least 100 ms.
+    /// The interval of watch progress notifications; at least 100 ms.
     #[serde(with = "field::nanos")]
     pub watch_progress_notify_interval: Duration,
     /// An apply that takes longer is logged.
     #[serde(with = "field::nanos")]
     pub warning_apply_duration: Duration,
-    /// How many MB defragmenting at start must free to be done; 0: never.
+    /// The minimum number of MB that a defragmentation at startup must free; 0 disables it.
     pub bootstrap_defrag_threshold_megabytes: u64,
-    /// The most learners.
+    /// The maximum number of learners.
     #[serde(deserialize_with = "field::count")]
     pub max_learners: usize,
     /// The period in which a downgrade's progress is checked.
@@ -52,7 +52,7 @@ pub struct Tuning {
 }
 
 pub(crate) const FLAGS: &[Flag] = &[
-    // It is one of [`Security`](crate::Security), and stands here in etcd's help.
+    // This flag belongs to `Security`, but etcd's help lists it in this section.
     Flag::new(
         "peer-skip-client-san-verification",
         Kind::Bool,
@@ -76,7 +76,7 @@ pub(crate) const FLAGS: &[Flag] = &[
         "compaction-batch-limit",
         Kind::Int,
         "0",
-        "Most revisions deleted in one compaction batch; 0 means 1000.",
+        "Maximum number of revisions deleted in one compaction batch; 0 means 1000.",
     ),
     Flag::new(
         "compaction-sleep-interval",
@@ -97,7 +97,7 @@ pub(crate) const FLAGS: &[Flag] = &[
         "0",
         "Defragment at start if that frees at least this many MB; 0 never does.",
     ),
-    Flag::new("max-learners", Kind::Int, "1", "Most learners in the cluster."),
+    Flag::new("max-learners", Kind::Int, "1", "Maximum number of learners in the cluster."),
     Flag::new(
         "downgrade-check-time",
         Kind::Duration,

@@ -1,17 +1,17 @@
-//! Section Unsafe: what can lose data.
+//! Section Unsafe: flags that can cause data loss.
 
 use serde::{Deserialize, Serialize};
 
 use crate::flag::Flag;
-use crate::kind::Kind;
+use crate::flag_kind::Kind;
 
-/// What can lose data.
+/// Flags that can cause data loss.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct UnsafeFlags {
-    /// Whether the data becomes a new cluster of this member alone.
+    /// Whether to turn the existing data into a new single-member cluster.
     pub force_new_cluster: bool,
-    /// Whether nothing is synced to disk.
+    /// Whether fsync is disabled.
     pub unsafe_no_fsync: bool,
 }
 

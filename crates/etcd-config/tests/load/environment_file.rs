@@ -39,7 +39,7 @@ fn the_rules_for_variables_apply() {
 }
 
 #[test]
-fn faults_name_line_and_column() {
+fn errors_have_line_and_column() {
     check(
         "# Member\n[Member]\nETCD_NAME=\"a\"\n  ETCD_SNAPSHOT_COUNT=\"many\"\nETCD_X='open\n",
         expect![[r#"
@@ -59,7 +59,7 @@ fn faults_name_line_and_column() {
 }
 
 #[test]
-fn what_is_not_etcds_is_told_and_left() {
+fn unrecognized_variables_are_ignored_with_a_warning() {
     let text = "ETCD_NAME=a\nETCD_DATA_DIR=d\nETCD_DATA_DRI=e\nGOGC=1\nETCD_VERSION=true\n";
     expect![[r#"
         Info: loaded the configuration file; other flags and variables are ignored path=FILE

@@ -1,4 +1,4 @@
-//! Loads configurations as a start does and shows what comes out.
+//! Tests of `Config::load`, and helpers that format its result.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -8,16 +8,16 @@ use std::net::{IpAddr, Ipv4Addr};
 use etcd_config::{Config, Error, Loaded};
 use serde_json::Value;
 
-mod document;
+mod yaml_document;
 mod environment_file;
 mod never_panics;
 mod precedence;
-mod seed;
+mod example_file;
 mod validation;
 mod warnings;
-mod words;
+mod command_line;
 
-/// The address that the tests' default route leaves from.
+/// The source address of the default route in these tests.
 const DEFAULT_ROUTE: Ipv4Addr = Ipv4Addr::new(10, 0, 52, 13);
 
 fn load(args: &[&str], environment: &[(&str, &str)]) -> Result<Loaded, Error> {
@@ -28,29 +28,30 @@ fn load(args: &[&str], environment: &[(&str, &str)]) -> Result<Loaded, Error> {
     )
 }
 
-/// The faults with the exit status, or the fields that differ from the defaults.
+/// Formats the exit status and the diagnostics, or the fields that differ from the defaults.
 fn outcome(loaded: Result<Loaded, Error>) -> String {
     match loaded {
         Err(error) => {
-            let faults: Vec<String> = error.faults().iter().map(ToString::to_string).collect();
-            format!("exit {}\n{}\n", error.exit_status(), faults.join("\n"))
+            let diagnostics: Vec<String> =
+                error.diagnostics().iter().map(ToString::to_string).collect();
+            format!("exit {}\n{}\n", error.exit_status(), diagnostics.join("\n"))
         }
         Ok(Loaded::Run { config, .. }) => {
             let defaults = flat(&Config::default());
-            let mut shown = String::new();
+            let mut output = String::new();
             for (name, value) in flat(&config) {
                 if defaults.get(&name) != Some(&value) {
-                    shown += &format!("{name}: {value}\n");
+                    output += &format!("{name}: {value}\n");
                 }
             }
-            shown
+            output
         }
         Ok(Loaded::Help(_)) => "help\n".to_owned(),
         Ok(Loaded::Version) => "version\n".to_owned(),
     }
 }
 
-/// Nested fields by names with dots.
+/// Flattens nested fields to dotted names.
 fn flat(config: &Config) -> BTreeMap<String, Value> {
     let mut fields = BTreeMap::new();
     for (name, value) in config.fields() {
@@ -67,18 +68,18 @@ fn flat(config: &Config) -> BTreeMap<String, Value> {
 
 fn warnings(loaded: Result<Loaded, Error>) -> String {
     let Ok(Loaded::Run { warnings, .. }) = loaded else {
-        panic!("no start: {loaded:?}");
+        panic!("expected a configuration to run: {loaded:?}");
     };
-    let mut shown = String::new();
+    let mut output = String::new();
     for warning in warnings {
         let fields: Vec<String> =
             warning.fields.iter().map(|(name, value)| format!(" {name}={value}")).collect();
-        shown += &format!("{:?}: {}{}\n", warning.level, warning.message, fields.concat());
+        output += &format!("{:?}: {}{}\n", warning.level, warning.message, fields.concat());
     }
-    shown
+    output
 }
 
-/// Loads a configuration file of this text; its name is shown as FILE.
+/// Loads a configuration file with this content. Its path is replaced by `FILE` in the output.
 fn with_file(
     text: &str,
     show: impl FnOnce(Result<Loaded, Error>) -> String,
@@ -86,7 +87,7 @@ fn with_file(
     environment: &[(&str, &str)],
 ) -> String {
     let mut file = tempfile::NamedTempFile::new().expect("a temporary file");
-    file.write_all(text.as_bytes()).expect("the file takes the text");
+    file.write_all(text.as_bytes()).expect("the file is written");
     let path = file.path().to_str().expect("a plain path");
     let args: Vec<&str> = args.iter().copied().chain(["--config-file", path]).collect();
     show(load(&args, environment)).replace(path, "FILE")

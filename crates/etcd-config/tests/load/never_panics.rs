@@ -6,8 +6,8 @@ use std::io::Write;
 use etcd_config::Config;
 use proptest::prelude::*;
 
-/// Words that lead deep into the reader, mixed with anything.
-fn word() -> impl Strategy<Value = OsString> {
+/// Generates real flags with plausible values, mixed with arbitrary arguments.
+fn argument() -> impl Strategy<Value = OsString> {
     let flag = prop::sample::select(vec![
         "name",
         "listen-peer-urls",
@@ -83,27 +83,27 @@ fn yaml() -> impl Strategy<Value = Vec<u8>> {
 
 proptest! {
     #[test]
-    fn words_and_variables(
-        args in prop::collection::vec(word(), 0..6),
+    fn arguments_and_variables(
+        args in prop::collection::vec(argument(), 0..6),
         environment in prop::collection::vec(variable(), 0..6),
     ) {
-        // A word may name a configuration file; none of this name is there.
-        let shown = match Config::load(args, environment, || None) {
+        // A generated argument may name a configuration file, which does not exist.
+        let output = match Config::load(args, environment, || None) {
             Ok(loaded) => format!("{loaded:?}"),
             Err(error) => error.to_string(),
         };
-        prop_assert!(!shown.is_empty());
+        prop_assert!(!output.is_empty());
     }
 
     #[test]
     fn files(bytes in yaml()) {
         let mut file = tempfile::NamedTempFile::new().expect("a temporary file");
-        file.write_all(&bytes).expect("the file takes the bytes");
+        file.write_all(&bytes).expect("the file is written");
         let args = [OsString::from("--config-file"), file.path().into()];
-        let shown = match Config::load(args, [], || None) {
+        let output = match Config::load(args, [], || None) {
             Ok(loaded) => format!("{loaded:?}"),
             Err(error) => error.to_string(),
         };
-        prop_assert!(!shown.is_empty());
+        prop_assert!(!output.is_empty());
     }
 }

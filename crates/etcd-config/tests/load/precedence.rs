@@ -1,4 +1,4 @@
-//! Which of several sources counts.
+//! Precedence between flags, variables, files and defaults, and derived values.
 
 use expect_test::{Expect, expect};
 
@@ -49,7 +49,7 @@ fn flag_and_variable_together_are_a_conflict_even_when_equal_or_empty() {
 }
 
 #[test]
-fn flags_and_variables_of_different_names_go_together() {
+fn flags_and_variables_of_different_names_are_combined() {
     check(
         &["--snapshot-count=7"],
         &[("ETCD_MAX_TXN_OPS", "8")],
@@ -61,7 +61,7 @@ fn flags_and_variables_of_different_names_go_together() {
 }
 
 #[test]
-fn bad_variables_are_all_named() {
+fn all_invalid_variables_are_reported() {
     check(
         &[],
         &[("ETCD_PRE_VOTE", "maybe"), ("ETCD_ELECTION_TIMEOUT", "1s"), ("ETCD_CORS", "x")],
@@ -75,7 +75,7 @@ fn bad_variables_are_all_named() {
 }
 
 #[test]
-fn a_file_named_by_a_flag_counts_alone() {
+fn a_file_overrides_all_flags_and_variables() {
     check_file(
         "max-txn-ops: 9\n",
         &["--snapshot-count=7"],
@@ -87,8 +87,8 @@ fn a_file_named_by_a_flag_counts_alone() {
 }
 
 #[test]
-fn what_a_file_makes_idle_is_told() {
-    let shown = with_file(
+fn flags_and_variables_that_a_file_overrides_are_reported() {
+    let output = with_file(
         "name: a\ndata-dir: d\n",
         warnings,
         &["--snapshot-count=7"],
@@ -97,11 +97,11 @@ fn what_a_file_makes_idle_is_told() {
     expect![[r#"
         Info: loaded the configuration file; other flags and variables are ignored path=FILE ignored=--snapshot-count,ETCD_MAX_LEARNERS
         Warn: gRPC and HTTP share the client listeners
-    "#]].assert_eq(&shown);
+    "#]].assert_eq(&output);
 }
 
 #[test]
-fn the_flag_that_names_a_file_goes_before_the_variable() {
+fn the_config_file_flag_overrides_its_variable() {
     check_file(
         "max-txn-ops: 9\n",
         &[],
@@ -125,7 +125,7 @@ fn a_variable_can_name_the_file() {
 }
 
 #[test]
-fn words_are_read_before_the_file() {
+fn arguments_are_parsed_before_the_file() {
     check_file(
         "max-txn-ops: 9\n",
         &["--snapshot-count=x"],
@@ -138,7 +138,7 @@ fn words_are_read_before_the_file() {
 }
 
 #[test]
-fn a_name_alone_names_the_initial_cluster() {
+fn the_default_initial_cluster_uses_the_member_name() {
     check(
         &["--name=a", "--initial-advertise-peer-urls=http://b:1,http://a:1"],
         &[],
@@ -171,7 +171,7 @@ fn a_name_alone_names_the_initial_cluster() {
 }
 
 #[test]
-fn discovery_takes_the_default_initial_cluster_away() {
+fn discovery_clears_the_default_initial_cluster() {
     check(
         &["--discovery-srv=example.com"],
         &[],
@@ -231,7 +231,7 @@ fn listeners_on_all_addresses_are_advertised_at_the_default_route() {
 }
 
 #[test]
-fn the_default_route_is_asked_for_only_when_it_is_needed() {
+fn the_default_route_is_looked_up_only_when_needed() {
     let args = ["--listen-peer-urls=http://127.0.0.1:4380".into()];
     let loaded = etcd_config::Config::load(args, [], || panic!("nothing needs the route"));
     assert!(loaded.is_ok());
@@ -255,7 +255,7 @@ fn zero_means_etcds_built_in_value() {
 }
 
 #[test]
-fn values_below_a_least_one_are_raised() {
+fn values_below_the_minimum_are_raised() {
     check(
         &["--raft-read-timeout=1s", "--watch-progress-notify-interval=1ms", "--bcrypt-cost=3"],
         &[],
@@ -285,6 +285,6 @@ fn a_user_with_a_password_is_split_and_never_shown() {
 }
 
 #[test]
-fn the_second_version_is_always_write_only() {
+fn v2_deprecation_is_always_write_only() {
     check(&["--v2-deprecation=gone"], &[], expect![[""]]);
 }

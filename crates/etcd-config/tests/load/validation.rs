@@ -1,4 +1,4 @@
-//! Every check, by etcd's message.
+//! Tests every validation rule and its etcd error message.
 
 use expect_test::{Expect, expect};
 
@@ -20,17 +20,17 @@ fn discovery_cannot_fall_back_to_a_proxy() {
 }
 
 #[test]
-fn a_file_may_only_say_new_or_existing() {
-    let shown = with_file("initial-cluster-state: old\n", outcome, &[], &[]);
+fn the_cluster_state_in_a_file_must_be_new_or_existing() {
+    let output = with_file("initial-cluster-state: old\n", outcome, &[], &[]);
     expect![[r#"
         exit 1
         FILE:1:24: unexpected clusterState "old"; write new or existing
     "#]]
-    .assert_eq(&shown);
+    .assert_eq(&output);
 }
 
 #[test]
-fn one_logger_is_left() {
+fn only_zap_is_supported() {
     check(
         &["--logger=capnslog"],
         expect![[r#"
@@ -48,7 +48,7 @@ fn one_logger_is_left() {
 }
 
 #[test]
-fn log_outputs_go_together() {
+fn incompatible_log_outputs_are_rejected() {
     check(
         &["--log-outputs=default,stderr"],
         expect![[r#"
@@ -66,7 +66,7 @@ fn log_outputs_go_together() {
 }
 
 #[test]
-fn a_rotated_log_is_one_file() {
+fn log_rotation_needs_exactly_one_file() {
     check(
         &["--enable-log-rotation"],
         expect![[r#"
@@ -91,8 +91,8 @@ fn a_rotated_log_is_one_file() {
     for json in ["{", "{\"maxsize\": \"x\"}"] {
         let args =
             ["--enable-log-rotation", "--log-outputs=a.log", "--log-rotation-config-json", json];
-        let shown = outcome(load(&args, &[]));
-        assert!(shown.contains("log rotation config: "), "{shown}");
+        let output = outcome(load(&args, &[]));
+        assert!(output.contains("log rotation config: "), "{output}");
     }
     check(
         &["--log-rotation-config-json={"],
@@ -103,7 +103,7 @@ fn a_rotated_log_is_one_file() {
 }
 
 #[test]
-fn log_format_and_level_are_words_of_a_list() {
+fn log_format_and_level_must_be_known_values() {
     check(
         &["--log-format=xml", "--log-level=loud"],
         expect![[r#"
@@ -154,7 +154,7 @@ fn advertised_urls_need_a_host() {
 }
 
 #[test]
-fn there_is_one_way_to_find_the_first_members() {
+fn bootstrap_methods_are_mutually_exclusive() {
     check(
         &["--initial-cluster=a=http://a:1", "--discovery-srv=example.com"],
         expect![[r#"
@@ -184,13 +184,13 @@ fn discovery_needs_a_token_and_endpoints() {
         &["--discovery-token=t", "--discovery-endpoints=http://a:1,,"],
         expect![[r#"
             exit 1
-            --discovery-endpoints must not contain empty endpoints; remove the comma that is too many
+            --discovery-endpoints must not contain empty endpoints; remove the extra comma
         "#]],
     );
 }
 
 #[test]
-fn a_leader_beats_several_times_within_an_election() {
+fn the_election_timeout_spans_at_least_five_heartbeats() {
     check(
         &["--heartbeat-interval=0", "--election-timeout=0"],
         expect![[r#"
@@ -229,7 +229,7 @@ fn a_leader_beats_several_times_within_an_election() {
 }
 
 #[test]
-fn own_client_listeners_must_be_advertised() {
+fn explicit_client_listeners_must_be_advertised() {
     check(
         &["--listen-client-urls=http://127.0.0.1:1"],
         expect![[r#"
@@ -265,7 +265,7 @@ fn automatic_compaction_counts_time_or_revisions() {
 }
 
 #[test]
-fn a_sampling_rate_is_a_part_of_a_million() {
+fn the_sampling_rate_is_between_zero_and_a_million() {
     let rate = "--distributed-tracing-sampling-rate";
     check(
         &["--enable-distributed-tracing", rate, "-1"],
@@ -290,7 +290,7 @@ fn a_sampling_rate_is_a_part_of_a_million() {
 }
 
 #[test]
-fn stored_lease_checkpoints_need_replicated_ones() {
+fn persisting_lease_checkpoints_requires_enabling_them() {
     check(
         &["--feature-gates=LeaseCheckpointPersist=true"],
         expect![[r#"
@@ -301,7 +301,7 @@ fn stored_lease_checkpoints_need_replicated_ones() {
 }
 
 #[test]
-fn the_hash_check_has_a_period() {
+fn the_hash_check_interval_must_be_positive() {
     check(
         &["--compact-hash-check-time=0"],
         expect![[r#"
@@ -319,7 +319,7 @@ fn the_hash_check_has_a_period() {
 }
 
 #[test]
-fn tls_versions_have_names_and_an_order() {
+fn tls_versions_and_cipher_suites_are_validated() {
     check(
         &["--tls-min-version=TLS1.1", "--tls-max-version=x"],
         expect![[r#"
@@ -394,7 +394,7 @@ fn a_certificate_needs_its_key() {
 }
 
 #[test]
-fn certificates_are_told_by_one_kind_of_name() {
+fn allowed_common_names_and_host_names_are_mutually_exclusive() {
     check(
         &["--peer-cert-allowed-cn=a", "--peer-cert-allowed-hostname=b,c", "--peer-auto-tls"],
         expect![[r#"
@@ -405,7 +405,7 @@ fn certificates_are_told_by_one_kind_of_name() {
 }
 
 #[test]
-fn listeners_that_speak_tls_need_a_certificate() {
+fn tls_listeners_need_a_certificate() {
     check(
         &[
             "--listen-peer-urls=https://127.0.0.1:1",
@@ -432,7 +432,7 @@ fn listeners_that_speak_tls_need_a_certificate() {
 }
 
 #[test]
-fn an_address_speaks_grpc_or_http_alone() {
+fn grpc_and_http_only_listeners_cannot_share_an_address() {
     check(
         &[
             "--listen-client-http-urls=http://127.0.0.1:1",
@@ -447,7 +447,7 @@ fn an_address_speaks_grpc_or_http_alone() {
 }
 
 #[test]
-fn a_generated_certificate_is_valid_for_some_time() {
+fn the_validity_of_a_generated_certificate_must_be_positive() {
     check(
         &["--auto-tls", "--self-signed-cert-validity=0"],
         expect![[r#"
@@ -485,7 +485,7 @@ fn a_token_has_valid_options() {
 }
 
 #[test]
-fn all_faults_are_reported_at_once_in_etcds_order() {
+fn all_errors_are_reported_at_once_in_etcds_order() {
     check(
         &["--auth-token=paper", "--tls-max-version=x", "--log-format=xml", "--logger=log"],
         expect![[r#"

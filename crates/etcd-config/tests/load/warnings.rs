@@ -1,10 +1,10 @@
-//! What the operator is told about a valid configuration.
+//! Warnings about valid configurations.
 
 use expect_test::{Expect, expect};
 
 use crate::{load, warnings};
 
-/// A member that nothing need be said about.
+/// Flags that cause no warnings.
 const PLAIN: &[&str] =
     &["--name=a", "--data-dir=d", "--listen-client-http-urls=http://127.0.0.1:1"];
 
@@ -14,7 +14,7 @@ fn check(args: &[&str], environment: &[(&str, &str)], expect: Expect) {
 }
 
 #[test]
-fn a_plain_start_is_told_about_its_name_directory_and_shared_listeners() {
+fn the_defaults_warn_about_name_directory_and_shared_listeners() {
     expect![[r#"
         Warn: no data directory was given; using one named by the member data-dir=default.etcd
         Warn: the member is named "default"; give each member a name of its own
@@ -35,7 +35,7 @@ fn flags_without_effect_share_one_warning() {
 }
 
 #[test]
-fn deprecated_and_dropped_flags_are_told() {
+fn deprecated_and_dropped_flags_cause_warnings() {
     check(
         &["--max-snapshots=5", "--v2-deprecation=gone", "--force"],
         &[("ETCD_VV", "1")],
@@ -49,7 +49,7 @@ fn deprecated_and_dropped_flags_are_told() {
 }
 
 #[test]
-fn unknown_and_misplaced_variables_are_told() {
+fn unknown_and_misplaced_variables_cause_warnings() {
     check(
         &[],
         &[
@@ -67,7 +67,7 @@ fn unknown_and_misplaced_variables_are_told() {
 }
 
 #[test]
-fn tls_settings_without_tls_are_told() {
+fn unused_tls_settings_cause_warnings() {
     check(
         &["--cert-file=c", "--key-file=k", "--client-cert-auth", "--auto-tls", "--peer-auto-tls"],
         &[],
@@ -82,7 +82,7 @@ fn tls_settings_without_tls_are_told() {
 }
 
 #[test]
-fn large_limits_and_odd_values_are_told() {
+fn large_limits_and_unusual_values_cause_warnings() {
     check(
         &[
             "--max-request-bytes=10485761",
@@ -104,7 +104,7 @@ fn large_limits_and_odd_values_are_told() {
 }
 
 #[test]
-fn the_detected_host_is_told() {
+fn the_detected_host_is_reported() {
     check(
         &["--listen-peer-urls=http://0.0.0.0:2380"],
         &[],

@@ -1,4 +1,4 @@
-//! Values that follow from other values: etcd's rules beyond plain defaults.
+//! Derives values from other settings, by etcd's rules.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -22,13 +22,12 @@ use crate::settings::Settings;
 use crate::url::{Address, Url};
 use crate::warning::Warning;
 
-/// The name of a member that was given none.
 const DEFAULT_NAME: &str = "default";
 
 /// Replaces values that etcd replaces before it checks them.
 pub(crate) fn clear_replaced_defaults(settings: &mut Settings) {
-    // Whoever discovers the members has no list of them, unless it was given.
-    let discovers = if settings.has_word_rules() {
+    // Discovery clears the default initial cluster, but not an explicit one.
+    let discovers = if settings.has_flag_rules() {
         let names = ["discovery-srv", "discovery-srv-name", "discovery-endpoints"];
         names.iter().any(|name| settings.is_given(name)) && !settings.is_given("initial-cluster")
     } else {
@@ -50,14 +49,14 @@ pub(crate) fn clear_replaced_defaults(settings: &mut Settings) {
     if settings.text("initial-cluster-state").is_empty() {
         settings.replace("initial-cluster-state", "new");
     }
-    if !settings.has_word_rules() && settings.get::<u64>("self-signed-cert-validity") == 0 {
+    if !settings.has_flag_rules() && settings.get::<u64>("self-signed-cert-validity") == 0 {
         settings.replace("self-signed-cert-validity", 1_u64);
     }
     // The flag has no effect in etcd either.
     settings.replace("v2-deprecation", "write-only");
 }
 
-/// Fills in what follows from checked values.
+/// Fills in the values that are derived from the validated ones.
 pub(crate) fn derive(
     config: &mut Config,
     default_route: impl FnOnce() -> Option<IpAddr>,
@@ -83,17 +82,17 @@ pub(crate) fn derive(
     warnings
 }
 
-/// A listener on all addresses is advertised at the one that the default route leaves from; a name
-/// alone names the default initial cluster.
+/// Advertises a listener on 0.0.0.0 at the source address of the default route, and rebuilds the
+/// default initial cluster for a member with a custom name.
 fn advertise(config: &mut Config, default_route: impl FnOnce() -> Option<IpAddr>) -> Vec<Warning> {
     let mut warnings = Vec::new();
     let Config { member, clustering, .. } = config;
-    let peer = port_of_any(
+    let peer = wildcard_port(
         &member.listen_peer_urls,
         &clustering.initial_advertise_peer_urls,
         DEFAULT_PEER_URL,
     );
-    let client = port_of_any(
+    let client = wildcard_port(
         &member.listen_client_urls,
         &clustering.advertise_client_urls,
         DEFAULT_CLIENT_URL,
@@ -124,9 +123,8 @@ fn advertise(config: &mut Config, default_route: impl FnOnce() -> Option<IpAddr>
     warnings
 }
 
-/// The port of the first listener, if that listens on all IPv4 addresses and what is advertised is
-/// the default.
-fn port_of_any(listen: &[Url], advertised: &[Url], default: &str) -> Option<u16> {
+/// The port of the first listener, if it listens on 0.0.0.0 and the advertised URL is the default.
+fn wildcard_port(listen: &[Url], advertised: &[Url], default: &str) -> Option<u16> {
     match (listen.first()?.address(), advertised) {
         (Address::Tcp { host, port }, [url]) if host == "0.0.0.0" && url.as_str() == default => {
             Some(*port)
@@ -168,7 +166,7 @@ fn or_default(duration: &mut Duration, default: Duration) {
     }
 }
 
-/// `name:password` is split where no password was given for itself.
+/// Splits `--discovery-user=name:password`, unless `--discovery-password` is set.
 fn split_password(discovery: &mut Discovery) {
     if !discovery.discovery_password.0.is_empty() {
         return;

@@ -1,5 +1,4 @@
-//! The table of all flags: the one place that the command line, the environment, files and the
-//! help are driven by.
+//! The table of all flags. It drives the command line, the environment, files and the help.
 
 use crate::flag::Flag;
 use crate::sections::{
@@ -7,10 +6,10 @@ use crate::sections::{
     unsafe_flags,
 };
 
-/// How far a misspelt name may be from a flag's to be taken for it, in single-letter changes.
+/// The maximum edit distance between a misspelt name and the suggested flag.
 const MAX_DISTANCE: usize = 3;
 
-/// A section's title in the help, which several in a row may share, and its flags.
+/// A group of flags with its title in the help. Consecutive sections may share a title.
 pub(crate) struct Section {
     pub(crate) title: &'static str,
     pub(crate) flags: &'static [Flag],
@@ -37,20 +36,20 @@ pub(crate) fn flags() -> impl Iterator<Item = &'static Flag> {
     SECTIONS.iter().flat_map(|section| section.flags)
 }
 
-/// Every setting that a YAML file may have: the flags, and what no flag sets.
+/// All flags, and the settings that exist only in a YAML file.
 pub(crate) fn settings() -> impl Iterator<Item = &'static Flag> {
     flags().chain(security::ONLY_IN_YAML)
 }
 
-/// The flag of a name, if there is one.
 pub(crate) fn find(name: &str) -> Option<&'static Flag> {
     flags().find(|flag| flag.name == name)
 }
 
-/// The flag whose name, or whatever `of` makes of it, is nearest to a misspelt one.
-pub(crate) fn nearest(misspelt: &str, of: impl Fn(&Flag) -> Option<String>) -> Option<String> {
+/// Suggests the name closest to a misspelt one. `name_of` returns the name to compare for each
+/// flag.
+pub(crate) fn nearest(misspelt: &str, name_of: impl Fn(&Flag) -> Option<String>) -> Option<String> {
     flags()
-        .filter_map(of)
+        .filter_map(name_of)
         .filter(|name| name.len().abs_diff(misspelt.len()) <= MAX_DISTANCE)
         .map(|name| (distance(&name, misspelt), name))
         .min()
@@ -58,7 +57,7 @@ pub(crate) fn nearest(misspelt: &str, of: impl Fn(&Flag) -> Option<String>) -> O
         .map(|(_, name)| name)
 }
 
-/// The number of single-letter changes between two names.
+/// The Levenshtein distance between two names.
 fn distance(left: &str, right: &str) -> usize {
     let right: Vec<char> = right.chars().collect();
     let mut row: Vec<usize> = (0..=right.len()).collect();
@@ -79,7 +78,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::kind::Kind;
+    use crate::flag_kind::Kind;
 
     #[test]
     fn there_are_as_many_flags_as_etcd_has() {

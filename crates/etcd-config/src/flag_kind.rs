@@ -1,40 +1,40 @@
-//! The kinds of values that flags take: how each is read from a word and from a file.
+//! The value types of flags, and how each is parsed from a string and from YAML.
 
 use figment::value::{Empty, Value};
 
 use crate::duration;
-use crate::gates::FeatureGates;
+use crate::feature_gates::FeatureGates;
 use crate::number::{NumberFault, parse_bool, parse_int, parse_uint};
 use crate::url;
 
-/// What values a flag takes.
+/// The value type of a flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// Any text.
+    /// Any string.
     Text,
     /// A boolean; on the command line the bare flag is true.
     Bool,
-    /// A whole number from 0 to 2^64-1.
+    /// An integer from 0 to 2^64-1.
     Uint,
-    /// A whole number from 0 to 2^32-1.
+    /// An integer from 0 to 2^32-1.
     Uint32,
-    /// A signed whole number.
+    /// A signed integer.
     Int,
-    /// A duration with units; in a YAML file a whole number of nanoseconds.
+    /// A duration with units; in a YAML file an integer number of nanoseconds.
     Duration,
-    /// URLs joined by commas, in a YAML file too.
+    /// Comma-separated URLs, also in a YAML file.
     Urls,
-    /// `*` or URLs joined by commas, in a YAML file too.
+    /// `*` or comma-separated URLs, also in a YAML file.
     Origins,
-    /// Texts joined by commas whose order counts; in a YAML file a list.
+    /// Comma-separated strings that keep their order; in a YAML file a list.
     List,
-    /// Texts joined by commas, sorted and each once; in a YAML file a list.
+    /// Comma-separated strings, sorted and deduplicated; in a YAML file a list.
     Set,
-    /// Texts joined by commas, in a YAML file too.
+    /// Comma-separated strings, also in a YAML file.
     Hosts,
-    /// One of these words; a file may say another, which is checked where it matters.
+    /// One of these strings. A value from a YAML file is validated later, if it is used.
     Choice(&'static [&'static str]),
-    /// The same, with a message that names the word.
+    /// Like `Choice`, but the error message quotes the value.
     QuotedChoice(&'static [&'static str]),
     /// Feature gates.
     Gates,
@@ -42,23 +42,23 @@ pub(crate) enum Kind {
     Ignored,
 }
 
-/// The result of reading a value: `None` leaves what was there before.
-pub(crate) type Reading = Result<Option<Value>, String>;
+/// The result of parsing a value. `None` keeps the previous value.
+pub(crate) type ParseResult = Result<Option<Value>, String>;
 
 impl Kind {
-    /// Whether the command line takes no separate word as the value.
+    /// Whether the flag never takes the next argument as its value.
     pub(crate) fn is_bare(self) -> bool {
         matches!(self, Kind::Bool | Kind::Ignored)
     }
 
-    /// Reads a word of the command line, a variable or a default; the error is etcd's text.
-    pub(crate) fn parse(self, text: &str) -> Reading {
+    /// Parses the value of a flag, a variable or a default. The error is etcd's message.
+    pub(crate) fn parse(self, text: &str) -> ParseResult {
         let value = match self {
             Kind::Text => Value::from(text),
             Kind::Bool => Value::from(parse_bool(text).ok_or("parse error")?),
-            Kind::Uint => Value::from(parse_uint(text, u64::MAX).map_err(number_text)?),
+            Kind::Uint => Value::from(parse_uint(text, u64::MAX).map_err(number_error_message)?),
             Kind::Uint32 => Value::from(parse_uint32(text)?),
-            Kind::Int => Value::from(parse_int(text).map_err(number_text)?),
+            Kind::Int => Value::from(parse_int(text).map_err(number_error_message)?),
             Kind::Duration => Value::from(duration::parse(text).map_err(|_| "parse error")?),
             Kind::Urls | Kind::Origins if text.is_empty() => return Ok(None),
             Kind::Origins if text == "*" => Value::from(vec![text]),
@@ -84,8 +84,8 @@ impl Kind {
         Ok(Some(value))
     }
 
-    /// Reads a value of a YAML or JSON file; null leaves what was there before.
-    pub(crate) fn decode(self, value: &Value) -> Reading {
+    /// Decodes a value from a YAML or JSON file. Null keeps the previous value.
+    pub(crate) fn decode(self, value: &Value) -> ParseResult {
         if matches!(value, Value::Empty(_, Empty::Unit | Empty::None)) {
             return Ok(None);
         }
@@ -108,7 +108,9 @@ impl Kind {
             },
             Kind::Duration => match signed_of(value) {
                 Some(number) => Ok(Some(Value::from(number))),
-                None => Err(format!("{}, found {}", nanos_wanted(value), describe(value))),
+                None => {
+                    Err(format!("{}, found {}", expected_nanos_message(value), describe(value)))
+                }
             },
             Kind::List | Kind::Set => match value.as_array() {
                 Some(items) => match items.iter().map(text_of).collect::<Option<Vec<String>>>() {
@@ -131,7 +133,7 @@ impl Kind {
         }
     }
 
-    /// What to write instead of a word that cannot be read; empty where the message says it.
+    /// The advice for a value that cannot be parsed; empty for types that accept any string.
     pub(crate) fn advice(self) -> String {
         match self {
             Kind::Bool => "write true or false".to_owned(),
@@ -152,16 +154,16 @@ impl Kind {
     }
 }
 
-fn number_text(fault: NumberFault) -> &'static str {
-    match fault {
+fn number_error_message(error: NumberFault) -> &'static str {
+    match error {
         NumberFault::Syntax => "parse error",
         NumberFault::Range => "value out of range",
     }
 }
 
 fn parse_uint32(text: &str) -> Result<u64, String> {
-    parse_uint(text, u64::from(u32::MAX)).map_err(|fault| {
-        let reason = match fault {
+    parse_uint(text, u64::from(u32::MAX)).map_err(|error| {
+        let reason = match error {
             NumberFault::Syntax => "invalid syntax",
             NumberFault::Range => "value out of range",
         };
@@ -169,7 +171,7 @@ fn parse_uint32(text: &str) -> Result<u64, String> {
     })
 }
 
-/// A list without surrounding spaces; the empty text is the empty list.
+/// A list of trimmed strings. A single empty string is the empty list.
 fn texts(items: impl Iterator<Item = impl AsRef<str>>) -> Value {
     let mut items: Vec<String> = items.map(|item| item.as_ref().trim().to_owned()).collect();
     if items.len() == 1 && items[0].is_empty() {
@@ -188,7 +190,7 @@ fn sorted(items: impl Iterator<Item = impl AsRef<str>>) -> Value {
 fn bool_of(value: &Value) -> Option<bool> {
     match value {
         Value::Bool(_, bool) => Some(*bool),
-        // The plain words that are booleans in YAML 1.1, which etcd reads.
+        // etcd parses YAML 1.1, in which these strings are booleans.
         Value::String(_, text) => match text.to_ascii_lowercase().as_str() {
             "y" | "yes" | "on" => Some(true),
             "n" | "no" | "off" => Some(false),
@@ -199,28 +201,28 @@ fn bool_of(value: &Value) -> Option<bool> {
 }
 
 fn unsigned_of(value: &Value) -> Option<u64> {
-    signed_wide(value).and_then(|number| u64::try_from(number).ok())
+    integer_of(value).and_then(|number| u64::try_from(number).ok())
 }
 
 fn signed_of(value: &Value) -> Option<i64> {
-    signed_wide(value).and_then(|number| i64::try_from(number).ok())
+    integer_of(value).and_then(|number| i64::try_from(number).ok())
 }
 
-/// A whole number; `1e3` is one.
-fn signed_wide(value: &Value) -> Option<i128> {
+/// Converts a number to an integer. Integral floats such as `1e3` are accepted.
+fn integer_of(value: &Value) -> Option<i128> {
     let Value::Num(_, number) = value else { return None };
     if let Some(number) = number.to_u128() {
         return i128::try_from(number).ok();
     }
     number.to_i128().or_else(|| {
         let float = number.to_f64()?;
-        // Beyond 2^53 a float no longer holds every whole number.
-        let whole = float.fract() == 0.0 && float.abs() <= 9_007_199_254_740_992.0;
-        whole.then_some(float as i128)
+        // Beyond 2^53 a float cannot represent every integer.
+        let is_integer = float.fract() == 0.0 && float.abs() <= 9_007_199_254_740_992.0;
+        is_integer.then_some(float as i128)
     })
 }
 
-/// Plain numbers and booleans count as the text that they print as.
+/// Converts a scalar to a string. Numbers and booleans are accepted too.
 fn text_of(value: &Value) -> Option<String> {
     Some(match value {
         Value::String(_, text) => text.clone(),
@@ -236,7 +238,7 @@ fn text_of(value: &Value) -> Option<String> {
     })
 }
 
-fn nanos_wanted(value: &Value) -> String {
+fn expected_nanos_message(value: &Value) -> String {
     match text_of(value).and_then(|text| duration::parse(&text).ok()) {
         Some(nanos) => format!("expected a number of nanoseconds, here {nanos}"),
         None => "expected a number of nanoseconds, such as 5000000000 for 5s".to_owned(),
@@ -257,7 +259,7 @@ mod tests {
     use super::*;
 
     fn parsed(kind: Kind, text: &str) -> Option<Value> {
-        kind.parse(text).expect("the word is read")
+        kind.parse(text).expect("the value is valid")
     }
 
     #[test]
@@ -274,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_words_get_etcds_reasons() {
+    fn invalid_values_get_etcds_messages() {
         for (kind, text, reason) in [
             (Kind::Bool, "yes", "parse error"),
             (Kind::Uint, "-1", "parse error"),

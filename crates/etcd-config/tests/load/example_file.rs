@@ -1,13 +1,13 @@
-//! The first member's configuration file, taken as it is.
+//! Loads `data/etcd.conf`, the unmodified environment file of one member of a TLS cluster.
 
 use expect_test::expect;
 
 use crate::{load, outcome, warnings, with_file};
 
-const SEED: &str = include_str!("data/etcd.conf");
+const CONFIG: &str = include_str!("data/etcd.conf");
 
 #[test]
-fn the_file_starts_a_member() {
+fn the_file_is_loaded() {
     expect![[r#"
         advertise-client-urls: ["https://10.0.52.13:2379"]
         client-transport-security.cert-file: "/opt/etcd/ssl/server.pem"
@@ -24,26 +24,26 @@ fn the_file_starts_a_member() {
         peer-transport-security.client-cert-auth: true
         peer-transport-security.key-file: "/opt/etcd/ssl/server-key.pem"
         peer-transport-security.trusted-ca-file: "/opt/etcd/ssl/ca.pem"
-    "#]].assert_eq(&with_file(SEED, outcome, &[], &[]));
+    "#]].assert_eq(&with_file(CONFIG, outcome, &[], &[]));
 }
 
 #[test]
-fn its_warnings_are_few() {
+fn the_file_causes_only_the_expected_warnings() {
     expect![[r#"
         Info: loaded the configuration file; other flags and variables are ignored path=FILE
         Warn: gRPC and HTTP share the client listeners
         Warn: the scheme is http, so that the certificate is not used on this listener side=client url=http://127.0.0.1:2379
         Warn: the scheme is http, so that no certificate is asked for on this listener side=client url=http://127.0.0.1:2379
-    "#]].assert_eq(&with_file(SEED, warnings, &[], &[]));
+    "#]].assert_eq(&with_file(CONFIG, warnings, &[], &[]));
 }
 
 #[test]
-fn systemd_hands_the_same_values_over_as_variables() {
-    let variables: Vec<(&str, &str)> = SEED
+fn the_same_values_as_environment_variables_give_the_same_configuration() {
+    let variables: Vec<(&str, &str)> = CONFIG
         .lines()
         .filter_map(|line| line.split_once('='))
         .map(|(name, value)| (name, value.trim_matches('"')))
         .collect();
     assert_eq!(variables.len(), 17);
-    assert_eq!(outcome(load(&[], &variables)), with_file(SEED, outcome, &[], &[]));
+    assert_eq!(outcome(load(&[], &variables)), with_file(CONFIG, outcome, &[], &[]));
 }

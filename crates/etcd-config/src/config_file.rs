@@ -1,10 +1,10 @@
-//! The configuration file: the one file that this crate opens.
+//! Reads the configuration file, the only file that this crate opens.
 
 use std::fs::File;
 use std::io::Read;
 use std::path::PathBuf;
 
-use crate::fault::{Fault, Place, Position};
+use crate::diagnostic::{Diagnostic, Location, Position};
 use crate::origin::Origin;
 use crate::yaml;
 
@@ -20,19 +20,19 @@ pub(crate) struct ConfigFile {
 
 impl ConfigFile {
     /// Reads a whole file.
-    pub(crate) fn read(path: PathBuf) -> Result<ConfigFile, Fault> {
-        let place = Place::File { path: path.clone(), position: None };
+    pub(crate) fn read(path: PathBuf) -> Result<ConfigFile, Diagnostic> {
+        let location = Location::File { path: path.clone(), position: None };
         let mut bytes = Vec::new();
         let outcome = File::open(&path)
             .and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes));
         match outcome {
-            Err(error) => Err(Fault::new(
-                place,
+            Err(error) => Err(Diagnostic::new(
+                location,
                 format!("cannot read the configuration file: {error}"),
                 "name a readable file with --config-file or ETCD_CONFIG_FILE",
             )),
-            Ok(_) if bytes.len() as u64 > MAX_FILE_BYTES => Err(Fault::new(
-                place,
+            Ok(_) if bytes.len() as u64 > MAX_FILE_BYTES => Err(Diagnostic::new(
+                location,
                 format!("the configuration file is larger than {MAX_FILE_BYTES} bytes"),
                 "name the right file with --config-file or ETCD_CONFIG_FILE",
             )),
@@ -40,8 +40,8 @@ impl ConfigFile {
         }
     }
 
-    /// Takes the bytes of a file, which must be UTF-8; a byte order mark is dropped.
-    pub(crate) fn from_bytes(path: PathBuf, bytes: Vec<u8>) -> Result<ConfigFile, Fault> {
+    /// Decodes the content of a file, which must be UTF-8. A byte order mark is dropped.
+    pub(crate) fn from_bytes(path: PathBuf, bytes: Vec<u8>) -> Result<ConfigFile, Diagnostic> {
         match String::from_utf8(bytes) {
             Ok(text) => {
                 let text = text.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(text);
@@ -50,8 +50,8 @@ impl ConfigFile {
             Err(error) => {
                 let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
                 let position = position_after(&String::from_utf8_lossy(valid));
-                Err(Fault::new(
-                    Place::File { path, position: Some(position) },
+                Err(Diagnostic::new(
+                    Location::File { path, position: Some(position) },
                     "the configuration file is not UTF-8 text",
                     "save it as UTF-8",
                 ))
@@ -69,14 +69,14 @@ impl ConfigFile {
         })
     }
 
-    /// The place of something in this file.
-    pub(crate) fn place(&self, origin: &Origin) -> Place {
+    /// Resolves an origin to its location in this file.
+    pub(crate) fn location(&self, origin: &Origin) -> Location {
         let position = match origin {
             Origin::Line(position) => Some(*position),
             Origin::Keys(keys) => yaml::locate(&self.text, keys),
             Origin::CommandLine | Origin::Environment => None,
         };
-        Place::File { path: self.path.clone(), position }
+        Location::File { path: self.path.clone(), position }
     }
 }
 
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_with_variables_are_told_from_yaml() {
+    fn an_environment_file_is_distinguished_from_yaml() {
         for text in ["ETCD_NAME=a", "# c\n[Member]\n  ETCD_DATA_DIR = \"/x\"\n"] {
             assert!(file(text).is_environment_style(), "{text}");
         }
@@ -107,10 +107,10 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_no_text_are_located() {
-        let fault = ConfigFile::from_bytes(PathBuf::from("f"), b"name: a\nx: \xff".to_vec());
-        let fault = fault.expect_err("the bytes are no UTF-8").to_string();
-        assert_eq!(fault, "f:2:4: the configuration file is not UTF-8 text; save it as UTF-8");
+    fn invalid_utf8_is_located() {
+        let diagnostic = ConfigFile::from_bytes(PathBuf::from("f"), b"name: a\nx: \xff".to_vec());
+        let diagnostic = diagnostic.expect_err("the bytes are not UTF-8").to_string();
+        assert_eq!(diagnostic, "f:2:4: the configuration file is not UTF-8 text; save it as UTF-8");
     }
 
     #[test]

@@ -1,12 +1,12 @@
-//! The feature gates: switches for behaviour that is not settled, `Name=true,Other=false`.
+//! Feature gates: switches for alpha and beta features, written as `Name=true,Other=false`.
 
 use serde::Serialize;
 
 use crate::number::parse_bool;
 
-/// Which gates are open.
+/// Which feature gates are enabled.
 ///
-/// `AllAlpha` and `AllBeta` are already spread over the gates of their stage.
+/// `AllAlpha` and `AllBeta` are already applied to the gates of their stage.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize)]
 #[serde(try_from = "String", rename_all = "PascalCase")]
 pub struct FeatureGates {
@@ -16,11 +16,11 @@ pub struct FeatureGates {
     pub fast_lease_keep_alive: bool,
     /// The data is compared with the peers' before the member serves.
     pub initial_corrupt_check: bool,
-    /// The leader replicates the remaining time of leases.
+    /// The leader replicates the remaining TTLs of leases.
     pub lease_checkpoint: bool,
-    /// Remaining times are stored; needs `lease_checkpoint`.
+    /// Remaining TTLs are persisted; requires `lease_checkpoint`.
     pub lease_checkpoint_persist: bool,
-    /// Some requests, such as revoking a lease, go first under overload.
+    /// Some requests, such as revoking a lease, have priority under overload.
     pub priority_request: bool,
     /// Peers are dialed from the first advertised peer address that is an IP.
     pub set_member_local_addr: bool,
@@ -29,9 +29,9 @@ pub struct FeatureGates {
     pub stop_grpc_service_on_defrag: bool,
     /// Write transactions read through a shared buffer.
     pub txn_mode_write_with_shared_buffer: bool,
-    /// Whether `AllAlpha` and `AllBeta` were set themselves.
+    /// The values of `AllAlpha` and `AllBeta`.
     #[serde(skip)]
-    whole_stages: (bool, bool),
+    stage_gates: (bool, bool),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -40,7 +40,7 @@ enum Stage {
     Beta,
 }
 
-/// One gate: its name, its stage, whether it is open by default, and its field.
+/// One gate: its name, its stage, whether it is enabled by default, and its field.
 type Gate = (&'static str, Stage, bool, fn(&mut FeatureGates) -> &mut bool);
 
 const ALL_ALPHA: &str = "AllAlpha";
@@ -63,38 +63,38 @@ const GATES: &[Gate] = &[
 ];
 
 impl FeatureGates {
-    /// Reads `Name=true,Other=false`; the error is etcd's text. `AllAlpha` and `AllBeta` speak for
-    /// the gates of their stage that are not named themselves.
+    /// Parses `Name=true,Other=false`. `AllAlpha` and `AllBeta` apply to the gates of their stage
+    /// that are not set explicitly. The error is etcd's message.
     pub(crate) fn parse(text: &str) -> Result<FeatureGates, String> {
         let assigned = assignments(text)?;
         let given = |name: &str| {
-            assigned.iter().rev().find(|(given, _)| *given == name).map(|(_, open)| *open)
+            assigned.iter().rev().find(|(given, _)| *given == name).map(|(_, enabled)| *enabled)
         };
         let mut gates = FeatureGates::default();
         for (name, stage, default, field) in GATES {
-            let whole_stage = match stage {
+            let stage_value = match stage {
                 Stage::Alpha => given(ALL_ALPHA),
                 Stage::Beta => given(ALL_BETA),
             };
-            *field(&mut gates) = given(name).or(whole_stage).unwrap_or(*default);
+            *field(&mut gates) = given(name).or(stage_value).unwrap_or(*default);
         }
-        let whole = |name| given(name).unwrap_or(false);
-        gates.whole_stages = (whole(ALL_ALPHA), whole(ALL_BETA));
+        let is_enabled = |name| given(name).unwrap_or(false);
+        gates.stage_gates = (is_enabled(ALL_ALPHA), is_enabled(ALL_BETA));
         Ok(gates)
     }
 
-    /// All of them with their stages, and whether they are open; the gates for all of a stage too.
+    /// Lists the name, stage and value of every gate, including `AllAlpha` and `AllBeta`.
     pub fn list(&self) -> Vec<(&'static str, &'static str, bool)> {
         let mut gates = self.clone();
         let list = GATES.iter().map(|(name, stage, _, field)| {
             let stage = if *stage == Stage::Alpha { "ALPHA" } else { "BETA" };
             (*name, stage, *field(&mut gates))
         });
-        let (alpha, beta) = self.whole_stages;
+        let (alpha, beta) = self.stage_gates;
         list.chain([(ALL_ALPHA, "ALPHA", alpha), (ALL_BETA, "BETA", beta)]).collect()
     }
 
-    /// The names of those that are not as they are by default.
+    /// The names of the gates that differ from their defaults.
     pub(crate) fn changed(&self) -> Vec<&'static str> {
         let mut gates = self.clone();
         let changed = GATES.iter().filter(|(_, _, default, field)| *field(&mut gates) != *default);
@@ -114,10 +114,10 @@ impl Default for FeatureGates {
             set_member_local_addr: false,
             stop_grpc_service_on_defrag: false,
             txn_mode_write_with_shared_buffer: false,
-            whole_stages: (false, false),
+            stage_gates: (false, false),
         };
-        for (_, _, open, field) in GATES {
-            *field(&mut gates) = *open;
+        for (_, _, enabled, field) in GATES {
+            *field(&mut gates) = *enabled;
         }
         gates
     }
@@ -131,7 +131,7 @@ impl TryFrom<String> for FeatureGates {
     }
 }
 
-/// The gates that a text names, in order; a gate that does not exist is a fault.
+/// Parses the `Name=value` pairs in order. An unknown gate is an error.
 fn assignments(text: &str) -> Result<Vec<(&str, bool)>, String> {
     let mut assigned = Vec::new();
     for item in text.split(',').filter(|item| !item.is_empty()) {
@@ -139,11 +139,11 @@ fn assignments(text: &str) -> Result<Vec<(&str, bool)>, String> {
             Some((name, value)) => (name.trim(), value.trim()),
             None => return Err(format!("missing bool value for {}", item.trim())),
         };
-        let open = parse_bool(value).ok_or_else(|| {
+        let enabled = parse_bool(value).ok_or_else(|| {
             let reason = format!("strconv.ParseBool: parsing {value:?}: invalid syntax");
             format!("invalid value of {name}={value}, err: {reason}")
         })?;
-        assigned.push((name, open));
+        assigned.push((name, enabled));
     }
     let known = |name| {
         [ALL_ALPHA, ALL_BETA].contains(&name) || GATES.iter().any(|(gate, ..)| *gate == name)
@@ -158,12 +158,12 @@ fn assignments(text: &str) -> Result<Vec<(&str, bool)>, String> {
 mod tests {
     use super::*;
 
-    fn fault(text: &str) -> String {
+    fn error(text: &str) -> String {
         FeatureGates::parse(text).expect_err("the gates are refused")
     }
 
     #[test]
-    fn two_gates_are_open_by_default() {
+    fn two_gates_are_enabled_by_default() {
         let gates = FeatureGates::parse("").expect("no gates are named");
         assert_eq!(gates, FeatureGates::default());
         assert!(gates.fast_lease_keep_alive && gates.txn_mode_write_with_shared_buffer);
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stage_opens_the_gates_that_are_not_named() {
+    fn a_stage_applies_to_the_gates_that_are_not_set_explicitly() {
         let gates = FeatureGates::parse("AllAlpha=true, LeaseCheckpoint=0").expect("valid gates");
         assert!(gates.initial_corrupt_check && gates.stop_grpc_service_on_defrag);
         assert!(!gates.lease_checkpoint);
@@ -196,17 +196,17 @@ mod tests {
     }
 
     #[test]
-    fn the_last_word_on_a_gate_counts() {
+    fn the_last_value_of_a_gate_wins() {
         let gates = FeatureGates::parse("PriorityRequest=true,PriorityRequest=false");
         assert!(!gates.expect("valid gates").priority_request);
     }
 
     #[test]
     fn bad_gates_get_etcds_messages() {
-        assert_eq!(fault("LeaseCheckpoint"), "missing bool value for LeaseCheckpoint");
-        assert_eq!(fault("Nope=true"), "unrecognized feature gate: Nope");
+        assert_eq!(error("LeaseCheckpoint"), "missing bool value for LeaseCheckpoint");
+        assert_eq!(error("Nope=true"), "unrecognized feature gate: Nope");
         assert_eq!(
-            fault("LeaseCheckpoint=yes"),
+            error("LeaseCheckpoint=yes"),
             "invalid value of LeaseCheckpoint=yes, err: \
              strconv.ParseBool: parsing \"yes\": invalid syntax"
         );

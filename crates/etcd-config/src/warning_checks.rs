@@ -1,17 +1,17 @@
-//! What the operator should know about settings that are valid.
+//! Collects warnings about settings that are valid but may be unintended.
 
 use crate::config::Config;
-use crate::kind::Kind;
+use crate::flag_kind::Kind;
+use crate::flag_table;
 use crate::sections::tls::TlsSettings;
 use crate::settings::Settings;
-use crate::table;
 use crate::url::{Scheme, Url};
 use crate::warning::Warning;
-use crate::without_effect::{GATES_WITHOUT_EFFECT, Idle, WITHOUT_EFFECT, find};
+use crate::without_effect::{GATES_WITHOUT_EFFECT, NoEffect, WITHOUT_EFFECT, find};
 
-/// The request size above which a start warns, in bytes.
+/// A larger `--max-request-bytes` causes a warning.
 const LARGE_REQUEST_BYTES: u64 = 10 * 1024 * 1024;
-/// The quota above which a start warns, in bytes.
+/// A larger `--quota-backend-bytes` causes a warning.
 const LARGE_QUOTA_BYTES: i64 = 8 * 1024 * 1024 * 1024;
 
 /// All warnings about a configuration.
@@ -24,8 +24,8 @@ pub(crate) fn collect(settings: &Settings, config: &Config) -> Vec<Warning> {
     warnings
 }
 
-/// A named file makes everything else idle.
-pub(crate) fn file_counts_alone(settings: &Settings, ignored: &[String]) -> Warning {
+/// The notice that a configuration file overrides all flags and variables.
+pub(crate) fn file_overrides_all(settings: &Settings, ignored: &[String]) -> Warning {
     let message = "loaded the configuration file; other flags and variables are ignored";
     let path = settings.file_path();
     let warning = Warning::info(message).with("path", path);
@@ -41,22 +41,24 @@ fn flags(settings: &Settings, warnings: &mut Vec<Warning>) {
         }
     }
     for name in settings.given() {
-        if table::find(name).is_some_and(|flag| flag.kind == Kind::Ignored) {
+        if flag_table::find(name).is_some_and(|flag| flag.kind == Kind::Ignored) {
             let warning = Warning::warn("flag is no longer supported and has no effect");
             warnings.push(warning.with("flag", name));
         }
     }
-    let idle = settings.given().filter(|name| settings.is_changed(name));
-    let idle: Vec<&Idle> = idle.filter_map(|name| find(WITHOUT_EFFECT, name)).collect();
-    tell_idle("flags were set that have no effect here", &idle, warnings);
+    let without_effect = settings.given().filter(|name| settings.is_changed(name));
+    let without_effect: Vec<&NoEffect> =
+        without_effect.filter_map(|name| find(WITHOUT_EFFECT, name)).collect();
+    warn_without_effect("flags were set that have no effect here", &without_effect, warnings);
 }
 
-/// One line for all that is idle, with the reasons.
-fn tell_idle(message: &str, idle: &[&Idle], warnings: &mut Vec<Warning>) {
-    if !idle.is_empty() {
-        let told =
-            idle.iter().fold(Warning::warn(message), |told, (name, why)| told.with(name, why));
-        warnings.push(told);
+/// Adds one warning that lists all settings without effect, each with its reason.
+fn warn_without_effect(message: &str, without_effect: &[&NoEffect], warnings: &mut Vec<Warning>) {
+    if !without_effect.is_empty() {
+        let warning = without_effect
+            .iter()
+            .fold(Warning::warn(message), |warning, (name, why)| warning.with(name, why));
+        warnings.push(warning);
     }
 }
 
@@ -102,7 +104,7 @@ fn schemes(config: &Config, warnings: &mut Vec<Warning>) {
     }
 }
 
-/// TLS settings do nothing on a listener without TLS.
+/// Warns about TLS settings that have no effect on a plaintext listener.
 fn plain(side: &str, url: &Url, tls: &TlsSettings, warnings: &mut Vec<Warning>) {
     if tls.has_certificate() {
         let message = "the scheme is http, so that the certificate is not used on this listener";
@@ -121,9 +123,13 @@ fn is_plain(url: &Url) -> bool {
 fn features(config: &Config, warnings: &mut Vec<Warning>) {
     let gates = &config.member.feature_gates;
     let changed = gates.changed();
-    let idle: Vec<&Idle> =
+    let without_effect: Vec<&NoEffect> =
         changed.into_iter().filter_map(|name| find(GATES_WITHOUT_EFFECT, name)).collect();
-    tell_idle("feature gates were set that have no effect here", &idle, warnings);
+    warn_without_effect(
+        "feature gates were set that have no effect here",
+        &without_effect,
+        warnings,
+    );
     if gates.lease_checkpoint && !gates.lease_checkpoint_persist {
         let message = "feature gate LeaseCheckpoint without LeaseCheckpointPersist: remaining \
                        times are stored all the same";

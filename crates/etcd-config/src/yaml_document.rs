@@ -1,30 +1,30 @@
-//! A YAML or JSON configuration file: etcd's keys become assignments.
+//! Converts the keys of a YAML or JSON configuration file to flag assignments.
 
 use figment::value::{Dict, Empty, Value};
 
-use crate::fault::{Fault, Place, Position};
-use crate::file::ConfigFile;
+use crate::config_file::ConfigFile;
+use crate::diagnostic::{Diagnostic, Location, Position};
 use crate::flag::Flag;
-use crate::kind::Kind;
+use crate::flag_kind::Kind;
+use crate::flag_table;
 use crate::origin::Origin;
 use crate::settings::Assignment;
-use crate::table;
 use crate::warning::Warning;
 use crate::yaml;
 
-/// The most warnings about keys of one document; more would only hide each other.
+/// Unknown keys are not reported beyond this many warnings, to keep the log readable.
 const MAX_WARNINGS: usize = 32;
 
-/// What a document says.
+/// The result of parsing a YAML or JSON file.
 #[derive(Default)]
 pub(crate) struct Document {
     pub(crate) assignments: Vec<Assignment>,
     pub(crate) warnings: Vec<Warning>,
-    pub(crate) faults: Vec<Fault>,
+    pub(crate) diagnostics: Vec<Diagnostic>,
 }
 
 impl Document {
-    /// Reads a file; a text that is no YAML mapping is one fault.
+    /// Parses a file. If it is not a YAML mapping, the result is a single diagnostic.
     pub(crate) fn read(file: &ConfigFile) -> Document {
         let mut document = Document::default();
         match yaml::read(&file.text) {
@@ -35,49 +35,54 @@ impl Document {
                 if let Some(Position { line, column }) = position {
                     message = message.replace(&format!(" at line {line} column {column}"), "");
                 }
-                // It quotes what it found, which in the wrong file is a secret.
+                // The parser quotes the content, which may be a secret if the wrong file was given.
                 if let Some((kind, _)) = message.split_once("string \"") {
                     message = format!("{kind}a text, expected a mapping of keys to values");
                 }
-                let place = Place::File { path: file.path.clone(), position };
+                let location = Location::File { path: file.path.clone(), position };
                 let advice = "write YAML, JSON, or lines ETCD_NAME=\"value\"";
-                document.faults.push(Fault::new(place, message, advice));
+                document.diagnostics.push(Diagnostic::new(location, message, advice));
             }
         }
         document
     }
 
-    /// Takes a mapping that lies under `outer`. An exact key wins over one in other letter case.
+    /// Reads the mapping nested under the keys `outer`. Keys are case-insensitive, but an exact
+    /// match wins.
     fn walk(&mut self, file: &ConfigFile, mapping: &Dict, outer: &[String]) {
         let prefix: String = outer.iter().map(|key| key.to_ascii_lowercase() + ".").collect();
         let mut entries: Vec<(&String, &Value)> = mapping.iter().collect();
-        entries.sort_by_key(|(key, _)| table::settings().any(|flag| flag.is_spelt(&prefix, key)));
+        entries.sort_by_key(|(key, _)| {
+            flag_table::settings().any(|flag| flag.matches_exactly(&prefix, key))
+        });
         for (key, value) in entries {
             let path = format!("{prefix}{}", key.to_ascii_lowercase());
             let keys: Vec<String> = outer.iter().chain([key]).cloned().collect();
             let below = format!("{path}.");
-            if let Some(flag) = table::settings().find(|flag| flag.yaml == Some(path.as_str())) {
-                self.repeated(file, &keys);
-                self.take(file, flag, value, keys);
-            } else if table::settings().any(|flag| flag.yaml.is_some_and(|y| y.starts_with(&below)))
+            if let Some(flag) = flag_table::settings().find(|flag| flag.yaml == Some(path.as_str()))
             {
-                self.repeated(file, &keys);
+                self.warn_if_repeated(file, &keys);
+                self.assign(file, flag, value, keys);
+            } else if flag_table::settings()
+                .any(|flag| flag.yaml.is_some_and(|y| y.starts_with(&below)))
+            {
+                self.warn_if_repeated(file, &keys);
                 match value {
                     Value::Dict(_, inner) => self.walk(file, inner, &keys),
                     Value::Empty(_, Empty::Unit | Empty::None) => {}
-                    _ => self.faults.push(Fault::new(
-                        file.place(&Origin::Keys(keys)),
+                    _ => self.diagnostics.push(Diagnostic::new(
+                        file.location(&Origin::Keys(keys)),
                         format!("invalid {path}"),
                         "write its settings as a mapping, one indented line each",
                     )),
                 }
             } else {
-                self.unknown(file, &path, keys);
+                self.warn_unknown(file, &path, keys);
             }
         }
     }
 
-    fn take(&mut self, file: &ConfigFile, flag: &'static Flag, value: &Value, keys: Vec<String>) {
+    fn assign(&mut self, file: &ConfigFile, flag: &'static Flag, value: &Value, keys: Vec<String>) {
         let origin = Origin::Keys(keys);
         match flag.kind.decode(value) {
             Ok(None) => {}
@@ -90,36 +95,36 @@ impl Document {
                     ),
                     _ => (format!("{}: {reason}", flag.name), String::new()),
                 };
-                self.faults.push(Fault::new(file.place(&origin), message, advice));
+                self.diagnostics.push(Diagnostic::new(file.location(&origin), message, advice));
             }
         }
     }
 
-    /// etcd takes the last of repeated keys; a word about them finds the other one.
-    fn repeated(&mut self, file: &ConfigFile, keys: &[String]) {
+    /// Warns about a duplicate key. As in etcd, the last value wins.
+    fn warn_if_repeated(&mut self, file: &ConfigFile, keys: &[String]) {
         if yaml::is_repeated(&file.text, keys) {
             let message = "key is repeated in the configuration file; the last one counts";
-            let place = file.place(&Origin::Keys(keys.to_vec()));
-            let warning = Warning::warn(message).with("place", place);
+            let location = file.location(&Origin::Keys(keys.to_vec()));
+            let warning = Warning::warn(message).with("place", location);
             self.warnings.push(warning.with("key", keys.join(".")));
         }
     }
 
-    /// etcd ignores keys that it does not know; a word about them finds misspelt ones.
-    fn unknown(&mut self, file: &ConfigFile, path: &str, keys: Vec<String>) {
+    /// Warns about an unknown key, which may be a typo. As in etcd, its value is ignored.
+    fn warn_unknown(&mut self, file: &ConfigFile, path: &str, keys: Vec<String>) {
         if self.warnings.len() >= MAX_WARNINGS {
             return;
         }
         let warning = Warning::warn("unrecognized key in the configuration file")
-            .with("place", file.place(&Origin::Keys(keys)))
+            .with("place", file.location(&Origin::Keys(keys)))
             .with("key", path);
         let last = path.rsplit('.').next().unwrap_or(path);
-        let nested = table::find(last).and_then(|flag| flag.yaml).map(str::to_owned);
-        let meant = nested
+        let nested = flag_table::find(last).and_then(|flag| flag.yaml).map(str::to_owned);
+        let suggestion = nested
             .filter(|nested| nested != path)
-            .or_else(|| table::nearest(path, |flag| flag.yaml.map(str::to_owned)));
-        self.warnings.push(match meant {
-            Some(meant) => warning.with("perhaps", meant),
+            .or_else(|| flag_table::nearest(path, |flag| flag.yaml.map(str::to_owned)));
+        self.warnings.push(match suggestion {
+            Some(suggestion) => warning.with("perhaps", suggestion),
             None => warning,
         });
     }

@@ -1,10 +1,10 @@
-//! Checks of periods, rates and what runs by itself.
+//! Checks of timeouts, intervals, rates and the settings of background tasks.
 
 use std::time::Duration;
 
+use crate::diagnostic::Diagnostic;
 use crate::duration;
-use crate::fault::Fault;
-use crate::gates::FeatureGates;
+use crate::feature_gates::FeatureGates;
 use crate::sections::clustering::AutoCompactionMode;
 use crate::settings::Settings;
 
@@ -12,17 +12,17 @@ use crate::settings::Settings;
 const HEARTBEATS_PER_ELECTION: u64 = 5;
 /// The longest election timeout, in milliseconds.
 const MAX_ELECTION_MILLIS: u64 = 50_000;
-/// What a sampling rate is a part of.
-const SAMPLES: i64 = 1_000_000;
+/// The sampling rate is in parts per million.
+const MAX_SAMPLING_RATE: i64 = 1_000_000;
 
-/// A leader must beat several times before anyone thinks that it is gone.
-pub(super) fn elections(settings: &Settings, faults: &mut Vec<Fault>) {
+/// The election timeout must span several heartbeat intervals, and must not exceed its maximum.
+pub(super) fn elections(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let heartbeat: u64 = settings.get("heartbeat-interval");
     let election: u64 = settings.get("election-timeout");
     for (name, millis) in [("heartbeat-interval", heartbeat), ("election-timeout", election)] {
         if millis == 0 {
             let message = format!("--{name} must be >0 (set to 0ms)");
-            faults.push(settings.fault(name, message, "write a number of milliseconds"));
+            diagnostics.push(settings.diagnostic(name, message, "write a number of milliseconds"));
         }
     }
     let name = if settings.is_given("election-timeout") || !settings.is_given("heartbeat-interval")
@@ -31,73 +31,73 @@ pub(super) fn elections(settings: &Settings, faults: &mut Vec<Fault>) {
     } else {
         "heartbeat-interval"
     };
-    let least = heartbeat.saturating_mul(HEARTBEATS_PER_ELECTION);
-    if heartbeat > 0 && election > 0 && election < least {
+    let minimum = heartbeat.saturating_mul(HEARTBEATS_PER_ELECTION);
+    if heartbeat > 0 && election > 0 && election < minimum {
         let message = format!(
             "--election-timeout[{election}ms] should be at least as 5 times as \
              --heartbeat-interval[{heartbeat}ms]"
         );
-        let advice = format!("raise --election-timeout to {least} or lower the interval");
-        faults.push(settings.fault(name, message, advice));
+        let advice = format!("raise --election-timeout to {minimum} or lower the interval");
+        diagnostics.push(settings.diagnostic(name, message, advice));
     }
     if election > MAX_ELECTION_MILLIS {
         let message = format!(
             "--election-timeout[{election}ms] is too long, and should be set less than \
              {MAX_ELECTION_MILLIS}ms"
         );
-        faults.push(settings.fault("election-timeout", message, "lower it"));
+        diagnostics.push(settings.diagnostic("election-timeout", message, "lower it"));
     }
 }
 
-/// A retention counts time or revisions.
-pub(super) fn compaction_mode(settings: &Settings, faults: &mut Vec<Fault>) {
+/// The auto-compaction mode must be `periodic` or `revision`.
+pub(super) fn compaction_mode(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let name = "auto-compaction-mode";
     let message = match settings.text(name).as_str() {
         "periodic" | "revision" => return,
         "" => format!("undefined {name}"),
         mode => format!("unknown {name} {mode:?}"),
     };
-    faults.push(settings.fault(name, message, "write periodic or revision"));
+    diagnostics.push(settings.diagnostic(name, message, "write periodic or revision"));
 }
 
-/// A sampling rate is a part of a million.
-pub(super) fn tracing(settings: &Settings, faults: &mut Vec<Fault>) {
+/// If tracing is enabled, the sampling rate must be between zero and one million.
+pub(super) fn tracing(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let name = "distributed-tracing-sampling-rate";
     let rate: i64 = settings.get(name);
-    if !settings.is_on("enable-distributed-tracing") || (0..=SAMPLES).contains(&rate) {
+    if !settings.is_on("enable-distributed-tracing") || (0..=MAX_SAMPLING_RATE).contains(&rate) {
         return;
     }
     let bound = if rate < 0 { "positive" } else { "less than 1000000" };
     let message = format!(
         "distributed tracing configurition is not valid: (tracing sampling rate must be {bound})"
     );
-    faults.push(settings.fault(name, message, "write how many of a million are traced"));
+    diagnostics.push(settings.diagnostic(name, message, "write how many of a million are traced"));
 }
 
-/// What is not replicated cannot be stored.
-pub(super) fn leases(settings: &Settings, faults: &mut Vec<Fault>) {
+/// Persisting lease checkpoints requires that they are enabled.
+pub(super) fn leases(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let name = "feature-gates";
     let gates: FeatureGates = settings.get(name);
     if gates.lease_checkpoint_persist && !gates.lease_checkpoint {
         let message = "enabling feature gate LeaseCheckpointPersist requires enabling feature \
                        gate LeaseCheckpoint";
-        faults.push(settings.fault(name, message, "add LeaseCheckpoint=true"));
+        diagnostics.push(settings.diagnostic(name, message, "add LeaseCheckpoint=true"));
     }
 }
 
-/// This period cannot be switched off.
-pub(super) fn hash_check(settings: &Settings, faults: &mut Vec<Fault>) {
+/// The interval of the compaction hash check must be positive.
+pub(super) fn hash_check(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     let name = "compact-hash-check-time";
     let nanos: i64 = settings.get(name);
     if nanos <= 0 {
         let sign = if nanos < 0 { "-" } else { "" };
         let set_to = duration::format(Duration::from_nanos(nanos.unsigned_abs()));
         let message = format!("--{name} must be >0 (set to {sign}{set_to})");
-        faults.push(settings.fault(name, message, "write a duration such as 1m"));
+        diagnostics.push(settings.diagnostic(name, message, "write a duration such as 1m"));
     }
 }
 
-/// The compaction mode of settings, periodic where it is at fault.
+/// The auto-compaction mode; periodic if the setting is invalid.
 pub(super) fn mode(settings: &Settings) -> AutoCompactionMode {
     match settings.text("auto-compaction-mode").as_str() {
         "revision" => AutoCompactionMode::Revision,

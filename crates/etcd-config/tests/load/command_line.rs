@@ -1,4 +1,4 @@
-//! The command line's own grammar.
+//! The syntax of the command line.
 
 use std::ffi::OsString;
 
@@ -12,7 +12,7 @@ fn check(args: &[&str], expect: Expect) {
 }
 
 #[test]
-fn one_dash_two_dashes_an_equals_sign_and_a_next_word_are_the_same() {
+fn all_four_flag_syntaxes_are_equivalent() {
     let expected =
         ["data-dir: \"a.etcd\"", "initial-cluster: \"a=http://localhost:2380\"", "name: \"a\""];
     let expected = expected.join("\n") + "\n";
@@ -22,7 +22,7 @@ fn one_dash_two_dashes_an_equals_sign_and_a_next_word_are_the_same() {
 }
 
 #[test]
-fn a_bare_boolean_is_true_and_takes_no_next_word() {
+fn a_bare_boolean_is_true_and_does_not_take_the_next_argument() {
     check(
         &["--unsafe-no-fsync", "--pre-vote=false"],
         expect![[r#"
@@ -34,7 +34,7 @@ fn a_bare_boolean_is_true_and_takes_no_next_word() {
         &["--unsafe-no-fsync", "false"],
         expect![[r#"
             exit 1
-            "false" is not a valid flag; flags begin with -- and a boolean flag takes its value behind =
+            "false" is not a valid flag; flags begin with -- and a boolean flag takes its value after =
         "#]],
     );
     check(
@@ -48,9 +48,9 @@ fn a_bare_boolean_is_true_and_takes_no_next_word() {
 
 #[test]
 fn a_command_line_is_shown_without_passwords() {
-    let check = |words: &[&str], shown: &[&str]| {
-        let words = words.iter().map(OsString::from);
-        assert_eq!(without_passwords(words), shown);
+    let check = |args: &[&str], expected: &[&str]| {
+        let args = args.iter().map(OsString::from);
+        assert_eq!(without_passwords(args), expected);
     };
     check(
         &[
@@ -89,7 +89,7 @@ fn a_command_line_is_shown_without_passwords() {
 }
 
 #[test]
-fn a_password_behind_a_name_is_never_shown() {
+fn a_password_in_the_user_flag_is_redacted() {
     check(
         &["--discovery-user=me:secret", "--discovery-password=another"],
         expect![[r#"
@@ -100,7 +100,7 @@ fn a_password_behind_a_name_is_never_shown() {
 }
 
 #[test]
-fn the_last_of_a_repeated_flag_counts() {
+fn the_last_value_of_a_repeated_flag_wins() {
     check(
         &["--snapshot-count=1", "--snapshot-count=0x10"],
         expect![[r#"
@@ -110,7 +110,7 @@ fn the_last_of_a_repeated_flag_counts() {
 }
 
 #[test]
-fn unreadable_words_are_reported_together() {
+fn invalid_arguments_are_reported_together() {
     check(
         &[
             "--snapshot-count=-1",
@@ -149,32 +149,32 @@ fn unreadable_words_are_reported_together() {
 }
 
 #[test]
-fn what_is_no_flag_is_refused() {
+fn positional_arguments_are_rejected() {
     check(
         &["gateway", "start"],
         expect![[r#"
             exit 1
-            "gateway" is not a valid flag; flags begin with -- and a boolean flag takes its value behind =
+            "gateway" is not a valid flag; flags begin with -- and a boolean flag takes its value after =
         "#]],
     );
     check(
         &["--", "x"],
         expect![[r#"
             exit 1
-            "x" is not a valid flag; flags begin with -- and a boolean flag takes its value behind =
+            "x" is not a valid flag; flags begin with -- and a boolean flag takes its value after =
         "#]],
     );
     check(
         &["-"],
         expect![[r#"
             exit 1
-            "-" is not a valid flag; flags begin with -- and a boolean flag takes its value behind =
+            "-" is not a valid flag; flags begin with -- and a boolean flag takes its value after =
         "#]],
     );
 }
 
 #[test]
-fn help_and_version_are_only_signalled() {
+fn help_and_version_are_returned_to_the_caller() {
     check(
         &["--help"],
         expect![[r#"
@@ -217,7 +217,7 @@ fn a_usage_error_ends_with_the_usage() {
 
 #[cfg(unix)]
 #[test]
-fn an_argument_that_is_no_text_is_named() {
+fn an_argument_that_is_not_utf8_is_reported() {
     use std::ffi::OsString;
     use std::os::unix::ffi::OsStringExt;
 

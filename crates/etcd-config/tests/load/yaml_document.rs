@@ -137,7 +137,7 @@ fn the_rules_for_files_apply() {
 }
 
 #[test]
-fn faults_name_line_and_column() {
+fn errors_have_line_and_column() {
     check(
         "\
 name: [a]
@@ -174,7 +174,7 @@ feature-gates: Nope=true
 }
 
 #[test]
-fn faults_of_checks_name_the_value() {
+fn validation_errors_point_at_the_value() {
     check(
         "name: a\ninitial-cluster-state: old\ntls-min-version: TLS1.0\n",
         expect![[r#"
@@ -186,7 +186,7 @@ fn faults_of_checks_name_the_value() {
 }
 
 #[test]
-fn a_text_that_is_no_mapping_is_one_fault() {
+fn a_file_that_is_not_a_mapping_is_one_error() {
     check(
         "name",
         expect![[r#"
@@ -211,7 +211,7 @@ fn a_text_that_is_no_mapping_is_one_fault() {
 }
 
 #[test]
-fn unknown_and_repeated_keys_are_told() {
+fn unknown_and_duplicate_keys_cause_warnings() {
     let text = "name: b\nname: a\ndata-dir: d\ndata-dri: e\ncert-file: c\nsocket-options: {x: 1}\n\
                 raft-read-timeout: 1\n";
     expect![[r#"
