@@ -1,4 +1,5 @@
-//! From where members may be asked over HTTP: for browsers, who send requests on behalf of any page.
+//! HTTP access control: CORS and the host whitelist. They matter because browsers send requests on
+//! behalf of any web page.
 
 use axum::extract::{Request, State};
 use axum::middleware::Next;
@@ -14,75 +15,75 @@ use std::sync::Arc;
 
 use crate::http_methods::text;
 
-/// Stands for all.
-const ANY: &str = "*";
+const WILDCARD: &str = "*";
 
-/// etcd's words to those that it [refuses](Access::refusing_names).
-const NAME_IGNORED: &str = "CommonName of client sending a request against gateway will be \
+/// etcd's error for a gateway request with a common name; see [`Access::refusing_names`].
+const COMMON_NAME_IGNORED: &str = "CommonName of client sending a request against gateway will be \
                             ignored and not used as expected\n";
 
 const METHODS: HeaderValue = HeaderValue::from_static("POST, GET, OPTIONS, PUT, DELETE");
 const HEADERS: HeaderValue = HeaderValue::from_static("accept, content-type, authorization");
 
-/// Whose requests are answered. Cheap to clone.
+/// The access rules for HTTP requests on the client listeners. Cheap to clone.
 #[derive(Clone)]
 pub struct Access {
     origins: Arc<[String]>,
     hosts: Arc<[String]>,
-    /// Tells whether authentication is on, where clients prove with certificates who they are.
-    named: Option<Views>,
+    /// Used to check whether authentication is enabled; `None` unless certificates identify users.
+    views: Option<Views>,
 }
 
 impl Access {
-    /// Pages of these origins may read answers (`--cors`), and without TLS requests must name one of
-    /// these hosts (`--host-whitelist`); `*` stands for all of them, and so do no hosts.
+    /// Allows these CORS origins (`--cors`) and, on connections without TLS, these hosts
+    /// (`--host-whitelist`). `*` allows all, and so does an empty list of hosts.
     pub fn new(origins: &[String], hosts: &[String]) -> Access {
-        Access { origins: origins.into(), hosts: hosts.into(), named: None }
+        Access { origins: origins.into(), hosts: hosts.into(), views: None }
     }
 
-    /// While authentication is on, clients whose certificate has a name are not answered in JSON:
-    /// there the name proves nothing, and they might rely on it.
+    /// Rejects gateway requests whose client certificate has a common name while authentication is
+    /// enabled. The gateway ignores the common name, and the client might rely on it.
     #[must_use]
     pub fn refusing_names(self, views: Views) -> Access {
-        Access { named: Some(views), ..self }
+        Access { views: Some(views), ..self }
     }
 
-    fn refuses_name(&self, tls: &TlsFacts, path: &str) -> bool {
+    fn rejects_common_name(&self, tls: &TlsFacts, path: &str) -> bool {
         let has_name = tls.common_name.as_ref().is_some_and(|name| !name.is_empty());
         let is_json = path.starts_with("/v3/") || path.starts_with("/v3beta/");
-        has_name && is_json && self.named.as_ref().is_some_and(|views| views.auth.is_enabled())
+        has_name && is_json && self.views.as_ref().is_some_and(|views| views.auth.is_enabled())
     }
 
-    fn knows_host(&self, host: &str) -> bool {
-        self.hosts.is_empty() || self.hosts.iter().any(|known| known == ANY || known == host)
+    fn allows_host(&self, host: &str) -> bool {
+        self.hosts.is_empty()
+            || self.hosts.iter().any(|allowed| allowed == WILDCARD || allowed == host)
     }
 
-    /// The origin whose pages may read the answer.
+    /// The value of `Access-Control-Allow-Origin`; `None` if the request's origin is not allowed.
     fn origin(&self, headers: &HeaderMap) -> Option<HeaderValue> {
-        if self.origins.iter().any(|known| known == ANY) {
-            return Some(HeaderValue::from_static(ANY));
+        if self.origins.iter().any(|allowed| allowed == WILDCARD) {
+            return Some(HeaderValue::from_static(WILDCARD));
         }
         let origin = headers.get(ORIGIN)?;
         self.origins
             .iter()
-            .any(|known| known.as_bytes() == origin.as_bytes())
+            .any(|allowed| allowed.as_bytes() == origin.as_bytes())
             .then(|| origin.clone())
     }
 }
 
-/// Comes before every path of the client listeners.
+/// Middleware that enforces the access rules on every path of the client listeners.
 pub(crate) async fn check(State(access): State<Access>, request: Request, next: Next) -> Response {
     let connection = request.extensions().get::<Connection>();
     match connection.and_then(|connection| connection.tls.as_ref()) {
         None => {
             let host = host(&request);
-            if !access.knows_host(host) {
+            if !access.allows_host(host) {
                 tracing::warn!(host, "rejected an HTTP request of a host not in --host-whitelist");
-                return text(StatusCode::MISDIRECTED_REQUEST, refusal(host));
+                return text(StatusCode::MISDIRECTED_REQUEST, host_error(host));
             }
         }
-        Some(tls) if access.refuses_name(tls, request.uri().path()) => {
-            return text(StatusCode::BAD_REQUEST, NAME_IGNORED);
+        Some(tls) if access.rejects_common_name(tls, request.uri().path()) => {
+            return text(StatusCode::BAD_REQUEST, COMMON_NAME_IGNORED);
         }
         Some(_) => {}
     }
@@ -100,7 +101,7 @@ pub(crate) async fn check(State(access): State<Access>, request: Request, next: 
     response
 }
 
-/// The host that the client believes to speak to, without the port.
+/// The host of a request, from the `Host` header or the URI, without the port.
 fn host(request: &Request) -> &str {
     let named = request.headers().get(HOST).and_then(|host| host.to_str().ok());
     let host = named.or_else(|| request.uri().authority().map(http::uri::Authority::as_str));
@@ -112,7 +113,7 @@ fn host(request: &Request) -> &str {
     }
 }
 
-fn refusal(host: &str) -> String {
+fn host_error(host: &str) -> String {
     format!(
         "This member does not answer over plain HTTP to the host name {host:?}, lest a web page \
          make a browser speak to it under a name of the page's own (DNS rebinding, \
@@ -135,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_is_known_without_its_port() {
+    fn the_port_is_stripped_from_the_host() {
         check_host("here", "here");
         check_host("here:2379", "here");
         check_host("[::1]:2379", "::1");
@@ -147,8 +148,8 @@ mod tests {
         assert_eq!(host(&request.expect("valid")), "there");
     }
 
-    /// The status, and the origin that is allowed.
-    async fn ask(access: &Access, method: Method, host: &str, origin: &str) -> (u16, String) {
+    /// Sends a request, and returns the status and the allowed origin.
+    async fn send(access: &Access, method: Method, host: &str, origin: &str) -> (u16, String) {
         let layer = axum::middleware::from_fn_with_state(access.clone(), check);
         let routes = Router::new().fallback(async || StatusCode::NOT_FOUND).layer(layer);
         let request = Request::builder().method(method).header(HOST, host).header(ORIGIN, origin);
@@ -160,17 +161,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_asks_from_elsewhere_is_refused_or_cannot_read_the_answer() {
+    async fn other_hosts_are_rejected_and_other_origins_get_no_cors_header() {
         let (page, other) = ("http://page:80", "http://other:80");
         let some = Access::new(&[page.to_owned()], &["here".to_owned()]);
         let allowed = |status, origin: &str| (status, origin.to_owned());
-        assert_eq!(ask(&some, Method::GET, "here:1", page).await, allowed(404, page));
-        assert_eq!(ask(&some, Method::OPTIONS, "here", page).await, allowed(200, page));
-        assert_eq!(ask(&some, Method::OPTIONS, "here", other).await, allowed(200, ""));
-        assert_eq!(ask(&some, Method::OPTIONS, "HERE", page).await, allowed(421, ""));
+        assert_eq!(send(&some, Method::GET, "here:1", page).await, allowed(404, page));
+        assert_eq!(send(&some, Method::OPTIONS, "here", page).await, allowed(200, page));
+        assert_eq!(send(&some, Method::OPTIONS, "here", other).await, allowed(200, ""));
+        assert_eq!(send(&some, Method::OPTIONS, "HERE", page).await, allowed(421, ""));
         for hosts in [vec![], vec!["here".to_owned(), "*".to_owned()]] {
             let all = Access::new(&["*".to_owned()], &hosts);
-            assert_eq!(ask(&all, Method::GET, "there", other).await, allowed(404, "*"));
+            assert_eq!(send(&all, Method::GET, "there", other).await, allowed(404, "*"));
         }
     }
 }

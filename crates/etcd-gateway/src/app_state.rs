@@ -1,4 +1,4 @@
-//! What the HTTP handlers share.
+//! The state that the HTTP handlers share.
 
 use std::time::Duration;
 
@@ -15,19 +15,19 @@ use crate::ProbeMetrics;
 pub struct AppState {
     /// The member's cluster.
     pub cluster: ClusterId,
-    /// The consensus, for the leader and for read indexes.
+    /// The raft node, for the leader and for read indexes.
     pub raft: Raft<Reply>,
     /// The applied state.
     pub views: Views,
     /// How long a health check may wait for the cluster.
     pub request_timeout: Duration,
-    /// What `/metrics` shows.
+    /// The metrics that `/metrics` exports.
     pub registry: Registry,
     /// The metrics of health checks and of scrapes.
     pub looks: ProbeMetrics,
     /// The recent requests, if they are recorded.
     pub recent: Option<Recent>,
-    /// Whether profiles are made for whoever asks.
+    /// Whether `/debug/pprof` is served.
     pub profiling: Profiling,
     /// The version of etcd that this server behaves like, as "3.7.1".
     pub server_version: &'static str,
@@ -36,8 +36,8 @@ pub struct AppState {
 /// Whether `/debug/pprof` is served.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Profiling {
-    /// It is not there.
+    /// The profile routes return 404.
     Off,
-    /// Profiles are made for whoever asks.
+    /// Profiles are served to any client, without authentication.
     On,
 }

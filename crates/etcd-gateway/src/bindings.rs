@@ -1,26 +1,25 @@
-//! Which path stands for which method.
+//! Maps the gateway's HTTP paths to gRPC methods.
 
 use prost_reflect::MethodDescriptor;
 
 use crate::descriptors;
 
-/// A method that can be called in JSON.
+/// A gRPC method that the gateway exposes.
 #[derive(Debug, Clone)]
 pub(crate) struct Binding {
-    /// Its path in gRPC.
+    /// The gRPC path, such as `/etcdserverpb.KV/Put`.
     pub(crate) rpc: &'static str,
-    /// Its messages.
     pub(crate) method: MethodDescriptor,
 }
 
-/// The method that a path stands for; `/v3/` before it is left out.
+/// Finds the method for an HTTP path without its `/v3/` prefix.
 pub(crate) fn find(path: &str) -> Option<Binding> {
     let (_, rpc) = BINDINGS.iter().find(|(bound, _)| *bound == path)?;
-    let method = descriptors::method(rpc).expect("only methods that there are have paths");
+    let method = descriptors::method(rpc).expect("every bound method has a descriptor");
     Some(Binding { rpc, method })
 }
 
-/// Paths behind `/v3/`, and the methods.
+/// Pairs of an HTTP path below `/v3/` and a gRPC path.
 const BINDINGS: &[(&str, &str)] = &[
     ("kv/range", "/etcdserverpb.KV/Range"),
     ("kv/put", "/etcdserverpb.KV/Put"),
@@ -81,7 +80,7 @@ mod tests {
 
     use super::*;
 
-    /// The kinds of fields that are written and read.
+    /// Asserts that the transcoder supports every field type of a message, recursively.
     fn check_kinds(message: &MessageDescriptor, known: &mut Vec<String>) {
         if known.contains(&message.full_name().to_owned()) {
             return;
@@ -99,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn every_path_has_a_method_whose_messages_can_be_told() {
+    fn every_path_has_a_method_whose_messages_can_be_transcoded() {
         let mut known = Vec::new();
         for (path, rpc) in BINDINGS {
             let binding = find(path).expect("bound");

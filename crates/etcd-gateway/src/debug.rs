@@ -1,4 +1,4 @@
-//! `/debug/vars` and, where they are wanted, the profiles at `/debug/pprof/` and the pages on requests.
+//! The debug routes: `/debug/vars` and, if enabled, `/debug/pprof/` and the trace pages.
 
 use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse, Response};
@@ -12,11 +12,11 @@ use serde_json::json;
 
 use crate::http_methods::{get, text};
 use crate::{AppState, Profiling};
-use crate::{debug_events, debug_heap, debug_profile, debug_requests, paths};
+use crate::{cpu_profile, debug_events, debug_requests, heap_profile, redirects};
 
-/// What Go's profiler has and this server has not, with the reason.
-const WITHOUT: &[(&str, &str)] = &[
-    ("allocs", "what was freed again is not remembered; heap has what is in use"),
+/// Go's profiles that this server does not support, each with the reason.
+const UNSUPPORTED_PROFILES: &[(&str, &str)] = &[
+    ("allocs", "freed allocations are not recorded; the heap profile shows live ones"),
     ("block", "there are no goroutines whose waiting is sampled"),
     ("goroutine", "there are no goroutines"),
     ("mutex", "there are no goroutines whose waiting is sampled"),
@@ -25,33 +25,33 @@ const WITHOUT: &[(&str, &str)] = &[
     ("trace", "there is no tracer of Go's kind; see --enable-distributed-tracing"),
 ];
 
-/// The routes that are served.
+/// The routes for `/debug/vars` and, if profiling is on, `/debug/pprof/`.
 pub(crate) fn routes(profiling: Profiling) -> Router<AppState> {
     let router = Router::new().route("/debug/vars", get(vars));
     if profiling == Profiling::Off {
         return router;
     }
     let router = router
-        .route("/debug/pprof", any(paths::to_folder))
+        .route("/debug/pprof", any(redirects::add_trailing_slash))
         .route("/debug/pprof/", any(index))
         .route("/debug/pprof/cmdline", any(command_line))
         .route("/debug/pprof/heap", any(heap))
         .route("/debug/pprof/profile", any(profile));
-    WITHOUT.iter().fold(router, |router, (name, reason)| {
+    UNSUPPORTED_PROFILES.iter().fold(router, |router, (name, reason)| {
         let refuse = async move || text(StatusCode::NOT_IMPLEMENTED, format!("{name}: {reason}\n"));
         router.route(&format!("/debug/pprof/{name}"), any(refuse))
     })
 }
 
-/// The pages on requests and events, where they are remembered.
-pub(crate) fn remembered(recent: Recent) -> Router<AppState> {
+/// The routes of the pages that show recent requests and events.
+pub(crate) fn trace_routes(recent: Recent) -> Router<AppState> {
     Router::new()
         .route("/debug/requests", any(debug_requests::requests))
         .route("/debug/events", any(debug_events::events))
         .with_state(recent)
 }
 
-/// What expvar shows of etcd, as far as it has a meaning here.
+/// Serves those of etcd's expvar variables that apply to this server.
 async fn vars(State(state): State<AppState>) -> Response {
     let status = state.raft.status();
     let id = |id: Option<etcd_membership::MemberId>| id.map_or(0, |id| id.0);
@@ -79,7 +79,7 @@ async fn index() -> Response {
     )
 }
 
-/// The words of the command line, with zeros between them; etcd shows passwords, too.
+/// Serves the command line arguments, separated by NUL bytes. Unlike etcd, it redacts passwords.
 async fn command_line() -> Response {
     text(StatusCode::OK, arguments().join("\0"))
 }
@@ -88,7 +88,7 @@ async fn profile(RawQuery(query): RawQuery) -> Response {
     let query = query.unwrap_or_default();
     let seconds = query.split('&').find_map(|pair| pair.strip_prefix("seconds="));
     let seconds = seconds.and_then(|text| text.parse().ok()).filter(|seconds| *seconds > 0);
-    match debug_profile::of_cpu(seconds).await {
+    match cpu_profile::collect(seconds).await {
         Ok(bytes) => download("profile", bytes),
         Err(reason) => {
             let body = format!("Could not enable CPU profiling: {reason}\n");
@@ -98,7 +98,7 @@ async fn profile(RawQuery(query): RawQuery) -> Response {
 }
 
 async fn heap() -> Response {
-    match debug_heap::of_memory().await {
+    match heap_profile::collect().await {
         Ok(bytes) => download("heap", bytes),
         Err(reason) => text(StatusCode::NOT_IMPLEMENTED, format!("heap: {reason}\n")),
     }

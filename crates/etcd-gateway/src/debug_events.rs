@@ -1,12 +1,12 @@
-//! `/debug/events`: what happened to the server itself, for people.
+//! `/debug/events`: an HTML page with the server's event log.
 
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
 use axum::response::Response;
 use etcd_spans::{ErrorAge, Recent};
 
-use crate::debug_requests::notes;
-use crate::html::{Choice, Page, Text, link};
+use crate::debug_requests::write_events;
+use crate::html::{Escaped, Page, TraceQuery, link};
 
 const PATH: &str = "/debug/events";
 /// The family of the server's own events, as in etcd.
@@ -14,14 +14,14 @@ const FAMILY: &str = "grpc.Server";
 
 pub(crate) async fn events(
     State(recent): State<Recent>,
-    choice: Result<Query<Choice>, QueryRejection>,
+    query: Result<Query<TraceQuery>, QueryRejection>,
 ) -> Response {
-    let choice = choice.map(|Query(choice)| choice).unwrap_or_default();
+    let query = query.map(|Query(query)| query).unwrap_or_default();
     let mut page = Page::new(PATH);
     let facts = recent.journal.facts();
     page.add(format_args!("<table>\n<tr><th>family</th>"));
     for age in ErrorAge::ALL {
-        page.add(format_args!("<th>{}</th>", Text(label(age))));
+        page.add(format_args!("<th>{}</th>", Escaped(label(age))));
     }
     page.add(format_args!("</tr>\n<tr><td>{FAMILY}</td>"));
     for (number, age) in (0..).zip(ErrorAge::ALL) {
@@ -30,17 +30,17 @@ pub(crate) async fn events(
         page.add(format_args!("<td class=\"n\">{link}</td>"));
     }
     page.add(format_args!("</tr>\n</table>\n"));
-    let age = choice
-        .place()
+    let age = query
+        .bucket()
         .filter(|(family, _)| *family == FAMILY)
         .and_then(|(_, number)| ErrorAge::ALL.get(usize::try_from(number).ok()?));
     if age.is_some_and(|age| age.has(&facts)) {
         let since = humantime::format_rfc3339_micros(facts.at);
         page.add(format_args!("<h2>{FAMILY} since {since}</h2>\n"));
         if facts.left_off > 0 {
-            page.add(format_args!("<p>behind {} older ones</p>", facts.left_off));
+            page.add(format_args!("<p>{} older events omitted</p>", facts.left_off));
         }
-        notes(&mut page, &facts.lines);
+        write_events(&mut page, &facts.lines);
     }
     page.finish()
 }

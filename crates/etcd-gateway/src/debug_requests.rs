@@ -1,4 +1,4 @@
-//! `/debug/requests`: the last requests of each family and those under way, for people.
+//! `/debug/requests`: an HTML page with the recent and active requests of each trace family.
 
 use std::time::Duration;
 
@@ -7,37 +7,37 @@ use axum::extract::{Query, State};
 use axum::response::Response;
 use etcd_spans::{FamilyFacts, Note, Place, Recent, TraceFacts};
 
-use crate::html::{Choice, Page, Text, link};
+use crate::html::{Escaped, Page, TraceQuery, link};
 
 const PATH: &str = "/debug/requests";
-/// The number of the place of those that are under way, as Go's pages have it.
+/// The bucket number of active requests, as in Go's `x/net/trace`.
 const ACTIVE: i64 = -1;
 
 pub(crate) async fn requests(
     State(recent): State<Recent>,
-    choice: Result<Query<Choice>, QueryRejection>,
+    query: Result<Query<TraceQuery>, QueryRejection>,
 ) -> Response {
-    let choice = choice.map(|Query(choice)| choice).unwrap_or_default();
+    let query = query.map(|Query(query)| query).unwrap_or_default();
     let mut page = Page::new(PATH);
     let families = recent.families();
-    list(&mut page, &families);
-    if let Some((name, number)) = choice.place()
+    write_families(&mut page, &families);
+    if let Some((name, number)) = query.bucket()
         && let Some(family) = families.iter().find(|family| family.name == name)
     {
-        show(&mut page, &recent, family, number, &choice);
+        write_bucket(&mut page, &recent, family, number, &query);
     }
     page.finish()
 }
 
-/// The table of all families.
-fn list(page: &mut Page, families: &[FamilyFacts]) {
+/// Writes the table of all families.
+fn write_families(page: &mut Page, families: &[FamilyFacts]) {
     page.add(format_args!("<table>\n<tr><th>family</th><th>active</th>"));
-    for place in Place::ALL_OVER {
-        page.add(format_args!("<th>{}</th>", Text(label(place))));
+    for bucket in Place::ALL_OVER {
+        page.add(format_args!("<th>{}</th>", Escaped(label(bucket))));
     }
     page.add(format_args!("</tr>\n"));
     for family in families {
-        page.add(format_args!("<tr><td>{}</td>", Text(&family.name)));
+        page.add(format_args!("<tr><td>{}</td>", Escaped(&family.name)));
         let counts = std::iter::once(family.active).chain(family.over.iter().copied());
         for (number, count) in (ACTIVE..).zip(counts) {
             let link = link(PATH, &family.name, number, &count.to_string());
@@ -51,31 +51,37 @@ fn list(page: &mut Page, families: &[FamilyFacts]) {
     }
 }
 
-/// One place of a family, or how long its requests took.
-fn show(page: &mut Page, recent: &Recent, family: &FamilyFacts, number: i64, choice: &Choice) {
-    let place = match usize::try_from(number).map(|number| Place::ALL_OVER.get(number)) {
-        Ok(Some(place)) => *place,
-        Ok(None) => return times(page, family),
+/// Writes one bucket of a family, or the latency histogram if `number` is past the last bucket.
+fn write_bucket(
+    page: &mut Page,
+    recent: &Recent,
+    family: &FamilyFacts,
+    number: i64,
+    query: &TraceQuery,
+) {
+    let bucket = match usize::try_from(number).map(|number| Place::ALL_OVER.get(number)) {
+        Ok(Some(bucket)) => *bucket,
+        Ok(None) => return write_latencies(page, family),
         Err(_) => Place::Active,
     };
-    let name = Text(&family.name);
-    page.add(format_args!("<h2>{name}: {}</h2>\n", Text(label(place))));
-    let (other, words) = match choice.wants_all() {
+    let name = Escaped(&family.name);
+    page.add(format_args!("<h2>{name}: {}</h2>\n", Escaped(label(bucket))));
+    let (other, link_text) = match query.is_expanded() {
         true => ("", "short"),
-        false => ("&amp;exp=1", "with all that happened"),
+        false => ("&amp;exp=1", "expanded"),
     };
     let times = link(PATH, &family.name, Place::ALL_OVER.len() as i64, "how long all took");
     page.add(format_args!(
-        "<p><a href=\"{PATH}?fam={name}&amp;b={number}{other}\">{words}</a>, {times}</p>\n\
+        "<p><a href=\"{PATH}?fam={name}&amp;b={number}{other}\">{link_text}</a>, {times}</p>\n\
          <table>\n<tr><th>when</th><th>seconds</th><th>request</th></tr>\n"
     ));
-    for request in recent.requests(&family.name, place) {
-        row(page, &request, choice);
+    for request in recent.requests(&family.name, bucket) {
+        write_request(page, &request, query);
     }
     page.add(format_args!("</table>\n"));
 }
 
-fn row(page: &mut Page, request: &TraceFacts, choice: &Choice) {
+fn write_request(page: &mut Page, request: &TraceFacts, query: &TraceQuery) {
     let at = humantime::format_rfc3339_micros(request.at);
     let end = match (&request.error, request.is_over) {
         (Some(error), _) => format!(" failed: {error}"),
@@ -85,11 +91,11 @@ fn row(page: &mut Page, request: &TraceFacts, choice: &Choice) {
     page.add(format_args!(
         "<tr><td>{at}</td><td class=\"n\">{:.6}</td><td><b>{}</b>{}",
         request.took.as_secs_f64(),
-        Text(&request.title),
-        Text(end)
+        Escaped(&request.title),
+        Escaped(end)
     ));
-    if choice.wants_all() {
-        notes(page, &request.notes);
+    if query.is_expanded() {
+        write_events(page, &request.notes);
         if request.left_off > 0 {
             page.add(format_args!("<p>and {} more</p>", request.left_off));
         }
@@ -97,22 +103,22 @@ fn row(page: &mut Page, request: &TraceFacts, choice: &Choice) {
     page.add(format_args!("</td></tr>\n"));
 }
 
-/// What happened, each with the seconds since the beginning.
-pub(crate) fn notes(page: &mut Page, notes: &[Note]) {
+/// Writes the events of a trace, each with the seconds since the trace started.
+pub(crate) fn write_events(page: &mut Page, notes: &[Note]) {
     page.add(format_args!("<pre>"));
     for note in notes {
-        page.add(format_args!("{:12.6} {}\n", note.after.as_secs_f64(), Text(&note.text)));
+        page.add(format_args!("{:12.6} {}\n", note.after.as_secs_f64(), Escaped(&note.text)));
     }
     page.add(format_args!("</pre>"));
 }
 
-/// How long all requests of a family took.
-fn times(page: &mut Page, family: &FamilyFacts) {
+/// Writes the latency histogram of a family.
+fn write_latencies(page: &mut Page, family: &FamilyFacts) {
     let times = &family.times;
     page.add(format_args!(
         "<h2>{}: how long all took</h2>\n<p>{} requests, {:.6} seconds together</p>\n\
          <table>\n<tr><th>up to seconds</th><th>requests</th></tr>\n",
-        Text(&family.name),
+        Escaped(&family.name),
         times.count,
         times.sum
     ));
@@ -133,8 +139,8 @@ fn times(page: &mut Page, family: &FamilyFacts) {
     page.add(format_args!("</table>\n"));
 }
 
-fn label(place: Place) -> String {
-    match place {
+fn label(bucket: Place) -> String {
+    match bucket {
         Place::Active => "active".to_owned(),
         Place::Slow(Duration::ZERO) => "all".to_owned(),
         Place::Slow(limit) => format!("from {}", humantime::format_duration(limit)),

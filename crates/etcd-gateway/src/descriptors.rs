@@ -1,11 +1,11 @@
-//! What the messages look like: read when somebody first asks for it in JSON.
+//! The protobuf descriptors of the API, decoded at the first gateway request.
 
 use std::sync::LazyLock;
 
 use prost_reflect::{DescriptorPool, MethodDescriptor};
 
 static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
-    DescriptorPool::decode(etcd_proto::DESCRIPTORS).expect("etcd-proto's descriptors are good")
+    DescriptorPool::decode(etcd_proto::DESCRIPTORS).expect("etcd-proto's descriptors are valid")
 });
 
 /// A method by its path, like `/etcdserverpb.KV/Put`.

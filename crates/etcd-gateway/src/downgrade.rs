@@ -1,4 +1,5 @@
-//! `/downgrade/enabled` on the peer listener: a member that joins may be one version older then.
+//! `/downgrade/enabled` on the peer listener. During a downgrade, a joining member may be one minor
+//! version older.
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
@@ -11,7 +12,7 @@ use crate::http_methods::text;
 const CLUSTER_ID: &str = "x-etcd-cluster-id";
 
 pub(crate) async fn downgrade_enabled(State(state): State<AppState>) -> Response {
-    let mut response = match state.confirm().await {
+    let mut response = match state.wait_for_read_index().await {
         Ok(()) => {
             let enabled = state.views.cluster().downgrade.target.is_some();
             ([(header::CONTENT_TYPE, "text/plain")], enabled.to_string()).into_response()
@@ -21,7 +22,7 @@ pub(crate) async fn downgrade_enabled(State(state): State<AppState>) -> Response
             text(StatusCode::INTERNAL_SERVER_ERROR, body)
         }
     };
-    let id = state.cluster.to_string().try_into().expect("an id is written in digits");
+    let id = state.cluster.to_string().try_into().expect("an id is hexadecimal");
     response.headers_mut().insert(CLUSTER_ID, id);
     response
 }

@@ -1,4 +1,4 @@
-//! gRPC's services as JSON, under `/v3/`.
+//! The JSON gateway: serves the gRPC services under `/v3/`.
 
 use std::convert::Infallible;
 
@@ -17,32 +17,33 @@ use tower::util::BoxCloneSyncService;
 use tower::{Service, ServiceExt};
 
 use crate::bindings::{self, Binding};
-use crate::call::{CallResponse, Next, Services, call};
+use crate::gateway_error::{GatewayError, JSON};
+use crate::grpc_call::{CallResponse, Next, Services, call};
+use crate::json_reader::{JsonReader, Value};
 use crate::metadata::{self, Metadata};
-use crate::printing::print;
-use crate::refusal::{JSON, Refusal};
-use crate::values::{Value, Values};
+use crate::proto_to_json::print;
 
-/// How much longer than its message JSON may be: base64 takes a third more, names and blanks the rest.
+/// The maximum ratio of JSON size to protobuf size. base64 adds a third; the rest is for field
+/// names and whitespace.
 const JSON_FACTOR: usize = 4;
-/// The bytes of a message that a member takes by default: `--max-request-bytes` and 512 KiB.
+/// The default maximum size of a gRPC message: `--max-request-bytes` plus 512 KiB.
 const DEFAULT_MESSAGE_BYTES: usize = 2 << 20;
-/// Asks for another method than POST, which proxies may let through where that is not.
+/// The header that overrides the method of a POST request, for proxies that block other methods.
 const METHOD_OVERRIDE: &str = "x-http-method-override";
-/// Only then it is listened to.
+/// The method override applies only to requests with this content type.
 const FORM: &str = "application/x-www-form-urlencoded";
 
-/// Calls the services of a member for clients that speak JSON. Cheap to clone.
+/// Translates JSON requests into calls of a member's gRPC services. Cheap to clone.
 #[derive(Clone)]
 pub struct Gateway {
     services: Services,
-    /// How long a message in JSON may be, in bytes.
+    /// The maximum size of a JSON message, in bytes.
     pub(crate) json_limit: usize,
 }
 
 impl Gateway {
-    /// `services` are those that clients reach by gRPC. They are called without a
-    /// [`Connection`](etcd_transport::Connection): a certificate proves nothing here.
+    /// Creates a gateway to the client gRPC `services`. They are called without a
+    /// [`Connection`](etcd_transport::Connection), so client certificates do not authenticate.
     pub fn new<S, B>(services: S) -> Gateway
     where
         S: Service<Request, Response = Response<B>, Error = Infallible>,
@@ -56,89 +57,92 @@ impl Gateway {
         Gateway { services, json_limit: JSON_FACTOR * DEFAULT_MESSAGE_BYTES }
     }
 
-    /// The same for services that take messages of so many bytes. JSON may be some times as long,
-    /// and no more: it is read before anybody asks who has sent it.
+    /// Sets the maximum gRPC message size of the services. A JSON message may be four times as
+    /// large. It needs a limit because it is parsed before authentication.
     #[must_use]
     pub fn with_max_message_bytes(self, bytes: usize) -> Gateway {
         Gateway { json_limit: bytes.saturating_mul(JSON_FACTOR), ..self }
     }
 
-    /// Answers a request of HTTP, or one that a WebSocket's client has sent.
-    pub(crate) async fn answer(self, path: &str, parts: Parts, body: Body) -> Response {
+    /// Handles a request that has arrived over HTTP or a WebSocket.
+    pub(crate) async fn handle(self, path: &str, parts: Parts, body: Body) -> Response {
         let Some(binding) = bindings::find(path) else {
-            return Refusal::not_found().into_answer();
+            return GatewayError::not_found().into_response();
         };
-        let (method, body) = wanted(&parts, body);
+        let (method, body) = apply_method_override(&parts, body);
         if method != Method::POST {
-            return Refusal::not_allowed().into_answer();
+            return GatewayError::not_allowed().into_response();
         }
         let metadata = match metadata::incoming(&parts) {
             Ok(metadata) => metadata,
-            Err(refusal) => return refusal.into_answer(),
+            Err(error) => return error.into_response(),
         };
-        let values = Values::new(body, self.json_limit);
-        let answered = match binding.method.is_server_streaming() {
-            true => self.stream(&binding, metadata, values).await,
-            false => self.unary(&binding, metadata, values).await,
+        let reader = JsonReader::new(body, self.json_limit);
+        let result = match binding.method.is_server_streaming() {
+            true => self.stream(&binding, metadata, reader).await,
+            false => self.unary(&binding, metadata, reader).await,
         };
-        answered.unwrap_or_else(Refusal::into_answer)
+        result.unwrap_or_else(GatewayError::into_response)
     }
 
     async fn unary(
         self,
         binding: &Binding,
         metadata: Metadata,
-        mut values: Values,
-    ) -> Result<Response, Refusal> {
-        let takes_trailers = metadata.takes_trailers;
-        let request = only_message(&binding.method.input(), &mut values).await?;
-        let mut answer = call(self.services, binding.rpc, metadata, request).await?;
-        let message = match answer.next().await {
+        mut reader: JsonReader,
+    ) -> Result<Response, GatewayError> {
+        let accepts_trailers = metadata.accepts_trailers;
+        let request = single_message(&binding.method.input(), &mut reader).await?;
+        let mut response = call(self.services, binding.rpc, metadata, request).await?;
+        let message = match response.next().await {
             Next::Message(message) => message,
-            Next::End(Err(refusal)) if takes_trailers => {
-                return Ok(with_trailers(refusal.into_answer(), &answer.headers));
+            Next::End(Err(error)) if accepts_trailers => {
+                return Ok(with_trailers(error.into_response(), &response.headers));
             }
-            Next::End(Err(refusal)) => return Err(refusal),
+            Next::End(Err(error)) => return Err(error),
             Next::End(Ok(())) => {
-                return Err(Refusal::new(Code::Internal, "the call was answered with nothing"));
+                return Err(GatewayError::new(
+                    Code::Internal,
+                    "the call returned no response message",
+                ));
             }
         };
-        if let Next::End(Err(refusal)) = answer.next().await {
-            return Err(refusal);
+        if let Next::End(Err(error)) = response.next().await {
+            return Err(error);
         }
         let mut text = Vec::new();
-        print_or_refuse(&binding.method.output(), message, &mut text)?;
-        Ok(respond(StatusCode::OK, &answer.headers, Body::from(text)))
+        print_json(&binding.method.output(), message, &mut text)?;
+        Ok(respond(StatusCode::OK, &response.headers, Body::from(text)))
     }
 
     async fn stream(
         self,
         binding: &Binding,
         metadata: Metadata,
-        mut values: Values,
-    ) -> Result<Response, Refusal> {
+        mut reader: JsonReader,
+    ) -> Result<Response, GatewayError> {
         let input = binding.method.input();
         let request = match binding.method.is_client_streaming() {
-            true => all_messages(input, values),
-            false => only_message(&input, &mut values).await?,
+            true => message_stream(input, reader),
+            false => single_message(&input, &mut reader).await?,
         };
-        let mut answer = call(self.services, binding.rpc, metadata, request).await?;
-        // Until the first message it may still become a refusal.
-        Ok(match answer.next().await {
+        let mut response = call(self.services, binding.rpc, metadata, request).await?;
+        // An error before the first message still determines the HTTP status.
+        Ok(match response.next().await {
             Next::Message(first) => {
-                let headers = answer.headers.clone();
-                let lines = Lines { output: binding.method.output(), first: Some(first), answer };
+                let headers = response.headers.clone();
+                let lines = Lines { output: binding.method.output(), first: Some(first), response };
                 respond(StatusCode::OK, &headers, lines.into_body())
             }
             Next::End(Ok(())) => Response::new(Body::empty()),
-            Next::End(Err(refusal)) => refuse_stream(&refusal),
+            Next::End(Err(error)) => stream_error(&error),
         })
     }
 }
 
-/// The method of HTTP that counts, and the body: whoever overrides the method sends a form, which
-/// says nothing here.
-fn wanted(parts: &Parts, body: Body) -> (Method, Body) {
+/// Returns the effective HTTP method and the body. A request with a method override has a form as
+/// its body, which is discarded.
+fn apply_method_override(parts: &Parts, body: Body) -> (Method, Body) {
     let method = parts.headers.get(METHOD_OVERRIDE).filter(|method| !method.is_empty());
     let is_form = parts.headers.get(header::CONTENT_TYPE).is_some_and(|kind| kind == FORM);
     match method {
@@ -150,31 +154,34 @@ fn wanted(parts: &Parts, body: Body) -> (Method, Body) {
     }
 }
 
-/// The message of a request that has one; the default one if its body says nothing.
-async fn only_message(message: &MessageDescriptor, values: &mut Values) -> Result<Body, Refusal> {
-    let value = values.next().await?;
+/// Transcodes the single message of a request. An empty body means the default message.
+async fn single_message(
+    message: &MessageDescriptor,
+    reader: &mut JsonReader,
+) -> Result<Body, GatewayError> {
+    let value = reader.next().await?;
     let wire = match value {
-        Some(value) => value.transcribe(message).map_err(Refusal::invalid)?,
+        Some(value) => value.transcode(message).map_err(GatewayError::invalid)?,
         None => Bytes::new(),
     };
     Ok(Body::from(with_prefix(&wire)))
 }
 
-/// The messages of a request that is a stream, as they come. What cannot be read ends it.
-fn all_messages(message: MessageDescriptor, values: Values) -> Body {
-    let messages = stream::unfold((message, values), async |(message, mut values)| {
-        let value: Option<Value> = values.next().await.ok()?;
-        let wire = value?.transcribe(&message).ok()?;
-        Some((Ok::<_, Infallible>(with_prefix(&wire)), (message, values)))
+/// Transcodes the messages of a request stream as they arrive. An invalid message ends the stream.
+fn message_stream(message: MessageDescriptor, reader: JsonReader) -> Body {
+    let messages = stream::unfold((message, reader), async |(message, mut reader)| {
+        let value: Option<Value> = reader.next().await.ok()?;
+        let wire = value?.transcode(&message).ok()?;
+        Some((Ok::<_, Infallible>(with_prefix(&wire)), (message, reader)))
     });
     Body::from_stream(messages)
 }
 
-/// An answer that is a stream: one line of JSON for each message.
+/// A response stream, written as one line of JSON per message.
 struct Lines {
     output: MessageDescriptor,
     first: Option<Bytes>,
-    answer: CallResponse,
+    response: CallResponse,
 }
 
 impl Lines {
@@ -183,35 +190,35 @@ impl Lines {
             let mut lines = lines?;
             let next = match lines.first.take() {
                 Some(message) => Next::Message(message),
-                None => lines.answer.next().await,
+                None => lines.response.next().await,
             };
             let line = match next {
                 Next::Message(message) => lines.line(message),
                 Next::End(Ok(())) => return None,
-                Next::End(Err(refusal)) => Err(refusal),
+                Next::End(Err(error)) => Err(error),
             };
             Some(match line {
                 Ok(line) => (Ok::<_, Infallible>(line), Some(lines)),
-                Err(refusal) => (Ok(refusal.line()), None),
+                Err(error) => (Ok(error.line()), None),
             })
         });
         Body::from_stream(lines)
     }
 
-    fn line(&self, message: Bytes) -> Result<Vec<u8>, Refusal> {
+    fn line(&self, message: Bytes) -> Result<Vec<u8>, GatewayError> {
         let mut line = b"{\"result\":".to_vec();
-        print_or_refuse(&self.output, message, &mut line)?;
+        print_json(&self.output, message, &mut line)?;
         line.extend_from_slice(b"}\n");
         Ok(line)
     }
 }
 
-fn print_or_refuse(
+fn print_json(
     message: &MessageDescriptor,
     wire: Bytes,
     text: &mut Vec<u8>,
-) -> Result<(), Refusal> {
-    print(message, wire, text).map_err(|reason| Refusal::new(Code::Internal, reason))
+) -> Result<(), GatewayError> {
+    print(message, wire, text).map_err(|reason| GatewayError::new(Code::Internal, reason))
 }
 
 fn respond(status: StatusCode, metadata: &HeaderMap, body: Body) -> Response {
@@ -222,21 +229,21 @@ fn respond(status: StatusCode, metadata: &HeaderMap, body: Body) -> Response {
     response
 }
 
-/// An answer that ends with what gRPC said instead of one.
+/// Appends the metadata of a failed gRPC call to a response as HTTP trailers.
 fn with_trailers(mut response: Response, metadata: &HeaderMap) -> Response {
     let (trailers, names) = metadata::trailing(metadata);
     for name in names {
-        let name = HeaderValue::try_from(name).expect("the names of headers are visible");
+        let name = HeaderValue::try_from(name).expect("header names are visible ASCII");
         response.headers_mut().append(header::TRAILER, name);
     }
-    // Its length must not be known: else there is no place for trailers in HTTP/1.1.
+    // Hide the length of the body: HTTP/1.1 supports trailers only with chunked encoding.
     response.map(|body| {
         let body = Body::from_stream(body.into_data_stream());
         Body::new(body.with_trailers(async { Some(Ok(trailers)) }))
     })
 }
 
-/// A stream that has nothing but a refusal.
-fn refuse_stream(refusal: &Refusal) -> Response {
-    respond(refusal.status(), &HeaderMap::new(), Body::from(refusal.line()))
+/// The response for a stream that has failed before its first message.
+fn stream_error(error: &GatewayError) -> Response {
+    respond(error.status(), &HeaderMap::new(), Body::from(error.line()))
 }

@@ -6,12 +6,12 @@ use axum::extract::{Path, Request, State};
 use axum::response::Response;
 use axum::routing::any;
 
-use crate::{Gateway, paths, websocket};
+use crate::{Gateway, redirects, websocket};
 
 /// All paths below `/v3/`, and below its earlier name `/v3beta/`.
 pub(crate) fn gateway_routes<S: Clone + Send + Sync + 'static>(gateway: Gateway) -> Router<S> {
     Router::new()
-        .route("/v3", any(paths::to_folder))
+        .route("/v3", any(redirects::add_trailing_slash))
         .route("/v3/", any(serve))
         .route("/v3/{*path}", any(serve))
         .route("/v3beta/", any(serve))
@@ -25,11 +25,11 @@ async fn serve(
     request: Request,
 ) -> Response {
     let path = path.map(|Path(path)| path).unwrap_or_default();
-    match websocket::is_wanted(request.headers()) {
+    match websocket::is_upgrade(request.headers()) {
         true => websocket::serve(gateway, path, request).await,
         false => {
             let (parts, body) = request.into_parts();
-            gateway.answer(&path, parts, body).await
+            gateway.handle(&path, parts, body).await
         }
     }
 }

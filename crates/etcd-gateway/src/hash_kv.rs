@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::AppState;
 use crate::http_methods::text;
 
-/// The header that names the cluster that the asking member belongs to.
+/// The header with the cluster id of the requesting member.
 const CLUSTER_ID: &str = "x-etcd-cluster-id";
 
 /// The JSON form of etcd's request.
@@ -20,7 +20,7 @@ struct HashKvRequest {
     revision: i64,
 }
 
-/// The JSON form of etcd's response. Go leaves out what is zero.
+/// The JSON form of etcd's response. Zero values are omitted, as in Go.
 #[derive(Serialize)]
 struct HashKvResponse {
     header: Header,
@@ -66,13 +66,13 @@ pub(crate) async fn hash_kv(
                 revision,
                 raft_term: state.views.applied().term,
             };
-            let answer = HashKvResponse {
+            let response = HashKvResponse {
                 header,
                 hash: hash.hash,
                 compact_revision: hash.compact_revision,
                 hash_revision: hash.hash_revision,
             };
-            ([(CLUSTER_ID, own)], Json(answer)).into_response()
+            ([(CLUSTER_ID, own)], Json(response)).into_response()
         }
     }
 }

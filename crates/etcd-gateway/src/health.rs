@@ -15,31 +15,31 @@ struct Health {
     reason: String,
 }
 
-/// What the query asks for.
+/// The query parameters of `/health`.
 #[derive(Default)]
-struct Wanted {
-    /// Only what this member can tell alone.
+struct HealthQuery {
+    /// Whether to check only the local member, without a leader or a quorum.
     serializable: bool,
-    /// Alarms that do not count.
+    /// The alarms to ignore.
     excluded: Vec<String>,
 }
 
-impl Wanted {
-    fn parse(query: Option<&str>) -> Wanted {
-        let mut wanted = Wanted::default();
+impl HealthQuery {
+    fn parse(query: Option<&str>) -> HealthQuery {
+        let mut options = HealthQuery::default();
         for pair in query.unwrap_or_default().split('&') {
             match pair.split_once('=') {
-                Some(("serializable", value)) => wanted.serializable = value == "true",
-                Some(("exclude", alarm)) => wanted.excluded.push(alarm.to_owned()),
+                Some(("serializable", value)) => options.serializable = value == "true",
+                Some(("exclude", alarm)) => options.excluded.push(alarm.to_owned()),
                 _ => {}
             }
         }
-        wanted
+        options
     }
 }
 
 pub(crate) async fn health(State(state): State<AppState>, RawQuery(query): RawQuery) -> Response {
-    let checked = check(&state, &Wanted::parse(query.as_deref())).await;
+    let checked = check(&state, &HealthQuery::parse(query.as_deref())).await;
     state.looks.count_health(&checked);
     match checked {
         Ok(()) => {
@@ -55,22 +55,22 @@ pub(crate) async fn health(State(state): State<AppState>, RawQuery(query): RawQu
     }
 }
 
-/// etcd sets no type on the healthy answer, so that Go makes it this one.
+/// etcd sets no content type on a healthy response, so Go detects this one.
 const TEXT: &str = "text/plain; charset=utf-8";
 
 fn encode(health: &Health) -> String {
     serde_json::to_string(health).expect("two strings have a JSON form")
 }
 
-/// etcd's checks in etcd's order; the error is the reason in etcd's words.
-async fn check(state: &AppState, wanted: &Wanted) -> Result<(), String> {
+/// Runs etcd's checks in etcd's order. The error is etcd's reason text.
+async fn check(state: &AppState, options: &HealthQuery) -> Result<(), String> {
     for alarm in state.views.cluster().alarms.iter() {
         let name = AlarmType::try_from(alarm.alarm).map_or("UNKNOWN", |kind| kind.as_str_name());
-        if !wanted.excluded.iter().any(|excluded| excluded == name) {
+        if !options.excluded.iter().any(|excluded| excluded == name) {
             return Err(format!("ALARM {name}"));
         }
     }
-    if !wanted.serializable {
+    if !options.serializable {
         if state.raft.status().leader.is_none() {
             return Err("RAFT NO LEADER".to_owned());
         }
@@ -85,10 +85,11 @@ mod tests {
 
     #[test]
     fn the_query_is_read_as_etcd_reads_it() {
-        let wanted = Wanted::parse(Some("serializable=true&exclude=NOSPACE&exclude=CORRUPT&x"));
-        assert!(wanted.serializable);
-        assert_eq!(wanted.excluded, ["NOSPACE", "CORRUPT"]);
-        assert!(!Wanted::parse(Some("serializable=1")).serializable);
-        assert!(!Wanted::parse(None).serializable);
+        let options =
+            HealthQuery::parse(Some("serializable=true&exclude=NOSPACE&exclude=CORRUPT&x"));
+        assert!(options.serializable);
+        assert_eq!(options.excluded, ["NOSPACE", "CORRUPT"]);
+        assert!(!HealthQuery::parse(Some("serializable=1")).serializable);
+        assert!(!HealthQuery::parse(None).serializable);
     }
 }

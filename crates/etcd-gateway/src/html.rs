@@ -1,11 +1,11 @@
-//! Pages for people: a head, tables, and text that stays text.
+//! HTML helpers for the debug pages: the page frame, escaping, links and query parameters.
 
 use std::fmt::{self, Write as _};
 
 use axum::response::{IntoResponse, Response};
 use http::header;
 
-/// ProbeMetrics of all pages.
+/// The style sheet of all pages.
 const STYLE: &str = "body{font-family:sans-serif;margin:1.5em}table{border-collapse:collapse}\
     td,th{border:1px solid #ccc;padding:.2em .6em;text-align:left;vertical-align:top}\
     td.n{text-align:right}pre{margin:0}";
@@ -15,16 +15,16 @@ pub(crate) struct Page(String);
 
 impl Page {
     pub(crate) fn new(title: &str) -> Page {
-        let title = Text(title);
+        let title = Escaped(title);
         Page(format!(
             "<!DOCTYPE html>\n<html><head><meta charset=\"utf-8\"><title>{title}</title>\
              <style>{STYLE}</style></head>\n<body>\n<h1>{title}</h1>\n"
         ))
     }
 
-    /// Adds what is HTML already.
+    /// Appends raw HTML, without escaping.
     pub(crate) fn add(&mut self, html: fmt::Arguments<'_>) {
-        self.0.write_fmt(html).expect("there is room in memory");
+        self.0.write_fmt(html).expect("writing to a String cannot fail");
     }
 
     pub(crate) fn finish(mut self) -> Response {
@@ -33,53 +33,53 @@ impl Page {
     }
 }
 
-/// Text, whatever is in it.
-pub(crate) struct Text<T>(pub(crate) T);
+/// Displays a value with HTML escaping.
+pub(crate) struct Escaped<T>(pub(crate) T);
 
-impl<T: fmt::Display> fmt::Display for Text<T> {
+impl<T: fmt::Display> fmt::Display for Escaped<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for letter in self.0.to_string().chars() {
-            match letter {
+        for character in self.0.to_string().chars() {
+            match character {
                 '<' => f.write_str("&lt;")?,
                 '>' => f.write_str("&gt;")?,
                 '&' => f.write_str("&amp;")?,
                 '"' => f.write_str("&quot;")?,
                 '\'' => f.write_str("&#39;")?,
-                letter => f.write_char(letter)?,
+                character => f.write_char(character)?,
             }
         }
         Ok(())
     }
 }
 
-/// Which of a page's requests are asked for, by the parameters of Go's pages.
+/// The query parameters of a trace page, as in Go's `x/net/trace`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Deserialize)]
 #[serde(default)]
-pub(crate) struct Choice {
-    /// The family; none for all.
+pub(crate) struct TraceQuery {
+    /// The trace family; empty for the overview.
     fam: String,
-    /// The place in it.
+    /// The bucket number within the family.
     b: String,
-    /// Whether each is told with all that happened.
+    /// Whether requests are expanded to show their events.
     exp: String,
 }
 
-impl Choice {
-    /// The family and the number of the place in it.
-    pub(crate) fn place(&self) -> Option<(&str, i64)> {
+impl TraceQuery {
+    /// The selected family and bucket number.
+    pub(crate) fn bucket(&self) -> Option<(&str, i64)> {
         let number = self.b.parse().ok()?;
         (!self.fam.is_empty()).then_some((self.fam.as_str(), number))
     }
 
-    pub(crate) fn wants_all(&self) -> bool {
+    pub(crate) fn is_expanded(&self) -> bool {
         matches!(self.exp.as_str(), "1" | "t" | "T" | "true" | "TRUE" | "True")
     }
 }
 
-/// A link to a place of a family.
-pub(crate) fn link(page: &str, family: &str, place: i64, label: &str) -> String {
-    let (family, label) = (Text(family), Text(label));
-    format!("<a href=\"{page}?fam={family}&amp;b={place}\">{label}</a>")
+/// A link to a bucket of a family.
+pub(crate) fn link(page: &str, family: &str, bucket: i64, label: &str) -> String {
+    let (family, label) = (Escaped(family), Escaped(label));
+    format!("<a href=\"{page}?fam={family}&amp;b={bucket}\">{label}</a>")
 }
 
 #[cfg(test)]
@@ -87,17 +87,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_stays_text() {
-        assert_eq!(Text("<a&'\">").to_string(), "&lt;a&amp;&#39;&quot;&gt;");
+    fn special_characters_are_escaped() {
+        assert_eq!(Escaped("<a&'\">").to_string(), "&lt;a&amp;&#39;&quot;&gt;");
     }
 
     #[test]
-    fn a_place_has_a_family_and_a_number() {
-        let choice = |fam: &str, b: &str| Choice { fam: fam.into(), b: b.into(), exp: "1".into() };
-        assert_eq!(choice("kv", "-1").place(), Some(("kv", -1)));
-        assert!(choice("kv", "0").wants_all());
+    fn a_bucket_needs_a_family_and_a_number() {
+        let query =
+            |fam: &str, b: &str| TraceQuery { fam: fam.into(), b: b.into(), exp: "1".into() };
+        assert_eq!(query("kv", "-1").bucket(), Some(("kv", -1)));
+        assert!(query("kv", "0").is_expanded());
         for (fam, b) in [("", "0"), ("kv", ""), ("kv", "x")] {
-            assert_eq!(choice(fam, b).place(), None);
+            assert_eq!(query(fam, b).bucket(), None);
         }
     }
 }

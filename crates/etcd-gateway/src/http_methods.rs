@@ -7,14 +7,14 @@ use http::{HeaderValue, StatusCode, header};
 
 use crate::AppState;
 
-/// A route for GET alone: etcd refuses HEAD too.
+/// A GET-only route. Like etcd, it also rejects HEAD.
 pub(crate) fn get<T: 'static>(handler: impl Handler<T, AppState>) -> MethodRouter<AppState> {
     on(MethodFilter::GET, handler).on(MethodFilter::HEAD, not_allowed).fallback(not_allowed)
 }
 
-/// A route for POST alone.
+/// A POST-only route.
 pub(crate) fn post<T: 'static>(handler: impl Handler<T, AppState>) -> MethodRouter<AppState> {
-    on(MethodFilter::POST, handler).fallback(|| async { refused_but("POST") })
+    on(MethodFilter::POST, handler).fallback(|| async { method_not_allowed("POST") })
 }
 
 /// The response of Go's server to an unknown path.
@@ -23,16 +23,16 @@ pub(crate) async fn not_found() -> Response {
 }
 
 async fn not_allowed() -> Response {
-    refused_but("GET")
+    method_not_allowed("GET")
 }
 
-fn refused_but(method: &'static str) -> Response {
+fn method_not_allowed(method: &'static str) -> Response {
     let mut response = text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n");
     response.headers_mut().insert(header::ALLOW, HeaderValue::from_static(method));
     response
 }
 
-/// A response in text, as Go's `http.Error` makes it.
+/// A plain text response with the headers of Go's `http.Error`.
 pub(crate) fn text(status: StatusCode, body: impl IntoResponse) -> Response {
     let headers = [
         (header::CONTENT_TYPE, "text/plain; charset=utf-8"),

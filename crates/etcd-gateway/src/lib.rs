@@ -1,14 +1,15 @@
-//! What a member says over plain HTTP: health, version, metrics, its members to other members, and
-//! all of gRPC as JSON.
+//! The HTTP endpoints of a member: health, version, metrics, the peer endpoints, and the JSON
+//! gateway to gRPC.
 //!
-//! [`client_routes`] is for the client listeners, where [`Access`] says who may ask; [`peer_routes`]
-//! is for the peer listener, [`metrics_routes`] for those of whoever only looks on. All show what
-//! [`AppState`] leads to.
+//! [`client_routes`] serves the client listeners, restricted by [`Access`]. [`peer_routes`] serves
+//! the peer listener, and [`metrics_routes`] the metrics listeners. The handlers read the member
+//! through [`AppState`].
 //!
-//! [`Gateway`] is etcd's JSON gateway: it makes each request under `/v3/` a call of the member's
-//! own gRPC services, and the answer JSON again, by the messages' descriptors alone.
+//! [`Gateway`] is etcd's JSON gateway. It turns each request under `/v3/` into a call of the
+//! member's own gRPC services, and the response back into JSON, using only the protobuf
+//! descriptors.
 //!
-//! [`sample_memory`] has the allocator remember who allocates, for profiles of memory.
+//! [`sample_memory`] starts to sample allocations for heap profiles.
 //!
 //! Never in this crate: a second way to reach the state, or to change it.
 
@@ -16,7 +17,7 @@ mod probe_metrics;
 mod app_state;
 mod http_methods;
 mod version;
-mod reads;
+mod health_reads;
 mod health;
 mod probes;
 mod metrics;
@@ -25,24 +26,24 @@ mod promote;
 mod rejoin;
 mod downgrade;
 mod hash_kv;
-mod paths;
+mod redirects;
 mod access;
-mod refusal;
-mod scanner;
-mod numeral;
-mod tokens;
+mod gateway_error;
+mod json_scanner;
+mod json_number;
+mod json_tokenizer;
 mod descriptors;
-mod transcription;
-mod printing;
-mod values;
+mod json_to_proto;
+mod proto_to_json;
+mod json_reader;
 mod bindings;
 mod metadata;
-mod call;
+mod grpc_call;
 mod gateway;
 mod websocket;
 mod gateway_routes;
-mod debug_profile;
-mod debug_heap;
+mod cpu_profile;
+mod heap_profile;
 mod html;
 mod debug_requests;
 mod debug_events;
@@ -51,13 +52,13 @@ mod routes;
 mod deprecated;
 
 #[cfg(test)]
-mod transcription_tests;
+mod json_to_proto_tests;
 
 pub use access::Access;
 pub use app_state::{AppState, Profiling};
-pub use debug_heap::sample_memory;
 #[expect(deprecated, reason = "programs that use the earlier names still compile")]
 pub use deprecated::{Facts, Looks};
 pub use gateway::Gateway;
+pub use heap_profile::sample_memory;
 pub use probe_metrics::ProbeMetrics;
 pub use routes::{client_routes, metrics_routes, peer_routes};

@@ -1,4 +1,5 @@
-//! `/members` on the peer listener: what a joining or returning member asks first.
+//! `/members` on the peer listener: the member list, which a joining or rejoining member fetches
+//! first.
 
 use axum::Json;
 use axum::extract::State;

@@ -1,4 +1,4 @@
-//! Headers of HTTP become metadata of gRPC, and the other way.
+//! Converts between HTTP headers and gRPC metadata.
 
 use std::time::Duration;
 
@@ -9,19 +9,19 @@ use etcd_proto::grpc_timeout::{self, GRPC_TIMEOUT};
 use etcd_transport::Connection;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 
-use crate::refusal::Refusal;
+use crate::gateway_error::GatewayError;
 
-/// Headers that are named so are metadata without it.
-const METADATA: &str = "grpc-metadata-";
-/// Stands before what comes behind an answer.
-const TRAILER: &str = "grpc-trailer-";
-/// Stands before the names of headers that everybody knows.
-const KNOWN: &str = "grpcgateway-";
+/// A header with this prefix corresponds to the metadata key without it.
+const METADATA_PREFIX: &str = "grpc-metadata-";
+/// The prefix of HTTP trailers that carry trailing metadata.
+const TRAILER_PREFIX: &str = "grpc-trailer-";
+/// The prefix with which standard HTTP headers are passed as metadata.
+const STANDARD_PREFIX: &str = "grpcgateway-";
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 
-/// The headers that everybody knows, as far as clients send them.
-const KNOWN_HEADERS: &[&str] = &[
+/// The standard HTTP request headers.
+const STANDARD_HEADERS: &[&str] = &[
     "accept",
     "accept-charset",
     "accept-language",
@@ -47,38 +47,37 @@ const KNOWN_HEADERS: &[&str] = &[
     "warning",
 ];
 
-/// What goes with a call.
+/// The metadata and options of a call.
 #[derive(Debug, Default)]
 pub(crate) struct Metadata {
     pub(crate) headers: HeaderMap,
-    /// How long it may take.
     pub(crate) timeout: Option<Timeout>,
-    /// Whether the client wants to know the trailers of the answer.
-    pub(crate) takes_trailers: bool,
+    /// Whether the client has sent `TE: trailers`.
+    pub(crate) accepts_trailers: bool,
 }
 
-/// How long a call may take, and in gRPC's notation.
+/// The timeout of a call, as a duration and as a `grpc-timeout` value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Timeout {
-    pub(crate) limit: Duration,
+    pub(crate) duration: Duration,
     pub(crate) text: HeaderValue,
 }
 
-/// The metadata that the headers of a request say.
-pub(crate) fn incoming(parts: &Parts) -> Result<Metadata, Refusal> {
+/// Converts the headers of a request to metadata.
+pub(crate) fn incoming(parts: &Parts) -> Result<Metadata, GatewayError> {
     let accepted = parts.headers.get(header::TE).map_or(&[][..], |value| value.as_bytes());
     let mut metadata = Metadata {
         headers: HeaderMap::new(),
         timeout: timeout(&parts.headers)?,
-        takes_trailers: String::from_utf8_lossy(accepted).to_lowercase().contains("trailers"),
+        accepts_trailers: String::from_utf8_lossy(accepted).to_lowercase().contains("trailers"),
     };
     for (name, value) in &parts.headers {
         if *name == header::AUTHORIZATION {
             add(&mut metadata.headers, "authorization", value)?;
         }
-        if KNOWN_HEADERS.contains(&name.as_str()) {
-            add(&mut metadata.headers, &format!("{KNOWN}{name}"), value)?;
-        } else if let Some(name) = name.as_str().strip_prefix(METADATA)
+        if STANDARD_HEADERS.contains(&name.as_str()) {
+            add(&mut metadata.headers, &format!("{STANDARD_PREFIX}{name}"), value)?;
+        } else if let Some(name) = name.as_str().strip_prefix(METADATA_PREFIX)
             && !is_reserved(name)
         {
             add(&mut metadata.headers, name, value)?;
@@ -88,37 +87,37 @@ pub(crate) fn incoming(parts: &Parts) -> Result<Metadata, Refusal> {
     Ok(metadata)
 }
 
-/// The headers that the metadata of an answer become.
+/// Converts the metadata of a response to headers.
 pub(crate) fn outgoing(metadata: &HeaderMap) -> HeaderMap {
-    renamed(METADATA, metadata)
+    renamed(METADATA_PREFIX, metadata)
 }
 
-/// The trailers that the metadata behind an answer become, and their names as Go writes them.
+/// Converts trailing metadata to HTTP trailers. Also returns their names in Go's canonical form.
 pub(crate) fn trailing(metadata: &HeaderMap) -> (HeaderMap, Vec<String>) {
-    let trailers = renamed(TRAILER, metadata);
+    let trailers = renamed(TRAILER_PREFIX, metadata);
     let names = trailers.keys().map(|name| canonical(name.as_str())).collect();
     (trailers, names)
 }
 
 fn renamed(prefix: &str, metadata: &HeaderMap) -> HeaderMap {
-    let told = metadata
+    let entries = metadata
         .iter()
         .filter(|(name, _)| *name == header::CONTENT_TYPE || !is_reserved(name.as_str()));
-    let renamed = told.filter_map(|(name, value)| {
+    let renamed = entries.filter_map(|(name, value)| {
         let name = HeaderName::try_from(format!("{prefix}{name}")).ok()?;
         Some((name, value.clone()))
     });
     renamed.collect()
 }
 
-/// Names that gRPC needs itself.
+/// Whether gRPC reserves this header name.
 fn is_reserved(name: &str) -> bool {
     name.starts_with("grpc-") || matches!(name, "content-type" | "te" | "user-agent")
 }
 
-fn add(headers: &mut HeaderMap, name: &str, value: &HeaderValue) -> Result<(), Refusal> {
-    let is_good_name = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    if name.is_empty() || !name.bytes().all(is_good_name) {
+fn add(headers: &mut HeaderMap, name: &str, value: &HeaderValue) -> Result<(), GatewayError> {
+    let is_name_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    if name.is_empty() || !name.bytes().all(is_name_byte) {
         return Ok(());
     }
     let value = match name.ends_with("-bin") {
@@ -132,8 +131,8 @@ fn add(headers: &mut HeaderMap, name: &str, value: &HeaderValue) -> Result<(), R
     Ok(())
 }
 
-/// Padded or not; gRPC has it without.
-fn binary(name: &str, value: &HeaderValue) -> Result<HeaderValue, Refusal> {
+/// Re-encodes a base64 value, padded or not, without padding as gRPC sends it.
+fn binary(name: &str, value: &HeaderValue) -> Result<HeaderValue, GatewayError> {
     let text = value.as_bytes();
     let decoded = match text.len().is_multiple_of(4) {
         true => BASE64_STANDARD.decode(text),
@@ -145,15 +144,15 @@ fn binary(name: &str, value: &HeaderValue) -> Result<HeaderValue, Refusal> {
             | base64::DecodeError::InvalidLastSymbol(at, _) => at,
             _ => text.len(),
         };
-        let name = canonical(&format!("{METADATA}{name}"));
+        let name = canonical(&format!("{METADATA_PREFIX}{name}"));
         let reason = format!("illegal base64 data at input byte {at}");
-        Refusal::invalid(format!("invalid binary header {name}: {reason}"))
+        GatewayError::invalid(format!("invalid binary header {name}: {reason}"))
     })?;
     let encoded = BASE64_STANDARD_NO_PAD.encode(decoded);
-    Ok(HeaderValue::try_from(encoded).expect("base64 is visible"))
+    Ok(HeaderValue::try_from(encoded).expect("base64 is visible ASCII"))
 }
 
-/// A header's name as Go writes it.
+/// A header name in Go's canonical form, such as `Content-Type`.
 fn canonical(name: &str) -> String {
     let mut is_first = true;
     let upper = |byte: char| {
@@ -164,7 +163,7 @@ fn canonical(name: &str) -> String {
     name.chars().map(upper).collect()
 }
 
-/// Where the request came from, and to whom.
+/// Adds `x-forwarded-host` and `x-forwarded-for`.
 fn add_forwarded(headers: &mut HeaderMap, parts: &Parts) {
     let named = parts.headers.get(&FORWARDED_HOST).or_else(|| parts.headers.get(header::HOST));
     let authority = || parts.uri.authority().map(|authority| authority.as_str());
@@ -186,16 +185,16 @@ fn add_forwarded(headers: &mut HeaderMap, parts: &Parts) {
     }
 }
 
-/// The time limit of the call. An empty value is none.
-fn timeout(headers: &HeaderMap) -> Result<Option<Timeout>, Refusal> {
+/// Parses `grpc-timeout`. An empty value means no timeout.
+fn timeout(headers: &HeaderMap) -> Result<Option<Timeout>, GatewayError> {
     let text = headers.get(GRPC_TIMEOUT).map_or("", |value| value.to_str().unwrap_or_default());
     if text.is_empty() {
         return Ok(None);
     }
-    let limit = grpc_timeout::parse_for_gateway(text).map_err(Refusal::invalid)?;
-    Ok(limit.map(|limit| {
-        let text = HeaderValue::try_from(grpc_timeout::format(limit));
-        Timeout { limit, text: text.expect("digits are visible") }
+    let duration = grpc_timeout::parse_for_gateway(text).map_err(GatewayError::invalid)?;
+    Ok(duration.map(|duration| {
+        let text = HeaderValue::try_from(grpc_timeout::format(duration));
+        Timeout { duration, text: text.expect("a timeout is visible ASCII") }
     }))
 }
 
@@ -205,7 +204,7 @@ mod tests {
 
     use super::*;
 
-    fn read(headers: &[(&str, &str)]) -> Result<Metadata, Refusal> {
+    fn read(headers: &[(&str, &str)]) -> Result<Metadata, GatewayError> {
         let mut request = Request::post("http://here:1/v3/kv/range");
         for (name, value) in headers {
             request = request.header(*name, *value);
@@ -215,14 +214,14 @@ mod tests {
 
     #[track_caller]
     fn check(headers: &[(&str, &str)], expected: &[(&str, &str)]) {
-        let metadata = read(headers).expect("good headers").headers;
-        let mut told: Vec<_> = metadata
+        let metadata = read(headers).expect("valid headers").headers;
+        let mut entries: Vec<_> = metadata
             .iter()
             .map(|(name, value)| (name.as_str(), value.to_str().expect("text")))
             .filter(|(name, _)| *name != FORWARDED_HOST)
             .collect();
-        told.sort_unstable();
-        assert_eq!(told, expected);
+        entries.sort_unstable();
+        assert_eq!(entries, expected);
     }
 
     #[test]
@@ -239,7 +238,7 @@ mod tests {
             &[("Grpc-Metadata-Token", "a"), ("Grpc-Metadata-Token", "b")],
             &[("token", "a"), ("token", "b")],
         );
-        // What gRPC says itself nobody says for it.
+        // Clients cannot set the headers that gRPC reserves.
         check(&[("grpc-metadata-grpc-encoding", "gzip"), ("grpc-metadata-te", "x")], &[]);
         check(
             &[("grpc-metadata-a-bin", "YQ=="), ("grpc-metadata-b", "\u{e9}")],
@@ -249,33 +248,33 @@ mod tests {
             &[("x-forwarded-for", "a"), ("x-forwarded-for", "b")],
             &[("x-forwarded-for", "a, b")],
         );
-        let metadata = read(&[("x-forwarded-host", "there")]).expect("good").headers;
+        let metadata = read(&[("x-forwarded-host", "there")]).expect("valid input").headers;
         assert_eq!(metadata[FORWARDED_HOST], "there");
-        assert_eq!(read(&[]).expect("good").headers[FORWARDED_HOST], "here:1");
+        assert_eq!(read(&[]).expect("valid input").headers[FORWARDED_HOST], "here:1");
     }
 
     #[test]
     fn a_binary_header_is_base64() {
-        let refusal = read(&[("grpc-metadata-some-bin", "YQ=a")]).expect_err("refused");
+        let error = read(&[("grpc-metadata-some-bin", "YQ=a")]).expect_err("refused");
         let text = "invalid binary header Grpc-Metadata-Some-Bin: illegal base64 data at input \
                     byte 2";
-        assert_eq!(refusal, Refusal::invalid(text));
+        assert_eq!(error, GatewayError::invalid(text));
     }
 
     #[test]
     fn a_timeout_is_a_number_and_a_unit() {
         let timeout = |text| read(&[("grpc-timeout", text)]).map(|metadata| metadata.timeout);
-        let limit = |text| timeout(text).expect("good").expect("a limit");
-        assert_eq!(limit("2S").limit, Duration::from_secs(2));
-        assert_eq!(limit("2S").text, "2000m");
-        assert_eq!(limit("99H").text, "356400S");
-        assert_eq!(limit("1n").text, "1m");
-        assert_eq!(limit("-1S").limit, Duration::ZERO);
-        assert_eq!(timeout("0S").expect("good"), None);
-        assert_eq!(timeout("").expect("good"), None);
+        let duration = |text| timeout(text).expect("valid input").expect("a limit");
+        assert_eq!(duration("2S").duration, Duration::from_secs(2));
+        assert_eq!(duration("2S").text, "2000m");
+        assert_eq!(duration("99H").text, "356400S");
+        assert_eq!(duration("1n").text, "1m");
+        assert_eq!(duration("-1S").duration, Duration::ZERO);
+        assert_eq!(timeout("0S").expect("valid input"), None);
+        assert_eq!(timeout("").expect("valid input"), None);
         for wrong in ["S", "5", "5s", "1.5S", "xS"] {
-            let refusal = Refusal::invalid(format!("invalid grpc-timeout: {wrong}"));
-            assert_eq!(timeout(wrong).expect_err("refused"), refusal);
+            let error = GatewayError::invalid(format!("invalid grpc-timeout: {wrong}"));
+            assert_eq!(timeout(wrong).expect_err("refused"), error);
         }
     }
 

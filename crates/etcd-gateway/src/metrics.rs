@@ -1,4 +1,4 @@
-//! `/metrics`: what the member counts, in Prometheus' text format.
+//! `/metrics`: the member's metrics in the Prometheus text format.
 
 use std::borrow::Cow;
 
@@ -9,24 +9,24 @@ use prometheus::TextEncoder;
 
 use crate::AppState;
 
-/// As etcd's library names the format.
+/// The content type that etcd's Prometheus library sends.
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
-/// How the bound of a histogram's bucket begins in the text.
+/// The start of the label with the upper bound of a histogram bucket.
 const BOUND: &str = "le=\"";
-/// From here on Go writes numbers with an exponent.
+/// The smallest of the large numbers that Go formats with an exponent.
 const EXPONENT_FROM: f64 = 1e6;
 
 pub(crate) async fn metrics(State(state): State<AppState>) -> Response {
     let AppState { registry, looks, .. } = state;
     let scrape = looks.begin_scrape();
-    // It asks the storage, and holds locks for short whiles.
+    // Gathering blocks: it reads the storage and briefly holds locks.
     let text = tokio::task::spawn_blocking(move || {
         TextEncoder::new().encode_to_string(&registry.gather()).map_err(|error| error.to_string())
     });
     let text = text.await.unwrap_or_else(|error| Err(error.to_string()));
     let (code, response) = match text {
         Ok(text) => {
-            let text = with_gos_bounds(&text).into_owned();
+            let text = with_go_bounds(&text).into_owned();
             ("200", ([(header::CONTENT_TYPE, TEXT)], text).into_response())
         }
         Err(error) => {
@@ -38,9 +38,9 @@ pub(crate) async fn metrics(State(state): State<AppState>) -> Response {
     response
 }
 
-/// Writes the bounds of buckets as Go does: to Prometheus they are text, and what is written in
-/// another way is another bucket.
-fn with_gos_bounds(text: &str) -> Cow<'_, str> {
+/// Formats bucket bounds as Go does. Prometheus compares labels as strings, so another notation
+/// would be another series.
+fn with_go_bounds(text: &str) -> Cow<'_, str> {
     let mut written: Option<String> = None;
     let mut rest = text;
     let mut copied = text;
@@ -55,7 +55,7 @@ fn with_gos_bounds(text: &str) -> Cow<'_, str> {
             let until = copied.len() - rest.len();
             let written = written.get_or_insert_with(|| String::with_capacity(text.len() + 64));
             written.push_str(&copied[..until]);
-            written.push_str(&gos(number));
+            written.push_str(&format_like_go(number));
             copied = &rest[end..];
         }
         rest = &rest[end..];
@@ -66,10 +66,10 @@ fn with_gos_bounds(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// A number of more than six digits before the point: its digits, and an exponent of two at least.
-fn gos(number: f64) -> String {
+/// Formats a number of at least 1e6 as Go does, with an exponent of at least two digits.
+fn format_like_go(number: f64) -> String {
     let text = format!("{number:e}");
-    let (digits, exponent) = text.split_once('e').expect("it is asked for");
+    let (digits, exponent) = text.split_once('e').expect("scientific notation has an exponent");
     format!("{digits}e+{exponent:0>2}")
 }
 
@@ -84,8 +84,11 @@ mod tests {
         let expected = "a_bucket{le=\"524288\"} 1048576\na_bucket{le=\"1.048576e+06\"} 2\n\
                         a_bucket{x=\"1048576\",le=\"2.097152e+06\"} 3\na_bucket{le=\"+Inf\"} 4\n\
                         a_sum 5\n";
-        assert_eq!(with_gos_bounds(text), expected);
-        assert_eq!(with_gos_bounds("a 1\n"), "a 1\n");
-        assert_eq!((gos(1e6), gos(1e12)), ("1e+06".to_owned(), "1e+12".to_owned()));
+        assert_eq!(with_go_bounds(text), expected);
+        assert_eq!(with_go_bounds("a 1\n"), "a 1\n");
+        assert_eq!(
+            (format_like_go(1e6), format_like_go(1e12)),
+            ("1e+06".to_owned(), "1e+12".to_owned())
+        );
     }
 }

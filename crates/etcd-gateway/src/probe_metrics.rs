@@ -2,7 +2,7 @@
 
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
 
-/// Counts health checks and scrapes. Cheap to clone; clones count together.
+/// Counts health checks and scrapes. Cheap to clone; clones share the counters.
 #[derive(Clone)]
 pub struct ProbeMetrics {
     healthy: IntCounter,
@@ -14,41 +14,50 @@ pub struct ProbeMetrics {
 }
 
 impl ProbeMetrics {
-    /// Counters that `registry` shows from now on.
+    /// Creates the metrics and registers them in `registry`.
     ///
     /// # Panics
     /// If the registry has metrics of these names already.
     #[must_use]
     pub fn new(registry: &Registry) -> ProbeMetrics {
-        let made = "the names are valid, and nothing else has them";
+        let valid = "the metric names are valid and unique";
         let counter = |name: &str, help: &str| {
-            let counter = IntCounter::new(name, help).expect(made);
-            registry.register(Box::new(counter.clone())).expect(made);
+            let counter = IntCounter::new(name, help).expect(valid);
+            registry.register(Box::new(counter.clone())).expect(valid);
             counter
         };
         let counters = |name: &str, help: &str, labels: &[&str]| {
-            let counters = IntCounterVec::new(Opts::new(name, help), labels).expect(made);
-            registry.register(Box::new(counters.clone())).expect(made);
+            let counters = IntCounterVec::new(Opts::new(name, help), labels).expect(valid);
+            registry.register(Box::new(counters.clone())).expect(valid);
             counters
         };
-        let results = Opts::new("etcd_server_healthcheck", "How health checks ended last.");
-        let results = IntGaugeVec::new(results, &["name", "type"]).expect(made);
-        registry.register(Box::new(results.clone())).expect(made);
+        let results = Opts::new(
+            "etcd_server_healthcheck",
+            "The result of the last run of each health check.",
+        );
+        let results = IntGaugeVec::new(results, &["name", "type"]).expect(valid);
+        registry.register(Box::new(results.clone())).expect(valid);
         let scraping = "promhttp_metric_handler_requests_in_flight";
-        let scraping = IntGauge::new(scraping, "Scrapes that are under way.").expect(made);
-        registry.register(Box::new(scraping.clone())).expect(made);
+        let scraping = IntGauge::new(scraping, "The number of scrapes in progress.").expect(valid);
+        registry.register(Box::new(scraping.clone())).expect(valid);
         let scrapes = "promhttp_metric_handler_requests_total";
-        let scrapes = counters(scrapes, "Scrapes, by HTTP's status.", &["code"]);
-        // As in etcd's library these are there before the first.
+        let scrapes = counters(scrapes, "The number of scrapes by HTTP status code.", &["code"]);
+        // As in etcd, these series exist before the first scrape.
         for code in ["200", "500", "503"] {
             scrapes.with_label_values(&[code]);
         }
         ProbeMetrics {
-            healthy: counter("etcd_server_health_success", "Health checks that went well."),
-            unhealthy: counter("etcd_server_health_failures", "Health checks that did not."),
+            healthy: counter(
+                "etcd_server_health_success",
+                "The number of successful health checks.",
+            ),
+            unhealthy: counter(
+                "etcd_server_health_failures",
+                "The number of failed health checks.",
+            ),
             checks: counters(
                 "etcd_server_healthchecks_total",
-                "Checks of liveness and readiness, by how they ended.",
+                "The number of liveness and readiness checks by result.",
                 &["name", "status", "type"],
             ),
             results,
@@ -57,7 +66,7 @@ impl ProbeMetrics {
         }
     }
 
-    /// `/health` was answered.
+    /// Records the result of a `/health` request.
     pub(crate) fn count_health<E>(&self, result: &Result<(), E>) {
         match result {
             Ok(()) => self.healthy.inc(),
@@ -65,27 +74,27 @@ impl ProbeMetrics {
         }
     }
 
-    /// A check of `/livez` or `/readyz` ended.
+    /// Records the result of one check of `/livez` or `/readyz`.
     pub(crate) fn count_check<E>(&self, kind: &str, name: &str, result: &Result<(), E>) {
         let status = if result.is_ok() { "success" } else { "error" };
         self.checks.with_label_values(&[name, status, kind]).inc();
         self.results.with_label_values(&[name, kind]).set(i64::from(result.is_ok()));
     }
 
-    /// Somebody metrics at metrics, until this is dropped.
+    /// Counts a scrape as in flight until the returned guard is dropped.
     pub(crate) fn begin_scrape(&self) -> Scrape<'_> {
         self.scraping.inc();
         Scrape { metrics: self }
     }
 }
 
-/// A scrape that is under way. Its client may leave before it ends.
+/// A guard for a scrape in flight. It is dropped early if the client disconnects.
 pub(crate) struct Scrape<'a> {
     metrics: &'a ProbeMetrics,
 }
 
 impl Scrape<'_> {
-    /// The metrics were sent, with this HTTP status.
+    /// Records a completed scrape with its HTTP status code.
     pub(crate) fn end(self, code: &str) {
         self.metrics.scrapes.with_label_values(&[code]).inc();
     }
@@ -103,7 +112,7 @@ mod tests {
     use prometheus::TextEncoder;
 
     #[test]
-    fn a_scrape_is_under_way_until_it_ends_or_its_client_leaves() {
+    fn a_scrape_is_in_flight_until_it_ends_or_is_dropped() {
         let metrics = ProbeMetrics::new(&Registry::new());
         let scrape = metrics.begin_scrape();
         let left = metrics.begin_scrape();
@@ -115,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn checks_are_counted_by_their_ends() {
+    fn checks_are_counted_by_result() {
         let registry = Registry::new();
         let metrics = ProbeMetrics::new(&registry);
         metrics.count_health::<()>(&Ok(()));

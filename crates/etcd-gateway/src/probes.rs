@@ -8,7 +8,7 @@ use http::StatusCode;
 use crate::AppState;
 use crate::http_methods::{not_found, text};
 
-/// One thing that can be wrong with a member.
+/// A single health check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Check {
     DataCorruption,
@@ -17,15 +17,15 @@ enum Check {
     NonLearner,
 }
 
-/// Checks that are asked for together.
+/// The checks of one endpoint.
 struct Probe {
     name: &'static str,
     checks: &'static [Check],
 }
 
-/// A member that fails these needs a restart.
+/// A member that fails these checks needs a restart.
 const LIVE: Probe = Probe { name: "livez", checks: &[Check::SerializableRead] };
-/// One that fails these cannot serve at the moment.
+/// A member that fails these checks cannot serve at the moment.
 const READY: Probe = Probe {
     name: "readyz",
     checks: &[
@@ -46,7 +46,7 @@ impl Check {
         }
     }
 
-    /// The error is in etcd's words.
+    /// Runs the check. The error is etcd's message.
     async fn run(self, state: &AppState) -> Result<(), String> {
         match self {
             Check::DataCorruption => {
@@ -67,81 +67,81 @@ impl Check {
     }
 }
 
-/// What the query asks for.
+/// The query parameters of `/livez` and `/readyz`.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Wanted {
-    /// Says of each check how it went, also when all is well.
+struct ProbeQuery {
+    /// Whether to list the result of each check even if all pass.
     verbose: bool,
-    /// Names of checks that are left out.
+    /// The names of the checks to skip.
     excluded: Vec<String>,
 }
 
-impl Wanted {
-    fn parse(query: Option<&str>) -> Wanted {
-        let mut wanted = Wanted::default();
+impl ProbeQuery {
+    fn parse(query: Option<&str>) -> ProbeQuery {
+        let mut options = ProbeQuery::default();
         for pair in query.unwrap_or_default().split('&') {
             match pair.split_once('=').unwrap_or((pair, "")) {
-                ("verbose", _) => wanted.verbose = true,
-                ("exclude", name) => wanted.excluded.push(name.to_owned()),
+                ("verbose", _) => options.verbose = true,
+                ("exclude", name) => options.excluded.push(name.to_owned()),
                 _ => {}
             }
         }
-        wanted
+        options
     }
 }
 
-/// All checks of `/livez`.
+/// Runs all liveness checks.
 pub(crate) async fn livez(State(state): State<AppState>, RawQuery(query): RawQuery) -> Response {
-    all(&LIVE, &state, query).await
+    run_all(&LIVE, &state, query).await
 }
 
-/// One of them.
+/// Runs the liveness check that the path names.
 pub(crate) async fn livez_check(
     State(state): State<AppState>,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
 ) -> Response {
-    one(&LIVE, &name, &state, query).await
+    run_one(&LIVE, &name, &state, query).await
 }
 
-/// All checks of `/readyz`.
+/// Runs all readiness checks.
 pub(crate) async fn readyz(State(state): State<AppState>, RawQuery(query): RawQuery) -> Response {
-    all(&READY, &state, query).await
+    run_all(&READY, &state, query).await
 }
 
-/// One of them.
+/// Runs the readiness check that the path names.
 pub(crate) async fn readyz_check(
     State(state): State<AppState>,
     Path(name): Path<String>,
     RawQuery(query): RawQuery,
 ) -> Response {
-    one(&READY, &name, &state, query).await
+    run_one(&READY, &name, &state, query).await
 }
 
-async fn all(probe: &Probe, state: &AppState, query: Option<String>) -> Response {
-    let wanted = Wanted::parse(query.as_deref());
+async fn run_all(probe: &Probe, state: &AppState, query: Option<String>) -> Response {
+    let options = ProbeQuery::parse(query.as_deref());
     let is_known = |name: &&String| probe.checks.iter().any(|check| check.name() == *name);
-    for name in wanted.excluded.iter().filter(|name| !is_known(name)) {
+    for name in options.excluded.iter().filter(|name| !is_known(name)) {
         let path = format!("/{}", probe.name);
         tracing::warn!(path, check = %name, "cannot exclude a health check that does not exist");
     }
-    let mut left = probe.checks.to_vec();
-    left.retain(|check| !wanted.excluded.iter().any(|name| name == check.name()));
-    answer(probe, &left, state, wanted.verbose).await
+    let mut checks = probe.checks.to_vec();
+    checks.retain(|check| !options.excluded.iter().any(|name| name == check.name()));
+    run_checks(probe, &checks, state, options.verbose).await
 }
 
-async fn one(probe: &Probe, name: &str, state: &AppState, query: Option<String>) -> Response {
+async fn run_one(probe: &Probe, name: &str, state: &AppState, query: Option<String>) -> Response {
     match probe.checks.iter().find(|check| check.name() == name) {
         Some(check) => {
-            answer(probe, &[*check], state, Wanted::parse(query.as_deref()).verbose).await
+            run_checks(probe, &[*check], state, ProbeQuery::parse(query.as_deref()).verbose).await
         }
         None => not_found().await,
     }
 }
 
-async fn answer(probe: &Probe, checks: &[Check], state: &AppState, verbose: bool) -> Response {
+async fn run_checks(probe: &Probe, checks: &[Check], state: &AppState, verbose: bool) -> Response {
     let mut lines = String::new();
-    let mut is_well = true;
+    let mut is_healthy = true;
     for check in checks {
         let name = check.name();
         let result = check.run(state).await;
@@ -149,12 +149,12 @@ async fn answer(probe: &Probe, checks: &[Check], state: &AppState, verbose: bool
         match result {
             Ok(()) => lines.push_str(&format!("[+]{name} ok\n")),
             Err(reason) => {
-                is_well = false;
+                is_healthy = false;
                 lines.push_str(&format!("[-]{name} failed: {reason}\n"));
             }
         }
     }
-    match (is_well, verbose) {
+    match (is_healthy, verbose) {
         (false, _) => {
             tracing::warn!(checks = %lines.trim_end(), "a health check failed");
             text(StatusCode::SERVICE_UNAVAILABLE, lines + "\n")
@@ -170,13 +170,13 @@ mod tests {
 
     #[test]
     fn the_query_is_read_as_etcd_reads_it() {
-        let wanted = |verbose, excluded: &[&str]| {
+        let options = |verbose, excluded: &[&str]| {
             let excluded = excluded.iter().map(|name| (*name).to_owned()).collect();
-            Wanted { verbose, excluded }
+            ProbeQuery { verbose, excluded }
         };
-        assert_eq!(Wanted::parse(None), wanted(false, &[]));
-        assert_eq!(Wanted::parse(Some("verbose")), wanted(true, &[]));
+        assert_eq!(ProbeQuery::parse(None), options(false, &[]));
+        assert_eq!(ProbeQuery::parse(Some("verbose")), options(true, &[]));
         let query = Some("exclude=a&verbose=false&exclude=b&other=c");
-        assert_eq!(Wanted::parse(query), wanted(true, &["a", "b"]));
+        assert_eq!(ProbeQuery::parse(query), options(true, &["a", "b"]));
     }
 }

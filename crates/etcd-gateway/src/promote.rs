@@ -1,4 +1,5 @@
-//! `/members/promote/ID` on the peer listener: a follower asks the leader to make a voter of a learner.
+//! `/members/promote/ID` on the peer listener: a follower forwards the promotion of a learner to
+//! the leader.
 
 use std::sync::Arc;
 
@@ -15,15 +16,15 @@ use crate::AppState;
 use crate::http_methods::text;
 use crate::members::{CLUSTER_ID, members};
 
-/// Promotes a member in the name of whoever has the token.
+/// Promotes a learner, authorized by the client's token.
 pub(crate) type Promote = Arc<
     dyn Fn(MemberId, Option<HeaderValue>) -> BoxFuture<'static, Result<(), Status>> + Send + Sync,
 >;
 
-/// What etcd's members say to each other of an id that is none of theirs.
-const NO_MEMBER: &str = "membership: ID not found";
-/// The same of a member that is no learner.
-const NO_LEARNER: &str = "membership: can only promote a learner member";
+/// etcd's response to a peer for an unknown member id.
+const ID_NOT_FOUND: &str = "membership: ID not found";
+/// etcd's response to a peer for a member that is not a learner.
+const NOT_LEARNER: &str = "membership: can only promote a learner member";
 
 pub(crate) async fn promote(
     promote: Promote,
@@ -32,7 +33,7 @@ pub(crate) async fn promote(
     headers: HeaderMap,
 ) -> Response {
     let cluster = state.cluster.to_string();
-    // In decimal, and nothing else that Rust would read as a number.
+    // Only decimal digits are valid; `parse` would also accept a plus sign.
     let number = id.parse().ok().filter(|_| id.bytes().all(|byte| byte.is_ascii_digit()));
     let response = match number {
         None => text(StatusCode::NOT_FOUND, format!("member {id} not found in cluster\n")),
@@ -40,19 +41,19 @@ pub(crate) async fn promote(
             let token = headers.get(header::AUTHORIZATION).cloned();
             match promote(MemberId(number), token).await {
                 Ok(()) => return members(state).await,
-                Err(status) => refusal(&status),
+                Err(status) => error_response(&status),
             }
         }
     };
     ([(CLUSTER_ID, cluster)], response).into_response()
 }
 
-fn refusal(status: &Status) -> Response {
+fn error_response(status: &Status) -> Response {
     let message = status.message();
     match status.code() {
-        Code::NotFound => text(StatusCode::NOT_FOUND, format!("{NO_MEMBER}\n")),
+        Code::NotFound => text(StatusCode::NOT_FOUND, format!("{ID_NOT_FOUND}\n")),
         Code::FailedPrecondition if message.ends_with("promote a learner member") => {
-            text(StatusCode::PRECONDITION_FAILED, format!("{NO_LEARNER}\n"))
+            text(StatusCode::PRECONDITION_FAILED, format!("{NOT_LEARNER}\n"))
         }
         Code::FailedPrecondition if message.contains("promote a learner member") => {
             text(StatusCode::PRECONDITION_FAILED, format!("{message}\n"))
@@ -69,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refusals_have_etcds_statuses() {
+    fn errors_have_etcds_status_codes() {
         for (code, message, status) in [
             (Code::NotFound, "etcdserver: member not found", 404),
             (Code::FailedPrecondition, "etcdserver: can only promote a learner member", 412),
@@ -81,7 +82,7 @@ mod tests {
             (Code::PermissionDenied, "etcdserver: permission denied", 500),
             (Code::Unavailable, "etcdserver: request timed out", 500),
         ] {
-            assert_eq!(refusal(&Status::new(code, message)).status(), status, "{message}");
+            assert_eq!(error_response(&Status::new(code, message)).status(), status, "{message}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Which path leads where.
+//! The HTTP routers of the client, metrics and peer listeners.
 
 use std::sync::Arc;
 
@@ -22,28 +22,28 @@ use crate::promote::{self, Promote};
 use crate::rejoin::rejoin;
 use crate::version::version;
 use crate::{Access, AppState, Gateway};
-use crate::{access, debug, paths};
+use crate::{access, debug, redirects};
 
-/// For the client listeners. Without a gateway nothing is served as JSON.
+/// The router of the client listeners. Without a `gateway`, `/v3/` is not served.
 pub fn client_routes(state: AppState, access: Access, gateway: Option<Gateway>) -> Router {
-    observation()
+    monitoring_routes()
         .route("/version", get(version))
         .merge(debug::routes(state.profiling))
-        .merge(state.recent.clone().map(debug::remembered).unwrap_or_default())
+        .merge(state.recent.clone().map(debug::trace_routes).unwrap_or_default())
         .merge(gateway.map(gateway_routes).unwrap_or_default())
         .fallback(not_found)
-        .layer(middleware::from_fn(paths::check))
+        .layer(middleware::from_fn(redirects::redirect_to_clean))
         .layer(middleware::from_fn_with_state(access, access::check))
         .with_state(state)
 }
 
-/// For listeners of those who only look on, in no other network than they.
+/// The router of the metrics listeners (`--listen-metrics-urls`): only metrics and health checks.
 pub fn metrics_routes(state: AppState) -> Router {
-    let router = observation().fallback(not_found);
-    router.layer(middleware::from_fn(paths::check)).with_state(state)
+    let router = monitoring_routes().fallback(not_found);
+    router.layer(middleware::from_fn(redirects::redirect_to_clean)).with_state(state)
 }
 
-fn observation() -> Router<AppState> {
+fn monitoring_routes() -> Router<AppState> {
     Router::new()
         .route("/health", get(health))
         .route("/livez", get(livez))
@@ -53,8 +53,7 @@ fn observation() -> Router<AppState> {
         .route("/readyz/{check}", get(readyz_check))
 }
 
-/// For the peer listener. `promote` makes a voter of a learner, in the name of whoever has the
-/// token.
+/// The router of the peer listener. `promote` promotes a learner, authorized by the client's token.
 pub fn peer_routes(
     state: AppState,
     promote: impl Fn(MemberId, Option<HeaderValue>) -> BoxFuture<'static, Result<(), Status>>
@@ -72,6 +71,6 @@ pub fn peer_routes(
         .route("/members/hashkv", get(hash_kv))
         .route("/version", get(version))
         .fallback(not_found)
-        .layer(middleware::from_fn(paths::check))
+        .layer(middleware::from_fn(redirects::redirect_to_clean))
         .with_state(state)
 }

@@ -1,5 +1,5 @@
-//! Calls through a WebSocket, for browsers: each message is JSON of the request, each line of the
-//! answer is a message.
+//! Gateway calls over a WebSocket, for browsers. Incoming messages form the JSON request body, and
+//! each line of the response is sent as one message.
 
 use std::convert::Infallible;
 
@@ -18,15 +18,15 @@ use tokio::sync::mpsc;
 use crate::Gateway;
 use crate::http_methods::text;
 
-/// How many messages wait until the call takes them.
-const WAITING: usize = 1;
-/// What stands before a token.
+/// The number of incoming messages that are buffered for the call.
+const QUEUE_CAPACITY: usize = 1;
+/// The authorization scheme, which is also the WebSocket subprotocol.
 const BEARER: &str = "Bearer";
-/// The cookie that holds one.
+/// The name of the cookie with the auth token.
 const COOKIE: &str = "token";
 
 /// Whether a request asks for a WebSocket.
-pub(crate) fn is_wanted(headers: &HeaderMap) -> bool {
+pub(crate) fn is_upgrade(headers: &HeaderMap) -> bool {
     has_token(headers, &header::CONNECTION, "upgrade")
         && has_token(headers, &header::UPGRADE, "websocket")
 }
@@ -37,12 +37,12 @@ fn has_token(headers: &HeaderMap, name: &HeaderName, token: &str) -> bool {
     tokens.any(|found| found.trim().eq_ignore_ascii_case(token))
 }
 
-/// Opens it and makes the call.
+/// Upgrades the connection and runs the call on it.
 pub(crate) async fn serve(gateway: Gateway, path: String, request: Request) -> Response {
     let (mut parts, _) = request.into_parts();
     let upgrade = match WebSocketUpgrade::from_request_parts(&mut parts, &()).await {
         Ok(upgrade) => upgrade,
-        Err(_) => return refuse(&parts.method),
+        Err(_) => return handshake_error(&parts.method),
     };
     let call = call_parts(&parts);
     let limit = gateway.json_limit;
@@ -50,11 +50,11 @@ pub(crate) async fn serve(gateway: Gateway, path: String, request: Request) -> R
         .protocols([BEARER])
         .max_message_size(limit)
         .max_frame_size(limit)
-        .on_upgrade(async move |socket| converse(gateway, path, call, socket).await)
+        .on_upgrade(async move |socket| run_call(gateway, path, call, socket).await)
 }
 
-/// What is said of a handshake that is none.
-fn refuse(method: &Method) -> Response {
+/// The response to an invalid handshake.
+fn handshake_error(method: &Method) -> Response {
     let status = match *method {
         Method::GET => StatusCode::BAD_REQUEST,
         _ => StatusCode::METHOD_NOT_ALLOWED,
@@ -66,8 +66,8 @@ fn refuse(method: &Method) -> Response {
     response
 }
 
-/// The head of the call. The only headers of the handshake that are its own are the page's, and
-/// the token, which a page can put into the protocols or into a cookie.
+/// Builds the request head of the call. It takes only `Origin`, `Referer` and the token from the
+/// handshake. A browser can send the token as a subprotocol or in a cookie.
 fn call_parts(handshake: &Parts) -> Parts {
     let mut headers = HeaderMap::new();
     if let Some(protocols) = handshake.headers.get(header::SEC_WEBSOCKET_PROTOCOL) {
@@ -93,7 +93,7 @@ fn call_parts(handshake: &Parts) -> Parts {
     parts
 }
 
-/// The token in the first cookie that may have one.
+/// The value of the first `token` cookie.
 fn cookie(headers: &HeaderMap) -> Option<String> {
     let cookies = headers.get_all(header::COOKIE).iter().filter_map(|value| value.to_str().ok());
     let mut pairs = cookies.flat_map(|line| line.split(';')).filter_map(|pair| {
@@ -103,42 +103,42 @@ fn cookie(headers: &HeaderMap) -> Option<String> {
     pairs.next()
 }
 
-/// Until either side has no more to say. As with etcd, a socket whose call has ended is closed
-/// without a word.
-async fn converse(gateway: Gateway, path: String, call: Parts, socket: WebSocket) {
+/// Runs the call until it ends or the client closes the socket. As in etcd, no close frame is sent
+/// when the call ends.
+async fn run_call(gateway: Gateway, path: String, call: Parts, socket: WebSocket) {
     let (sink, source) = socket.split();
-    let (sender, receiver) = mpsc::channel(WAITING);
+    let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
     let messages = stream::unfold(receiver, async |mut receiver: mpsc::Receiver<Bytes>| {
         let message = receiver.recv().await?;
         Some((Ok::<_, Infallible>(message), receiver))
     });
-    let answering = async {
-        let response = gateway.answer(&path, call, Body::from_stream(messages)).await;
+    let responding = async {
+        let response = gateway.handle(&path, call, Body::from_stream(messages)).await;
         write(response.into_body(), sink).await;
     };
     tokio::select! {
-        () = answering => {}
+        () = responding => {}
         () = read(source, sender) => {}
     }
 }
 
-/// Hands on what the client says, until it closes the socket.
+/// Forwards the client's messages to the call until the client closes the socket.
 async fn read(mut source: SplitStream<WebSocket>, sender: mpsc::Sender<Bytes>) {
     while let Some(Ok(message)) = source.next().await {
-        let said = match message {
+        let data = match message {
             Message::Text(_) | Message::Binary(_) => message.into_data(),
             Message::Close(_) => return,
             // The library answers pings.
             Message::Ping(_) | Message::Pong(_) => continue,
         };
-        // A blank between messages: one that is a number ends with it.
-        let said = Bytes::from([&said[..], b"\n"].concat());
-        // When the call reads no more, it may still answer more.
-        let _ = sender.send(said).await;
+        // The newline separates messages, and terminates a top-level number.
+        let data = Bytes::from([&data[..], b"\n"].concat());
+        // A call that has stopped reading may still send responses.
+        let _ = sender.send(data).await;
     }
 }
 
-/// Sends the lines of an answer.
+/// Sends each line of a response as a message.
 async fn write(mut body: Body, mut sink: SplitSink<WebSocket, Message>) {
     let mut text = BytesMut::new();
     while let Some(Ok(frame)) = body.frame().await {
@@ -151,7 +151,7 @@ async fn write(mut body: Body, mut sink: SplitSink<WebSocket, Message>) {
         }
     }
     if !text.is_empty() {
-        // The last line may have no end.
+        // The last line may lack a newline.
         let _ = send(&mut sink, &text).await;
     }
 }
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_can_send_a_token() {
+    fn the_token_comes_from_the_subprotocol_or_a_cookie() {
         assert_eq!(token(&[]), "");
         assert_eq!(token(&[("authorization", "x")]), "");
         assert_eq!(token(&[("sec-websocket-protocol", "Bearer, a.1")]), "Bearer a.1");
@@ -187,15 +187,15 @@ mod tests {
     }
 
     #[test]
-    fn a_websocket_is_asked_for_by_two_headers() {
-        let is_wanted = |connection: &'static str, upgrade: &'static str| {
+    fn an_upgrade_needs_both_headers() {
+        let is_upgrade = |connection: &'static str, upgrade: &'static str| {
             let mut headers = HeaderMap::new();
             headers.insert(header::CONNECTION, HeaderValue::from_static(connection));
             headers.insert(header::UPGRADE, HeaderValue::from_static(upgrade));
-            is_wanted(&headers)
+            is_upgrade(&headers)
         };
-        assert!(is_wanted("keep-alive, Upgrade", "WebSocket"));
-        assert!(!is_wanted("keep-alive", "websocket"));
-        assert!(!is_wanted("upgrade", "h2c"));
+        assert!(is_upgrade("keep-alive, Upgrade", "WebSocket"));
+        assert!(!is_upgrade("keep-alive", "websocket"));
+        assert!(!is_upgrade("upgrade", "h2c"));
     }
 }

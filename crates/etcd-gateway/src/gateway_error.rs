@@ -1,4 +1,4 @@
-//! What a client is told when its call fails.
+//! The gateway's error responses: a gRPC status as JSON, and its HTTP status code.
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
@@ -6,22 +6,22 @@ use http::{HeaderValue, StatusCode, header};
 use serde::Serialize;
 use tonic::{Code, Status};
 
-/// What JSON is sent as.
+/// The content type of gateway responses.
 pub(crate) const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
-/// The status of gRPC that JSON shows; as everywhere, what is zero or empty is left out.
+/// A gRPC status in its JSON form. As in all messages, zero and empty fields are omitted.
 #[derive(Debug, Clone, Serialize, PartialEq, Eq)]
-pub(crate) struct Refusal {
+pub(crate) struct GatewayError {
     #[serde(skip_serializing_if = "is_zero")]
     code: i32,
     #[serde(skip_serializing_if = "String::is_empty")]
     message: String,
 }
 
-/// A refusal in the midst of a stream.
+/// The JSON form of an error in a response stream.
 #[derive(Serialize)]
 struct Line<'a> {
-    error: &'a Refusal,
+    error: &'a GatewayError,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
@@ -29,33 +29,32 @@ fn is_zero(code: &i32) -> bool {
     *code == 0
 }
 
-impl Refusal {
-    pub(crate) fn new(code: Code, message: impl Into<String>) -> Refusal {
-        Refusal { code: code as i32, message: message.into() }
+impl GatewayError {
+    pub(crate) fn new(code: Code, message: impl Into<String>) -> GatewayError {
+        GatewayError { code: code as i32, message: message.into() }
     }
 
-    /// Of what cannot be read.
-    pub(crate) fn invalid(message: impl Into<String>) -> Refusal {
-        Refusal::new(Code::InvalidArgument, message)
+    /// The request is malformed.
+    pub(crate) fn invalid(message: impl Into<String>) -> GatewayError {
+        GatewayError::new(Code::InvalidArgument, message)
     }
 
-    /// Of a call that took longer than its client allows.
-    pub(crate) fn too_late() -> Refusal {
-        Refusal::new(Code::DeadlineExceeded, "context deadline exceeded")
+    /// The call has exceeded the client's timeout.
+    pub(crate) fn deadline_exceeded() -> GatewayError {
+        GatewayError::new(Code::DeadlineExceeded, "context deadline exceeded")
     }
 
-    /// Of a path that no method has.
-    pub(crate) fn not_found() -> Refusal {
-        Refusal::new(Code::NotFound, "Not Found")
+    /// No gRPC method is bound to the path.
+    pub(crate) fn not_found() -> GatewayError {
+        GatewayError::new(Code::NotFound, "Not Found")
     }
 
-    /// Of another method of HTTP than the path has.
-    pub(crate) fn not_allowed() -> Refusal {
-        Refusal::new(Code::Unimplemented, "Method Not Allowed")
+    /// The path does not support the HTTP method.
+    pub(crate) fn not_allowed() -> GatewayError {
+        GatewayError::new(Code::Unimplemented, "Method Not Allowed")
     }
 
-    /// The whole answer.
-    pub(crate) fn into_answer(self) -> Response {
+    pub(crate) fn into_response(self) -> Response {
         let body = serde_json::to_vec(&self).expect("text and a number are JSON");
         let mut response = (self.status(), Body::from(body)).into_response();
         response.headers_mut().insert(header::CONTENT_TYPE, JSON);
@@ -67,7 +66,7 @@ impl Refusal {
         response
     }
 
-    /// A line of a stream.
+    /// Encodes the error as one line of a response stream.
     pub(crate) fn line(&self) -> Vec<u8> {
         let line = serde_json::to_vec(&Line { error: self });
         let mut line = line.expect("text and a number are JSON");
@@ -75,7 +74,7 @@ impl Refusal {
         line
     }
 
-    /// HTTP's status for it.
+    /// The HTTP status code for the gRPC code.
     pub(crate) fn status(&self) -> StatusCode {
         let status = match Code::from_i32(self.code) {
             Code::Ok => 200,
@@ -95,8 +94,8 @@ impl Refusal {
     }
 }
 
-impl From<Status> for Refusal {
-    fn from(status: Status) -> Refusal {
-        Refusal::new(status.code(), status.message())
+impl From<Status> for GatewayError {
+    fn from(status: Status) -> GatewayError {
+        GatewayError::new(status.code(), status.message())
     }
 }

@@ -1,4 +1,4 @@
-//! The two reads that show whether a member serves, and the cluster's word that comes before one.
+//! The serializable and linearizable reads of the health checks.
 
 use etcd_proto::etcdserverpb::RangeRequest;
 use etcd_raft::ReadError;
@@ -7,22 +7,22 @@ use tokio::time::Instant;
 use crate::AppState;
 
 impl AppState {
-    /// Reads what this member has applied; the error is in etcd's words.
+    /// Reads the locally applied state. The error is etcd's message.
     pub(crate) fn read_serializable(&self) -> Result<(), String> {
-        // An empty key matches nothing: the read shows that the state answers.
+        // An empty key matches nothing; the read only proves that the store responds.
         let range = RangeRequest { limit: 1, keys_only: true, ..RangeRequest::default() };
         self.views.range(&range).map(drop).map_err(|error| error.to_string())
     }
 
-    /// Reads what the cluster has committed; the error is in etcd's words.
+    /// Reads the state after waiting for the read index. The error is etcd's message.
     pub(crate) async fn read_linearizable(&self) -> Result<(), String> {
-        self.confirm().await?;
+        self.wait_for_read_index().await?;
         self.read_serializable()
     }
 
-    /// Waits until this member's state is as new as what the cluster has committed; the error is in
-    /// etcd's words.
-    pub(crate) async fn confirm(&self) -> Result<(), String> {
+    /// Waits until this member has applied everything that the cluster has committed. The error is
+    /// etcd's message.
+    pub(crate) async fn wait_for_read_index(&self) -> Result<(), String> {
         let confirmed = self.raft.wait_for_read_index(Instant::now() + self.request_timeout).await;
         confirmed.map_err(|error| {
             let text = match error {

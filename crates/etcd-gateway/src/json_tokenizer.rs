@@ -1,19 +1,17 @@
-//! The tokens of a JSON value whose syntax is known to be good, with complaints in the words of
-//! Go's protobuf library.
+//! Tokenizes a syntactically valid JSON value. Errors have the messages of Go's `protojson`.
 
 use std::borrow::Cow;
 
-/// What begins every complaint.
+/// The prefix of every error message.
 const PREFIX: &str = "proto: ";
 
-/// What a token is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     ObjectOpen,
     ObjectClose,
     ArrayOpen,
     ArrayClose,
-    /// Of a member of an object.
+    /// An object key.
     Name,
     Text,
     Number,
@@ -22,33 +20,31 @@ pub(crate) enum Kind {
     Null,
 }
 
-/// One token.
 #[derive(Debug, Clone)]
 pub(crate) struct Token<'a> {
     pub(crate) kind: Kind,
     at: usize,
-    /// As it is written.
+    /// The source text.
     pub(crate) raw: &'a str,
-    /// What a name or a text says.
+    /// The unescaped content of a key or a string.
     pub(crate) text: Cow<'a, str>,
 }
 
-/// Reads tokens.
+/// A tokenizer with one token of lookahead.
 #[derive(Debug)]
-pub(crate) struct Tokens<'a> {
+pub(crate) struct Tokenizer<'a> {
     json: &'a [u8],
     at: usize,
-    /// The next one, when it was looked at.
     peeked: Option<Token<'a>>,
 }
 
-impl<'a> Tokens<'a> {
-    /// Of one value, without blanks before it.
-    pub(crate) fn new(json: &'a [u8]) -> Tokens<'a> {
-        Tokens { json, at: 0, peeked: None }
+impl<'a> Tokenizer<'a> {
+    /// `json` must be one value without leading whitespace.
+    pub(crate) fn new(json: &'a [u8]) -> Tokenizer<'a> {
+        Tokenizer { json, at: 0, peeked: None }
     }
 
-    /// The kind of the next token, which remains the next one.
+    /// Returns the kind of the next token without consuming it.
     pub(crate) fn peek(&mut self) -> Result<Kind, String> {
         let token = self.read()?;
         let kind = token.kind;
@@ -59,19 +55,19 @@ impl<'a> Tokens<'a> {
     /// The next token.
     ///
     /// # Panics
-    /// When there is none: whoever reads knows which object or array has not been closed.
+    /// At the end of the input. The caller must track which objects and arrays are open.
     pub(crate) fn read(&mut self) -> Result<Token<'a>, String> {
         if let Some(token) = self.peeked.take() {
             return Ok(token);
         }
-        self.skip_between();
+        self.skip_separators();
         let at = self.at;
         let kind = match self.json[at] {
             b'{' => Kind::ObjectOpen,
             b'}' => Kind::ObjectClose,
             b'[' => Kind::ArrayOpen,
             b']' => Kind::ArrayClose,
-            b'"' => return self.read_text(),
+            b'"' => return self.read_string(),
             b't' => Kind::True,
             b'f' => Kind::False,
             b'n' => Kind::Null,
@@ -81,10 +77,10 @@ impl<'a> Tokens<'a> {
             Kind::True | Kind::Null => 4,
             Kind::False => 5,
             Kind::Number => {
-                let is_of_number = |byte: &&u8| {
+                let is_number_byte = |byte: &&u8| {
                     byte.is_ascii_digit() || matches!(byte, b'-' | b'+' | b'.' | b'e' | b'E')
                 };
-                self.json[at..].iter().take_while(is_of_number).count()
+                self.json[at..].iter().take_while(is_number_byte).count()
             }
             _ => 1,
         };
@@ -92,7 +88,7 @@ impl<'a> Tokens<'a> {
         Ok(Token { kind, at, raw: self.raw(at), text: Cow::Borrowed("") })
     }
 
-    /// Goes past the next value, whatever it is.
+    /// Skips the next value, including nested ones.
     pub(crate) fn skip_value(&mut self) -> Result<(), String> {
         let mut open = 0_usize;
         loop {
@@ -107,47 +103,48 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    /// A complaint of a token that cannot stand where it stands.
+    /// The error for a token that is not allowed at its position.
     pub(crate) fn unexpected(&self, token: &Token<'_>) -> String {
         self.bad_syntax(token.at, &format!("unexpected token {}", token.raw))
     }
 
-    /// A complaint of what a token says.
-    pub(crate) fn wrong(&self, token: &Token<'_>, reason: &str) -> String {
-        format!("{PREFIX}({}): {reason}", self.place(token.at))
+    /// The error for a token with invalid content.
+    pub(crate) fn invalid(&self, token: &Token<'_>, reason: &str) -> String {
+        format!("{PREFIX}({}): {reason}", self.position(token.at))
     }
 
     fn bad_syntax(&self, at: usize, reason: &str) -> String {
-        format!("{PREFIX}syntax error ({}): {reason}", self.place(at))
+        format!("{PREFIX}syntax error ({}): {reason}", self.position(at))
     }
 
     /// Line and column, both counted from 1.
-    fn place(&self, at: usize) -> String {
+    fn position(&self, at: usize) -> String {
         let before = &self.json[..at];
         let lines = before.iter().filter(|byte| **byte == b'\n').count();
         let line = before.rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
         format!("line {}:{}", lines + 1, String::from_utf8_lossy(line).chars().count() + 1)
     }
 
-    /// Past blanks, and what only separates.
-    fn skip_between(&mut self) {
+    /// Skips whitespace, commas and colons.
+    fn skip_separators(&mut self) {
         let rest = &self.json[self.at..];
-        let is_between = |byte: &&u8| matches!(byte, b' ' | b'\t' | b'\r' | b'\n' | b',' | b':');
-        self.at += rest.iter().take_while(is_between).count();
+        let is_separator = |byte: &&u8| matches!(byte, b' ' | b'\t' | b'\r' | b'\n' | b',' | b':');
+        self.at += rest.iter().take_while(is_separator).count();
     }
 
-    /// What was read since a place that is no text, or a good one.
+    /// The source text from `from` to the current offset. Strings in it must already be validated
+    /// as UTF-8.
     fn raw(&self, from: usize) -> &'a str {
-        std::str::from_utf8(&self.json[from..self.at]).expect("only texts are not ASCII")
+        std::str::from_utf8(&self.json[from..self.at]).expect("the token is valid UTF-8")
     }
 
-    fn read_text(&mut self) -> Result<Token<'a>, String> {
+    fn read_string(&mut self) -> Result<Token<'a>, String> {
         let at = self.at;
         let mut end = at + 1;
         let mut text = Cow::Borrowed("");
         loop {
             let special = self.json[end..].iter().position(|byte| matches!(byte, b'"' | b'\\'));
-            let special = end + special.expect("the text is closed");
+            let special = end + special.expect("the string is terminated");
             let plain = std::str::from_utf8(&self.json[end..special]);
             let plain = plain.map_err(|_| self.bad_syntax(at, "invalid UTF-8 in string"))?;
             if text.is_empty() {
@@ -163,12 +160,13 @@ impl<'a> Tokens<'a> {
             text.to_mut().push(char);
             end = special + length;
         }
-        let behind = self.json[self.at..].trim_ascii_start();
-        let kind = if behind.first() == Some(&b':') { Kind::Name } else { Kind::Text };
+        let rest = self.json[self.at..].trim_ascii_start();
+        let kind = if rest.first() == Some(&b':') { Kind::Name } else { Kind::Text };
         Ok(Token { kind, at, raw: self.raw(at), text })
     }
 
-    /// What stands for the backslash at `at`, and how long that is; the text begins at `text`.
+    /// Decodes the escape sequence at `at`, and returns its character and length. `text` is the
+    /// offset of the string, for errors.
     fn escape(&self, text: usize, at: usize) -> Result<(char, usize), String> {
         let char = match self.json[at + 1] {
             b'b' => '\u{8}',
@@ -177,11 +175,11 @@ impl<'a> Tokens<'a> {
             b'r' => '\r',
             b't' => '\t',
             b'u' => {
-                let first = self.unit(at).expect("the syntax is good");
+                let first = self.code_unit(at).expect("the scanner has validated the escape");
                 if let Some(char) = char::from_u32(u32::from(first)) {
                     return Ok((char, 6));
                 }
-                return match self.unit(at + 6).map(|second| [first, second]) {
+                return match self.code_unit(at + 6).map(|second| [first, second]) {
                     Some(pair) => match char::decode_utf16(pair).next() {
                         Some(Ok(char)) => Ok((char, 12)),
                         _ => Err(self.bad_escape(text, at + 6)),
@@ -194,8 +192,8 @@ impl<'a> Tokens<'a> {
         Ok((char, 2))
     }
 
-    /// The unit of UTF-16 that an escape at a place stands for.
-    fn unit(&self, at: usize) -> Option<u16> {
+    /// Decodes the `\uXXXX` escape at `at` to a UTF-16 code unit.
+    fn code_unit(&self, at: usize) -> Option<u16> {
         let digits = self.json.get(at..at + 6)?.strip_prefix(b"\\u")?;
         u16::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
     }
@@ -216,7 +214,7 @@ mod tests {
     use super::*;
 
     fn texts(json: &str) -> Result<Vec<String>, String> {
-        let mut tokens = Tokens::new(json.as_bytes());
+        let mut tokens = Tokenizer::new(json.as_bytes());
         assert_eq!(tokens.read()?.kind, Kind::ArrayOpen);
         let mut texts = Vec::new();
         while tokens.peek()? != Kind::ArrayClose {
@@ -227,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_are_unescaped() {
+    fn strings_are_unescaped() {
         let json = r#"["a","\"\\\/\b\f\n\r\t","x\u00e9y","\ud83d\ude00!",""]"#;
         let expected = [
             "Text \"a\" a".to_owned(),
@@ -240,24 +238,24 @@ mod tests {
     }
 
     #[test]
-    fn halves_of_characters_are_refused() {
-        let complaint = |code| {
+    fn unpaired_surrogates_and_invalid_utf8_are_rejected() {
+        let error = |code| {
             Err(format!("proto: syntax error (line 2:2): invalid escape code {code} in string"))
         };
-        assert_eq!(texts("[\n \"a\\ud83dxxxxxx\"]"), complaint("\"xxxxxx\""));
-        assert_eq!(texts("[\n \"a\\ude00\\ud83d\"]"), complaint(r#""\\ud83d""#));
+        assert_eq!(texts("[\n \"a\\ud83dxxxxxx\"]"), error("\"xxxxxx\""));
+        assert_eq!(texts("[\n \"a\\ude00\\ud83d\"]"), error(r#""\\ud83d""#));
         assert_eq!(texts("[\"\\ud83d\"]"), Err("proto: unexpected EOF".to_owned()));
-        let mut tokens = Tokens::new(b"\"a\xff\"");
-        let complaint = "proto: syntax error (line 1:1): invalid UTF-8 in string";
-        assert_eq!(tokens.peek(), Err(complaint.to_owned()));
+        let mut tokens = Tokenizer::new(b"\"a\xff\"");
+        let error = "proto: syntax error (line 1:1): invalid UTF-8 in string";
+        assert_eq!(tokens.peek(), Err(error.to_owned()));
     }
 
     #[test]
-    fn values_are_skipped_whole() {
-        let mut tokens = Tokens::new(b"{\"a\" : {\"b\":[1,[],{}]} , \"c\":-1.5e3}");
+    fn nested_values_are_skipped() {
+        let mut tokens = Tokenizer::new(b"{\"a\" : {\"b\":[1,[],{}]} , \"c\":-1.5e3}");
         tokens.read().expect("open");
         tokens.read().expect("a");
-        tokens.skip_value().expect("good");
+        tokens.skip_value().expect("valid input");
         let name = tokens.read().expect("c");
         assert_eq!((name.kind, &*name.text), (Kind::Name, "c"));
         assert_eq!(tokens.read().expect("a number").raw, "-1.5e3");

@@ -1,9 +1,9 @@
-//! Protobuf becomes JSON, as etcd's gateway writes it: original names, 64-bit numbers as text, and
-//! nothing of what is not set.
+//! Transcodes protobuf to JSON like etcd's gateway: with the original field names, 64-bit numbers
+//! as strings, and without unset fields.
 //!
-//! What is read comes from this member, which writes each field once, and a list's elements one
-//! behind the other. It may be as deep as txns in txns are; the libraries for this stop at a
-//! hundred messages in each other.
+//! The input comes from this member, which encodes each field once and the elements of a list
+//! consecutively. Messages may nest as deeply as transactions do, whereas existing libraries stop
+//! at a depth of 100.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::{Buf, Bytes};
@@ -11,10 +11,10 @@ use etcd_nesting::with_room;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
-/// For how many messages in each other there is room on a stack before the next one is looked for.
+/// The nesting depth for which stack space is reserved before each nested message.
 const LEVELS: usize = 8;
 
-/// Appends a message of the wire to a text.
+/// Appends an encoded protobuf message to `text` as JSON.
 pub(crate) fn print(
     message: &MessageDescriptor,
     mut wire: Bytes,
@@ -24,10 +24,10 @@ pub(crate) fn print(
     let mut list: Option<FieldDescriptor> = None;
     let mut is_first = true;
     while wire.has_remaining() {
-        let (number, wire_type) = decode_key(&mut wire).map_err(unreadable)?;
+        let (number, wire_type) = decode_key(&mut wire).map_err(decode_error)?;
         let Some(field) = message.get_field(number) else {
             let context = DecodeContext::default();
-            skip_field(wire_type, number, &mut wire, context).map_err(unreadable)?;
+            skip_field(wire_type, number, &mut wire, context).map_err(decode_error)?;
             continue;
         };
         let continues = list.as_ref().is_some_and(|open| open.number() == number);
@@ -40,7 +40,7 @@ pub(crate) fn print(
             if !std::mem::take(&mut is_first) {
                 text.push(b',');
             }
-            print_text(field.name(), text);
+            print_string(field.name(), text);
             text.push(b':');
             if field.is_list() {
                 text.push(b'[');
@@ -62,14 +62,14 @@ fn print_value(
     wire: &mut Bytes,
     text: &mut Vec<u8>,
 ) -> Result<(), String> {
-    let number = decode_varint(wire).map_err(unreadable)?;
+    let number = decode_varint(wire).map_err(decode_error)?;
     if wire_type == WireType::Varint {
         print_number(&field.kind(), number, text);
         return Ok(());
     }
     let length = usize::try_from(number).ok().filter(|length| *length <= wire.len());
     let Some(length) = length.filter(|_| wire_type == WireType::LengthDelimited) else {
-        return Err(unreadable("a field ends behind its message"));
+        return Err(decode_error("a field extends past the end of its message"));
     };
     let value = wire.split_to(length);
     match field.kind() {
@@ -79,36 +79,36 @@ fn print_value(
             text.extend_from_slice(BASE64_STANDARD.encode(&value).as_bytes());
             text.push(b'"');
         }
-        _ => print_text(&String::from_utf8_lossy(&value), text),
+        _ => print_string(&String::from_utf8_lossy(&value), text),
     }
     Ok(())
 }
 
 fn print_number(kind: &Kind, number: u64, text: &mut Vec<u8>) {
-    let shown = match kind {
+    let formatted = match kind {
         Kind::Bool => (number != 0).to_string(),
         Kind::Int64 => format!("\"{}\"", number.cast_signed()),
         Kind::Uint64 => format!("\"{number}\""),
-        // The wire has small negative numbers as large ones.
+        // Negative 32-bit numbers are sign-extended to 64 bits on the wire.
         Kind::Enum(names) => {
             let number = number as i32;
             return match names.get_value(number) {
-                Some(value) => print_text(value.name(), text),
+                Some(value) => print_string(value.name(), text),
                 None => text.extend_from_slice(number.to_string().as_bytes()),
             };
         }
         Kind::Int32 => (number as i32).to_string(),
         _ => number.to_string(),
     };
-    text.extend_from_slice(shown.as_bytes());
+    text.extend_from_slice(formatted.as_bytes());
 }
 
-fn print_text(value: &str, text: &mut Vec<u8>) {
-    serde_json::to_writer(text, value).expect("text is JSON, and there is room for it");
+fn print_string(value: &str, text: &mut Vec<u8>) {
+    serde_json::to_writer(text, value).expect("writing a string to a Vec cannot fail");
 }
 
-fn unreadable(reason: impl std::fmt::Display) -> String {
-    format!("cannot read an answer: {reason}")
+fn decode_error(reason: impl std::fmt::Display) -> String {
+    format!("cannot decode a response: {reason}")
 }
 
 #[cfg(test)]
@@ -124,9 +124,9 @@ mod tests {
     use crate::descriptors::message;
 
     #[track_caller]
-    fn check(name: &str, answer: &impl Message, expected: &str) {
+    fn check(name: &str, response: &impl Message, expected: &str) {
         let mut text = Vec::new();
-        print(&message(name), answer.encode_to_vec().into(), &mut text).expect("printed");
+        print(&message(name), response.encode_to_vec().into(), &mut text).expect("printed");
         assert_eq!(String::from_utf8(text).expect("UTF-8"), expected);
     }
 
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_may_stand_in_messages_as_deep_as_they_like() {
+    fn deeply_nested_messages_are_printed() {
         // In TxnResponse responses are field 3, in ResponseOp a TxnResponse is field 4.
         let mut wire = Vec::new();
         for level in 0..4_000 {
@@ -182,11 +182,11 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_message_is_not_shown() {
+    fn a_malformed_message_is_an_error() {
         let txn = message("etcdserverpb.TxnResponse");
         for wire in [&b"\x1a\x05a"[..], b"\x1a", b"\x1d\x00", b"\x0f"] {
             let printed = print(&txn, Bytes::from_static(wire), &mut Vec::new());
-            assert!(printed.expect_err("no message").starts_with("cannot read an answer: "));
+            assert!(printed.expect_err("no message").starts_with("cannot decode a response: "));
         }
     }
 }

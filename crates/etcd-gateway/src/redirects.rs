@@ -1,4 +1,4 @@
-//! Paths as Go's multiplexer has them: whoever asks for another is sent to the one that it means.
+//! Redirects requests to the canonical form of their path, like Go's `ServeMux`.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
@@ -8,12 +8,12 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use http::{HeaderValue, Method, StatusCode, Uri, header};
 
-/// Other signs are written in hexadecimal in a path.
-const PLAIN: &[u8] = b"-_.~$&+,/:;=@";
+/// The punctuation that is not percent-encoded in a path.
+const UNESCAPED: &[u8] = b"-_.~$&+,/:;=@";
 
-/// Comes before every path: one with doubled slashes or with dots is written without them.
-pub(crate) async fn check(request: Request, next: Next) -> Response {
-    let path = by_its_new_name(request.uri().path());
+/// Middleware that redirects a path with repeated slashes or dot segments to its clean form.
+pub(crate) async fn redirect_to_clean(request: Request, next: Next) -> Response {
+    let path = replace_v3beta(request.uri().path());
     let clean = clean(&path);
     match clean == path || request.method() == Method::CONNECT {
         true => next.run(request).await,
@@ -21,35 +21,35 @@ pub(crate) async fn check(request: Request, next: Next) -> Response {
     }
 }
 
-/// The gateway's paths had another name once.
-fn by_its_new_name(path: &str) -> Cow<'_, str> {
+/// Replaces the gateway's old prefix `/v3beta/` with `/v3/`.
+fn replace_v3beta(path: &str) -> Cow<'_, str> {
     match path.strip_prefix("/v3beta/") {
         Some(rest) => format!("/v3/{rest}").into(),
         None => path.into(),
     }
 }
 
-/// Sends whoever asks for a folder by a name without a slash to the one with it.
-pub(crate) async fn to_folder(method: Method, uri: Uri) -> Response {
+/// Redirects to the same path with a trailing slash.
+pub(crate) async fn add_trailing_slash(method: Method, uri: Uri) -> Response {
     redirect(&method, &format!("{}/", uri.path()), uri.query())
 }
 
-/// The shortest path that leads to the same place. A slash at the end stays.
+/// Returns the shortest equivalent path. A trailing slash is kept.
 fn clean(path: &str) -> String {
-    let mut names: Vec<&str> = Vec::new();
-    for name in path.split('/') {
-        match name {
+    let mut segments: Vec<&str> = Vec::new();
+    for segment in path.split('/') {
+        match segment {
             "" | "." => {}
             ".." => {
-                names.pop();
+                segments.pop();
             }
-            name => names.push(name),
+            segment => segments.push(segment),
         }
     }
     let mut clean = String::with_capacity(path.len() + 1);
-    for name in names {
+    for segment in segments {
         clean.push('/');
-        clean.push_str(name);
+        clean.push_str(segment);
     }
     if clean.is_empty() || path.ends_with('/') {
         clean.push('/');
@@ -57,15 +57,18 @@ fn clean(path: &str) -> String {
     clean
 }
 
-/// Go's answer, with a page for whoever looks at it.
+/// Builds the same redirect as Go, with an HTML body for GET requests.
 fn redirect(method: &Method, path: &str, query: Option<&str>) -> Response {
     let status = StatusCode::TEMPORARY_REDIRECT;
     let query = query.filter(|query| !query.is_empty());
     let query = query.map(|query| format!("?{query}")).unwrap_or_default();
-    let place = escape(path, |byte| byte.is_ascii_alphanumeric() || PLAIN.contains(&byte)) + &query;
-    let place = escape(&place, |byte| byte.is_ascii());
+    let location =
+        escape(path, |byte| byte.is_ascii_alphanumeric() || UNESCAPED.contains(&byte)) + &query;
+    let location = escape(&location, |byte| byte.is_ascii());
     let mut response = match *method {
-        Method::GET => format!("<a href=\"{}\">Temporary Redirect</a>.\n\n", in_html(&place)),
+        Method::GET => {
+            format!("<a href=\"{}\">Temporary Redirect</a>.\n\n", escape_html(&location))
+        }
         _ => String::new(),
     }
     .into_response();
@@ -76,8 +79,8 @@ fn redirect(method: &Method, path: &str, query: Option<&str>) -> Response {
         let html = HeaderValue::from_static("text/html; charset=utf-8");
         headers.insert(header::CONTENT_TYPE, html);
     }
-    let place = HeaderValue::try_from(place).expect("a request's line has only visible signs");
-    headers.insert(header::LOCATION, place);
+    let location = HeaderValue::try_from(location).expect("the location is visible ASCII");
+    headers.insert(header::LOCATION, location);
     response
 }
 
@@ -88,13 +91,13 @@ fn escape(text: &str, is_plain: impl Fn(u8) -> bool) -> String {
             escaped.push(char::from(byte));
         } else {
             let written = write!(escaped, "%{byte:02X}");
-            written.expect("a string takes everything");
+            written.expect("writing to a String cannot fail");
         }
     }
     escaped
 }
 
-fn in_html(text: &str) -> String {
+fn escape_html(text: &str) -> String {
     let escaped = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
     escaped.replace('"', "&#34;").replace('\'', "&#39;")
 }
@@ -104,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_clean_path_has_no_empty_names_and_no_dots() {
+    fn a_clean_path_has_no_empty_or_dot_segments() {
         for path in ["/", "/v3/kv/range", "/v3/", "/a/.b/c..", "/v3/%2e"] {
             assert_eq!(clean(path), path);
         }
@@ -122,14 +125,14 @@ mod tests {
     }
 
     #[test]
-    fn the_place_is_written_as_go_writes_it() {
-        let place = |path, query| {
+    fn the_location_is_escaped_as_in_go() {
+        let location = |path, query| {
             let response = redirect(&Method::POST, path, query);
-            let place = response.headers()[header::LOCATION].to_str().expect("visible");
-            place.to_owned()
+            let location = response.headers()[header::LOCATION].to_str().expect("visible");
+            location.to_owned()
         };
-        assert_eq!(place("/v3/kv", None), "/v3/kv");
-        assert_eq!(place("/v3/kv", Some("a=%20&b=<")), "/v3/kv?a=%20&b=<");
-        assert_eq!(place("/v3/a%20b!", Some("")), "/v3/a%2520b%21");
+        assert_eq!(location("/v3/kv", None), "/v3/kv");
+        assert_eq!(location("/v3/kv", Some("a=%20&b=<")), "/v3/kv?a=%20&b=<");
+        assert_eq!(location("/v3/a%20b!", Some("")), "/v3/a%2520b%21");
     }
 }

@@ -1,6 +1,6 @@
-//! Whole numbers as JSON may write them: also `1.0`, `12e3` and `"12"`.
+//! Parses integers in every notation of protobuf JSON, including `1.0`, `12e3` and `"12"`.
 
-/// A number of JSON at the beginning of a text, if one stands there and a delimiter behind it.
+/// Returns the JSON number at the start of `text`, if a delimiter or the end follows it.
 pub(crate) fn leading(text: &str) -> Option<&str> {
     let bytes = text.as_bytes();
     let digits = |from: usize| bytes[from..].iter().take_while(|b| b.is_ascii_digit()).count();
@@ -26,9 +26,9 @@ pub(crate) fn leading(text: &str) -> Option<&str> {
     is_delimited.then(|| &text[..end])
 }
 
-/// The digits of a number of JSON if it is whole, whatever its notation.
-pub(crate) fn whole(number: &str) -> Option<String> {
-    /// The largest number of 64 bits has as many.
+/// Converts a JSON number to plain decimal digits; `None` if it is not an integer or is too long.
+pub(crate) fn integer_digits(number: &str) -> Option<String> {
+    /// The number of digits of `u64::MAX`.
     const MAX_DIGITS: i64 = 20;
     let (sign, rest) = match number.strip_prefix('-') {
         Some(rest) => ("-", rest),
@@ -46,8 +46,8 @@ pub(crate) fn whole(number: &str) -> Option<String> {
     if exponent < 0 {
         let end = usize::try_from(size + i64::from(exponent)).ok()?;
         let (kept, dropped) = integer.split_at(end);
-        let is_whole = fraction.is_empty() && dropped.bytes().all(|digit| digit == b'0');
-        return is_whole.then(|| format!("{sign}{kept}"));
+        let is_integer = fraction.is_empty() && dropped.bytes().all(|digit| digit == b'0');
+        return is_integer.then(|| format!("{sign}{kept}"));
     }
     let zeros = usize::try_from(exponent).ok()?.checked_sub(fraction.len())?;
     let is_possible = size + i64::from(exponent) <= MAX_DIGITS;
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whole_numbers_have_many_notations() {
+    fn integers_have_many_notations() {
         for (number, expected) in [
             ("0", "0"),
             ("-0", "0"),
@@ -74,10 +74,10 @@ mod tests {
             ("0.05e2", "05"),
             ("18446744073709551615", "18446744073709551615"),
         ] {
-            assert_eq!(whole(number).as_deref(), Some(expected), "{number}");
+            assert_eq!(integer_digits(number).as_deref(), Some(expected), "{number}");
         }
         for number in ["1.5", "12e-1", "1e-5", "1e99999999999", "1e25", "1e+"] {
-            assert_eq!(whole(number), None, "{number}");
+            assert_eq!(integer_digits(number), None, "{number}");
         }
     }
 

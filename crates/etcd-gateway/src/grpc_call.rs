@@ -1,4 +1,4 @@
-//! A call of gRPC inside this process, and its answer.
+//! An in-process gRPC call and its response.
 
 use std::convert::Infallible;
 use std::future::Future;
@@ -14,61 +14,66 @@ use tonic::{Code, Status};
 use tower::ServiceExt;
 use tower::util::BoxCloneSyncService;
 
+use crate::gateway_error::GatewayError;
 use crate::metadata::Metadata;
-use crate::refusal::Refusal;
 
-/// The member's services of gRPC.
+/// The member's gRPC services.
 pub(crate) type Services = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
 
 /// The response of a gRPC call, whose messages are read one after the other.
 pub(crate) struct CallResponse {
-    /// Its metadata.
+    /// The response metadata.
     pub(crate) headers: HeaderMap,
     body: Body,
     messages: MessageReader,
-    /// How the call ended, when that came without a body.
-    ended: Option<Result<(), Refusal>>,
+    /// The final status, if the call ended without a body.
+    ended: Option<Result<(), GatewayError>>,
     deadline: Option<Instant>,
 }
 
-/// What comes next in an answer.
+/// The next item of a response stream.
 #[derive(Debug)]
 pub(crate) enum Next {
     Message(Bytes),
-    /// No more.
-    End(Result<(), Refusal>),
+    /// The stream has ended with this status.
+    End(Result<(), GatewayError>),
 }
 
-/// Calls the method at `path`, whose messages are in `body`. The error is that there is no time for
-/// it.
+/// Calls the method at `path` with the framed messages in `body`. Fails if the timeout has already
+/// expired.
 pub(crate) async fn call(
     services: Services,
     path: &'static str,
     metadata: Metadata,
     body: Body,
-) -> Result<CallResponse, Refusal> {
-    let mut request = Request::post(path).body(body).expect("the paths of methods are good");
+) -> Result<CallResponse, GatewayError> {
+    let mut request = Request::post(path).body(body).expect("gRPC paths are valid URIs");
     let headers = request.headers_mut();
     *headers = metadata.headers;
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
     headers.insert(header::TE, HeaderValue::from_static("trailers"));
     let mut deadline = None;
     if let Some(timeout) = metadata.timeout {
-        if timeout.limit.is_zero() {
-            return Err(Refusal::too_late());
+        if timeout.duration.is_zero() {
+            return Err(GatewayError::deadline_exceeded());
         }
-        deadline = Instant::now().checked_add(timeout.limit);
+        deadline = Instant::now().checked_add(timeout.duration);
         headers.insert(GRPC_TIMEOUT, timeout.text);
     }
-    let response = in_time(deadline, services.oneshot(request)).await;
+    let response = with_deadline(deadline, services.oneshot(request)).await;
     let (head, body) = match response {
         Ok(response) => response.expect("it cannot fail").into_parts(),
-        Err(too_late) => {
+        Err(deadline_exceeded) => {
             let (head, body) = Response::new(Body::empty()).into_parts();
-            return Ok(CallResponse::new(head.headers, body, Some(Err(too_late)), deadline));
+            return Ok(CallResponse::new(
+                head.headers,
+                body,
+                Some(Err(deadline_exceeded)),
+                deadline,
+            ));
         }
     };
-    let ended = ending(&head.headers);
+    let ended = final_status(&head.headers);
     Ok(CallResponse::new(head.headers, body, ended, deadline))
 }
 
@@ -76,7 +81,7 @@ impl CallResponse {
     fn new(
         headers: HeaderMap,
         body: Body,
-        ended: Option<Result<(), Refusal>>,
+        ended: Option<Result<(), GatewayError>>,
         deadline: Option<Instant>,
     ) -> CallResponse {
         CallResponse { headers, body, messages: MessageReader::default(), ended, deadline }
@@ -91,37 +96,39 @@ impl CallResponse {
             if let Some(message) = self.messages.next_message() {
                 return Next::Message(message);
             }
-            let frame = match in_time(self.deadline, self.body.frame()).await {
+            let frame = match with_deadline(self.deadline, self.body.frame()).await {
                 Ok(frame) => frame,
-                Err(too_late) => return Next::End(Err(too_late)),
+                Err(deadline_exceeded) => return Next::End(Err(deadline_exceeded)),
             };
             let Some(Ok(frame)) = frame else {
                 let text = "server closed the stream without sending trailers";
-                return Next::End(Err(Refusal::new(Code::Internal, text)));
+                return Next::End(Err(GatewayError::new(Code::Internal, text)));
             };
             match frame.into_data() {
                 Ok(data) => self.messages.push(data),
                 Err(frame) => {
                     let trailers = frame.into_trailers().unwrap_or_default();
-                    return Next::End(ending(&trailers).unwrap_or(Ok(())));
+                    return Next::End(final_status(&trailers).unwrap_or(Ok(())));
                 }
             }
         }
     }
 }
 
-/// How a call ended, if headers tell it.
-fn ending(headers: &HeaderMap) -> Option<Result<(), Refusal>> {
+/// Reads `grpc-status` from headers or trailers; `None` if it is absent.
+fn final_status(headers: &HeaderMap) -> Option<Result<(), GatewayError>> {
     let status = Status::from_header_map(headers)?;
     Some(if status.code() == Code::Ok { Ok(()) } else { Err(status.into()) })
 }
 
-async fn in_time<T>(
+async fn with_deadline<T>(
     deadline: Option<Instant>,
     work: impl Future<Output = T>,
-) -> Result<T, Refusal> {
+) -> Result<T, GatewayError> {
     match deadline {
         None => Ok(work.await),
-        Some(deadline) => timeout_at(deadline, work).await.map_err(|_| Refusal::too_late()),
+        Some(deadline) => {
+            timeout_at(deadline, work).await.map_err(|_| GatewayError::deadline_exceeded())
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! What JSON says in protobuf, and what is said of JSON that says nothing.
+//! Tests of transcoding JSON to protobuf, and of the errors for invalid input.
 
 use etcd_proto::etcdserverpb::compare::TargetUnion;
 use etcd_proto::etcdserverpb::request_op::Request;
@@ -8,12 +8,12 @@ use etcd_proto::etcdserverpb::{
 use prost::Message;
 
 use crate::descriptors::message;
-use crate::scanner::{Scanner, Verdict};
-use crate::transcription::transcribe;
+use crate::json_scanner::{ScanResult, Scanner};
+use crate::json_to_proto::transcode;
 
 #[track_caller]
 fn check<T: Message + Default + PartialEq + std::fmt::Debug>(name: &str, json: &str, expected: T) {
-    let wire = transcribe(&message(name), json.as_bytes()).expect(json);
+    let wire = transcode(&message(name), json.as_bytes()).expect(json);
     assert_eq!(T::decode(&wire[..]).expect("a message"), expected, "{json}");
 }
 
@@ -23,9 +23,9 @@ fn check_range(json: &str, expected: RangeRequest) {
 }
 
 #[track_caller]
-fn refuse(json: &str, complaint: &str) {
-    let wire = transcribe(&message("etcdserverpb.RangeRequest"), json.as_bytes());
-    assert_eq!(wire.expect_err(json), format!("proto: {complaint}"), "{json}");
+fn check_error(json: &str, error: &str) {
+    let wire = transcode(&message("etcdserverpb.RangeRequest"), json.as_bytes());
+    assert_eq!(wire.expect_err(json), format!("proto: {error}"), "{json}");
 }
 
 fn key(key: &'static [u8]) -> RangeRequest {
@@ -33,7 +33,7 @@ fn key(key: &'static [u8]) -> RangeRequest {
 }
 
 #[test]
-fn both_names_of_a_field_are_good_and_unknown_ones_are_not_heard() {
+fn both_names_of_a_field_are_accepted_and_unknown_fields_are_ignored() {
     let range = RangeRequest { range_end: "b".into(), limit: 5, ..key(b"a") };
     check_range("{\"key\":\"YQ==\",\"range_end\":\"Yg==\",\"limit\":5}", range.clone());
     let json = "{\"x\":[{\"key\":1}],\"key\":\"YQ==\",\"rangeEnd\":\"Yg==\",\"limit\":\"5\"}";
@@ -73,13 +73,13 @@ fn enums_are_names_or_numbers() {
 }
 
 #[test]
-fn null_is_nothing() {
+fn null_leaves_a_field_unset() {
     check_range("{\"key\":null,\"limit\":null,\"serializable\":null}", RangeRequest::default());
     check("etcdserverpb.TxnRequest", "{\"compare\":null}", TxnRequest::default());
 }
 
 #[test]
-fn messages_stand_in_messages() {
+fn nested_messages_are_transcoded() {
     let json = "{\"compare\":[{\"target\":\"VERSION\",\"key\":\"YQ==\",\"version\":\"0\"}],\
                 \"success\":[{\"request_put\":{\"key\":\"YQ==\",\"value\":\"Yg==\"}},\
                 {\"requestRange\":{}}]}";
@@ -100,73 +100,77 @@ fn messages_stand_in_messages() {
 }
 
 #[test]
-fn what_does_not_suit_is_complained_of_as_go_does() {
-    refuse("null", "syntax error (line 1:1): unexpected token null");
-    refuse("[]", "syntax error (line 1:1): unexpected token [");
-    refuse("{\"key\":5}", "(line 1:8): invalid value for bytes field key: 5");
-    refuse("{\"key\":\"a\"}", "(line 1:8): invalid value for bytes field key: \"a\"");
-    refuse("{\"key\":{}}", "(line 1:8): invalid value for bytes field key: {");
-    refuse("{\n \"range_end\":[]}", "(line 2:14): invalid value for bytes field rangeEnd: [");
-    refuse("{\"limit\":\"x\"}", "(line 1:10): invalid value for int64 field limit: \"x\"");
-    refuse("{\"limit\":1.5}", "(line 1:10): invalid value for int64 field limit: 1.5");
-    refuse(
+fn errors_for_invalid_values_match_go() {
+    check_error("null", "syntax error (line 1:1): unexpected token null");
+    check_error("[]", "syntax error (line 1:1): unexpected token [");
+    check_error("{\"key\":5}", "(line 1:8): invalid value for bytes field key: 5");
+    check_error("{\"key\":\"a\"}", "(line 1:8): invalid value for bytes field key: \"a\"");
+    check_error("{\"key\":{}}", "(line 1:8): invalid value for bytes field key: {");
+    check_error("{\n \"range_end\":[]}", "(line 2:14): invalid value for bytes field rangeEnd: [");
+    check_error("{\"limit\":\"x\"}", "(line 1:10): invalid value for int64 field limit: \"x\"");
+    check_error("{\"limit\":1.5}", "(line 1:10): invalid value for int64 field limit: 1.5");
+    check_error(
         "{\"serializable\":\"true\"}",
         "(line 1:17): invalid value for bool field serializable: \"true\"",
     );
-    refuse("{\"sort_order\":true}", "(line 1:15): invalid value for enum field sortOrder: true");
-    refuse("{\"key\":\"\",\"key\":\"\"}", "(line 1:11): duplicate field \"key\"");
-    refuse("{\"rangeEnd\":\"\",\"range_end\":\"\"}", "(line 1:16): duplicate field \"range_end\"");
-    let wire = transcribe(
-        &message("etcdserverpb.RequestOp"),
-        b"{\"request_put\":{},\"request_range\":{}}",
+    check_error(
+        "{\"sort_order\":true}",
+        "(line 1:15): invalid value for enum field sortOrder: true",
     );
-    let complaint = "proto: (line 1:19): error parsing \"request_range\", oneof \
+    check_error("{\"key\":\"\",\"key\":\"\"}", "(line 1:11): duplicate field \"key\"");
+    check_error(
+        "{\"rangeEnd\":\"\",\"range_end\":\"\"}",
+        "(line 1:16): duplicate field \"range_end\"",
+    );
+    let wire =
+        transcode(&message("etcdserverpb.RequestOp"), b"{\"request_put\":{},\"request_range\":{}}");
+    let error = "proto: (line 1:19): error parsing \"request_range\", oneof \
                      etcdserverpb.RequestOp.request is already set";
-    assert_eq!(wire, Err(complaint.to_owned()));
+    assert_eq!(wire, Err(error.to_owned()));
 }
 
-/// Bytes that nobody chose, with much that JSON likes among them.
+/// Pseudo-random bytes, biased towards JSON punctuation and field names.
 fn noise(seed: u64) -> impl Iterator<Item = u8> {
-    const SIGNS: &[u8] = b"{}[]\",:\\u0123e+-.tfn \n";
+    const PUNCTUATION: &[u8] = b"{}[]\",:\\u0123e+-.tfn \n";
     const NAMES: &[u8] = b"keyvaluerange_endlimit";
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     std::iter::repeat_with(move || {
         state ^= state << 13;
         state ^= state >> 7;
         state ^= state << 17;
-        let choice = usize::from((state >> 8) as u8);
+        let query = usize::from((state >> 8) as u8);
         match state % 3 {
-            0 => SIGNS[choice % SIGNS.len()],
+            0 => PUNCTUATION[query % PUNCTUATION.len()],
             1 => (state >> 8) as u8,
-            _ => NAMES[choice % NAMES.len()],
+            _ => NAMES[query % NAMES.len()],
         }
     })
 }
 
-/// Scans and, if the syntax is good, transcribes.
+/// Scans the input, and transcodes it if the syntax is valid.
 fn read(json: &[u8]) {
     let mut scanner = Scanner::new();
     for (at, byte) in json.iter().enumerate() {
         match scanner.step(*byte) {
-            Ok(Verdict::Inside) => {}
-            Ok(Verdict::Last) => {
+            Ok(ScanResult::Inside) => {}
+            Ok(ScanResult::Last) => {
                 let json = json[..=at].trim_ascii_start();
-                let _ = transcribe(&message("etcdserverpb.TxnRequest"), json);
+                let _ = transcode(&message("etcdserverpb.TxnRequest"), json);
                 return;
             }
-            Ok(Verdict::Ended) | Err(_) => return,
+            Ok(ScanResult::Ended) | Err(_) => return,
         }
     }
 }
 
 #[test]
-fn nothing_that_can_be_said_is_too_much() {
-    let good = b"{\"compare\":[{\"version\":\"1\",\"key\":\"YQ\"}],\"success\":[{\"request_put\":\
+fn random_input_does_not_panic() {
+    let valid = b"{\"compare\":[{\"version\":\"1\",\"key\":\"YQ\"}],\"success\":[{\"request_put\":\
                  {\"key\":\"\\u0041\\ud83d\\ude00\",\"lease\":-1.0e2}}],\"x\":[{},null,true]}";
     for seed in 0..2000 {
         let noise: Vec<u8> = noise(seed).take(64).collect();
         read(&noise);
-        let mut mutated = good.to_vec();
+        let mut mutated = valid.to_vec();
         for change in noise.chunks(4).take(1 + seed as usize % 4) {
             let at = usize::from(change[0]) * 7 % mutated.len();
             mutated[at] = change[1];

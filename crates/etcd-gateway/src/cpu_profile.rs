@@ -1,4 +1,4 @@
-//! Where the process spends its CPU time, in the format of `go tool pprof`.
+//! CPU profiles in the format of `go tool pprof`.
 
 use std::collections::HashMap;
 use std::io::Write;
@@ -9,23 +9,23 @@ use flate2::write::GzEncoder;
 use pprof::{ProfilerGuardBuilder, Report};
 use prost::Message;
 
-/// How often a running thread is looked at, in a second of its time (Go: 100, which beats with
-/// whatever else happens a hundred times a second).
+/// Samples per second of CPU time. Go uses 100, which can run in lockstep with other work at 100
+/// Hz.
 const FREQUENCY: i32 = 99;
-/// How long it is looked at where nothing is said (Go: 30 s).
+/// The default duration of a profile (Go: 30 s).
 const DEFAULT_SECONDS: u64 = 30;
-/// Libraries in which a stack may not be walked.
-const NOT_IN: &[&str] = &["libc", "libgcc", "pthread", "vdso"];
+/// Libraries in which stack unwinding is not safe.
+const BLOCKLIST: &[&str] = &["libc", "libgcc", "pthread", "vdso"];
 
-/// Samples the process for some seconds. The answer is compressed.
+/// Samples the process for `seconds`, and returns the gzipped profile.
 ///
 /// # Errors
-/// Somebody else is sampling, or the system does not let it.
-pub(crate) async fn of_cpu(seconds: Option<u64>) -> Result<Vec<u8>, String> {
-    let guard = ProfilerGuardBuilder::default().frequency(FREQUENCY).blocklist(NOT_IN).build();
+/// Another profile is running, or the system does not allow sampling.
+pub(crate) async fn collect(seconds: Option<u64>) -> Result<Vec<u8>, String> {
+    let guard = ProfilerGuardBuilder::default().frequency(FREQUENCY).blocklist(BLOCKLIST).build();
     let guard = guard.map_err(|error| error.to_string())?;
     tokio::time::sleep(Duration::from_secs(seconds.unwrap_or(DEFAULT_SECONDS))).await;
-    // Finding the names of functions reads the program's file.
+    // This blocks, because symbolization reads the executable.
     let build = move || {
         let report = guard.report().build().map_err(|error| error.to_string())?;
         drop(guard);
@@ -107,10 +107,10 @@ struct Function {
     filename: i64,
 }
 
-/// Gives every text, function and place one number.
+/// Builds a profile, interning strings, functions and locations.
 struct Builder {
     profile: Profile,
-    texts: HashMap<String, i64>,
+    strings: HashMap<String, i64>,
     functions: HashMap<(i64, i64), u64>,
     locations: HashMap<(u64, i64), u64>,
 }
@@ -119,12 +119,12 @@ impl Builder {
     fn profile(report: &Report) -> Profile {
         let mut builder = Builder {
             profile: Profile::default(),
-            texts: HashMap::new(),
+            strings: HashMap::new(),
             functions: HashMap::new(),
             locations: HashMap::new(),
         };
-        // The first text is the empty one.
-        builder.text("");
+        // The format requires the empty string at index 0.
+        builder.intern("");
         let samples = builder.value_type("samples", "count");
         let cpu = builder.value_type("cpu", "nanoseconds");
         let period = 1_000_000_000 / i64::from(report.timing.frequency.max(1));
@@ -150,15 +150,15 @@ impl Builder {
     }
 
     fn value_type(&mut self, kind: &str, unit: &str) -> ValueType {
-        ValueType { kind: self.text(kind), unit: self.text(unit) }
+        ValueType { kind: self.intern(kind), unit: self.intern(unit) }
     }
 
-    fn text(&mut self, text: &str) -> i64 {
-        if let Some(number) = self.texts.get(text) {
+    fn intern(&mut self, text: &str) -> i64 {
+        if let Some(number) = self.strings.get(text) {
             return *number;
         }
-        let number = i64::try_from(self.texts.len()).expect("memory holds fewer texts");
-        self.texts.insert(text.to_owned(), number);
+        let number = i64::try_from(self.strings.len()).expect("the number of strings fits an i64");
+        self.strings.insert(text.to_owned(), number);
         self.profile.string_table.push(text.to_owned());
         number
     }
@@ -174,7 +174,7 @@ impl Builder {
     }
 
     fn function(&mut self, name: &str, file: &str) -> u64 {
-        let (name, filename) = (self.text(name), self.text(file));
+        let (name, filename) = (self.intern(name), self.intern(file));
         let next = self.functions.len() as u64 + 1;
         *self.functions.entry((name, filename)).or_insert_with(|| {
             let function = Function { id: next, name, system_name: name, filename };
@@ -193,14 +193,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_named_again_has_its_number() {
+    fn strings_functions_and_locations_are_interned() {
         let mut builder = Builder {
             profile: Profile::default(),
-            texts: HashMap::new(),
+            strings: HashMap::new(),
             functions: HashMap::new(),
             locations: HashMap::new(),
         };
-        assert_eq!((builder.text(""), builder.text("a"), builder.text("a")), (0, 1, 1));
+        assert_eq!((builder.intern(""), builder.intern("a"), builder.intern("a")), (0, 1, 1));
         assert_eq!(builder.location("f", "file", 3), 1);
         assert_eq!(builder.location("f", "file", 4), 2);
         assert_eq!(builder.location("f", "file", 3), 1);

@@ -1,5 +1,5 @@
-//! JSON becomes protobuf, as the message's descriptor says; complaints are in the words of Go's
-//! protobuf library.
+//! Transcodes JSON to protobuf using the message descriptor. Errors have the messages of Go's
+//! `protojson`.
 
 use base64::Engine;
 use base64::alphabet;
@@ -7,29 +7,29 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use prost::encoding::{WireType, encode_key, encode_varint};
 use prost_reflect::{EnumDescriptor, FieldDescriptor, Kind as FieldKind, MessageDescriptor};
 
-use crate::numeral;
-use crate::tokens::{Kind, Token, Tokens};
+use crate::json_number;
+use crate::json_tokenizer::{Kind, Token, Tokenizer};
 
-/// Go's library takes bits behind the last whole byte, whatever they are.
+/// Go's base64 decoder ignores trailing bits.
 const LAX: GeneralPurposeConfig = GeneralPurposeConfig::new().with_decode_allow_trailing_bits(true);
 const PADDED: GeneralPurposeConfig =
     LAX.with_decode_padding_mode(DecodePaddingMode::RequireCanonical);
-const BARE: GeneralPurposeConfig = LAX.with_decode_padding_mode(DecodePaddingMode::RequireNone);
-/// What encodes bytes, by whether it is for URLs and whether it is padded.
+const UNPADDED: GeneralPurposeConfig = LAX.with_decode_padding_mode(DecodePaddingMode::RequireNone);
+/// The base64 engines for both alphabets, with and without padding.
 const STANDARD_PADDED: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, PADDED);
-const STANDARD_BARE: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, BARE);
+const STANDARD_UNPADDED: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, UNPADDED);
 const URL_PADDED: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, PADDED);
-const URL_BARE: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, BARE);
+const URL_UNPADDED: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, UNPADDED);
 
-/// Writes what a JSON value says as a protobuf message. The value's syntax must be good, and the
-/// stack must have room for its depth.
-pub(crate) fn transcribe(message: &MessageDescriptor, json: &[u8]) -> Result<Vec<u8>, String> {
+/// Encodes a JSON value as a protobuf message. The value must be syntactically valid, and the stack
+/// must be large enough for its depth.
+pub(crate) fn transcode(message: &MessageDescriptor, json: &[u8]) -> Result<Vec<u8>, String> {
     let mut wire = Vec::new();
-    write_message(&mut Tokens::new(json), message, &mut wire)?;
+    write_message(&mut Tokenizer::new(json), message, &mut wire)?;
     Ok(wire)
 }
 
-/// The members of an object that were there, to refuse them a second time.
+/// The fields and oneofs that an object has already set, to reject duplicates.
 #[derive(Default)]
 struct Seen {
     fields: Vec<u32>,
@@ -37,7 +37,7 @@ struct Seen {
 }
 
 fn write_message(
-    tokens: &mut Tokens<'_>,
+    tokens: &mut Tokenizer<'_>,
     message: &MessageDescriptor,
     wire: &mut Vec<u8>,
 ) -> Result<(), String> {
@@ -49,26 +49,26 @@ fn write_message(
     loop {
         let name = tokens.read()?;
         if name.kind != Kind::Name {
-            // The syntax is good: it is the end.
+            // The syntax is valid, so this token closes the object.
             return Ok(());
         }
         let field = message.get_field_by_json_name(&name.text);
         match field.or_else(|| message.get_field_by_name(&name.text)) {
             None => tokens.skip_value()?,
-            Some(field) => write_member(tokens, &name, &field, &mut seen, wire)?,
+            Some(field) => write_field(tokens, &name, &field, &mut seen, wire)?,
         }
     }
 }
 
-fn write_member(
-    tokens: &mut Tokens<'_>,
+fn write_field(
+    tokens: &mut Tokenizer<'_>,
     name: &Token<'_>,
     field: &FieldDescriptor,
     seen: &mut Seen,
     wire: &mut Vec<u8>,
 ) -> Result<(), String> {
     if seen.fields.contains(&field.number()) {
-        return Err(tokens.wrong(name, &format!("duplicate field {}", name.raw)));
+        return Err(tokens.invalid(name, &format!("duplicate field {}", name.raw)));
     }
     seen.fields.push(field.number());
     if tokens.peek()? == Kind::Null {
@@ -82,7 +82,7 @@ fn write_member(
         let oneof = oneof.full_name().to_owned();
         if seen.oneofs.contains(&oneof) {
             let reason = format!("error parsing {}, oneof {oneof} is already set", name.raw);
-            return Err(tokens.wrong(name, &reason));
+            return Err(tokens.invalid(name, &reason));
         }
         seen.oneofs.push(oneof);
     }
@@ -90,7 +90,7 @@ fn write_member(
 }
 
 fn write_list(
-    tokens: &mut Tokens<'_>,
+    tokens: &mut Tokenizer<'_>,
     field: &FieldDescriptor,
     wire: &mut Vec<u8>,
 ) -> Result<(), String> {
@@ -106,7 +106,7 @@ fn write_list(
 
 /// Writes one value of a field.
 fn write_value(
-    tokens: &mut Tokens<'_>,
+    tokens: &mut Tokenizer<'_>,
     field: &FieldDescriptor,
     wire: &mut Vec<u8>,
 ) -> Result<(), String> {
@@ -120,12 +120,12 @@ fn write_value(
     if write_scalar(field, &token, wire).is_none() {
         let (kind, name) = (kind_name(&field.kind()), field.json_name());
         let reason = format!("invalid value for {kind} field {name}: {}", token.raw);
-        return Err(tokens.wrong(&token, &reason));
+        return Err(tokens.invalid(&token, &reason));
     }
     Ok(())
 }
 
-/// Nothing when the token does not suit the field.
+/// Writes a scalar field. Returns `None` if the token is not a valid value of its type.
 fn write_scalar(field: &FieldDescriptor, token: &Token<'_>, wire: &mut Vec<u8>) -> Option<()> {
     let number = match field.kind() {
         FieldKind::Bool => match token.kind {
@@ -133,13 +133,13 @@ fn write_scalar(field: &FieldDescriptor, token: &Token<'_>, wire: &mut Vec<u8>) 
             Kind::False => 0,
             _ => return None,
         },
-        FieldKind::Int32 => signed(i64::from(whole(token)?.parse::<i32>().ok()?)),
-        FieldKind::Int64 => signed(whole(token)?.parse().ok()?),
-        FieldKind::Uint32 => u64::from(whole(token)?.parse::<u32>().ok()?),
-        FieldKind::Uint64 => whole(token)?.parse().ok()?,
+        FieldKind::Int32 => signed(i64::from(integer_digits(token)?.parse::<i32>().ok()?)),
+        FieldKind::Int64 => signed(integer_digits(token)?.parse().ok()?),
+        FieldKind::Uint32 => u64::from(integer_digits(token)?.parse::<u32>().ok()?),
+        FieldKind::Uint64 => integer_digits(token)?.parse().ok()?,
         FieldKind::Enum(names) => match enum_number(&names, token)? {
             Some(number) => signed(i64::from(number)),
-            // An unknown name is as an unknown field.
+            // An unknown enum name is ignored, like an unknown field.
             None => return Some(()),
         },
         FieldKind::String if token.kind == Kind::Text => {
@@ -163,38 +163,38 @@ fn write_bytes(field: &FieldDescriptor, bytes: &[u8], wire: &mut Vec<u8>) {
     wire.extend_from_slice(bytes);
 }
 
-/// The digits of a whole number, which may stand in quotes.
-fn whole(token: &Token<'_>) -> Option<String> {
+/// The digits of an integer, which may be quoted.
+fn integer_digits(token: &Token<'_>) -> Option<String> {
     match token.kind {
-        Kind::Number => numeral::whole(token.raw),
+        Kind::Number => json_number::integer_digits(token.raw),
         Kind::Text if token.text.trim().len() == token.text.len() => {
-            numeral::whole(numeral::leading(&token.text)?)
+            json_number::integer_digits(json_number::leading(&token.text)?)
         }
         _ => None,
     }
 }
 
-/// A signed number as the wire has it.
+/// The varint value of a signed number: its two's complement.
 fn signed(number: i64) -> u64 {
     number.cast_unsigned()
 }
 
-/// The number of an enum's value; none for a name that nobody knows.
+/// The number of an enum value; `Some(None)` for an unknown name, `None` for an invalid token.
 fn enum_number(names: &EnumDescriptor, token: &Token<'_>) -> Option<Option<i32>> {
     match token.kind {
         Kind::Text => Some(names.get_value_by_name(&token.text).map(|value| value.number())),
-        Kind::Number => Some(Some(numeral::whole(token.raw)?.parse().ok()?)),
+        Kind::Number => Some(Some(json_number::integer_digits(token.raw)?.parse().ok()?)),
         _ => None,
     }
 }
 
-/// base64 of either alphabet, padded or not. Go's library ignores line breaks in it.
+/// Decodes base64 in either alphabet, padded or not. Line breaks are ignored, as in Go.
 fn decode_bytes(text: &str) -> Option<Vec<u8>> {
     let engine = match (text.contains(['-', '_']), text.len().is_multiple_of(4)) {
         (false, true) => &STANDARD_PADDED,
-        (false, false) => &STANDARD_BARE,
+        (false, false) => &STANDARD_UNPADDED,
         (true, true) => &URL_PADDED,
-        (true, false) => &URL_BARE,
+        (true, false) => &URL_UNPADDED,
     };
     if text.contains(['\r', '\n']) {
         return engine.decode(text.replace(['\r', '\n'], "")).ok();
