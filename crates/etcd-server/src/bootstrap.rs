@@ -1,4 +1,4 @@
-//! Bootstraps a member without data: it founds a new cluster or joins a running one.
+//! Bootstraps a member without data: it creates a new cluster or joins a running one.
 
 use std::net::ToSocketAddrs;
 use std::time::Duration;
@@ -13,18 +13,18 @@ use etcd_transport::Dialer;
 
 use crate::data_directory::Bootstrapped;
 use crate::initial_cluster::{initial_cluster, invalid_initial_cluster, others};
-use crate::peers::{self, PeerCluster};
+use crate::peer_client::{self, PeerCluster};
 use crate::version::{CLUSTER_VERSION, MIN_CLUSTER_VERSION};
-use crate::{Error, discovery, rejoining};
+use crate::{Error, discovery, rejoin};
 
 /// The timeout for asking a peer of a new cluster whether this member was started before (etcd: 1 s).
-const NEW_LIMIT: Duration = Duration::from_secs(1);
+const NEW_CLUSTER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout for asking a peer of a running cluster for its members (etcd: 10 s).
-const JOIN_LIMIT: Duration = Duration::from_secs(10);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for asking a peer for the cluster version (etcd: its request timeout).
-const VERSION_LIMIT: Duration = Duration::from_secs(7);
+const VERSION_TIMEOUT: Duration = Duration::from_secs(7);
 
-/// Determines the identity of a member without data, by the configuration and the other members.
+/// Determines the identity of a member without data from the configuration and the other members.
 pub(crate) async fn bootstrap(
     name: &str,
     clustering: &Clustering,
@@ -35,7 +35,7 @@ pub(crate) async fn bootstrap(
     if discovery.discovery_endpoints.is_empty() {
         let initial = initial_cluster(name, clustering, discovery).await?;
         return match clustering.initial_cluster_state {
-            InitialClusterState::New => found(name, clustering, &initial, dialer).await,
+            InitialClusterState::New => create_cluster(name, clustering, &initial, dialer).await,
             InitialClusterState::Existing => join(name, &initial, dialer, max_learners).await,
         };
     }
@@ -49,8 +49,8 @@ pub(crate) async fn bootstrap(
     discover(name, clustering, discovery).await
 }
 
-/// Founds a cluster with the members that have registered at the discovery service. Their ids are hashed with
-/// the discovery token.
+/// Creates a cluster of the members that have registered with the discovery service. Their ids are
+/// hashed with the discovery token.
 async fn discover(
     name: &str,
     clustering: &Clustering,
@@ -59,16 +59,18 @@ async fn discover(
     let urls = clustering.initial_advertise_peer_urls.iter().map(|url| url.as_str());
     let own = urls.map(|url| format!("{name}={url}")).collect::<Vec<String>>().join(",");
     let token = &discovery.discovery_token;
-    let alone = InitialCluster::parse(&own).map_err(invalid_initial_cluster)?.members(token)?;
-    let text = discovery::join(discovery, named(&alone, name)?.id, &own).await?;
+    let local_only =
+        InitialCluster::parse(&own).map_err(invalid_initial_cluster)?.members(token)?;
+    let text = discovery::join(discovery, member_by_name(&local_only, name)?.id, &own).await?;
     let initial = InitialCluster::parse(&text).map_err(invalid_initial_cluster)?;
     initial.check_existing(name)?;
     let members = initial.members(token)?;
-    let identity = Identity { member: named(&members, name)?.id, cluster: cluster_of(&members) };
-    Ok(Bootstrapped { identity, founders: Some(founders(&members)) })
+    let identity =
+        Identity { member: member_by_name(&members, name)?.id, cluster: cluster_of(&members) };
+    Ok(Bootstrapped { identity, initial_members: Some(initial_members(&members)) })
 }
 
-async fn found(
+async fn create_cluster(
     name: &str,
     clustering: &Clustering,
     initial: &InitialCluster,
@@ -78,23 +80,25 @@ async fn found(
     let advertised = PeerUrls::parse(advertised)?;
     initial.check_new(name, &advertised, &mut resolve)?;
     let members = initial.members(&clustering.initial_cluster_token)?;
-    let local = named(&members, name)?;
+    let local = member_by_name(&members, name)?;
     let identity = Identity { member: local.id, cluster: cluster_of(&members) };
-    refuse_second_start(&members, identity, dialer).await?;
-    Ok(Bootstrapped { identity, founders: Some(founders(&members)) })
+    ensure_not_bootstrapped(&members, identity, dialer).await?;
+    Ok(Bootstrapped { identity, initial_members: Some(initial_members(&members)) })
 }
 
-/// Refuses to found a cluster again in which this member was started before. Without its data it could break
-/// its votes.
-async fn refuse_second_start(
+/// Fails if this member has run in this cluster before. It has lost its recorded vote with its
+/// data, so it could vote twice in one term.
+async fn ensure_not_bootstrapped(
     members: &Members,
     identity: Identity,
     dialer: &Dialer,
 ) -> Result<(), Error> {
     let others = members.iter().filter(|member| member.id != identity.member);
     let others: Vec<&Member> = others.collect();
-    peers::refuse_etcd(dialer, &others).await?;
-    for PeerCluster { cluster, members } in peers::ask_all(dialer, &others, NEW_LIMIT).await {
+    peer_client::ensure_no_etcd(dialer, &others).await?;
+    for PeerCluster { cluster, members } in
+        peer_client::fetch_clusters(dialer, &others, NEW_CLUSTER_TIMEOUT).await
+    {
         let known = members.iter().find(|member| member.id == identity.member);
         let started = known.is_some_and(|member| !member.client_urls.is_empty());
         if cluster == identity.cluster && started {
@@ -119,14 +123,15 @@ async fn join(
     let own = initial.get(name).expect("check_existing found the name").clone().into_vec();
     let others = others(initial, name);
     let others: Vec<&Member> = others.iter().collect();
-    peers::refuse_etcd(dialer, &others).await?;
-    let answer = peers::ask_first(dialer, &others, JOIN_LIMIT).await.map_err(|reason| {
+    peer_client::ensure_no_etcd(dialer, &others).await?;
+    let response = peer_client::fetch_first_cluster(dialer, &others, JOIN_TIMEOUT).await;
+    let response = response.map_err(|reason| {
         Error::Configuration(format!(
             "cannot fetch cluster info from peer urls: could not retrieve cluster information from \
              the given URLs: {reason}"
         ))
     })?;
-    let members = take_over_ids(initial, &answer.members, &mut resolve).map_err(|error| {
+    let members = take_over_ids(initial, &response.members, &mut resolve).map_err(|error| {
         Error::Configuration(format!("error validating peerURLs {initial}: {error}"))
     })?;
     let local = members.iter().find(|member| member.peer_urls == own);
@@ -138,24 +143,24 @@ async fn join(
         return Err(etcd_membership::Error::TooManyLearners.into());
     }
     // The member was started before, so it has lost its votes and its log.
-    if answer.members.iter().any(|member| member.id == local.id && member.is_started()) {
-        rejoining::ask(dialer, &others, local.id).await?;
+    if response.members.iter().any(|member| member.id == local.id && member.is_started()) {
+        rejoin::request_rejoin(dialer, &others, local.id).await?;
     }
-    let identity = Identity { member: local.id, cluster: answer.cluster };
-    Ok(Bootstrapped { identity, founders: None })
+    let identity = Identity { member: local.id, cluster: response.cluster };
+    Ok(Bootstrapped { identity, initial_members: None })
 }
 
 /// Checks that this member can join a cluster of this version. At least one peer must report a compatible
 /// version, and none an incompatible one.
 async fn check_versions(dialer: &Dialer, others: &[&Member]) -> Result<(), Error> {
-    let known = |text| Version::parse(text).expect("this program's own versions are versions");
+    let known = |text| Version::parse(text).expect("the built-in versions are valid");
     let compatible = known(MIN_CLUSTER_VERSION)..=known(CLUSTER_VERSION);
     let mut is_compatible = false;
     for other in others {
-        let Some(text) = peers::cluster_version(dialer, other, VERSION_LIMIT).await else {
+        let Some(text) = peer_client::cluster_version(dialer, other, VERSION_TIMEOUT).await else {
             continue;
         };
-        // A cluster without a version reports other text.
+        // The text is `not_decided` while the cluster has no version.
         let Some(version) = Version::parse(&text) else { continue };
         if !compatible.contains(&version) {
             is_compatible = false;
@@ -173,7 +178,7 @@ fn cluster_of(members: &Members) -> ClusterId {
     cluster_id(members.iter().map(|member| member.id))
 }
 
-fn founders(members: &Members) -> Membership {
+fn initial_members(members: &Members) -> Membership {
     let members = members.iter().map(|member| {
         let peer_urls = member.peer_urls.clone();
         (member.id, RaftMember { peer_urls, ..RaftMember::default() })
@@ -181,12 +186,12 @@ fn founders(members: &Members) -> Membership {
     Membership { members: members.collect(), ..Membership::default() }
 }
 
-fn named<'m>(members: &'m Members, name: &str) -> Result<&'m Member, Error> {
+fn member_by_name<'m>(members: &'m Members, name: &str) -> Result<&'m Member, Error> {
     let member = members.iter().find(|member| member.name == name);
     member.ok_or_else(|| etcd_membership::Error::LocalNameMissing(name.to_owned()).into())
 }
 
-/// Resolves a host and port, to compare URLs with different text.
+/// Resolves `host:port`, so that URLs that are spelled differently can be compared.
 fn resolve(host: &str) -> Result<String, String> {
     let mut addresses = host.to_socket_addrs().map_err(|error| error.to_string())?;
     addresses.next().map(|address| address.to_string()).ok_or_else(|| "no address".to_owned())

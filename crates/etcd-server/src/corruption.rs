@@ -24,14 +24,15 @@ const PATH: &str = "/members/hashkv";
 /// The header with the cluster id of the requesting member.
 const CLUSTER_ID: HeaderName = HeaderName::from_static("x-etcd-cluster-id");
 /// The timeout for the hash of another member (etcd: 7 s).
-const ASK_LIMIT: Duration = Duration::from_secs(7);
-/// How often the check at the start is tried if the revisions of the members differ.
-const START_ATTEMPTS: usize = 5;
-const START_PAUSE: Duration = Duration::from_millis(200);
+const HASH_TIMEOUT: Duration = Duration::from_secs(7);
+/// The maximum number of attempts of the initial check while the members are at different
+/// revisions.
+const INITIAL_CHECK_ATTEMPTS: usize = 5;
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 /// Compares this member's keys with the others'.
 #[derive(Clone)]
-pub(crate) struct Checker {
+pub(crate) struct CorruptionChecker {
     pub(crate) cluster: ClusterId,
     pub(crate) member: MemberId,
     pub(crate) views: Views,
@@ -54,9 +55,9 @@ struct PeerHeader {
     revision: i64,
 }
 
-/// Why there is no hash of a member.
+/// Why a peer has returned no hash.
 #[derive(Debug, thiserror::Error)]
-enum NoHash {
+enum HashError {
     /// The member has not applied the revision yet, or has compacted it.
     #[error("{0}")]
     Refused(String),
@@ -65,29 +66,29 @@ enum NoHash {
 }
 
 /// A member, and its hash or the error.
-type PeerResult = (MemberId, Result<PeerHash, NoHash>);
+type PeerResult = (MemberId, Result<PeerHash, HashError>);
 
-impl Checker {
+impl CorruptionChecker {
     /// Compares the keys of a restarted member with those of all others, after it has caught up and before it
     /// serves clients. Members that do not respond are ignored.
     ///
     /// # Errors
     /// Another member has different keys at the same revision.
-    pub(crate) async fn check_start(&self) -> Result<(), Error> {
+    pub(crate) async fn initial_check(&self) -> Result<(), Error> {
         tracing::info!("starting initial corruption check");
-        for attempt in 1..=START_ATTEMPTS {
+        for attempt in 1..=INITIAL_CHECK_ATTEMPTS {
             let own = self.own_hash().await?;
-            let peers = self.ask(own.hash_revision).await;
-            self.refuse_difference(&own, &peers)?;
+            let peers = self.fetch_hashes(own.hash_revision).await;
+            self.ensure_hashes_match(&own, &peers)?;
             let uncompared = peers.iter().filter(|(_, result)| !is_comparable(&own, result));
             if uncompared.clone().next().is_none() {
                 tracing::info!("initial corruption checking passed; no corruption");
                 return Ok(());
             }
-            let is_passing =
-                |(_, result): &PeerResult| !matches!(result, Err(NoHash::Unreachable(_)));
-            if attempt < START_ATTEMPTS && uncompared.clone().any(is_passing) {
-                tokio::time::sleep(START_PAUSE).await;
+            let is_transient =
+                |(_, result): &PeerResult| !matches!(result, Err(HashError::Unreachable(_)));
+            if attempt < INITIAL_CHECK_ATTEMPTS && uncompared.clone().any(is_transient) {
+                tokio::time::sleep(RETRY_PAUSE).await;
                 continue;
             }
             for (peer, result) in uncompared {
@@ -104,7 +105,7 @@ impl Checker {
         Ok(())
     }
 
-    fn refuse_difference(&self, own: &KeyValueHash, peers: &[PeerResult]) -> Result<(), Error> {
+    fn ensure_hashes_match(&self, own: &KeyValueHash, peers: &[PeerResult]) -> Result<(), Error> {
         let mut differing = Vec::new();
         for (peer, result) in peers {
             if let Ok(hash) = result
@@ -134,30 +135,30 @@ impl Checker {
         self,
         raft: Raft<Reply>,
         period: Duration,
-        limit: Duration,
+        timeout: Duration,
     ) {
         loop {
             tokio::time::sleep(period).await;
             if !raft.status().is_leader() {
                 continue;
             }
-            match self.find_corrupt(&raft, limit).await {
+            match self.find_corrupt(&raft, timeout).await {
                 Ok(None) => {}
-                Ok(Some(member)) => self.raise_alarm(&raft, member, limit).await,
+                Ok(Some(member)) => self.raise_alarm(&raft, member, timeout).await,
                 Err(error) => tracing::warn!(error, "failed to check for corruption"),
             }
         }
     }
 
-    /// The first member whose keys cannot be the result of the same commands.
+    /// Returns the first member whose hash or revisions are inconsistent with the leader's.
     async fn find_corrupt(
         &self,
         raft: &Raft<Reply>,
-        limit: Duration,
+        timeout: Duration,
     ) -> Result<Option<MemberId>, String> {
         let before = self.own_hash().await.map_err(|error| error.to_string())?;
-        let peers = self.ask(before.hash_revision).await;
-        raft.wait_for_read_index(Instant::now() + limit)
+        let peers = self.fetch_hashes(before.hash_revision).await;
+        raft.wait_for_read_index(Instant::now() + timeout)
             .await
             .map_err(|error| error.to_string())?;
         let after = self.own_hash().await.map_err(|error| error.to_string())?;
@@ -166,13 +167,13 @@ impl Checker {
         if same_store(&before) == same_store(&after) && before.hash != after.hash {
             return Ok(Some(self.member));
         }
-        let answers = peers.iter().filter_map(|(id, result)| Some((*id, result.as_ref().ok()?)));
-        let corrupt = answers.clone().find(|(_, hash)| {
+        let responses = peers.iter().filter_map(|(id, result)| Some((*id, result.as_ref().ok()?)));
+        let corrupt = responses.clone().find(|(_, hash)| {
             hash.header.revision > revision
                 || hash.compact_revision > after.compact_revision
                 || (hash.compact_revision == before.compact_revision && hash.hash != before.hash)
         });
-        let checked = answers.count();
+        let checked = responses.count();
         tracing::info!(number_of_peers_checked = checked, "finished peer corruption check");
         Ok(corrupt.map(|(id, _)| id))
     }
@@ -182,7 +183,7 @@ impl Checker {
         self,
         raft: Raft<Reply>,
         period: Duration,
-        limit: Duration,
+        timeout: Duration,
     ) {
         // The last revision at which the hashes of all members were equal.
         let mut checked = 0;
@@ -194,9 +195,9 @@ impl Checker {
             let hashes = self.views.mvcc.compaction_hashes();
             let mut number = 0;
             for own in hashes.iter().take_while(|hash| hash.hash_revision > checked) {
-                let peers = self.ask(own.hash_revision).await;
+                let peers = self.fetch_hashes(own.hash_revision).await;
                 number += 1;
-                match self.compare_compaction(&raft, own, &peers, limit).await {
+                match self.compare_compaction(&raft, own, &peers, timeout).await {
                     Comparison::Equal => {
                         checked = own.hash_revision;
                         break;
@@ -220,12 +221,12 @@ impl Checker {
         raft: &Raft<Reply>,
         own: &KeyValueHash,
         peers: &[PeerResult],
-        limit: Duration,
+        timeout: Duration,
     ) -> Comparison {
         let (corrupt, is_complete) = minority(self.member, own, peers);
         for member in &corrupt {
             tracing::error!(%member, revision = own.hash_revision, "compaction hash mismatch");
-            self.raise_alarm(raft, *member, limit).await;
+            self.raise_alarm(raft, *member, timeout).await;
         }
         match is_complete {
             _ if !corrupt.is_empty() => Comparison::Unequal,
@@ -234,7 +235,7 @@ impl Checker {
         }
     }
 
-    async fn raise_alarm(&self, raft: &Raft<Reply>, member: MemberId, limit: Duration) {
+    async fn raise_alarm(&self, raft: &Raft<Reply>, member: MemberId, timeout: Duration) {
         tracing::warn!(corrupted_peer_id = %member, "found corruption; raising an alarm");
         let alarm = AlarmRequest {
             action: AlarmAction::Activate as i32,
@@ -243,12 +244,11 @@ impl Checker {
         };
         let command = InternalRaftRequest { alarm: Some(alarm), ..Default::default() };
         let command = Bytes::from(command.encode_to_vec());
-        if let Err(error) = raft.propose(command, Instant::now() + limit).await {
+        if let Err(error) = raft.propose(command, Instant::now() + timeout).await {
             tracing::warn!(%error, "the alarm could not be raised");
         }
     }
 
-    /// The hash of the keys of this member.
     async fn own_hash(&self) -> Result<KeyValueHash, Error> {
         let mvcc = self.views.mvcc.clone();
         let hash = tokio::task::spawn_blocking(move || mvcc.hash_now()).await;
@@ -257,13 +257,13 @@ impl Checker {
     }
 
     /// Asks all other members for their hashes at `revision`.
-    async fn ask(&self, revision: i64) -> Vec<PeerResult> {
+    async fn fetch_hashes(&self, revision: i64) -> Vec<PeerResult> {
         let cluster = self.views.cluster();
         let mut hashes = Vec::new();
         for peer in cluster.members.iter().filter(|peer| peer.id != self.member) {
-            let mut result = Err(NoHash::Unreachable("it has no peer URL".to_owned()));
+            let mut result = Err(HashError::Unreachable("it has no peer URL".to_owned()));
             for url in &peer.peer_urls {
-                result = self.ask_at(url, revision).await;
+                result = self.fetch_hash(url, revision).await;
                 if result.is_ok() {
                     break;
                 }
@@ -273,19 +273,19 @@ impl Checker {
         hashes
     }
 
-    async fn ask_at(&self, url: &str, revision: i64) -> Result<PeerHash, NoHash> {
+    async fn fetch_hash(&self, url: &str, revision: i64) -> Result<PeerHash, HashError> {
         let cluster = HeaderValue::from_str(&self.cluster.to_string());
         let cluster = cluster.expect("an id is hexadecimal");
         let headers = HeaderMap::from_iter([(CLUSTER_ID, cluster)]);
         let body = Bytes::from(format!("{{\"revision\":{revision}}}"));
-        let answer = self.dialer.get_with(url, PATH, headers, body, ASK_LIMIT).await;
-        let answer = answer.map_err(|error| NoHash::Unreachable(error.to_string()))?;
-        if !answer.status().is_success() {
-            let text = String::from_utf8_lossy(answer.body());
-            return Err(NoHash::Refused(format!("{} {}", answer.status(), text.trim())));
+        let response = self.dialer.get_with(url, PATH, headers, body, HASH_TIMEOUT).await;
+        let response = response.map_err(|error| HashError::Unreachable(error.to_string()))?;
+        if !response.status().is_success() {
+            let text = String::from_utf8_lossy(response.body());
+            return Err(HashError::Refused(format!("{} {}", response.status(), text.trim())));
         }
-        let result = serde_json::from_slice(answer.body());
-        result.map_err(|error| NoHash::Refused(format!("its answer is no hash: {error}")))
+        let result = serde_json::from_slice(response.body());
+        result.map_err(|error| HashError::Refused(format!("invalid hash response: {error}")))
     }
 }
 
@@ -298,16 +298,16 @@ enum Comparison {
     Incomplete,
 }
 
-/// Whether the hash of a member shows if its keys are the same. Hashes at different compact revisions may
-/// differ although the keys are the same.
-fn is_comparable(own: &KeyValueHash, result: &Result<PeerHash, NoHash>) -> bool {
+/// Whether a peer's hash is conclusive. Hashes at different compact revisions may differ although
+/// the keys are the same.
+fn is_comparable(own: &KeyValueHash, result: &Result<PeerHash, HashError>) -> bool {
     result
         .as_ref()
         .is_ok_and(|hash| hash.hash == own.hash || hash.compact_revision == own.compact_revision)
 }
 
-/// The members whose hash differs from that of the majority, and whether all were compared. Without a
-/// majority it is unknown who is corrupt, which the id 0 stands for.
+/// Returns the members whose hash differs from the majority's, and whether all members were
+/// compared. Without a majority the corrupt member is unknown and is reported as id 0.
 fn minority(local: MemberId, own: &KeyValueHash, peers: &[PeerResult]) -> (Vec<MemberId>, bool) {
     let mut by_hash = BTreeMap::from([(own.hash, vec![local])]);
     let mut compared = 0;
@@ -345,28 +345,28 @@ mod tests {
         (MemberId(id), Ok(PeerHash { header, hash, compact_revision }))
     }
 
-    fn blamed(peers: &[PeerResult]) -> (Vec<u64>, bool) {
+    fn corrupt_ids(peers: &[PeerResult]) -> (Vec<u64>, bool) {
         let (members, is_complete) = minority(MemberId(1), &hash(7, 5), peers);
         (members.into_iter().map(|member| member.0).collect(), is_complete)
     }
 
     #[test]
     fn members_that_differ_from_the_majority_are_corrupt() {
-        assert_eq!(blamed(&[result(2, 7, 5), result(3, 7, 5)]), (vec![], true));
-        assert_eq!(blamed(&[result(2, 7, 5), result(3, 8, 5)]), (vec![3], true));
-        assert_eq!(blamed(&[result(2, 8, 5), result(3, 8, 5)]), (vec![1], true));
+        assert_eq!(corrupt_ids(&[result(2, 7, 5), result(3, 7, 5)]), (vec![], true));
+        assert_eq!(corrupt_ids(&[result(2, 7, 5), result(3, 8, 5)]), (vec![3], true));
+        assert_eq!(corrupt_ids(&[result(2, 8, 5), result(3, 8, 5)]), (vec![1], true));
     }
 
     #[test]
     fn without_a_majority_the_corrupt_member_is_unknown() {
-        assert_eq!(blamed(&[result(2, 8, 5)]), (vec![0], true));
-        assert_eq!(blamed(&[result(2, 8, 5), result(3, 9, 5)]), (vec![0], true));
+        assert_eq!(corrupt_ids(&[result(2, 8, 5)]), (vec![0], true));
+        assert_eq!(corrupt_ids(&[result(2, 8, 5), result(3, 9, 5)]), (vec![0], true));
     }
 
     #[test]
     fn members_without_a_comparable_hash_are_ignored() {
-        let silent = (MemberId(2), Err(NoHash::Unreachable("no answer".to_owned())));
-        assert_eq!(blamed(&[silent, result(3, 7, 5)]), (vec![], false));
-        assert_eq!(blamed(&[result(2, 8, 4), result(3, 7, 5)]), (vec![], false));
+        let silent = (MemberId(2), Err(HashError::Unreachable("no answer".to_owned())));
+        assert_eq!(corrupt_ids(&[silent, result(3, 7, 5)]), (vec![], false));
+        assert_eq!(corrupt_ids(&[result(2, 8, 4), result(3, 7, 5)]), (vec![], false));
     }
 }

@@ -12,18 +12,18 @@ use etcd_storage::{Log, LogOperation, LogOptions, Storage, StorageOptions};
 use serde_json::value::RawValue;
 use tokio::sync::oneshot;
 
-use crate::{Error, privacy};
+use crate::{Error, file_permissions};
 
-/// The mark in the raft log with the founding members. Needed if the first start was interrupted before the
-/// first entry was written.
-const FOUNDERS: &str = "founders";
+/// The name of the raft log mark that stores the initial members. They are needed if the first
+/// start was interrupted before the first entry was written.
+const INITIAL_MEMBERS_MARK: &str = "founders";
 
 /// The result of bootstrapping a member.
 #[derive(Debug)]
 pub(crate) struct Bootstrapped {
     pub(crate) identity: Identity,
-    /// The founding members; `None` if the member joins a running cluster.
-    pub(crate) founders: Option<Membership>,
+    /// The initial members of a new cluster; `None` if the member joins a running cluster.
+    pub(crate) initial_members: Option<Membership>,
 }
 
 /// The open data directory of a member.
@@ -32,11 +32,11 @@ pub(crate) struct DataDirectory {
     pub(crate) storage: Storage,
     /// `None` in a new directory.
     pub(crate) identity: Option<Identity>,
-    /// The founding members, if this member is one of them.
-    pub(crate) founders: Option<Membership>,
+    /// The initial members of the cluster, if this member is one of them.
+    pub(crate) initial_members: Option<Membership>,
 }
 
-/// Where the data directory is, and how it is written.
+/// The paths of the data directory, and whether writes are synced.
 #[derive(Debug, Clone)]
 pub(crate) struct DataLocation {
     pub(crate) paths: DataPaths,
@@ -51,12 +51,12 @@ impl DataDirectory {
         // Created one by one, so that an error names the configured directory.
         create(&paths.data_dir)?;
         create(&paths.member())?;
-        refuse_damaged(&paths.member())?;
+        ensure_not_damaged(&paths.member())?;
         let (log_path, state) = (paths.log(), paths.state());
         create(&log_path)?;
         let options = LogOptions { sync: *sync };
         let log = Log::open(&log_path, &options)?;
-        let (identity, founders) = (Identity::load(&log)?, read_founders(&log)?);
+        let (identity, initial_members) = (Identity::load(&log)?, read_initial_members(&log)?);
         let storage = Storage::open_to_read(&state, StorageOptions::default())?;
         let applied = storage.as_ref().map_or(Ok(Applied::default()), Applied::load)?.position;
         let checked = etcd_raft::check_state(&log, applied);
@@ -78,19 +78,19 @@ impl DataDirectory {
             None => Storage::open(&state, StorageOptions::default())?,
         };
         if identity.is_none() && *sync {
-            sync_names(&log_path)?;
-            sync_names(&state)?;
+            sync_parents(&log_path)?;
+            sync_parents(&state)?;
         }
-        Ok(DataDirectory { log, storage, identity, founders })
+        Ok(DataDirectory { log, storage, identity, initial_members })
     }
 
     /// Stores the identity of the member in a new directory.
     pub(crate) async fn set_identity(&mut self, bootstrapped: &Bootstrapped) -> Result<(), Error> {
-        let Bootstrapped { identity, founders } = bootstrapped;
+        let Bootstrapped { identity, initial_members } = bootstrapped;
         let mut marks = vec![identity.save()];
-        if let Some(founders) = founders {
-            let value = write_founders(founders);
-            marks.push(LogOperation::Mark { name: FOUNDERS, value });
+        if let Some(initial_members) = initial_members {
+            let value = encode_initial_members(initial_members);
+            marks.push(LogOperation::Mark { name: INITIAL_MEMBERS_MARK, value });
         }
         let (done, written) = oneshot::channel();
         let done = Box::new(move |result| {
@@ -101,25 +101,25 @@ impl DataDirectory {
         self.log.submit(marks, Some(done));
         written.await.map_err(|_| Error::Data("the raft log closed".to_owned()))??;
         self.identity = Some(*identity);
-        self.founders.clone_from(founders);
+        self.initial_members.clone_from(initial_members);
         Ok(())
     }
 }
 
 /// The file that marks the data as damaged.
-const DAMAGE: &str = "damaged";
+const DAMAGE_MARKER: &str = "damaged";
 
 /// Marks the data in `member` as damaged, so that the next start does not use them, even if it does not read
 /// the damaged part.
 pub(crate) fn mark_damaged(member: &Path, reason: &str) -> Result<(), Error> {
-    let path = member.join(DAMAGE);
+    let path = member.join(DAMAGE_MARKER);
     let written = fs::write(&path, reason);
     written.map_err(|error| Error::Data(format!("cannot write {}: {error}", path.display())))
 }
 
 /// Refuses data that were marked as damaged.
-fn refuse_damaged(member: &Path) -> Result<(), Error> {
-    match fs::read_to_string(member.join(DAMAGE)) {
+fn ensure_not_damaged(member: &Path) -> Result<(), Error> {
+    match fs::read_to_string(member.join(DAMAGE_MARKER)) {
         Ok(reason) => Err(etcd_storage::Error::Damaged {
             path: member.display().to_string(),
             reason: format!("the member found this when it ran: {}", reason.trim_end()),
@@ -140,7 +140,7 @@ pub(crate) fn has_damaged_copy(paths: &DataPaths) -> bool {
 }
 
 /// Fails if damaged data were moved away before. Repeated damage needs an operator to check the disk.
-pub(crate) fn refuse_second_copy(paths: &DataPaths) -> Result<(), Error> {
+pub(crate) fn ensure_no_damaged_copy(paths: &DataPaths) -> Result<(), Error> {
     match has_damaged_copy(paths) {
         true => Err(Error::Data(format!(
             "{} holds data that were found damaged before: look at the disk, and move them away",
@@ -152,7 +152,7 @@ pub(crate) fn refuse_second_copy(paths: &DataPaths) -> Result<(), Error> {
 
 /// Moves the raft log and the state away, so that the member can rejoin with an empty directory. Returns the
 /// new path.
-pub(crate) fn set_aside(paths: &DataPaths) -> Result<PathBuf, Error> {
+pub(crate) fn move_damaged_data(paths: &DataPaths) -> Result<PathBuf, Error> {
     let kept = damaged_copy(paths);
     let moved = |from: &Path, to: &Path| {
         fs::rename(from, to).map_err(|error| {
@@ -165,13 +165,13 @@ pub(crate) fn set_aside(paths: &DataPaths) -> Result<PathBuf, Error> {
         moved(log, Path::new(&name))?;
     }
     moved(&paths.member(), &kept)?;
-    sync_names(&kept)?;
+    sync_parents(&kept)?;
     Ok(kept)
 }
 
-/// Encodes the founding members as a JSON list of their records.
-fn write_founders(founders: &Membership) -> Bytes {
-    let records = founders.members.iter().map(|(id, member)| {
+/// Encodes the initial members as a JSON list of their records.
+fn encode_initial_members(initial_members: &Membership) -> Bytes {
+    let records = initial_members.members.iter().map(|(id, member)| {
         let mut record = Member::unstarted(*id, member.peer_urls.clone());
         record.is_learner = member.is_learner;
         record.encode()
@@ -180,8 +180,8 @@ fn write_founders(founders: &Membership) -> Bytes {
     Bytes::from([b"[", &records.join(&b","[..])[..], b"]"].concat())
 }
 
-fn read_founders(log: &Log) -> Result<Option<Membership>, Error> {
-    let Some(bytes) = log.mark(FOUNDERS) else { return Ok(None) };
+fn read_initial_members(log: &Log) -> Result<Option<Membership>, Error> {
+    let Some(bytes) = log.mark(INITIAL_MEMBERS_MARK) else { return Ok(None) };
     let damaged = || Error::Data(format!("{}: unreadable founders", log.path().display()));
     let records: Vec<&RawValue> = serde_json::from_slice(&bytes).map_err(|_| damaged())?;
     let members = records.into_iter().map(|record| {
@@ -195,7 +195,7 @@ fn read_founders(log: &Log) -> Result<Option<Membership>, Error> {
 
 /// Creates a directory that only its owner can access, as etcd does.
 fn create(path: &Path) -> Result<(), Error> {
-    privacy::check(path);
+    file_permissions::warn_if_not_private(path);
     let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
     created.map_err(|error| {
         let hint = match error.kind() {
@@ -208,13 +208,13 @@ fn create(path: &Path) -> Result<(), Error> {
 
 /// Syncs the entry of a new directory in its parent, and those of all parents. Otherwise a power failure could
 /// remove the directory with everything that was synced in it.
-fn sync_names(directory: &Path) -> Result<(), Error> {
+fn sync_parents(directory: &Path) -> Result<(), Error> {
     for parent in directory.ancestors().skip(1) {
         // The parent of a relative path is the working directory.
         let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
-        // This start has not created a directory that it cannot read.
-        let Ok(names) = fs::File::open(parent) else { break };
-        match names.sync_all() {
+        // An unreadable directory was not created by this process, so it needs no sync.
+        let Ok(handle) = fs::File::open(parent) else { break };
+        match handle.sync_all() {
             // Some file systems do not support this, and do not need it.
             Err(error) if error.kind() != std::io::ErrorKind::InvalidInput => {
                 return Err(Error::Data(format!("cannot sync {}: {error}", parent.display())));
@@ -234,14 +234,14 @@ mod tests {
     fn open(data: &Path) -> DataDirectory {
         let paths = DataPaths { data_dir: data.to_owned(), wal_dir: None };
         let location = DataLocation { paths, sync: false };
-        DataDirectory::open(&location).expect("a directory of one's own")
+        DataDirectory::open(&location).expect("the data directory opens")
     }
 
     #[tokio::test]
-    async fn identity_and_founders_are_stored_together() {
-        let home = tempfile::tempdir().expect("a temporary folder");
-        let mut data = open(home.path());
-        assert_eq!((data.identity, data.founders.clone()), (None, None));
+    async fn identity_and_initial_members_are_stored_together() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let mut data = open(directory.path());
+        assert_eq!((data.identity, data.initial_members.clone()), (None, None));
         let identity = Identity { member: MemberId(7), cluster: ClusterId(8) };
         let member = |url: &str, is_learner| {
             let peer_urls = vec![url.to_owned(), format!("{url}/more")];
@@ -249,24 +249,26 @@ mod tests {
         };
         let members = [(7, member("http://a:1", false)), (9, member("http://b:1", true))];
         let members = members.map(|(id, member)| (MemberId(id), member)).into();
-        let founders = Some(Membership { members, ..Membership::default() });
-        data.set_identity(&Bootstrapped { identity, founders: founders.clone() })
+        let initial_members = Some(Membership { members, ..Membership::default() });
+        data.set_identity(&Bootstrapped { identity, initial_members: initial_members.clone() })
             .await
             .expect("written");
-        // The member ends here, before its log has an entry.
+        // The member stops here, before its log has an entry.
         drop(data);
-        let data = open(home.path());
-        assert_eq!((data.identity, data.founders), (Some(identity), founders));
+        let data = open(directory.path());
+        assert_eq!((data.identity, data.initial_members), (Some(identity), initial_members));
     }
 
     #[tokio::test]
-    async fn a_member_that_has_joined_has_no_founders() {
-        let home = tempfile::tempdir().expect("a temporary folder");
-        let mut data = open(home.path());
+    async fn a_member_that_has_joined_stores_no_initial_members() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let mut data = open(directory.path());
         let identity = Identity { member: MemberId(7), cluster: ClusterId(8) };
-        data.set_identity(&Bootstrapped { identity, founders: None }).await.expect("written");
+        data.set_identity(&Bootstrapped { identity, initial_members: None })
+            .await
+            .expect("written");
         drop(data);
-        let data = open(home.path());
-        assert_eq!((data.identity, data.founders), (Some(identity), None));
+        let data = open(directory.path());
+        assert_eq!((data.identity, data.initial_members), (Some(identity), None));
     }
 }

@@ -1,5 +1,5 @@
-//! Discovery through another etcd: each founding member registers there under a token, and waits until
-//! all are registered.
+//! Discovery through another etcd: each initial member registers there under a token, and waits
+//! until all are registered.
 
 use std::time::Duration;
 
@@ -21,9 +21,9 @@ use crate::Error;
 
 /// The prefix of all keys.
 const REGISTRY: &str = "/_etcd/registry";
-/// The first and the longest pause between two attempts.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const LONGEST_PAUSE: Duration = Duration::from_secs(32);
+/// The bounds of the exponential backoff between attempts.
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(32);
 
 /// Registers a member and waits for the others. `own` is its part of the initial cluster, in the format
 /// `name=url,name=url`. Returns the whole initial cluster. Tries again while the service is unreachable.
@@ -38,11 +38,11 @@ pub(crate) async fn join(
     let service = Service::new(discovery)?;
     let size = service.size().await?;
     let own_key = format!("{}/{member}", service.members);
-    refuse_full(&service.registered().await.members, &own_key, size)?;
+    ensure_not_full(&service.registered().await.members, &own_key, size)?;
     service.register(&own_key, own).await;
     loop {
         let Registered { members, revision } = service.registered().await;
-        refuse_full(&members, &own_key, size)?;
+        ensure_not_full(&members, &own_key, size)?;
         let (found, needed) = (members.len(), size);
         if found >= needed {
             tracing::info!(found, "found all members at the discovery service");
@@ -52,15 +52,15 @@ pub(crate) async fn join(
         tracing::info!(found, needed, "waiting for members to register at the discovery service");
         if let Err(error) = service.next_registration(revision + 1).await {
             log_failure(&error);
-            tokio::time::sleep(FIRST_PAUSE).await;
+            tokio::time::sleep(MIN_BACKOFF).await;
         }
     }
 }
 
 /// Fails if enough other members have registered before.
-fn refuse_full(members: &[(String, String)], own_key: &str, size: usize) -> Result<(), Error> {
-    let is_among = members.iter().take(size).any(|(key, _)| key == own_key);
-    if !is_among && members.len() >= size {
+fn ensure_not_full(members: &[(String, String)], own_key: &str, size: usize) -> Result<(), Error> {
+    let is_included = members.iter().take(size).any(|(key, _)| key == own_key);
+    if !is_included && members.len() >= size {
         return Err(Error::Discovery(
             "discovery: cluster is full: make a new token, or add this member to the running \
              cluster and start it with --initial-cluster-state=existing"
@@ -120,8 +120,8 @@ impl Service {
     /// The size of the cluster.
     async fn size(&self) -> Result<usize, Error> {
         let request = RangeRequest { key: self.size.clone().into(), ..Default::default() };
-        let answer = self.ask(|| self.range(request.clone())).await;
-        let Some(kv) = answer.kvs.first() else {
+        let response = self.retry(|| self.range(request.clone())).await;
+        let Some(kv) = response.kvs.first() else {
             return Err(Error::Discovery(format!(
                 "discovery: size key not found: put the number of members at {}",
                 self.size
@@ -140,19 +140,19 @@ impl Service {
             range_end: end_of_prefix(&self.members),
             ..Default::default()
         };
-        let mut answer = self.ask(|| self.range(request.clone())).await;
-        answer.kvs.sort_by_key(|kv| kv.create_revision);
+        let mut response = self.retry(|| self.range(request.clone())).await;
+        response.kvs.sort_by_key(|kv| kv.create_revision);
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-        let members = answer.kvs.iter().map(|kv| (text(&kv.key), text(&kv.value)));
-        let revision = answer.header.map_or(0, |header| header.revision);
+        let members = response.kvs.iter().map(|kv| (text(&kv.key), text(&kv.value)));
+        let revision = response.header.map_or(0, |header| header.revision);
         Registered { members: members.collect(), revision }
     }
 
     async fn register(&self, key: &str, value: &str) {
         let (key, value) = (key.to_owned(), value.to_owned());
         let request = PutRequest { key: key.into(), value: value.into(), ..Default::default() };
-        self.ask(|| async {
-            let request = self.signed(request.clone()).await?;
+        self.retry(|| async {
+            let request = self.with_token(request.clone()).await?;
             KvClient::new(self.channel.clone()).put(request).await
         })
         .await;
@@ -170,15 +170,16 @@ impl Service {
         // The sender stays alive, as the watch would end with the request stream.
         let (requests, stream) = tokio::sync::mpsc::channel(1);
         let sent = requests.send(create).await;
-        sent.map_err(|_| Status::internal("the stream has just been made"))?;
+        sent.map_err(|_| Status::internal("the watch request stream is closed"))?;
         let stream = tokio_stream::wrappers::ReceiverStream::new(stream);
-        let request = self.signed(stream).await?;
-        let mut answers = WatchClient::new(self.channel.clone()).watch(request).await?.into_inner();
-        while let Some(answer) = answers.message().await? {
-            if answer.canceled {
-                return Err(Status::cancelled(answer.cancel_reason));
+        let request = self.with_token(stream).await?;
+        let mut responses =
+            WatchClient::new(self.channel.clone()).watch(request).await?.into_inner();
+        while let Some(response) = responses.message().await? {
+            if response.canceled {
+                return Err(Status::cancelled(response.cancel_reason));
             }
-            if !answer.events.is_empty() {
+            if !response.events.is_empty() {
                 return Ok(());
             }
         }
@@ -186,29 +187,29 @@ impl Service {
     }
 
     async fn range(&self, request: RangeRequest) -> Result<tonic::Response<RangeResponse>, Status> {
-        let request = self.signed(request).await?;
+        let request = self.with_token(request).await?;
         KvClient::new(self.channel.clone()).range(request).await
     }
 
     /// Repeats a request until it succeeds.
-    async fn ask<T, A>(&self, attempt: impl Fn() -> A) -> T
+    async fn retry<T, A>(&self, attempt: impl Fn() -> A) -> T
     where
         A: Future<Output = Result<tonic::Response<T>, Status>>,
     {
-        let mut pause = FIRST_PAUSE;
+        let mut backoff = MIN_BACKOFF;
         loop {
             match tokio::time::timeout(self.request_timeout, attempt()).await {
-                Ok(Ok(answer)) => return answer.into_inner(),
+                Ok(Ok(response)) => return response.into_inner(),
                 Ok(Err(status)) => log_failure(&status),
                 Err(_) => log_failure(&Status::deadline_exceeded("no answer in time")),
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(LONGEST_PAUSE);
+            tokio::time::sleep(backoff).await;
+            backoff = (backoff * 2).min(MAX_BACKOFF);
         }
     }
 
     /// Adds the token of the configured user, if there is one.
-    async fn signed<T>(&self, message: T) -> Result<Request<T>, Status> {
+    async fn with_token<T>(&self, message: T) -> Result<Request<T>, Status> {
         let mut request = Request::new(message);
         if let Some(user) = &self.user {
             let mut client = AuthClient::new(self.channel.clone());
@@ -246,7 +247,7 @@ fn end_of_prefix(prefix: &str) -> bytes::Bytes {
 /// Logs a failed request, which is tried again.
 fn log_failure(status: &Status) {
     let error = Dialer::reason(status);
-    tracing::warn!(error, "the discovery service did not answer; asking again");
+    tracing::warn!(error, "a request to the discovery service failed; retrying");
 }
 
 #[cfg(test)]
@@ -256,7 +257,7 @@ mod tests {
     fn refused(members: &[&str], size: usize) -> bool {
         let members: Vec<(String, String)> =
             members.iter().map(|key| ((*key).to_owned(), String::new())).collect();
-        refuse_full(&members, "own", size).is_err()
+        ensure_not_full(&members, "own", size).is_err()
     }
 
     #[test]

@@ -9,7 +9,7 @@ pub enum Error {
     /// The data directory cannot be used.
     #[error("{0}")]
     Data(String),
-    /// The discovery service has no free place for this member.
+    /// The discovery service has no valid size for the cluster, or the cluster is full.
     #[error("{0}")]
     Discovery(String),
     /// This member was removed from its cluster.

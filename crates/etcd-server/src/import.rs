@@ -6,7 +6,7 @@ use etcd_migration::{DataPaths, EtcdDirectory};
 use etcd_transport::Dialer;
 
 use crate::blocking::blocking;
-use crate::{Error, peers, versions};
+use crate::{Error, cluster_version, peer_client};
 
 /// Imports the data of an etcd, if the data directory has any.
 ///
@@ -19,10 +19,10 @@ pub(crate) async fn import_etcd(
 ) -> Result<(), Error> {
     let found = blocking(move || EtcdDirectory::find(&paths, max_learners)).await?;
     let Some(directory) = found else { return Ok(()) };
-    versions::check_version(directory.cluster_version().and_then(Version::parse))?;
+    cluster_version::check_version(directory.cluster_version().and_then(Version::parse))?;
     let own = directory.identity().member;
     let others = directory.members().iter().filter(|member| member.id != own);
     let others: Vec<&Member> = others.collect();
-    peers::refuse_etcd(dialer, &others).await?;
+    peer_client::ensure_no_etcd(dialer, &others).await?;
     Ok(blocking(move || directory.import()).await?)
 }

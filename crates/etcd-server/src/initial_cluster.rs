@@ -1,9 +1,9 @@
-//! The members that a configuration names.
+//! Reads the initial cluster from the configuration or from DNS.
 
 use etcd_config::{Clustering, Discovery};
 use etcd_membership::{InitialCluster, Member, MemberId};
 
-use crate::{Error, srv};
+use crate::{Error, dns_discovery};
 
 /// The members that the configuration names: in `--initial-cluster`, or in the DNS records of
 /// `--discovery-srv`.
@@ -16,7 +16,7 @@ pub(crate) async fn initial_cluster(
     let (domain, service) = (&discovery.discovery_srv, &discovery.discovery_srv_name);
     let text = match domain.as_str() {
         "" => clustering.initial_cluster.clone(),
-        domain => srv::initial_cluster(domain, service, name, advertised).await?,
+        domain => dns_discovery::initial_cluster(domain, service, name, advertised).await?,
     };
     InitialCluster::parse(&text).map_err(invalid_initial_cluster)
 }

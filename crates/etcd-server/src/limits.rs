@@ -22,7 +22,7 @@ pub(crate) fn raise_open_files() {
     }
 }
 
-/// The maximum number of connections of a client listener, by the limit of open files.
+/// The maximum number of connections of a client listener, derived from the limit of open files.
 ///
 /// # Errors
 /// The limit is too low.

@@ -86,10 +86,10 @@ fn writer(output: &LogOutput, rotation: Option<&LogRotation>) -> io::Result<BoxM
         (LogOutput::Stdout, _) => BoxMakeWriter::new(io::stdout),
         (LogOutput::File(path), Some(rotation)) => {
             let file = RotatingFile::open(path, rotation);
-            BoxMakeWriter::new(Mutex::new(file.map_err(|error| named(path, &error))?))
+            BoxMakeWriter::new(Mutex::new(file.map_err(|error| with_path(path, &error))?))
         }
         (LogOutput::File(path), None) => {
-            BoxMakeWriter::new(Arc::new(append_to(path).map_err(|error| named(path, &error))?))
+            BoxMakeWriter::new(Arc::new(append_to(path).map_err(|error| with_path(path, &error))?))
         }
         // systemd sends what a service writes to stderr to its journal.
         (LogOutput::Stderr | LogOutput::Journal, _) => BoxMakeWriter::new(io::stderr),
@@ -97,6 +97,6 @@ fn writer(output: &LogOutput, rotation: Option<&LogRotation>) -> io::Result<BoxM
 }
 
 /// Adds the path to an error.
-fn named(path: &Path, error: &io::Error) -> io::Error {
+fn with_path(path: &Path, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }

@@ -11,7 +11,7 @@ use signal_hook::low_level::emulate_default_handler;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::logging::{self, FATAL};
-use crate::{Error, Server, limits, privacy, version};
+use crate::{Error, Server, file_permissions, limits, version};
 
 /// Why the process exits.
 enum Exit {
@@ -37,8 +37,8 @@ pub fn run() -> ExitCode {
         }
         Err(error) => {
             log_to_stderr();
-            for fault in error.faults() {
-                tracing::error!(target: FATAL, error = %fault, "failed to verify flags");
+            for diagnostic in error.diagnostics() {
+                tracing::error!(target: FATAL, error = %diagnostic, "failed to verify flags");
             }
             ExitCode::from(error.exit_status())
         }
@@ -56,7 +56,7 @@ fn start(config: Config, warnings: Vec<Warning>) -> ExitCode {
     }
     for output in &config.logging.log_outputs {
         if let LogOutput::File(path) = output {
-            privacy::check(path);
+            file_permissions::warn_if_not_private(path);
         }
     }
     if config.auth.auth_token == "simple" {
@@ -75,7 +75,7 @@ fn start(config: Config, warnings: Vec<Warning>) -> ExitCode {
     match exit {
         Exit::Failure => ExitCode::FAILURE,
         Exit::Removal => ExitCode::SUCCESS,
-        Exit::Signal(signal) => end_by(signal),
+        Exit::Signal(signal) => exit_by_signal(signal),
     }
 }
 
@@ -115,12 +115,13 @@ async fn serve(config: Config) -> Exit {
 }
 
 fn fail(error: &Error) -> Exit {
-    tracing::error!(target: FATAL, %error, "{}", headline(error));
+    tracing::error!(target: FATAL, %error, "{}", fatal_message(error));
     Exit::Failure
 }
 
-/// The log message. Programs that manage etcd look for some of them.
-fn headline(error: &Error) -> String {
+/// Returns the log message for a fatal error. Programs that manage etcd match on some of these
+/// messages.
+fn fatal_message(error: &Error) -> String {
     let text = error.to_string();
     if matches!(error, Error::Discovery(_)) {
         "discovery failed".to_owned()
@@ -133,7 +134,7 @@ fn headline(error: &Error) -> String {
 
 /// Ends the process by the default action of a signal, so that the parent process sees the signal as the
 /// reason.
-fn end_by(signal: i32) -> ExitCode {
+fn exit_by_signal(signal: i32) -> ExitCode {
     // Signals without a handler do not kill the init process of a container.
     if getpid().is_init() {
         return ExitCode::SUCCESS;

@@ -1,4 +1,4 @@
-//! Publishes a member in its cluster, and waits until it has a vote.
+//! Publishes the attributes of a member to its cluster, and waits until it is a voter.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ pub(crate) async fn attributes(
     member: MemberId,
     name: String,
     client_urls: Vec<String>,
-    attempt: Duration,
+    timeout: Duration,
 ) {
     let request = InternalRaftRequest {
         cluster_member_attr_set: Some(ClusterMemberAttrSetRequest {
@@ -31,7 +31,7 @@ pub(crate) async fn attributes(
     };
     let command = Bytes::from(request.encode_to_vec());
     loop {
-        match raft.propose(command.clone(), Instant::now() + attempt).await {
+        match raft.propose(command.clone(), Instant::now() + timeout).await {
             Ok(Ok(_)) => {
                 tracing::info!(local_member_id = %member, "published local member to cluster through raft");
                 return;
@@ -47,13 +47,11 @@ pub(crate) async fn attributes(
     }
 }
 
-/// Waits until a member that was added to a running cluster has a vote. Operators may stop another member as
-/// soon as this one serves.
-pub(crate) async fn vote(raft: &Raft<Reply>) {
+/// Waits until a member that was added to a running cluster is a voter. Operators may stop another
+/// member as soon as this one serves.
+pub(crate) async fn wait_until_voter(raft: &Raft<Reply>) {
     if raft.awaits_vote() {
-        tracing::info!(
-            "waiting for the vote, which a member that was added gets when it has caught up"
-        );
+        tracing::info!("waiting to become a voter, which happens once this member has caught up");
         raft.vote_given().await;
     }
 }

@@ -25,21 +25,21 @@ use self::compactor_thread::CompactorThread;
 use self::data_loader::{DataLoader, LoadedData};
 use crate::blocking::blocking;
 use crate::client_listeners::ClientListeners;
-use crate::corruption::Checker;
+use crate::corruption::CorruptionChecker;
 use crate::spans::Tracers;
 use crate::traced_applier::TracedApplier;
 use crate::version::ETCD_VERSION;
-use crate::{Error, authentication, memory, settings, spans, tls, versions};
+use crate::{Error, authentication, cluster_version, memory_lock, settings, spans, tls};
 
-/// The timeout of a request without the time for elections (etcd: 5 s).
-const REQUEST_TIME: Duration = Duration::from_secs(5);
-/// How long a stopping member waits for the deletion of keys with which its clients wait for locks. Without
-/// their clients these keys would block the queues of the locks.
-const RELEASE_LIMIT: Duration = Duration::from_secs(3);
+/// The request timeout is this plus two election timeouts (etcd: 5 s).
+const BASE_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a stopping member waits for the keys of its lock waiters to be deleted. Orphaned keys
+/// would block the lock queues.
+const LOCK_RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a stopping member waits for pending commands.
-const SETTLE_LIMIT: Duration = Duration::from_millis(200);
+const DRAIN_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long a stopping leader tries to transfer its leadership.
-const HAND_OVER_LIMIT: Duration = Duration::from_millis(500);
+const TRANSFER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long a removed member keeps running (etcd: 1 s).
 const REMOVAL_DELAY: Duration = Duration::from_secs(1);
@@ -78,7 +78,7 @@ impl Server {
         log_configuration(&config);
         let Config { member, clustering, discovery, security, auth, .. } = config;
         let Config { monitoring, logging, tracing, tuning, hazards, .. } = config;
-        memory::lock_if_configured(&member)?;
+        memory_lock::lock_if_configured(&member)?;
         let profiling = start_profiling(&monitoring, &logging).await;
         let authentication = authentication::open(&auth, security.client.client_cert_auth)?;
         let tls = tls::open(&security, &member)?;
@@ -106,13 +106,13 @@ impl Server {
             name = member.name, "starting local member");
 
         set_limits(&views, &auth, &member, &tuning);
-        versions::check(&views)?;
+        cluster_version::check(&views)?;
         let checker = checker(identity, &views, &dialer);
         let options =
             settings::raft_options(&member, &clustering, &tuning, bootstrapped, log, &dialer);
         let Tracers { spans, recent } = spans::start(&tracing, &logging);
         let raft = Raft::start(options, TracedApplier::new(applier, spans.as_ref())).await?;
-        let request_timeout = REQUEST_TIME + member.election_timeout * 2;
+        let request_timeout = BASE_REQUEST_TIMEOUT + member.election_timeout * 2;
         let registry = Registry::new();
         let metrics = Metrics::new(&registry, settings::detail(&monitoring));
         let state = AppState {
@@ -180,7 +180,7 @@ impl Server {
             error = self.raft.failed() => error.into(),
             error = self.compactor.failed() => error,
             () = self.task_panicked.cancelled() => {
-                Error::Data("work in the background panicked; see above".to_owned())
+                Error::Data("a background task panicked; see above".to_owned())
             }
             error = damage::wait_for_damage(&self.raft, &self.views, &self.paths) => error,
         }
@@ -201,16 +201,16 @@ impl Server {
         self.stopping.stop();
         self.clients.cancel();
         // Commands fail while leadership is transferred, so the pending ones should finish before.
-        let _ = tokio::time::timeout(SETTLE_LIMIT, self.raft.settled()).await;
+        let _ = tokio::time::timeout(DRAIN_TIMEOUT, self.raft.settled()).await;
         if let Some(successor) = self.raft.successor() {
-            let deadline = Instant::now() + HAND_OVER_LIMIT;
+            let deadline = Instant::now() + TRANSFER_TIMEOUT;
             match self.raft.transfer_leader(successor, deadline).await {
                 Ok(()) => tracing::info!(transferee = %successor, "transferred leadership"),
                 Err(error) => tracing::warn!(%error, "leadership was not transferred"),
             }
         }
         // This member has stopped expiring leases, so it must not lead during this wait.
-        let _ = tokio::time::timeout(RELEASE_LIMIT, self.stopping.released()).await;
+        let _ = tokio::time::timeout(LOCK_RELEASE_TIMEOUT, self.stopping.released()).await;
         self.raft.shutdown().await;
         tracing::debug!("raft has stopped");
         self.peers.cancel();
@@ -252,8 +252,8 @@ fn log_configuration(config: &Config) {
     );
 }
 
-fn checker(identity: Identity, views: &Views, dialer: &Dialer) -> Checker {
-    Checker {
+fn checker(identity: Identity, views: &Views, dialer: &Dialer) -> CorruptionChecker {
+    CorruptionChecker {
         cluster: identity.cluster,
         member: identity.member,
         views: views.clone(),

@@ -22,7 +22,7 @@ use crate::limits::SHUTDOWN_GRACE;
 use crate::version::ETCD_VERSION;
 
 /// The timeout for dialling a peer is this plus the election timeout (etcd: 1 s).
-const DIAL_TIME: Duration = Duration::from_secs(1);
+const BASE_DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) fn location(member: &Member, unsafe_flags: &UnsafeFlags) -> DataLocation {
     let (data_dir, wal_dir) = (member.data_dir.clone(), member.wal_dir.clone());
@@ -52,7 +52,7 @@ pub(crate) fn dial_options(
     clustering: &Clustering,
     tls: Option<ClientTls>,
 ) -> DialOptions {
-    let connect_timeout = DIAL_TIME + member.election_timeout;
+    let connect_timeout = BASE_DIAL_TIMEOUT + member.election_timeout;
     let local_address = match member.feature_gates.set_member_local_addr {
         true => local_address(&clustering.initial_advertise_peer_urls),
         false => None,
@@ -89,7 +89,7 @@ pub(crate) fn raft_options(
         member: bootstrapped.identity.member,
         cluster: bootstrapped.identity.cluster,
         version: ETCD_VERSION,
-        bootstrap: bootstrapped.founders,
+        bootstrap: bootstrapped.initial_members,
         log,
         connect: connect(dialer.clone()),
         heartbeat_interval: member.heartbeat_interval,
@@ -116,8 +116,8 @@ fn connect(dialer: Dialer) -> Connect {
     Arc::new(move |urls| dialer.channel(urls).map_err(|error| error.to_string()))
 }
 
-/// Converts a limit. One that exceeds the address space is no limit.
-pub(crate) fn count(limit: u64) -> usize {
+/// Converts a limit to `usize`, saturating at `usize::MAX`.
+pub(crate) fn to_usize(limit: u64) -> usize {
     usize::try_from(limit).unwrap_or(usize::MAX)
 }
 

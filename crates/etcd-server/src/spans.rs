@@ -1,4 +1,5 @@
-//! Starts the traces of requests: spans for a collector, and the recent requests of the debug pages.
+//! Starts request tracing: the span export to a collector, and the recent requests for the debug
+//! pages.
 
 use std::time::Duration;
 
@@ -6,13 +7,13 @@ use etcd_config::{LogLevel, Logging, Tracing};
 use etcd_spans::{Export, Recent, Spans};
 
 /// How long a stopping member tries to export pending spans.
-const FLUSH_LIMIT: Duration = Duration::from_millis(500);
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The receivers of traces.
+/// The destinations of traces.
 pub(crate) struct Tracers {
     /// `None` if tracing is disabled.
     pub(crate) spans: Option<Spans>,
-    /// The requests of the debug pages.
+    /// The recent requests that the debug pages show.
     pub(crate) recent: Option<Recent>,
 }
 
@@ -34,7 +35,7 @@ pub(crate) fn start(options: &Tracing, logging: &Logging) -> Tracers {
 pub(crate) async fn stop(spans: Option<Spans>) {
     let Some(spans) = spans else { return };
     // The task does not panic, and only a stopping runtime cancels it.
-    let _ = tokio::task::spawn_blocking(move || spans.stop(FLUSH_LIMIT)).await;
+    let _ = tokio::task::spawn_blocking(move || spans.stop(FLUSH_TIMEOUT)).await;
 }
 
 fn export(options: &Tracing) -> Export {

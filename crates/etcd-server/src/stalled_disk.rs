@@ -6,24 +6,24 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 
 /// How long a member must have been the leader before it may transfer leadership, in election timeouts.
 /// Otherwise members with slow disks would only elect each other.
-const MIN_LEAD: u32 = 5;
+const MIN_LEADER_TIMEOUTS: u32 = 5;
 
 /// Transfers leadership when a write to the raft log has taken longer than an election timeout. Runs until it
 /// is dropped.
-pub(crate) async fn watch(raft: Raft<Reply>) {
-    let limit = raft.election_timeout();
-    let mut ticks = interval(limit / 4);
+pub(crate) async fn monitor(raft: Raft<Reply>) {
+    let timeout = raft.election_timeout();
+    let mut ticks = interval(timeout / 4);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut last_transfer = None;
     loop {
         ticks.tick().await;
         let took = raft.log_write_time();
-        if took < limit {
+        if took < timeout {
             continue;
         }
         let led_since = raft.elected().max(last_transfer);
         let Some(successor) = raft.successor_with_disk_space() else { continue };
-        if led_since.is_some_and(|since| since.elapsed() < limit * MIN_LEAD) {
+        if led_since.is_some_and(|since| since.elapsed() < timeout * MIN_LEADER_TIMEOUTS) {
             continue;
         }
         tracing::warn!(
@@ -32,6 +32,6 @@ pub(crate) async fn watch(raft: Raft<Reply>) {
         );
         last_transfer = Some(Instant::now());
         // The result is unknown until the disk works again.
-        let _ = raft.transfer_leader(successor, Instant::now() + limit * 2).await;
+        let _ = raft.transfer_leader(successor, Instant::now() + timeout * 2).await;
     }
 }

@@ -1,4 +1,4 @@
-//! The state machine with traces of when commands were applied.
+//! Wraps the state machine to record when traced commands are applied.
 
 use std::time::SystemTime;
 
@@ -34,10 +34,10 @@ impl StateMachine for TracedApplier {
         applied: &Applied,
     ) -> Result<Vec<Reply>, StateMachineError> {
         let Some(applies) = &self.applies else { return self.applier.apply(entries, applied) };
-        let begun = SystemTime::now();
+        let started = SystemTime::now();
         let replies = self.applier.apply(entries, applied);
         // Must come before the replies are sent, as their receivers read the times.
-        applies.note(entries.iter().flat_map(awaited), begun, SystemTime::now());
+        applies.note(entries.iter().flat_map(awaited), started, SystemTime::now());
         replies
     }
 

@@ -1,4 +1,4 @@
-//! A member whose keys are not the others' is found, in each of the ways that can be switched on.
+//! Each corruption check (initial, periodic, compaction hash) detects a member with different keys.
 
 use std::net::TcpListener;
 use std::path::PathBuf;
@@ -17,31 +17,30 @@ use etcd_storage::{Batch, Storage, StorageOptions, Table};
 use tempfile::TempDir;
 use tonic::transport::{Channel, Endpoint};
 
-/// Within this time a member is found.
-const LIMIT: Duration = Duration::from_secs(30);
-/// How often it is asked whether it was.
-const PACE: Duration = Duration::from_millis(50);
+/// How long a test waits for the corruption alarm.
+const ALARM_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Three members of which the last one loses a value while it is down.
-struct Trio {
-    home: TempDir,
+/// A cluster of three members. Tests corrupt a value of the last one while it is stopped.
+struct Cluster {
+    directory: TempDir,
     ports: Vec<(u16, u16)>,
     flags: &'static [&'static str],
 }
 
-impl Trio {
-    fn new(flags: &'static [&'static str]) -> Trio {
-        let home = TempDir::with_prefix("etcd-test-").expect("a folder");
-        // All at once, so that no port is given twice.
-        let doors: Vec<TcpListener> =
+impl Cluster {
+    fn new(flags: &'static [&'static str]) -> Cluster {
+        let directory = TempDir::with_prefix("etcd-test-").expect("a directory");
+        // All listeners are bound at the same time, so that their ports differ.
+        let listeners: Vec<TcpListener> =
             (0..6).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-        let port = |door: &TcpListener| door.local_addr().expect("it is bound").port();
-        let ports = doors.chunks(2).map(|pair| (port(&pair[0]), port(&pair[1]))).collect();
-        Trio { home, ports, flags }
+        let port = |listener: &TcpListener| listener.local_addr().expect("it is bound").port();
+        let ports = listeners.chunks(2).map(|pair| (port(&pair[0]), port(&pair[1]))).collect();
+        Cluster { directory, ports, flags }
     }
 
     fn data(&self, number: usize) -> PathBuf {
-        self.home.path().join(number.to_string())
+        self.directory.path().join(number.to_string())
     }
 
     fn config(&self, number: usize, flags: &[&str]) -> Config {
@@ -70,15 +69,15 @@ impl Trio {
         let [first, second, third] =
             [0, 1, 2].map(|number| Server::start(self.config(number, &[])));
         let started = tokio::try_join!(first, second, third);
-        let (first, second, third) = started.expect("they find each other");
+        let (first, second, third) = started.expect("the cluster starts");
         vec![first, second, third]
     }
 
     /// Puts a key, stops the last member and changes the value that it has.
-    async fn spoil(&self, servers: &mut Vec<Server>) {
+    async fn corrupt_last_member(&self, servers: &mut Vec<Server>) {
         let put = PutRequest { key: "k".into(), value: "right".into(), ..Default::default() };
         let mut client = KvClient::new(self.channel(0));
-        client.put(put).await.expect("it serves");
+        client.put(put).await.expect("the request succeeds");
         self.wait_for_value().await;
         servers.pop().expect("there are three").stop().await;
         let state = self.data(2).join("member/state");
@@ -91,27 +90,27 @@ impl Trio {
         });
         scanned.expect("it can be read");
         assert!(!rows.is_empty(), "the last member has the key");
-        // A row is put once, and only behind all others: so all of them are put anew.
+        // The table is append-only, so all rows are deleted and written again.
         let mut removal = Batch::new();
         removal.delete_range(Table::Key, &[]..&[]);
-        storage.commit(removal).expect("it can be written");
+        storage.commit(removal).expect("the storage is writable");
         let mut batch = Batch::new();
         for (key, mut value) in rows {
             let at = value.windows(5).position(|part| part == b"right").expect("the value");
             value[at..at + 5].copy_from_slice(b"wrong");
             batch.put(Table::Key, &key, &value);
         }
-        storage.commit(batch).expect("it can be written");
-        storage.flush().expect("it can be written");
+        storage.commit(batch).expect("the storage is writable");
+        storage.flush().expect("the storage is writable");
     }
 
-    /// Until the last member has it, too.
+    /// Waits until the last member has applied the put.
     async fn wait_for_value(&self) {
         let mut client = KvClient::new(self.channel(2));
         let range =
             etcd_proto::etcdserverpb::RangeRequest { key: "k".into(), ..Default::default() };
-        let answer = client.range(range).await.expect("it serves").into_inner();
-        assert_eq!(answer.kvs.first().map(|kv| &kv.value), Some(&Bytes::from_static(b"right")));
+        let response = client.range(range).await.expect("the request succeeds").into_inner();
+        assert_eq!(response.kvs.first().map(|kv| &kv.value), Some(&Bytes::from_static(b"right")));
     }
 
     fn channel(&self, number: usize) -> Channel {
@@ -119,19 +118,19 @@ impl Trio {
         Endpoint::from_shared(url).expect("a URL").connect_lazy()
     }
 
-    /// Waits for an alarm, and returns whose it is.
+    /// Waits for an alarm, and returns its member id.
     async fn wait_for_alarm(&self) -> u64 {
-        let deadline = Instant::now() + LIMIT;
+        let deadline = Instant::now() + ALARM_TIMEOUT;
         let mut client = MaintenanceClient::new(self.channel(0));
         loop {
             let get = AlarmRequest { action: AlarmAction::Get as i32, ..Default::default() };
-            let alarms = client.alarm(get).await.expect("it serves").into_inner().alarms;
+            let alarms = client.alarm(get).await.expect("the request succeeds").into_inner().alarms;
             if let Some(&AlarmMember { member_id, alarm }) = alarms.first() {
                 assert_eq!(alarm, AlarmType::Corrupt as i32);
                 return member_id;
             }
             assert!(Instant::now() < deadline, "no alarm");
-            tokio::time::sleep(PACE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -139,7 +138,7 @@ impl Trio {
     async fn last_id(&self) -> u64 {
         let mut client = MaintenanceClient::new(self.channel(2));
         let status = client.status(etcd_proto::etcdserverpb::StatusRequest::default()).await;
-        status.expect("it serves").into_inner().header.expect("a header").member_id
+        status.expect("the request succeeds").into_inner().header.expect("a header").member_id
     }
 }
 
@@ -151,10 +150,10 @@ async fn stop(servers: Vec<Server>) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_with_different_keys_does_not_start() {
-    let trio = Trio::new(&[]);
-    let mut servers = trio.start().await;
-    trio.spoil(&mut servers).await;
-    let config = trio.config(2, &["--feature-gates=InitialCorruptCheck=true"]);
+    let cluster = Cluster::new(&[]);
+    let mut servers = cluster.start().await;
+    cluster.corrupt_last_member(&mut servers).await;
+    let config = cluster.config(2, &["--feature-gates=InitialCorruptCheck=true"]);
     let error = Server::start(config).await.err().expect("it must not start").to_string();
     assert!(error.contains("found data inconsistency with peers"), "{error}");
     stop(servers).await;
@@ -162,35 +161,35 @@ async fn a_member_with_different_keys_does_not_start() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_with_the_same_keys_starts() {
-    let trio = Trio::new(&["--feature-gates=InitialCorruptCheck=true"]);
-    let mut servers = trio.start().await;
+    let cluster = Cluster::new(&["--feature-gates=InitialCorruptCheck=true"]);
+    let mut servers = cluster.start().await;
     servers.pop().expect("there are three").stop().await;
-    servers.push(Server::start(trio.config(2, &[])).await.expect("nothing is wrong"));
+    servers.push(Server::start(cluster.config(2, &[])).await.expect("the initial check passes"));
     stop(servers).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn periodic_checks_find_a_member_with_different_keys() {
-    let trio = Trio::new(&["--corrupt-check-time=200ms"]);
-    let mut servers = trio.start().await;
-    trio.spoil(&mut servers).await;
-    servers.push(Server::start(trio.config(2, &[])).await.expect("nobody looks at the start"));
-    let last = trio.last_id().await;
-    assert_eq!(trio.wait_for_alarm().await, last);
+    let cluster = Cluster::new(&["--corrupt-check-time=200ms"]);
+    let mut servers = cluster.start().await;
+    cluster.corrupt_last_member(&mut servers).await;
+    servers.push(Server::start(cluster.config(2, &[])).await.expect("the initial check is off"));
+    let last = cluster.last_id().await;
+    assert_eq!(cluster.wait_for_alarm().await, last);
     stop(servers).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn compaction_checks_find_a_member_with_different_keys() {
-    let trio =
-        Trio::new(&["--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=200ms"]);
-    let mut servers = trio.start().await;
-    trio.spoil(&mut servers).await;
-    servers.push(Server::start(trio.config(2, &[])).await.expect("nobody looks at the start"));
-    let last = trio.last_id().await;
-    let mut client = KvClient::new(trio.channel(0));
+    let cluster =
+        Cluster::new(&["--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=200ms"]);
+    let mut servers = cluster.start().await;
+    cluster.corrupt_last_member(&mut servers).await;
+    servers.push(Server::start(cluster.config(2, &[])).await.expect("the initial check is off"));
+    let last = cluster.last_id().await;
+    let mut client = KvClient::new(cluster.channel(0));
     let compaction = CompactionRequest { revision: 2, physical: true };
-    client.compact(compaction).await.expect("it serves");
-    assert_eq!(trio.wait_for_alarm().await, last);
+    client.compact(compaction).await.expect("the request succeeds");
+    assert_eq!(cluster.wait_for_alarm().await, last);
     stop(servers).await;
 }

@@ -1,4 +1,4 @@
-//! The format of log lines: that of zap, etcd's logging library.
+//! Formats log lines like zap, etcd's logging library.
 
 use std::fmt;
 use std::time::SystemTime;
@@ -73,8 +73,8 @@ fn level(metadata: &Metadata<'_>) -> &'static str {
 /// Crate, file and line, like package, file and line in zap's short form.
 fn caller(metadata: &Metadata<'_>) -> String {
     let file = metadata.file().unwrap_or("unknown");
-    let short = file.split_once("/src/").map(|(folder, file)| {
-        let package = folder.rsplit('/').next().unwrap_or(folder);
+    let short = file.split_once("/src/").map(|(directory, file)| {
+        let package = directory.rsplit('/').next().unwrap_or(directory);
         format!("{package}/{file}")
     });
     let file = short.unwrap_or_else(|| file.to_owned());

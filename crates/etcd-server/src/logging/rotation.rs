@@ -12,7 +12,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 
 /// The format of the time in the name of an old file, such as `etcd-2006-01-02T15-04-05.000.log`.
-const TIME: &str = "%Y-%m-%dT%H-%M-%S%.3f";
+const TIME_FORMAT: &str = "%Y-%m-%dT%H-%M-%S%.3f";
 /// The suffix of compressed files.
 const COMPRESSED: &str = ".gz";
 /// The default maximum size of a file, in MiB.
@@ -27,7 +27,7 @@ pub(super) struct RotatingFile {
     file: File,
     len: u64,
     max_len: u64,
-    old: Arc<OldFiles>,
+    backups: Arc<Backups>,
 }
 
 impl RotatingFile {
@@ -39,16 +39,16 @@ impl RotatingFile {
         };
         let file = append_to(path)?;
         let len = file.metadata()?.len();
-        let old = OldFiles::of(path, rotation);
-        old.start_cleanup()?;
-        Ok(RotatingFile { file, len, max_len: max_size.saturating_mul(1 << 20), old })
+        let backups = Backups::new(path, rotation);
+        backups.start_cleanup()?;
+        Ok(RotatingFile { file, len, max_len: max_size.saturating_mul(1 << 20), backups })
     }
 
     fn rotate(&mut self) -> io::Result<()> {
-        fs::rename(&self.old.path, self.old.next_name())?;
-        self.file = append_to(&self.old.path)?;
+        fs::rename(&self.backups.path, self.backups.next_name())?;
+        self.file = append_to(&self.backups.path)?;
         self.len = 0;
-        self.old.start_cleanup()
+        self.backups.start_cleanup()
     }
 }
 
@@ -70,26 +70,26 @@ impl Write for RotatingFile {
     }
 }
 
-/// The files that were replaced.
-struct OldFiles {
+/// The rotated files of a log.
+struct Backups {
     path: PathBuf,
     rotation: LogRotation,
     /// Held during a cleanup.
     cleanup: Mutex<()>,
 }
 
-/// A file that was replaced.
+/// A rotated log file.
 #[derive(Debug)]
-struct OldFile {
+struct Backup {
     path: PathBuf,
-    since: NaiveDateTime,
+    rotated_at: NaiveDateTime,
     is_compressed: bool,
 }
 
-impl OldFiles {
-    fn of(path: &Path, rotation: &LogRotation) -> Arc<OldFiles> {
+impl Backups {
+    fn new(path: &Path, rotation: &LogRotation) -> Arc<Backups> {
         let (path, rotation) = (path.to_owned(), rotation.clone());
-        Arc::new(OldFiles { path, rotation, cleanup: Mutex::new(()) })
+        Arc::new(Backups { path, rotation, cleanup: Mutex::new(()) })
     }
 
     /// The current time in the configured time zone.
@@ -99,20 +99,20 @@ impl OldFiles {
 
     /// The new name for the current file.
     fn next_name(&self) -> PathBuf {
-        let mut since = self.now();
+        let mut rotated_at = self.now();
         loop {
-            let name = self.named(since);
+            let name = self.backup_path(rotated_at);
             if !name.exists() {
                 return name;
             }
-            // Another file was replaced in the same millisecond.
-            since += chrono::Duration::milliseconds(1);
+            // Another file was rotated in the same millisecond.
+            rotated_at += chrono::Duration::milliseconds(1);
         }
     }
 
-    fn named(&self, since: NaiveDateTime) -> PathBuf {
+    fn backup_path(&self, rotated_at: NaiveDateTime) -> PathBuf {
         let (stem, extension) = self.parts();
-        self.path.with_file_name(format!("{stem}-{}{extension}", since.format(TIME)))
+        self.path.with_file_name(format!("{stem}-{}{extension}", rotated_at.format(TIME_FORMAT)))
     }
 
     /// The stem of the file name, and the extension with its dot.
@@ -125,11 +125,11 @@ impl OldFiles {
     }
 
     /// Deletes and compresses old files on another thread.
-    fn start_cleanup(self: &Arc<OldFiles>) -> io::Result<()> {
-        let old = Arc::clone(self);
+    fn start_cleanup(self: &Arc<Backups>) -> io::Result<()> {
+        let backups = Arc::clone(self);
         let clean_up = move || {
-            let _cleanup = old.cleanup.lock().unwrap_or_else(PoisonError::into_inner);
-            if let Err(error) = old.clean_up() {
+            let _cleanup = backups.cleanup.lock().unwrap_or_else(PoisonError::into_inner);
+            if let Err(error) = backups.clean_up() {
                 tracing::warn!(%error, "cannot delete or compress old log files");
             }
         };
@@ -139,13 +139,13 @@ impl OldFiles {
     /// Deletes files that are too old or too many, and compresses the others if configured.
     fn clean_up(&self) -> io::Result<()> {
         let mut files = self.list()?;
-        files.sort_by_key(|file| std::cmp::Reverse(file.since));
+        files.sort_by_key(|file| std::cmp::Reverse(file.rotated_at));
         let LogRotation { max_age, max_backups, compress, .. } = self.rotation;
         let count = usize::try_from(max_backups).ok().filter(|count| *count > 0);
         let oldest = self.now().checked_sub_days(Days::new(max_age)).filter(|_| max_age > 0);
         for (number, file) in files.into_iter().enumerate() {
-            let is_one_too_many = count.is_some_and(|count| number >= count);
-            if is_one_too_many || oldest.is_some_and(|oldest| file.since < oldest) {
+            let exceeds_count = count.is_some_and(|count| number >= count);
+            if exceeds_count || oldest.is_some_and(|oldest| file.rotated_at < oldest) {
                 fs::remove_file(file.path)?;
             } else if compress && !file.is_compressed {
                 compress_file(&file.path)?;
@@ -154,22 +154,23 @@ impl OldFiles {
         Ok(())
     }
 
-    fn list(&self) -> io::Result<Vec<OldFile>> {
-        let folder = match self.path.parent() {
-            Some(folder) if folder != Path::new("") => folder,
+    fn list(&self) -> io::Result<Vec<Backup>> {
+        let directory = match self.path.parent() {
+            Some(directory) if directory != Path::new("") => directory,
             _ => Path::new("."),
         };
         let mut files = Vec::new();
-        for entry in fs::read_dir(folder)? {
+        for entry in fs::read_dir(directory)? {
             let path = entry?.path();
-            if let Some((since, is_compressed)) = self.parse_name(&path) {
-                files.push(OldFile { path, since, is_compressed });
+            if let Some((rotated_at, is_compressed)) = self.parse_name(&path) {
+                files.push(Backup { path, rotated_at, is_compressed });
             }
         }
         Ok(files)
     }
 
-    /// When a file was replaced, and whether it is compressed. `None` if it is no old log file.
+    /// Returns when a file was rotated and whether it is compressed; `None` if it is not a backup
+    /// of this log.
     fn parse_name(&self, path: &Path) -> Option<(NaiveDateTime, bool)> {
         let (stem, extension) = self.parts();
         let name = path.file_name()?.to_str()?;
@@ -178,7 +179,7 @@ impl OldFiles {
             None => (name, false),
         };
         let time = name.strip_prefix(&stem)?.strip_prefix('-')?.strip_suffix(&extension)?;
-        Some((NaiveDateTime::parse_from_str(time, TIME).ok()?, is_compressed))
+        Some((NaiveDateTime::parse_from_str(time, TIME_FORMAT).ok()?, is_compressed))
     }
 }
 
@@ -210,9 +211,9 @@ mod tests {
         LogRotation { max_backups, max_age, compress, ..LogRotation::default() }
     }
 
-    /// The names in a folder, sorted; times are left out.
-    fn names(folder: &Path) -> Vec<String> {
-        let entries = fs::read_dir(folder).expect("the folder is there");
+    /// The sorted file names in a directory.
+    fn names(directory: &Path) -> Vec<String> {
+        let entries = fs::read_dir(directory).expect("the directory exists");
         let name = |entry: io::Result<fs::DirEntry>| {
             entry.expect("an entry").file_name().to_string_lossy().into_owned()
         };
@@ -221,101 +222,104 @@ mod tests {
         names
     }
 
-    fn old_files(folder: &Path, rotation: &LogRotation, days_ago: &[u64]) -> Arc<OldFiles> {
-        let old = OldFiles::of(&folder.join("etcd.log"), rotation);
+    fn create_backups(directory: &Path, rotation: &LogRotation, days_ago: &[u64]) -> Arc<Backups> {
+        let backups = Backups::new(&directory.join("etcd.log"), rotation);
         for days in days_ago {
-            let since = old.now().checked_sub_days(Days::new(*days)).expect("a date");
-            fs::write(old.named(since), days.to_string()).expect("a file");
+            let rotated_at = backups.now().checked_sub_days(Days::new(*days)).expect("a date");
+            fs::write(backups.backup_path(rotated_at), days.to_string()).expect("a file");
         }
-        old
+        backups
     }
 
     #[test]
     fn a_full_file_is_renamed_with_the_time() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("etcd.log");
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("etcd.log");
         let mut file = RotatingFile::open(&path, &rotation(0, 0, false)).expect("it opens");
         file.max_len = 6;
         for line in ["one\n", "2\n", "three\n", "a long line\n", "5\n"] {
             file.write_all(line.as_bytes()).expect("a line");
         }
-        let names = names(folder.path());
-        let old: Vec<&String> = names.iter().filter(|name| *name != "etcd.log").collect();
-        let text = |name: &str| fs::read_to_string(folder.path().join(name)).expect("text");
-        let texts: Vec<String> = old.iter().map(|name| text(name)).collect();
+        let names = names(directory.path());
+        let backups: Vec<&String> = names.iter().filter(|name| *name != "etcd.log").collect();
+        let text = |name: &str| fs::read_to_string(directory.path().join(name)).expect("text");
+        let texts: Vec<String> = backups.iter().map(|name| text(name)).collect();
         assert_eq!(texts, ["one\n2\n", "three\n", "a long line\n"]);
         assert_eq!(text("etcd.log"), "5\n");
-        for name in old {
+        for name in backups {
             assert_eq!(name.len(), "etcd-2006-01-02T15-04-05.000.log".len(), "{name}");
         }
     }
 
     #[test]
     fn new_files_are_readable_only_by_their_owner() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("etcd.log");
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("etcd.log");
         let compressing = rotation(0, 0, true);
         let mut file = RotatingFile::open(&path, &compressing).expect("it opens");
         file.max_len = 1;
         file.write_all(b"one\n").expect("a line");
         file.write_all(b"two\n").expect("a line");
-        // The thread that the rotation started does the same, before or after.
-        let _cleanup = file.old.cleanup.lock().expect("it does not panic");
-        file.old.clean_up().expect("files are packed");
-        let entries = fs::read_dir(folder.path()).expect("a folder").flatten();
+        // The cleanup thread that the rotation has started must not run at the same time.
+        let _cleanup = file.backups.cleanup.lock().expect("it does not panic");
+        file.backups.clean_up().expect("the files are compressed");
+        let entries = fs::read_dir(directory.path()).expect("a directory").flatten();
         let modes: Vec<u32> =
             entries.map(|entry| entry.metadata().expect("a mode").mode() & 0o777).collect();
-        assert_eq!(modes, [0o600, 0o600], "{:?}", names(folder.path()));
+        assert_eq!(modes, [0o600, 0o600], "{:?}", names(directory.path()));
     }
 
     #[test]
     fn the_existing_length_of_a_file_counts() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let path = folder.path().join("log");
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("log");
         fs::write(&path, vec![b'x'; 1 << 20]).expect("a full file");
         let one = LogRotation { max_size: 1, ..LogRotation::default() };
         let mut file = RotatingFile::open(&path, &one).expect("it opens");
         file.write_all(b"line\n").expect("a line");
         assert_eq!(fs::read(&path).expect("bytes"), b"line\n");
-        assert_eq!(names(folder.path()).len(), 2);
+        assert_eq!(names(directory.path()).len(), 2);
     }
 
     #[test]
     fn too_many_and_too_old_files_are_deleted() {
-        let folder = tempfile::tempdir().expect("a folder");
-        fs::write(folder.path().join("etcd-notes.log"), "").expect("a file of somebody else");
-        let old = old_files(folder.path(), &rotation(3, 5, false), &[0, 1, 2, 3]);
-        old.clean_up().expect("files go");
-        assert_eq!(names(folder.path()).len(), 4, "three, and somebody's");
-        old_files(folder.path(), &rotation(0, 0, false), &[4, 6, 7]);
-        old_files(folder.path(), &rotation(0, 5, false), &[]).clean_up().expect("files go");
-        assert_eq!(names(folder.path()).len(), 5, "two that are older than five days are gone");
+        let directory = tempfile::tempdir().expect("a directory");
+        fs::write(directory.path().join("etcd-notes.log"), "")
+            .expect("an unrelated file is written");
+        let backups = create_backups(directory.path(), &rotation(3, 5, false), &[0, 1, 2, 3]);
+        backups.clean_up().expect("the cleanup succeeds");
+        assert_eq!(names(directory.path()).len(), 4, "three backups and the unrelated file remain");
+        create_backups(directory.path(), &rotation(0, 0, false), &[4, 6, 7]);
+        create_backups(directory.path(), &rotation(0, 5, false), &[])
+            .clean_up()
+            .expect("the cleanup succeeds");
+        assert_eq!(names(directory.path()).len(), 5, "two that are older than five days are gone");
     }
 
     #[test]
     fn compressed_files_have_the_same_contents() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let old = old_files(folder.path(), &rotation(2, 0, true), &[1, 2, 3]);
-        old.clean_up().expect("files are packed");
-        let names = names(folder.path());
+        let directory = tempfile::tempdir().expect("a directory");
+        let backups = create_backups(directory.path(), &rotation(2, 0, true), &[1, 2, 3]);
+        backups.clean_up().expect("the files are compressed");
+        let names = names(directory.path());
         assert!(
             names.len() == 2 && names.iter().all(|name| name.ends_with(".log.gz")),
             "{names:?}"
         );
-        let file = File::open(folder.path().join(&names[1])).expect("the newest");
+        let file = File::open(directory.path().join(&names[1])).expect("the newest");
         let mut text = String::new();
         flate2::read::GzDecoder::new(file).read_to_string(&mut text).expect("text");
         assert_eq!(text, "1");
-        old.clean_up().expect("nothing is left to do");
+        backups.clean_up().expect("nothing is left to do");
     }
 
     #[test]
     fn file_names_use_the_configured_time_zone() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let directory = tempfile::tempdir().expect("a directory");
         let local = LogRotation { local_time: true, ..LogRotation::default() };
         let (local, utc) = (local, LogRotation::default());
-        let path = folder.path().join("etcd.log");
-        let between = OldFiles::of(&path, &local).now() - OldFiles::of(&path, &utc).now();
+        let path = directory.path().join("etcd.log");
+        let between = Backups::new(&path, &local).now() - Backups::new(&path, &utc).now();
         let offset = i64::from(Local::now().offset().local_minus_utc());
         assert!((between.num_seconds() - offset).abs() <= 2, "{between}");
     }

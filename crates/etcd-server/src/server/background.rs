@@ -10,15 +10,15 @@ use etcd_transport::Dialer;
 use futures_util::FutureExt;
 
 use super::Server;
-use crate::corruption::Checker;
-use crate::versions::Versions;
-use crate::{Error, disk_space, peers, publish, settings, stalled_disk};
+use crate::cluster_version::VersionMonitor;
+use crate::corruption::CorruptionChecker;
+use crate::{Error, disk_space, peer_client, publish, settings, stalled_disk};
 
 /// How often a member without a quorum checks whether another member runs etcd.
 const ETCD_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 impl Server {
-    /// Publishes the name and client URLs of this member, and waits until it has a vote.
+    /// Publishes the name and client URLs of this member, and waits until it is a voter.
     ///
     /// # Errors
     /// `Removed` if the member was removed, `Configuration` if another member runs etcd, or any fatal error.
@@ -28,13 +28,13 @@ impl Server {
         member: &Member,
         clustering: &Clustering,
         dialer: &Dialer,
-        attempt: Duration,
+        timeout: Duration,
     ) -> Result<Server, Error> {
         let urls = clustering.advertise_client_urls.iter().map(|url| url.as_str().to_owned());
         let urls = urls.collect();
         let publishing = async {
-            publish::attributes(&self.raft, id, member.name.clone(), urls, attempt).await;
-            publish::vote(&self.raft).await;
+            publish::attributes(&self.raft, id, member.name.clone(), urls, timeout).await;
+            publish::wait_until_voter(&self.raft).await;
         };
         tokio::select! {
             () = publishing => {}
@@ -63,12 +63,12 @@ impl Server {
     pub(super) async fn check_corruption_once(
         self,
         is_restart: bool,
-        checker: &Checker,
+        checker: &CorruptionChecker,
         member: &Member,
     ) -> Result<Server, Error> {
         if is_restart
             && member.feature_gates.initial_corrupt_check
-            && let Err(error) = checker.check_start().await
+            && let Err(error) = checker.initial_check().await
         {
             self.stop().await;
             return Err(error);
@@ -81,7 +81,9 @@ impl Server {
         loop {
             let cluster = self.views.cluster();
             let others = cluster.members.iter().filter(|member| member.id != own);
-            if let Err(error) = peers::refuse_etcd(dialer, &others.collect::<Vec<_>>()).await {
+            if let Err(error) =
+                peer_client::ensure_no_etcd(dialer, &others.collect::<Vec<_>>()).await
+            {
                 return error;
             }
             tokio::time::sleep(ETCD_CHECK_INTERVAL).await;
@@ -95,8 +97,8 @@ impl Server {
         clustering: &Clustering,
     ) -> Result<(), Error> {
         let directories = vec![self.paths.member(), self.paths.log()];
-        self.spawn_until_stop(disk_space::watch(self.raft.clone(), directories));
-        self.spawn_until_stop(stalled_disk::watch(self.raft.clone()));
+        self.spawn_until_stop(disk_space::monitor(self.raft.clone(), directories));
+        self.spawn_until_stop(stalled_disk::monitor(self.raft.clone()));
         self.spawn_until_stop(etcd_api::expire_leases(api.clone()));
         self.spawn_until_stop(etcd_api::raise_alarms(api.clone()));
         self.spawn_until_stop(etcd_api::reap_tokens(self.views.auth.clone()));
@@ -111,19 +113,19 @@ impl Server {
     /// Starts the periodic corruption checks that are enabled.
     pub(super) fn start_corruption_checks(
         &self,
-        checker: Checker,
+        checker: CorruptionChecker,
         member: &Member,
         tuning: &Tuning,
-        limit: Duration,
+        timeout: Duration,
     ) {
         let period = tuning.corrupt_check_time;
         if !period.is_zero() {
             let checker = checker.clone();
-            self.spawn_until_stop(checker.check_periodically(self.raft.clone(), period, limit));
+            self.spawn_until_stop(checker.check_periodically(self.raft.clone(), period, timeout));
         }
         if member.feature_gates.compact_hash_check {
             let period = tuning.compact_hash_check_time;
-            self.spawn_until_stop(checker.check_compactions(self.raft.clone(), period, limit));
+            self.spawn_until_stop(checker.check_compactions(self.raft.clone(), period, timeout));
         }
     }
 
@@ -143,11 +145,11 @@ impl Server {
     pub(super) fn start_version_updates(
         &self,
         dialer: Dialer,
-        attempt: Duration,
+        timeout: Duration,
         downgrade_check: Duration,
     ) {
         let (raft, views) = (self.raft.clone(), self.views.clone());
-        let versions = Versions { raft, views, dialer, attempt };
+        let versions = VersionMonitor { raft, views, dialer, timeout };
         self.spawn_until_stop(versions.clone().update());
         self.spawn_until_stop(versions.end_downgrade(downgrade_check));
     }

@@ -30,13 +30,13 @@ impl CompactorThread {
         let (running, failing) = (compactor.clone(), failure.clone());
         let thread = std::thread::Builder::new().name("compactor".to_owned());
         let thread = thread.spawn(move || {
-            // After a panic nobody uses the compactor again.
+            // This is unwind safe because the compactor never runs again after a panic.
             let failure = match catch_unwind(AssertUnwindSafe(|| running.run())) {
                 Ok(Ok(())) => return,
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => "its thread panicked".to_owned(),
             };
-            // It is set only here.
+            // This cannot fail: nothing else sets the value.
             let _ = failing.set(failure);
         });
         let thread =
@@ -49,12 +49,12 @@ impl CompactorThread {
         Error::Data(format!("a compaction failed: {}", self.failure.wait().await))
     }
 
-    /// Makes the thread end soon.
+    /// Signals the thread to stop.
     pub(super) fn stop(&self) {
         self.compactor.stop();
     }
 
-    /// Waits for the end of the thread.
+    /// Waits for the thread to exit.
     pub(super) fn join(self) {
         // The thread does not panic, and `failed` has returned its error.
         let _ = self.thread.join();

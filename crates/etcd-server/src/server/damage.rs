@@ -12,9 +12,9 @@ use crate::blocking::blocking;
 use crate::data_directory::mark_damaged;
 
 /// How often the member checks whether a read has found damage.
-const PACE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a leader tries to transfer its leadership before it stops.
-const HAND_OVER_LIMIT: Duration = Duration::from_secs(2);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Completes if this member has damaged data and the others have a quorum without it. The data are marked as
 /// damaged, so the next start gets them from the other members. As long as the others have no quorum, the member
@@ -22,20 +22,20 @@ const HAND_OVER_LIMIT: Duration = Duration::from_secs(2);
 pub(super) async fn wait_for_damage(raft: &Raft<Reply>, views: &Views, paths: &DataPaths) -> Error {
     let mut is_logged = false;
     loop {
-        tokio::time::sleep(PACE).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let Some(damage) = views.storage.damage() else { continue };
-        if !can_spare(raft) {
+        if !others_have_quorum(raft) {
             if !std::mem::replace(&mut is_logged, true) {
                 tracing::warn!(
                     %damage,
-                    "this member has damaged data, and goes on since the others cannot do without it"
+                    "this member has damaged data, but keeps running because the quorum needs it"
                 );
             }
             continue;
         }
         if let Some(successor) = raft.successor() {
             // If this fails, the others elect a new leader.
-            let _ = raft.transfer_leader(successor, Instant::now() + HAND_OVER_LIMIT).await;
+            let _ = raft.transfer_leader(successor, Instant::now() + TRANSFER_TIMEOUT).await;
         }
         let (directory, text) = (paths.member(), damage.to_string());
         return match blocking(move || mark_damaged(&directory, &text)).await {
@@ -45,8 +45,7 @@ pub(super) async fn wait_for_damage(raft: &Raft<Reply>, views: &Views, paths: &D
     }
 }
 
-/// Whether the other members have a quorum.
-fn can_spare(raft: &Raft<Reply>) -> bool {
+fn others_have_quorum(raft: &Raft<Reply>) -> bool {
     let (own, now) = (raft.status().member, Instant::now());
     let voters = raft.voters();
     let others = voters.iter().filter(|id| **id != own && raft.is_active_since(**id, now));

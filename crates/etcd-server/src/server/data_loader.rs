@@ -8,11 +8,12 @@ use etcd_transport::Dialer;
 
 use crate::blocking::blocking;
 use crate::data_directory::{
-    Bootstrapped, DataDirectory, DataLocation, has_damaged_copy, refuse_second_copy, set_aside,
+    Bootstrapped, DataDirectory, DataLocation, ensure_no_damaged_copy, has_damaged_copy,
+    move_damaged_data,
 };
 use crate::import::import_etcd;
 use crate::initial_cluster::initial_cluster;
-use crate::{Error, bootstrap, privacy, rejoining};
+use crate::{Error, bootstrap, file_permissions, rejoin};
 
 /// What is needed to load the data of a member.
 pub(super) struct DataLoader<'c> {
@@ -41,7 +42,7 @@ impl DataLoader<'_> {
     /// that the other members agree.
     pub(super) async fn load(&self) -> Result<LoadedData, Error> {
         // Must come after Unix sockets are bound: their permissions depend on the operator's umask.
-        privacy::keep_new_files_private();
+        file_permissions::keep_new_files_private();
         match self.load_own().await {
             Err(damage) if damage.is_damage() && self.has_others().await => {
                 self.replace_damaged(damage).await
@@ -80,8 +81,9 @@ impl DataLoader<'_> {
     /// Returns the identity of this member. If the data have none, determines it and stores it.
     async fn identify(&self, data: &mut DataDirectory) -> Result<Bootstrapped, Error> {
         if let Some(identity) = data.identity {
-            // Raft uses the founders only if the log is empty, because the first start was interrupted.
-            return Ok(Bootstrapped { identity, founders: data.founders.clone() });
+            // Raft uses the initial members only if the log is empty, because the first start was
+            // interrupted.
+            return Ok(Bootstrapped { identity, initial_members: data.initial_members.clone() });
         }
         // An earlier start has moved damaged data away, and was interrupted before it could rejoin.
         let rejoined = match has_damaged_copy(&self.location.paths) {
@@ -102,7 +104,7 @@ impl DataLoader<'_> {
 
     async fn rejoin(&self) -> Result<Option<Bootstrapped>, Error> {
         let DataLoader { member, clustering, discovery, dialer, .. } = *self;
-        rejoining::rejoin(&member.name, clustering, discovery, dialer).await
+        rejoin::rejoin(&member.name, clustering, discovery, dialer).await
     }
 
     async fn has_others(&self) -> bool {
@@ -118,12 +120,12 @@ impl DataLoader<'_> {
         let refused = |reason: String| {
             Error::Data(format!("{damage}; the others do not replace it: {reason}"))
         };
-        refuse_second_copy(&self.location.paths).map_err(|error| refused(error.to_string()))?;
+        ensure_no_damaged_copy(&self.location.paths).map_err(|error| refused(error.to_string()))?;
         let rejoined = self.rejoin().await.map_err(|error| refused(error.to_string()))?;
         let bootstrapped =
             rejoined.ok_or_else(|| refused("it is not a member of the cluster".to_owned()))?;
         let paths = self.location.paths.clone();
-        let kept = blocking(move || set_aside(&paths)).await;
+        let kept = blocking(move || move_damaged_data(&paths)).await;
         let kept = kept.map_err(|error| refused(error.to_string()))?;
         tracing::warn!(
             kept = %kept.display(),

@@ -29,8 +29,8 @@ impl Server {
             cluster_id: identity.cluster,
             member_id: identity.member,
             limits: etcd_api::Limits {
-                max_txn_ops: settings::count(member.max_txn_ops),
-                max_request_bytes: settings::count(member.max_request_bytes),
+                max_txn_ops: settings::to_usize(member.max_txn_ops),
+                max_request_bytes: settings::to_usize(member.max_request_bytes),
                 request_timeout: state.request_timeout,
                 watch_progress_interval: self.watch_progress_interval,
                 slow_request,

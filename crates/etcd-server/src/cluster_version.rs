@@ -13,21 +13,21 @@ use prost::Message as _;
 use tokio::time::Instant;
 
 use crate::version::{CLUSTER_VERSION, ETCD_VERSION, MIN_CLUSTER_VERSION};
-use crate::{Error, peers};
+use crate::{Error, peer_client};
 
 /// How often the leader checks the versions of the members (etcd: 4 s).
-const PACE: Duration = Duration::from_secs(4);
+const POLL_INTERVAL: Duration = Duration::from_secs(4);
 /// The timeout for the version of a member.
-const ANSWER_LIMIT: Duration = Duration::from_secs(1);
+const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Sets the cluster version while this member is the leader. It is cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Versions {
+pub(crate) struct VersionMonitor {
     pub(crate) raft: Raft<Reply>,
     pub(crate) views: Views,
     pub(crate) dialer: Dialer,
     /// The timeout of a command.
-    pub(crate) attempt: Duration,
+    pub(crate) timeout: Duration,
 }
 
 /// Refuses the data of a cluster with a newer version, as this server may not understand them.
@@ -40,7 +40,7 @@ pub(crate) fn check(views: &Views) -> Result<(), Error> {
 
 /// Like [`check`], for the data of a cluster with this version.
 pub(crate) fn check_version(version: Option<Version>) -> Result<(), Error> {
-    let own = known(CLUSTER_VERSION);
+    let own = parse_built_in(CLUSTER_VERSION);
     match version {
         Some(version) if version > own => Err(Error::Data(format!(
             "invalid downgrade; server version is lower than determined cluster version: this \
@@ -51,22 +51,23 @@ pub(crate) fn check_version(version: Option<Version>) -> Result<(), Error> {
     }
 }
 
-impl Versions {
+impl VersionMonitor {
     /// Keeps the cluster version up to date. Runs until it is dropped.
     pub(crate) async fn update(self) {
-        let mut pace = tokio::time::interval(PACE);
+        let mut ticks = tokio::time::interval(POLL_INTERVAL);
         loop {
-            pace.tick().await;
+            ticks.tick().await;
             if !self.raft.status().is_leader() {
-                pace.reset_after(self.leader_poll());
+                ticks.reset_after(self.leader_poll());
                 continue;
             }
-            let Some(wanted) = self.wanted().await else { continue };
+            let Some(next_version) = self.next_version().await else { continue };
             let from = self.views.cluster().version_number();
             let from = from.map(Version::short);
-            let cluster_version_set = Some(ClusterVersionSetRequest { ver: wanted.to_string() });
+            let cluster_version_set =
+                Some(ClusterVersionSetRequest { ver: next_version.to_string() });
             let command = InternalRaftRequest { cluster_version_set, ..Default::default() };
-            let to = wanted.short();
+            let to = next_version.short();
             match self.propose(&command).await {
                 Ok(()) => tracing::info!(from, to, "updated cluster version"),
                 Err(error) => tracing::warn!(error, to, "failed to update cluster version"),
@@ -82,7 +83,8 @@ impl Versions {
         loop {
             tokio::time::sleep(period).await;
             let Some(target) = self.views.cluster().downgrade.target else { continue };
-            if !self.raft.status().is_leader() || !is_reached(&self.of_members().await, target) {
+            if !self.raft.status().is_leader() || !is_reached(&self.member_versions().await, target)
+            {
                 continue;
             }
             tracing::info!(cluster_version = %target, "the cluster has been downgraded");
@@ -99,29 +101,29 @@ impl Versions {
     /// get its version soon after the first election.
     fn leader_poll(&self) -> Duration {
         match self.views.cluster().version {
-            None => PACE / 40,
-            Some(_) => PACE,
+            None => POLL_INTERVAL / 40,
+            Some(_) => POLL_INTERVAL,
         }
     }
 
     /// The new cluster version; `None` if it need not change.
-    async fn wanted(&self) -> Option<Version> {
+    async fn next_version(&self) -> Option<Version> {
         let cluster = self.views.cluster();
         let (set, target) = (cluster.version_number(), cluster.downgrade.target);
-        let is_newest = target.is_none() && set == Some(known(CLUSTER_VERSION));
+        let is_newest = target.is_none() && set == Some(parse_built_in(CLUSTER_VERSION));
         if is_newest || set.is_some() && set == target || cluster.members.is_empty() {
             return None;
         }
-        decide(set, lowest(&self.of_members().await), target)
+        decide(set, lowest(&self.member_versions().await), target)
     }
 
     /// The server versions of all members; `None` for members that do not respond.
-    async fn of_members(&self) -> Vec<Option<Version>> {
+    async fn member_versions(&self) -> Vec<Option<Version>> {
         let own = self.raft.status().member;
         let mut versions = vec![Version::parse(ETCD_VERSION)];
         let cluster = self.views.cluster();
         for member in cluster.members.iter().filter(|member| member.id != own) {
-            let version = peers::version(&self.dialer, member, ANSWER_LIMIT).await;
+            let version = peer_client::version(&self.dialer, member, VERSION_TIMEOUT).await;
             versions.push(version.as_deref().and_then(Version::parse));
         }
         versions
@@ -129,7 +131,7 @@ impl Versions {
 
     async fn propose(&self, command: &InternalRaftRequest) -> Result<(), String> {
         let command = Bytes::from(command.encode_to_vec());
-        match self.raft.propose(command, Instant::now() + self.attempt).await {
+        match self.raft.propose(command, Instant::now() + self.timeout).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(refusal)) => Err(refusal.to_string()),
             Err(error) => Err(error.to_string()),
@@ -138,8 +140,8 @@ impl Versions {
 }
 
 /// Parses one of this server's own versions.
-fn known(text: &str) -> Version {
-    Version::parse(text).expect("this program's own versions are versions")
+fn parse_built_in(text: &str) -> Version {
+    Version::parse(text).expect("the built-in versions are valid")
 }
 
 /// The lowest version; `None` if any is unknown.
@@ -151,7 +153,8 @@ fn is_reached(versions: &[Option<Version>], target: Version) -> bool {
     versions.iter().all(|version| *version == Some(target))
 }
 
-/// The new cluster version, by the current one, the lowest server version and the target of a downgrade.
+/// Decides the new cluster version from the current one, the lowest server version and the
+/// downgrade target.
 fn decide(
     set: Option<Version>,
     lowest: Option<Version>,
@@ -159,7 +162,7 @@ fn decide(
 ) -> Option<Version> {
     let Some(set) = set else {
         // If a member does not respond, it may have any version that can form a cluster with this one.
-        return Some(lowest.unwrap_or_else(|| known(MIN_CLUSTER_VERSION)));
+        return Some(lowest.unwrap_or_else(|| parse_built_in(MIN_CLUSTER_VERSION)));
     };
     let lowest = lowest?;
     match target {

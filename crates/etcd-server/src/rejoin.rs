@@ -12,10 +12,10 @@ use tokio::time::Instant;
 
 use crate::data_directory::Bootstrapped;
 use crate::initial_cluster::{initial_cluster, others};
-use crate::{Error, peers};
+use crate::{Error, peer_client};
 
 /// The timeout for all attempts. A member that has just crashed may count as running for a while.
-const LIMIT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause between two attempts.
 const PAUSE: Duration = Duration::from_millis(500);
 /// The path on peer listeners. The member id follows.
@@ -35,38 +35,46 @@ pub(crate) async fn rejoin(
     let initial = initial_cluster(name, clustering, discovery).await?;
     let others = others(&initial, name);
     let others: Vec<&Member> = others.iter().collect();
-    let answer = peers::ask_first(dialer, &others, LIMIT).await.map_err(Error::Configuration)?;
+    let response = peer_client::fetch_first_cluster(dialer, &others, TIMEOUT)
+        .await
+        .map_err(Error::Configuration)?;
     let urls = |urls: &[String]| PeerUrls::parse(urls).ok();
     let advertised = clustering.initial_advertise_peer_urls.iter().map(|url| url.as_str());
     let own = PeerUrls::parse(advertised)?;
     let is_own = |member: &&Member| urls(&member.peer_urls).as_ref() == Some(&own);
-    let Some(local) = answer.members.iter().find(is_own) else { return Ok(None) };
-    let others: Vec<&Member> = answer.members.iter().filter(|other| other.id != local.id).collect();
-    ask(dialer, &others, local.id).await?;
-    let identity = Identity { member: local.id, cluster: answer.cluster };
-    Ok(Some(Bootstrapped { identity, founders: None }))
+    let Some(local) = response.members.iter().find(is_own) else { return Ok(None) };
+    let others: Vec<&Member> =
+        response.members.iter().filter(|other| other.id != local.id).collect();
+    request_rejoin(dialer, &others, local.id).await?;
+    let identity = Identity { member: local.id, cluster: response.cluster };
+    Ok(Some(Bootstrapped { identity, initial_members: None }))
 }
 
 /// Asks the other members to take back a member that has lost its data.
 ///
 /// # Errors
 /// `Configuration` if they refuse, or have no quorum.
-pub(crate) async fn ask(dialer: &Dialer, others: &[&Member], id: MemberId) -> Result<(), Error> {
-    let until = Instant::now() + LIMIT;
+pub(crate) async fn request_rejoin(
+    dialer: &Dialer,
+    others: &[&Member],
+    id: MemberId,
+) -> Result<(), Error> {
+    let deadline = Instant::now() + TIMEOUT;
     loop {
-        let mut reason = "it has none".to_owned();
+        let mut reason = "no other member has a peer URL".to_owned();
         for url in others.iter().flat_map(|other| &other.peer_urls) {
-            let left = until.saturating_duration_since(Instant::now());
-            let answer = dialer.post(url, &format!("{PATH}{id}"), HeaderMap::new(), left).await;
-            reason = match answer {
-                Ok(answer) if answer.status().is_success() => return Ok(()),
-                Ok(answer) => {
-                    format!("{url}: {}", String::from_utf8_lossy(answer.body()).trim_end())
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            let response =
+                dialer.post(url, &format!("{PATH}{id}"), HeaderMap::new(), remaining).await;
+            reason = match response {
+                Ok(response) if response.status().is_success() => return Ok(()),
+                Ok(response) => {
+                    format!("{url}: {}", String::from_utf8_lossy(response.body()).trim_end())
                 }
                 Err(error) => error.to_string(),
             };
         }
-        if Instant::now() + PAUSE >= until {
+        if Instant::now() + PAUSE >= deadline {
             return Err(Error::Configuration(format!(
                 "member {id} has already been bootstrapped, and without its data the other members do \
                  not take it back: {reason}"

@@ -12,10 +12,9 @@ use tokio::task::JoinSet;
 
 use crate::Error;
 
-/// The path of etcd's probes between members. This server does not serve it.
-const ETCD_PATH: &str = "/raft/probing";
-/// The timeout of such a probe.
-const ETCD_LIMIT: Duration = Duration::from_secs(1);
+/// The path of etcd's peer probes. This server does not serve it, so a success identifies an etcd.
+const ETCD_PROBE_PATH: &str = "/raft/probing";
+const ETCD_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A cluster, as one of its members reports it.
 #[derive(Debug)]
@@ -33,34 +32,34 @@ struct VersionBody {
 }
 
 /// Asks all `peers` for their clusters, and returns the responses.
-pub(crate) async fn ask_all(
+pub(crate) async fn fetch_clusters(
     dialer: &Dialer,
     peers: &[&Member],
-    limit: Duration,
+    timeout: Duration,
 ) -> Vec<PeerCluster> {
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for peer in peers {
-        match ask(dialer, peer, limit).await {
-            Ok(answer) => answers.push(answer),
+        match fetch_cluster(dialer, peer, timeout).await {
+            Ok(response) => responses.push(response),
             Err(reason) => {
                 tracing::debug!(urls = ?peer.peer_urls, reason, "could not ask peer for members");
             }
         }
     }
-    answers
+    responses
 }
 
 /// Asks `peers` in order for their cluster, and returns the first response. The error has the reasons of all
 /// failures.
-pub(crate) async fn ask_first(
+pub(crate) async fn fetch_first_cluster(
     dialer: &Dialer,
     peers: &[&Member],
-    limit: Duration,
+    timeout: Duration,
 ) -> Result<PeerCluster, String> {
     let mut reasons = Vec::new();
     for peer in peers {
-        match ask(dialer, peer, limit).await {
-            Ok(answer) => return Ok(answer),
+        match fetch_cluster(dialer, peer, timeout).await {
+            Ok(response) => return Ok(response),
             Err(reason) => reasons.push(reason),
         }
     }
@@ -71,33 +70,33 @@ pub(crate) async fn ask_first(
 }
 
 /// The server version of a member, such as "3.7.1".
-pub(crate) async fn version(dialer: &Dialer, peer: &Member, limit: Duration) -> Option<String> {
-    Some(versions(dialer, peer, limit).await?.etcdserver)
+pub(crate) async fn version(dialer: &Dialer, peer: &Member, timeout: Duration) -> Option<String> {
+    Some(versions(dialer, peer, timeout).await?.etcdserver)
 }
 
 /// The cluster version that a member reports: "3.7.0", or other text if there is none yet.
 pub(crate) async fn cluster_version(
     dialer: &Dialer,
     peer: &Member,
-    limit: Duration,
+    timeout: Duration,
 ) -> Option<String> {
-    Some(versions(dialer, peer, limit).await?.etcdcluster)
+    Some(versions(dialer, peer, timeout).await?.etcdcluster)
 }
 
-/// Refuses to start beside members that run etcd: its protocol between members is a different one.
+/// Fails if a peer runs etcd, whose peer protocol is incompatible with this server's.
 ///
 /// # Errors
 /// `Configuration` with the URL of the first etcd that is found. Members that do not respond are ignored.
-pub(crate) async fn refuse_etcd(dialer: &Dialer, peers: &[&Member]) -> Result<(), Error> {
-    let mut asked = JoinSet::new();
+pub(crate) async fn ensure_no_etcd(dialer: &Dialer, peers: &[&Member]) -> Result<(), Error> {
+    let mut probes = JoinSet::new();
     for url in peers.iter().flat_map(|peer| &peer.peer_urls) {
         let (dialer, url) = (dialer.clone(), url.clone());
-        asked.spawn(async move {
-            let answer = dialer.get(&url, ETCD_PATH, ETCD_LIMIT).await;
-            answer.is_ok_and(|answer| answer.status().is_success()).then_some(url)
+        probes.spawn(async move {
+            let response = dialer.get(&url, ETCD_PROBE_PATH, ETCD_PROBE_TIMEOUT).await;
+            response.is_ok_and(|response| response.status().is_success()).then_some(url)
         });
     }
-    while let Some(found) = asked.join_next().await {
+    while let Some(found) = probes.join_next().await {
         if let Ok(Some(url)) = found {
             return Err(Error::Configuration(format!(
                 "a running etcd answers at {url}, and this server cannot be a member of its cluster: \
@@ -108,10 +107,10 @@ pub(crate) async fn refuse_etcd(dialer: &Dialer, peers: &[&Member]) -> Result<()
     Ok(())
 }
 
-async fn versions(dialer: &Dialer, peer: &Member, limit: Duration) -> Option<VersionBody> {
+async fn versions(dialer: &Dialer, peer: &Member, timeout: Duration) -> Option<VersionBody> {
     for url in &peer.peer_urls {
-        if let Ok(answer) = dialer.get(url, "/version", limit).await
-            && let Ok(version) = serde_json::from_slice::<VersionBody>(answer.body())
+        if let Ok(response) = dialer.get(url, "/version", timeout).await
+            && let Ok(version) = serde_json::from_slice::<VersionBody>(response.body())
         {
             return Some(version);
         }
@@ -119,25 +118,29 @@ async fn versions(dialer: &Dialer, peer: &Member, limit: Duration) -> Option<Ver
     None
 }
 
-async fn ask(dialer: &Dialer, peer: &Member, limit: Duration) -> Result<PeerCluster, String> {
+async fn fetch_cluster(
+    dialer: &Dialer,
+    peer: &Member,
+    timeout: Duration,
+) -> Result<PeerCluster, String> {
     let mut reason = "it has no peer URL".to_owned();
     for url in &peer.peer_urls {
-        match dialer.get(url, "/members", limit).await {
-            Ok(answer) if answer.status().is_success() => {
-                return parse(&answer).map_err(|reason| format!("{url}: {reason}"));
+        match dialer.get(url, "/members", timeout).await {
+            Ok(response) if response.status().is_success() => {
+                return parse(&response).map_err(|reason| format!("{url}: {reason}"));
             }
-            Ok(answer) => reason = format!("{url}/members answered {}", answer.status()),
+            Ok(response) => reason = format!("{url}/members answered {}", response.status()),
             Err(error) => reason = error.to_string(),
         }
     }
     Err(reason)
 }
 
-fn parse(answer: &Response<Bytes>) -> Result<PeerCluster, String> {
-    let cluster = answer.headers().get("x-etcd-cluster-id").and_then(|value| value.to_str().ok());
+fn parse(response: &Response<Bytes>) -> Result<PeerCluster, String> {
+    let cluster = response.headers().get("x-etcd-cluster-id").and_then(|value| value.to_str().ok());
     let cluster = cluster.ok_or("no cluster id")?.parse().map_err(|_| "a bad cluster id")?;
     let records: Vec<&RawValue> =
-        serde_json::from_slice(answer.body()).map_err(|error| error.to_string())?;
+        serde_json::from_slice(response.body()).map_err(|error| error.to_string())?;
     let members = records.iter().map(|record| Member::decode(record.get().as_bytes()));
     let members = members.collect::<Result<_, _>>().map_err(|error| error.to_string())?;
     Ok(PeerCluster { cluster, members })

@@ -17,32 +17,32 @@ pub(crate) fn keep_new_files_private() {
 }
 
 /// Logs etcd's warning if an existing directory or log file is accessible to others.
-pub(crate) fn check(path: &Path) {
-    let Ok(found) = fs::metadata(path) else { return };
-    let mode = found.permissions().mode();
+pub(crate) fn warn_if_not_private(path: &Path) {
+    let Ok(metadata) = fs::metadata(path) else { return };
+    let mode = metadata.permissions().mode();
     let (kind, recommended) = match () {
-        () if found.is_dir() => ("directory", 0o700),
-        () if found.is_file() => ("file", 0o600),
+        () if metadata.is_dir() => ("directory", 0o700),
+        () if metadata.is_file() => ("file", 0o600),
         // A terminal or a pipe stores nothing.
         () => return,
     };
     if mode & OTHERS != 0 {
-        let letter = if found.is_dir() { 'd' } else { '-' };
+        let letter = if metadata.is_dir() { 'd' } else { '-' };
         let error = format!(
             "{kind} {path:?} exist, but the permission is \"{letter}{}\". The recommended permission \
              is \"-{}\" to prevent possible unprivileged access to the data",
-            letters(mode),
-            letters(recommended),
+            format_mode(mode),
+            format_mode(recommended),
         );
         tracing::warn!(error, "check file permission");
     }
 }
 
 /// The permissions as text, such as `rwxr-x---`.
-fn letters(mode: u32) -> String {
-    let is_set = |place: usize| mode >> (8 - place) & 1 == 1;
-    let letters = "rwxrwxrwx".chars().enumerate();
-    letters.map(|(place, letter)| if is_set(place) { letter } else { '-' }).collect()
+fn format_mode(mode: u32) -> String {
+    let is_set = |index: usize| mode >> (8 - index) & 1 == 1;
+    let symbols = "rwxrwxrwx".chars().enumerate();
+    symbols.map(|(index, letter)| if is_set(index) { letter } else { '-' }).collect()
 }
 
 #[cfg(test)]
@@ -51,6 +51,9 @@ mod tests {
 
     #[test]
     fn permissions_are_formatted_as_by_ls() {
-        assert_eq!([0o750, 0o604, 0o7777].map(letters), ["rwxr-x---", "rw----r--", "rwxrwxrwx"]);
+        assert_eq!(
+            [0o750, 0o604, 0o7777].map(format_mode),
+            ["rwxr-x---", "rw----r--", "rwxrwxrwx"]
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Discovery through DNS: SRV records name the founding members.
+//! Discovery through DNS: SRV records name the initial members.
 
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -19,8 +19,8 @@ struct Target {
     port: u16,
 }
 
-/// The initial cluster by the SRV records of a domain, in the format `name=url,name=url`. The names of the
-/// other members are unknown, so they are numbered.
+/// Builds the initial cluster from the SRV records of a domain, in the format `name=url,name=url`.
+/// The names of the other members are unknown, so they are numbered.
 ///
 /// # Errors
 /// There are no records, or none for this member.
@@ -31,7 +31,7 @@ pub(crate) async fn initial_cluster(
     advertised: &[Url],
 ) -> Result<String, Error> {
     let own = own_addresses(advertised)?;
-    let (mut entries, mut faults) = (Vec::new(), Vec::new());
+    let (mut entries, mut errors) = (Vec::new(), Vec::new());
     for (scheme, service) in SERVICES {
         let service = match suffix {
             "" => (*service).to_owned(),
@@ -39,7 +39,7 @@ pub(crate) async fn initial_cluster(
         };
         match look_up(&format!("_{service}._tcp.{domain}.")).await {
             Ok(targets) => {
-                let found = entries_of(scheme, name, &own, &targets, &mut faults);
+                let found = entries_of(scheme, name, &own, &targets, &mut errors);
                 tracing::info!(
                     service,
                     domain,
@@ -49,7 +49,7 @@ pub(crate) async fn initial_cluster(
                 entries.extend(found);
             }
             Err(error) => {
-                faults.push(format!("error querying DNS SRV records for _{service} {error}"));
+                errors.push(format!("error querying DNS SRV records for _{service} {error}"));
             }
         }
     }
@@ -57,7 +57,7 @@ pub(crate) async fn initial_cluster(
         return Err(Error::Configuration(format!(
             "error setting up initial cluster: {}: make records _etcd-server._tcp.{domain} or \
              _etcd-server-ssl._tcp.{domain}, or give --initial-cluster",
-            faults.join("; ")
+            errors.join("; ")
         )));
     }
     let own_prefix = format!("{name}=");
@@ -88,8 +88,8 @@ fn own_addresses(advertised: &[Url]) -> Result<BTreeMap<SocketAddr, String>, Err
 async fn look_up(service: &str) -> Result<Vec<Target>, String> {
     let resolver = TokioResolver::builder_tokio().map_err(|error| error.to_string())?;
     let resolver = resolver.build().map_err(|error| error.to_string())?;
-    let answer = resolver.srv_lookup(service).await.map_err(|error| error.to_string())?;
-    let mut records: Vec<_> = answer
+    let response = resolver.srv_lookup(service).await.map_err(|error| error.to_string())?;
+    let mut records: Vec<_> = response
         .answers()
         .iter()
         .filter_map(|record| match &record.data {
@@ -102,13 +102,13 @@ async fn look_up(service: &str) -> Result<Vec<Target>, String> {
     Ok(records.into_iter().map(target).collect())
 }
 
-/// The entries of the initial cluster for these records. Adds what is wrong to `faults`.
+/// Returns the entries of the initial cluster for these records, and appends failures to `errors`.
 fn entries_of(
     scheme: &str,
     name: &str,
     own: &BTreeMap<SocketAddr, String>,
     targets: &[Target],
-    faults: &mut Vec<String>,
+    errors: &mut Vec<String>,
 ) -> Vec<String> {
     let mut entries = Vec::new();
     let mut numbers = 0..;
@@ -118,7 +118,7 @@ fn entries_of(
             Ok(Some(address)) => address,
             Ok(None) => continue,
             Err(error) => {
-                faults.push(format!("{host}:{port}: {error}"));
+                errors.push(format!("{host}:{port}: {error}"));
                 continue;
             }
         };
@@ -128,7 +128,7 @@ fn entries_of(
             Some(expected) if expected.starts_with(&format!("{scheme}:")) => {
                 entries.push(format!("{name}={url}"));
             }
-            Some(expected) => faults.push(format!(
+            Some(expected) => errors.push(format!(
                 "bootstrap at {url} from DNS has scheme mismatch with expected peer {expected}"
             )),
         }
@@ -151,12 +151,12 @@ mod tests {
             "http://127.0.0.1:2".to_owned(),
         )]);
         let targets = [target("127.0.0.1", 1), target("127.0.0.1", 2), target("127.0.0.1", 3)];
-        let mut faults = Vec::new();
-        let entries = entries_of("http", "me", &own, &targets, &mut faults);
+        let mut errors = Vec::new();
+        let entries = entries_of("http", "me", &own, &targets, &mut errors);
         let expected = ["0=http://127.0.0.1:1", "me=http://127.0.0.1:2", "1=http://127.0.0.1:3"];
         assert_eq!(entries, expected);
-        assert!(faults.is_empty(), "{faults:?}");
-        assert_eq!(entries_of("https", "me", &own, &targets[1..2], &mut faults), [""; 0]);
-        assert_eq!(faults.len(), 1, "its URL has another scheme");
+        assert!(errors.is_empty(), "{errors:?}");
+        assert_eq!(entries_of("https", "me", &own, &targets[1..2], &mut errors), [""; 0]);
+        assert_eq!(errors.len(), 1, "its URL has another scheme");
     }
 }
