@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::page::{BUCKET_FLAG, ELEMENT_BYTES, HEADER_BYTES, Kind, long, number};
+use crate::page::{BUCKET_FLAG, ELEMENT_BYTES, HEADER_BYTES, Kind, read_u32, read_u64};
 use crate::reader::{Page, Root};
 use crate::{BoltReader, Bucket, Error};
 
@@ -24,7 +24,8 @@ pub enum Content {
     Bucket(Bucket),
 }
 
-/// An iterator over the entries of a bucket in key order. It reads pages as needed, and ends after an error.
+/// An iterator over the entries of a bucket in key order. It reads pages as needed, and ends after
+/// an error.
 #[derive(Debug)]
 pub struct Entries<'f> {
     reader: &'f BoltReader,
@@ -33,7 +34,8 @@ pub struct Entries<'f> {
     /// The pages from the root to the current leaf, each with the index of its next element.
     path: Vec<(Page, usize)>,
     last_key: Option<Bytes>,
-    /// How many pages can still be read. Each page occurs only once in a tree, so this detects cycles.
+    /// How many pages can still be read. Each page occurs only once in a tree, so this detects
+    /// cycles.
     budget: u64,
 }
 
@@ -54,7 +56,9 @@ impl Entries<'_> {
     fn advance(&mut self) -> Result<Option<Entry>, Error> {
         match self.start.take() {
             Some(Root::Page(id)) => self.descend(id)?,
-            Some(Root::Inline(bytes, around)) => self.path.push((Page::inline(bytes, around)?, 0)),
+            Some(Root::Inline(bytes, parent_page)) => {
+                self.path.push((Page::inline(bytes, parent_page)?, 0))
+            }
             None => {}
         }
         while let Some((page, next)) = self.path.last_mut() {
@@ -80,8 +84,8 @@ impl Entries<'_> {
     }
 
     fn descend(&mut self, id: u64) -> Result<(), Error> {
-        let (page, taken) = self.reader.page(id)?;
-        let left = self.budget.checked_sub(taken);
+        let (page, page_count) = self.reader.page(id)?;
+        let left = self.budget.checked_sub(page_count);
         self.budget = left.ok_or_else(|| Error::damaged(id, "it is in its tree twice"))?;
         self.path.push((page, 0));
         Ok(())
@@ -106,22 +110,22 @@ fn element(at: usize) -> usize {
 }
 
 fn branch_child(page: &Page, at: usize) -> Result<u64, Error> {
-    let child = long(&page.bytes, element(at) + 8);
+    let child = read_u64(&page.bytes, element(at) + 8);
     child.ok_or_else(|| Error::damaged(page.id, "an element is cut off"))
 }
 
 fn leaf_entry(page: &Page, at: usize) -> Result<Entry, Error> {
-    let cut = || Error::damaged(page.id, "an element is cut off");
+    let truncated = || Error::damaged(page.id, "an element is cut off");
     let start = element(at);
-    let field = |index: usize| number(&page.bytes, start + index * 4).ok_or_else(cut);
+    let field = |index: usize| read_u32(&page.bytes, start + index * 4).ok_or_else(truncated);
     let flags = field(0)?;
-    let size = |index| field(index).and_then(|n| usize::try_from(n).map_err(|_| cut()));
+    let size = |index| field(index).and_then(|n| usize::try_from(n).map_err(|_| truncated()));
     let (position, key_bytes, value_bytes) = (size(1)?, size(2)?, size(3)?);
-    let key_start = start.checked_add(position).ok_or_else(cut)?;
-    let key_end = key_start.checked_add(key_bytes).ok_or_else(cut)?;
-    let value_end = key_end.checked_add(value_bytes).ok_or_else(cut)?;
+    let key_start = start.checked_add(position).ok_or_else(truncated)?;
+    let key_end = key_start.checked_add(key_bytes).ok_or_else(truncated)?;
+    let value_end = key_end.checked_add(value_bytes).ok_or_else(truncated)?;
     if value_end > page.bytes.len() {
-        return Err(cut());
+        return Err(truncated());
     }
     let value = page.bytes.slice(key_end..value_end);
     let content = match flags & BUCKET_FLAG {

@@ -1,15 +1,15 @@
-//! What can go wrong with a file, one variant for each reaction of the caller.
+//! Errors, with one variant for each reaction of the caller.
 
 /// An error of reading or writing a file.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The file cannot be read, or the sink takes no more.
+    /// Reading the file or writing to the sink failed.
     #[error(transparent)]
     Io(#[from] std::io::Error),
-    /// Neither of the two meta pages is one: this is no such file, or its beginning is lost.
+    /// Neither meta page is valid: this is not a bbolt file, or its start is corrupt.
     #[error("not a bbolt file: {0}")]
     Foreign(String),
-    /// A page is not what the pages above it promise.
+    /// A page is invalid, or inconsistent with the pages that refer to it.
     #[error("page {page} is damaged: {reason}")]
     Damaged {
         /// The page's number.
@@ -17,19 +17,19 @@ pub enum Error {
         /// What is wrong with it.
         reason: String,
     },
-    /// A bucket or key did not follow the one before it, or was empty: the writer's caller errs.
+    /// The caller wrote a bucket name or key that is empty or out of order.
     #[error("a key is empty, or not greater than the one before it")]
     Unordered,
-    /// A pair came before any bucket: the writer's caller errs.
+    /// The caller wrote a pair before the first bucket.
     #[error("a pair without a bucket")]
     NoBucket,
-    /// A key with its value does not fit what the format can count.
+    /// A key and its value exceed the size limit of the format.
     #[error("a pair of {bytes} bytes is too large")]
     TooLarge {
-        /// Its size.
+        /// The size of the pair.
         bytes: usize,
     },
-    /// What was written is not what was measured before.
+    /// The written contents differ from the measured ones.
     #[error("the contents changed between measuring and writing")]
     Changed,
 }

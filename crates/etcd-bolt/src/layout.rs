@@ -1,4 +1,4 @@
-//! A file's outline, known before its contents are written.
+//! Measures a file, and then writes it.
 
 use std::io::Write;
 
@@ -10,8 +10,8 @@ use crate::{BoltWriter, Error};
 /// The first page after the two metas.
 const FIRST_PAGE: u64 = 2;
 
-/// Where a file's tree begins and how long the file is. A file begins with this, so its contents are
-/// gone through twice: once to measure, once to write.
+/// The root page and the size of a file. The meta pages at the start of the file hold both, so the
+/// contents are traversed twice: once to measure, once to write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Layout {
     root: u64,
@@ -22,7 +22,7 @@ impl Layout {
     /// Finds the layout of what `fill` puts into a file.
     ///
     /// # Errors
-    /// Those of `fill`, and those of [`BoltWriter`].
+    /// The errors of `fill` and of [`BoltWriter`].
     pub fn measure<E: From<Error>>(
         fill: impl FnOnce(&mut BoltWriter<'_>) -> Result<(), E>,
     ) -> Result<Layout, E> {
@@ -34,11 +34,11 @@ impl Layout {
         self.pages * PAGE_SIZE as u64
     }
 
-    /// Writes the whole file front to back. `fill` must put the same into it as was measured.
+    /// Writes the file sequentially. `fill` must produce the contents that were measured.
     ///
     /// # Errors
-    /// `Changed` when it did not: what was written is no such file then. Those of `fill`, and those
-    /// of [`BoltWriter`].
+    /// `Changed` if it did not; the output is then invalid. Also the errors of `fill` and of
+    /// [`BoltWriter`].
     pub fn write<E: From<Error>>(
         self,
         sink: &mut dyn Write,

@@ -1,10 +1,10 @@
 //! Reads and writes the bbolt file format of etcd's snapshots.
 //!
-//! - [`Layout`] computes the size of a file, and then writes it from front to back. So the sink need not
-//!   seek, and the receiver can get the size first.
+//! - [`Layout`] computes the size of a file, and then writes it from front to back. So the sink
+//!   need not seek, and the receiver can get the size first.
 //! - [`BoltWriter`] takes buckets in name order and their pairs in key order.
-//! - [`BoltReader`] opens a file, and [`Entries`] iterates over a bucket. Any damage of a file is an error,
-//!   and never a panic or an endless loop.
+//! - [`BoltReader`] opens a file, and [`Entries`] iterates over a bucket. Any damage of a file is
+//!   an error, and never a panic or an endless loop.
 //!
 //! The format is bbolt's version 2 with little-endian numbers: a copy-on-write B+tree of pages, in
 //! which the values of the root's keys are buckets with trees of their own.
@@ -28,7 +28,7 @@ pub use page::PAGE_SIZE;
 pub use reader::{BoltReader, Bucket};
 pub use writer::BoltWriter;
 
-/// The README's example, kept true.
+/// Runs the README's example as a doctest.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

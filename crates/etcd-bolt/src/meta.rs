@@ -1,12 +1,12 @@
-//! The meta pages: where a file's tree begins, told twice.
+//! Encodes and decodes the two meta pages, which point to the root of a file's tree.
 
-use crate::page::{HEADER_BYTES, Header, Kind, PAGE_SIZE, long, number};
+use crate::page::{HEADER_BYTES, Header, Kind, PAGE_SIZE, read_u32, read_u64};
 
 const MAGIC: u32 = 0xED0C_DAED;
 const VERSION: u32 = 2;
-/// In the place of the free list's page: the file has none, its reader finds the free pages.
+/// The page id that means that no free list is stored, so that bbolt scans for free pages.
 const NO_FREE_LIST: u64 = u64::MAX;
-/// Bytes that the checksum covers, and where it stands.
+/// The number of bytes that the checksum covers, which is also its offset.
 const CHECKED_BYTES: usize = 56;
 const META_BYTES: usize = CHECKED_BYTES + 8;
 /// The smallest and largest page that a file may have.
@@ -16,15 +16,15 @@ const PAGE_SIZES: std::ops::RangeInclusive<u32> = 512..=65_536;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Meta {
     pub(crate) page_size: u32,
-    /// The page where the tree of buckets begins.
+    /// The root page of the tree of buckets.
     pub(crate) root: u64,
-    /// The number of pages: all that is in use lies below.
+    /// The number of pages. All used page ids are lower.
     pub(crate) pages: u64,
     pub(crate) transaction: u64,
 }
 
 impl Meta {
-    /// The whole page with the number `id`.
+    /// Encodes the meta page with this id, including padding.
     pub(crate) fn encode_page(self, id: u64) -> Vec<u8> {
         let mut page = Vec::with_capacity(PAGE_SIZE);
         Header::new(id, Kind::Meta, 0, 0).encode(&mut page);
@@ -32,8 +32,8 @@ impl Meta {
             page.extend_from_slice(&number.to_le_bytes());
         }
         let root_sequence = 0;
-        for long in [self.root, root_sequence, NO_FREE_LIST, self.pages, self.transaction] {
-            page.extend_from_slice(&long.to_le_bytes());
+        for number in [self.root, root_sequence, NO_FREE_LIST, self.pages, self.transaction] {
+            page.extend_from_slice(&number.to_le_bytes());
         }
         let checksum = fnv_1a(&page[HEADER_BYTES..]);
         page.extend_from_slice(&checksum.to_le_bytes());
@@ -41,32 +41,32 @@ impl Meta {
         page
     }
 
-    /// Reads a meta page. `Err` says why it does not count.
+    /// Decodes a meta page. The error says why it is invalid.
     pub(crate) fn decode(page: &[u8]) -> Result<Meta, &'static str> {
         let header = Header::decode(page).ok_or("it is too short")?;
         if header.kind != Some(Kind::Meta) {
             return Err("it has no meta page where one belongs");
         }
         let meta = page.get(HEADER_BYTES..HEADER_BYTES + META_BYTES).ok_or("it is too short")?;
-        let cut = "it is too short";
-        if number(meta, 0) != Some(MAGIC) {
+        let truncated = "it is too short";
+        if read_u32(meta, 0) != Some(MAGIC) {
             return Err("its magic number is another");
         }
-        if number(meta, 4) != Some(VERSION) {
+        if read_u32(meta, 4) != Some(VERSION) {
             return Err("its version is another");
         }
-        if long(meta, CHECKED_BYTES) != Some(fnv_1a(&meta[..CHECKED_BYTES])) {
+        if read_u64(meta, CHECKED_BYTES) != Some(fnv_1a(&meta[..CHECKED_BYTES])) {
             return Err("the checksum of its meta page is wrong");
         }
-        let page_size = number(meta, 8).ok_or(cut)?;
+        let page_size = read_u32(meta, 8).ok_or(truncated)?;
         if !page_size.is_power_of_two() || !PAGE_SIZES.contains(&page_size) {
             return Err("its page size is none");
         }
         Ok(Meta {
             page_size,
-            root: long(meta, 16).ok_or(cut)?,
-            pages: long(meta, 40).ok_or(cut)?,
-            transaction: long(meta, 48).ok_or(cut)?,
+            root: read_u64(meta, 16).ok_or(truncated)?,
+            pages: read_u64(meta, 40).ok_or(truncated)?,
+            transaction: read_u64(meta, 48).ok_or(truncated)?,
         })
     }
 }
@@ -87,7 +87,7 @@ mod tests {
     #[test]
     fn the_checksum_is_the_one_of_an_etcd_3_7_1_with_the_same_meta() {
         let page = META.encode_page(0);
-        let checksum = long(&page, HEADER_BYTES + CHECKED_BYTES);
+        let checksum = read_u64(&page, HEADER_BYTES + CHECKED_BYTES);
         assert_eq!(checksum, Some(17_458_572_873_573_948_139));
     }
 

@@ -1,12 +1,12 @@
-//! A page while its elements are gathered.
+//! Builds a branch or leaf page in memory.
 
 use crate::Error;
 use crate::page::{BUCKET_BYTES, ELEMENT_BYTES, HEADER_BYTES, Header, Kind, PAGE_SIZE};
 
-/// The largest page that stands inside its bucket's value instead of a page of its own.
+/// The maximum size of a page that is stored inline, in its bucket's value.
 const INLINE_BYTES: usize = PAGE_SIZE / 4;
 
-/// Elements of one page in key order, and their bytes end to end.
+/// The elements of one page in key order, with their keys and values concatenated.
 #[derive(Debug)]
 pub(crate) struct Node {
     kind: Kind,
@@ -36,13 +36,13 @@ impl Node {
         HEADER_BYTES + self.elements.len() * ELEMENT_BYTES + self.data.len()
     }
 
-    /// Whether a key and a value of these sizes fit the page beside what is there.
+    /// Whether the page has space left for a key and a value of these sizes.
     pub(crate) fn fits(&self, key: usize, value: usize) -> bool {
         let added = key.saturating_add(value).saturating_add(ELEMENT_BYTES);
         self.byte_size().saturating_add(added) <= PAGE_SIZE
     }
 
-    /// Whether this leaf, being the whole bucket, has its place in the bucket's value.
+    /// Whether a bucket with only this leaf is small enough to be stored inline.
     pub(crate) fn is_inline(&self) -> bool {
         self.byte_size() <= INLINE_BYTES
     }
@@ -50,7 +50,7 @@ impl Node {
     /// Appends an element; a branch has no values.
     pub(crate) fn push(&mut self, extra: u64, key: &[u8], value: &[u8]) -> Result<(), Error> {
         let bytes = key.len().saturating_add(value.len());
-        // Positions within a page have 32 bits, and in front of them there are other elements.
+        // Offsets within a page have 32 bits, and must also cover the preceding elements.
         let (Ok(key_bytes), Ok(value_bytes), true) =
             (u32::try_from(key.len()), u32::try_from(value.len()), bytes <= i32::MAX as usize)
         else {
@@ -62,7 +62,7 @@ impl Node {
         Ok(())
     }
 
-    /// Takes the last element of a branch away: its key and its page.
+    /// Removes the last element of a branch, and returns its key and its child page.
     pub(crate) fn pop(&mut self) -> Option<(Vec<u8>, u64)> {
         let last = self.elements.pop()?;
         let start = self.data.len() - last.key_bytes as usize;
@@ -79,7 +79,7 @@ impl Node {
         self.data.clear();
     }
 
-    /// How many pages follow the first.
+    /// The number of overflow pages.
     pub(crate) fn overflow(&self) -> Result<u32, Error> {
         let bytes = self.byte_size();
         let pages = bytes.div_ceil(PAGE_SIZE);
@@ -93,7 +93,7 @@ impl Node {
         let too_large = |_| Error::TooLarge { bytes };
         let count = u16::try_from(self.elements.len()).map_err(too_large)?;
         Header::new(id, self.kind, count, overflow).encode(into);
-        // Positions count from their own element.
+        // Each position is relative to its element.
         let mut position = self.elements.len() * ELEMENT_BYTES;
         for element in &self.elements {
             let from_here = u32::try_from(position).map_err(too_large)?;
@@ -118,7 +118,7 @@ impl Node {
     }
 }
 
-/// What stands for a bucket in the tree above it: the page where its own tree begins.
+/// Encodes the value of a bucket in its parent tree: its root page and its sequence.
 pub(crate) fn bucket_value(root: u64) -> Vec<u8> {
     let mut value = Vec::with_capacity(BUCKET_BYTES + INLINE_BYTES);
     value.extend_from_slice(&root.to_le_bytes());

@@ -1,13 +1,13 @@
-//! Pages: their header and elements, as numbers at fixed places.
+//! The binary layout of page headers and elements.
 
-/// Bytes of a page that is written here. Files of other machines may have other sizes.
+/// The page size of written files. Files from other machines may have other page sizes.
 pub const PAGE_SIZE: usize = 4096;
 
 /// Bytes of the header in front of every page's contents.
 pub(crate) const HEADER_BYTES: usize = 16;
 /// Bytes of an element, of either kind.
 pub(crate) const ELEMENT_BYTES: usize = 16;
-/// Bytes of what stands for a bucket in the tree above it, without an inline page.
+/// The size of a bucket's value in its parent tree, without an inline page.
 pub(crate) const BUCKET_BYTES: usize = 16;
 /// The element is a bucket, not a pair.
 pub(crate) const BUCKET_FLAG: u32 = 1;
@@ -19,11 +19,11 @@ const META_FLAG: u16 = 4;
 /// What a page holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// Keys and the pages where they begin.
+    /// Child pages, each with its first key.
     Branch,
     /// Keys and their values.
     Leaf,
-    /// Where everything begins.
+    /// The root page and the size of the file.
     Meta,
 }
 
@@ -45,7 +45,7 @@ pub(crate) struct Header {
     /// `None` for a kind that holds no part of a tree.
     pub(crate) kind: Option<Kind>,
     pub(crate) count: u16,
-    /// Pages after this one that belong to it.
+    /// The number of overflow pages that follow this one.
     pub(crate) overflow: u32,
 }
 
@@ -61,7 +61,7 @@ impl Header {
         into.extend_from_slice(&self.overflow.to_le_bytes());
     }
 
-    /// Reads a header; `None` where the bytes end before it does.
+    /// Decodes a header; `None` if `bytes` is too short.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Header> {
         let kinds = [Kind::Branch, Kind::Leaf, Kind::Meta];
         let flag = u16::from_le_bytes(array(bytes, 8)?);
@@ -74,17 +74,15 @@ impl Header {
     }
 }
 
-/// The `N` bytes at `at`, if they are there.
+/// The `N` bytes at offset `at`; `None` if they are out of bounds.
 pub(crate) fn array<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..)?.first_chunk().copied()
 }
 
-/// The number at `at`, if it is there.
-pub(crate) fn number(bytes: &[u8], at: usize) -> Option<u32> {
+pub(crate) fn read_u32(bytes: &[u8], at: usize) -> Option<u32> {
     array(bytes, at).map(u32::from_le_bytes)
 }
 
-/// The long number at `at`, if it is there.
-pub(crate) fn long(bytes: &[u8], at: usize) -> Option<u64> {
+pub(crate) fn read_u64(bytes: &[u8], at: usize) -> Option<u64> {
     array(bytes, at).map(u64::from_le_bytes)
 }

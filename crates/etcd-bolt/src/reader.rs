@@ -8,11 +8,12 @@ use bytes::Bytes;
 
 use crate::Error;
 use crate::meta::Meta;
-use crate::page::{BUCKET_BYTES, HEADER_BYTES, Header, Kind, long};
+use crate::page::{BUCKET_BYTES, HEADER_BYTES, Header, Kind, read_u64};
 
 /// How many bytes of a page are read to check whether it is a meta page.
 const META_PAGE_BYTES: usize = 512;
-/// The possible offsets of the second meta page, which are the page sizes. Needed if the first is damaged.
+/// The possible offsets of the second meta page, which are the page sizes. Needed if the first is
+/// damaged.
 const SECOND_META_OFFSETS: [u64; 8] = [512, 1024, 2048, 4096, 8192, 16_384, 32_768, 65_536];
 
 /// An open file. It does not cache any pages.
@@ -32,8 +33,8 @@ pub struct Bucket {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Root {
     Page(u64),
-    /// A small bucket has a single page, which is stored inside of its value. The number is that of the page
-    /// around it.
+    /// A small bucket has a single page, which is stored inside of its value. The number is that of
+    /// the page around it.
     Inline(Bytes, u64),
 }
 
@@ -48,8 +49,8 @@ pub(crate) struct Page {
 }
 
 impl BoltReader {
-    /// Opens a file by its newest valid meta page. Ignores anything after the last page, such as the digest of
-    /// a snapshot.
+    /// Opens a file by its newest valid meta page. Ignores anything after the last page, such as
+    /// the digest of a snapshot.
     ///
     /// # Errors
     /// `Io`; `Foreign` if there is no valid meta page; `Damaged` if pages are missing at the end.
@@ -86,7 +87,8 @@ impl BoltReader {
         self.meta.pages
     }
 
-    /// Reads a page of a tree with its overflow pages. Also returns how many pages these are together.
+    /// Reads a page of a tree with its overflow pages. Also returns how many pages these are
+    /// together.
     pub(crate) fn page(&self, id: u64) -> Result<(Page, u64), Error> {
         if id < 2 || id >= self.meta.pages {
             return Err(Error::damaged(id, format!("the file has {} pages", self.meta.pages)));
@@ -99,15 +101,15 @@ impl BoltReader {
         if header.id != id {
             return Err(Error::damaged(id, format!("it says that it is page {}", header.id)));
         }
-        let taken = 1 + u64::from(header.overflow);
-        if id + taken > self.meta.pages {
+        let page_count = 1 + u64::from(header.overflow);
+        if id + page_count > self.meta.pages {
             return Err(Error::damaged(id, "it overflows the file"));
         }
-        let bytes = usize::try_from(taken * page_size)
+        let bytes = usize::try_from(page_count * page_size)
             .map_err(|_| Error::damaged(id, "it is larger than memory"))?;
         let mut page = vec![0; bytes];
         self.file.read_exact_at(&mut page, offset)?;
-        Ok((Page::of(id, Bytes::from(page))?, taken))
+        Ok((Page::of(id, Bytes::from(page))?, page_count))
     }
 }
 
@@ -125,11 +127,13 @@ impl Page {
     }
 
     /// Parses the page of an inline bucket.
-    pub(crate) fn inline(bytes: Bytes, around: u64) -> Result<Page, Error> {
-        let page = Page::of(around, bytes)?;
+    pub(crate) fn inline(bytes: Bytes, parent_page: u64) -> Result<Page, Error> {
+        let page = Page::of(parent_page, bytes)?;
         match page.kind {
             Kind::Leaf => Ok(page),
-            Kind::Branch | Kind::Meta => Err(Error::damaged(around, "a page in it is no leaf")),
+            Kind::Branch | Kind::Meta => {
+                Err(Error::damaged(parent_page, "a page in it is no leaf"))
+            }
         }
     }
 }
@@ -137,10 +141,10 @@ impl Page {
 impl Bucket {
     /// Decodes the value of a bucket in a leaf page.
     pub(crate) fn decode(value: &Bytes, page: u64) -> Result<Bucket, Error> {
-        let cut = || Error::damaged(page, "a bucket in it is cut off");
-        let root = long(value, 0).ok_or_else(cut)?;
+        let truncated = || Error::damaged(page, "a bucket in it is cut off");
+        let root = read_u64(value, 0).ok_or_else(truncated)?;
         if value.len() < BUCKET_BYTES {
-            return Err(cut());
+            return Err(truncated());
         }
         let root = match root {
             0 => Root::Inline(value.slice(BUCKET_BYTES..), page),
@@ -154,7 +158,8 @@ fn newest_meta(file: &File) -> Result<Meta, Error> {
     let first = meta_at(file, 0)?;
     let second = match &first {
         Ok(first) => meta_at(file, u64::from(first.page_size))?.ok(),
-        // The page size is unknown. The second meta page is valid only at an offset that equals its page size.
+        // The page size is unknown. The second meta page is valid only at an offset that equals its
+        // page size.
         Err(_) => {
             let mut found = None;
             for offset in SECOND_META_OFFSETS {

@@ -1,4 +1,4 @@
-//! A bucket's tree, built from the left: each page is written once, when it is full.
+//! Builds a bucket's tree from sorted keys. Each page is written once, when it is full.
 
 use std::io::Write;
 
@@ -6,14 +6,14 @@ use crate::Error;
 use crate::node::{Node, bucket_value};
 use crate::page::{Kind, PAGE_SIZE};
 
-/// The fewest elements of a branch, as bbolt keeps it.
+/// The minimum number of elements in a branch, as in bbolt.
 const BRANCH_MINIMUM: usize = 2;
 
 /// Numbers pages and writes them in that order.
 pub(crate) struct Pages<'s> {
     sink: &'s mut dyn Write,
     next: u64,
-    /// The page being written; kept to spare its allocation.
+    /// The page being written. Its allocation is reused.
     buffer: Vec<u8>,
 }
 
@@ -35,7 +35,7 @@ impl<'s> Pages<'s> {
         self.buffer.resize(self.buffer.len().next_multiple_of(PAGE_SIZE), 0);
         self.sink.write_all(&self.buffer)?;
         self.next += 1 + u64::from(node.overflow()?);
-        // A value of megabytes is rare: its buffer need not stay.
+        // Values of megabytes are rare, so a large buffer is not kept.
         self.buffer.shrink_to(16 * PAGE_SIZE);
         Ok(id)
     }
@@ -63,7 +63,7 @@ impl Tree {
         value: &[u8],
         pages: &mut Pages<'_>,
     ) -> Result<(), Error> {
-        // No key is empty, so the first is greater than none.
+        // `last_key` starts empty, so this also rejects an empty first key.
         if key <= self.last_key.as_slice() {
             return Err(Error::Unordered);
         }
@@ -75,7 +75,7 @@ impl Tree {
         self.leaf.push(u64::from(flags), key, value)
     }
 
-    /// Writes what is left, and returns what stands for this tree in the one above.
+    /// Writes the remaining pages, and returns the bucket's value for the parent tree.
     pub(crate) fn finish(mut self, pages: &mut Pages<'_>) -> Result<Vec<u8>, Error> {
         if self.branches.is_empty() && self.leaf.is_inline() {
             let mut value = bucket_value(0);
@@ -85,7 +85,7 @@ impl Tree {
         Ok(bucket_value(self.finish_pages(pages)?))
     }
 
-    /// Writes what is left, and returns the page where the tree begins.
+    /// Writes the remaining pages, and returns the root page.
     pub(crate) fn finish_pages(&mut self, pages: &mut Pages<'_>) -> Result<u64, Error> {
         if self.branches.is_empty() {
             return pages.write(&self.leaf);
@@ -113,8 +113,8 @@ impl Tree {
         self.push_branch(level + 1, &first_key, id, pages)
     }
 
-    /// Appends a page to the branch of a level. A full branch hands its last element on before it is
-    /// written, so that the next one has the minimum even if nothing follows.
+    /// Appends a page to the branch of a level. Before a full branch is written, its last element
+    /// moves to the next branch, which then has the minimum even if nothing follows.
     fn push_branch(
         &mut self,
         level: usize,

@@ -1,4 +1,4 @@
-//! Buckets and pairs in order, straight into pages.
+//! Streams sorted buckets and pairs into pages.
 
 use crate::Error;
 use crate::page::BUCKET_FLAG;
@@ -6,8 +6,8 @@ use crate::tree::{Pages, Tree};
 
 /// Takes the contents of a file in order. [`Layout`](crate::Layout) makes one.
 ///
-/// It holds one page for each level of two trees, and the value at hand: memory does not grow with
-/// the file.
+/// It holds one page for each level of two trees, and the current value, so its memory does not
+/// grow with the file.
 pub struct BoltWriter<'s> {
     pages: Pages<'s>,
     /// The tree of the buckets.
@@ -57,7 +57,7 @@ impl<'s> BoltWriter<'s> {
         bucket.tree.push(0, key, value, &mut self.pages)
     }
 
-    /// Writes what is left. Returns the root's page and the number of pages.
+    /// Writes the remaining pages. Returns the root page and the number of pages.
     pub(crate) fn finish(mut self) -> Result<(u64, u64), Error> {
         self.end_bucket()?;
         let root = self.root.finish_pages(&mut self.pages)?;

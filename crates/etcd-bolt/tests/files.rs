@@ -1,4 +1,4 @@
-//! Files written and read back, files of etcd's, and files that are damaged.
+//! Tests that write files and read them back, intact and corrupted.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -24,14 +24,16 @@ fn fill(buckets: &Buckets, writer: &mut BoltWriter<'_>) -> Result<(), Error> {
 fn write(buckets: &Buckets) -> Vec<u8> {
     let layout = Layout::measure(|writer| fill(buckets, writer)).expect("they are in order");
     let mut bytes = Vec::new();
-    layout.write(&mut bytes, |writer| fill(buckets, writer)).expect("a vector takes all");
+    layout
+        .write(&mut bytes, |writer| fill(buckets, writer))
+        .expect("writing to a vector cannot fail");
     assert_eq!(bytes.len() as u64, layout.byte_size());
     bytes
 }
 
 fn file(bytes: &[u8]) -> File {
     let mut file = tempfile::tempfile().expect("a temporary file");
-    file.write_all(bytes).expect("the disk has room");
+    file.write_all(bytes).expect("the write succeeds");
     file.rewind().expect("it can seek");
     file
 }
@@ -58,7 +60,7 @@ fn read(reader: &BoltReader) -> Result<Buckets, Error> {
     reader.entries(&reader.root()).map(bucket).collect()
 }
 
-/// Goes through everything that can be reached, nested buckets too, and counts it.
+/// Counts all reachable entries, including those of nested buckets.
 fn walk(reader: &BoltReader, bucket: &Bucket, depth: usize) -> Result<usize, Error> {
     let mut entries = 0;
     for entry in reader.entries(bucket) {
@@ -71,7 +73,7 @@ fn walk(reader: &BoltReader, bucket: &Bucket, depth: usize) -> Result<usize, Err
     Ok(entries)
 }
 
-/// Sizes around those at which pages fill, overflow, or stand inside their bucket.
+/// Values around the sizes at which a page is inline, full, or overflows.
 fn value() -> impl Strategy<Value = Vec<u8>> {
     let length = prop_oneof![
         8 => 0..64_usize,
@@ -98,19 +100,19 @@ proptest! {
     fn what_is_written_is_read_back(buckets in buckets()) {
         let bytes = write(&buckets);
         prop_assert_eq!(bytes.len() % PAGE_SIZE, 0);
-        let reader = BoltReader::of(file(&bytes)).expect("a whole file");
+        let reader = BoltReader::of(file(&bytes)).expect("a valid file");
         prop_assert_eq!(reader.byte_size(), bytes.len() as u64);
-        prop_assert_eq!(read(&reader).expect("a whole file"), buckets);
+        prop_assert_eq!(read(&reader).expect("a valid file"), buckets);
     }
 
     #[test]
-    fn a_damaged_file_ends_in_an_error_or_an_answer(
+    fn reading_a_damaged_file_neither_panics_nor_hangs(
         buckets in buckets(),
         changes in vec((any::<prop::sample::Index>(), any::<u8>()), 1..40),
         cut in any::<prop::sample::Index>(),
     ) {
         let mut bytes = write(&buckets);
-        // The metas have checksums of their own: damage behind them gets further.
+        // The meta pages have checksums, so corrupting the other pages exercises more code.
         let start = 2 * PAGE_SIZE;
         for (at, byte) in changes {
             let at = start + at.index(bytes.len() - start);
@@ -133,23 +135,23 @@ fn large() -> Buckets {
 
 #[test]
 fn a_tree_of_several_levels_is_read_back() {
-    let reader = BoltReader::of(file(&write(&large()))).expect("a whole file");
-    assert_eq!(read(&reader).expect("a whole file"), large());
+    let reader = BoltReader::of(file(&write(&large()))).expect("a valid file");
+    assert_eq!(read(&reader).expect("a valid file"), large());
 }
 
 #[test]
 fn a_value_of_megabytes_overflows_its_page() {
     let pairs: Pairs = [(b"a".to_vec(), vec![1; 3 << 20]), (b"b".to_vec(), vec![2])].into();
     let buckets: Buckets = [(b"key".to_vec(), pairs)].into();
-    let reader = BoltReader::of(file(&write(&buckets))).expect("a whole file");
-    assert_eq!(read(&reader).expect("a whole file"), buckets);
+    let reader = BoltReader::of(file(&write(&buckets))).expect("a valid file");
+    assert_eq!(read(&reader).expect("a valid file"), buckets);
 }
 
 #[test]
-fn a_file_without_buckets_is_one() {
+fn a_file_without_buckets_is_valid() {
     let bytes = write(&Buckets::new());
     assert_eq!(bytes.len(), 3 * PAGE_SIZE);
-    let reader = BoltReader::of(file(&bytes)).expect("a whole file");
+    let reader = BoltReader::of(file(&bytes)).expect("a valid file");
     assert_eq!(reader.entries(&reader.root()).count(), 0);
 }
 
@@ -161,13 +163,13 @@ fn small_buckets_take_no_page_of_their_own() {
 }
 
 #[test]
-fn the_older_meta_stands_in_for_a_damaged_one() {
+fn the_other_meta_page_is_used_if_one_is_damaged() {
     let buckets = large();
     for lost in [0, PAGE_SIZE] {
         let mut bytes = write(&buckets);
         bytes[lost + 20] ^= 1;
-        let reader = BoltReader::of(file(&bytes)).expect("the other meta is whole");
-        assert_eq!(read(&reader).expect("a whole file"), buckets);
+        let reader = BoltReader::of(file(&bytes)).expect("the other meta page is valid");
+        assert_eq!(read(&reader).expect("a valid file"), buckets);
     }
     let mut bytes = write(&buckets);
     bytes[20] ^= 1;
@@ -176,15 +178,15 @@ fn the_older_meta_stands_in_for_a_damaged_one() {
 }
 
 #[test]
-fn a_digest_behind_the_file_is_left_alone() {
+fn a_trailing_digest_is_ignored() {
     let mut bytes = write(&large());
     bytes.extend_from_slice(&[7; 32]);
-    let reader = BoltReader::of(file(&bytes)).expect("a whole file");
+    let reader = BoltReader::of(file(&bytes)).expect("a valid file");
     assert_eq!(reader.byte_size() + 32, bytes.len() as u64);
 }
 
 #[test]
-fn other_files_are_refused() {
+fn other_files_are_rejected() {
     for bytes in [&b""[..], b"short", &[0; 3 * PAGE_SIZE], &[0xff; 3 * PAGE_SIZE]] {
         assert!(matches!(BoltReader::of(file(bytes)), Err(Error::Foreign(_))));
     }
@@ -196,24 +198,24 @@ fn patch(bytes: &mut [u8], at: usize, number: u64) {
 }
 
 #[test]
-fn a_tree_that_leads_back_into_itself_is_damage() {
+fn a_cycle_in_a_tree_is_detected() {
     let mut bytes = write(&large());
-    let reader = BoltReader::of(file(&bytes)).expect("a whole file");
-    let whole = walk(&reader, &reader.root(), 0).expect("a whole file");
-    assert_eq!(whole, 20_002);
+    let reader = BoltReader::of(file(&bytes)).expect("a valid file");
+    let entries = walk(&reader, &reader.root(), 0).expect("a valid file");
+    assert_eq!(entries, 20_002);
     // The root page is the last; its first element is the bucket, whose value begins with a page.
     let root = bytes.len() - PAGE_SIZE;
     let value = root + 16 + 2 * 16 + b"key".len();
     let top = u64::from_le_bytes(bytes[value..value + 8].try_into().expect("eight bytes"));
     let first_child = usize::try_from(top).expect("it is small") * PAGE_SIZE + 16 + 8;
     patch(&mut bytes, first_child, top);
-    let reader = BoltReader::of(file(&bytes)).expect("its metas are whole");
+    let reader = BoltReader::of(file(&bytes)).expect("the meta pages are valid");
     let outcome = walk(&reader, &reader.root(), 0);
     assert!(matches!(outcome, Err(Error::Damaged { .. })), "{outcome:?}");
 }
 
 #[test]
-fn what_is_out_of_order_is_refused() {
+fn unordered_input_is_rejected() {
     let measure = |fill: fn(&mut BoltWriter<'_>) -> Result<(), Error>| Layout::measure(fill);
     let twice = measure(|writer| {
         writer.bucket(b"a")?;
@@ -238,7 +240,7 @@ fn what_is_out_of_order_is_refused() {
 fn contents_that_differ_from_the_measured_ones_are_noticed() {
     let layout = Layout::measure(|writer| fill(&large(), writer)).expect("they are in order");
     let mut less = large();
-    less.get_mut(&b"key"[..]).expect("it is there").retain(|key, _| key[3] != 0);
+    less.get_mut(&b"key"[..]).expect("it exists").retain(|key, _| key[3] != 0);
     let written = layout.write(&mut Vec::new(), |writer| fill(&less, writer));
     assert!(matches!(written, Err(Error::Changed)));
 }
@@ -262,11 +264,11 @@ fn a_sink_that_fails_ends_the_writing() {
 #[test]
 fn a_file_on_disk_is_opened_by_its_path() {
     let mut on_disk = tempfile::NamedTempFile::new().expect("a temporary file");
-    on_disk.write_all(&write(&large())).expect("the disk has room");
-    let reader = BoltReader::open(on_disk.path()).expect("a whole file");
-    assert_eq!(read(&reader).expect("a whole file"), large());
+    on_disk.write_all(&write(&large())).expect("the write succeeds");
+    let reader = BoltReader::open(on_disk.path()).expect("a valid file");
+    assert_eq!(read(&reader).expect("a valid file"), large());
     let mut bytes = Vec::new();
-    on_disk.reopen().expect("it is there").read_to_end(&mut bytes).expect("readable");
+    on_disk.reopen().expect("it exists").read_to_end(&mut bytes).expect("readable");
     assert_eq!(bytes, write(&large()));
     assert!(matches!(BoltReader::open(&on_disk.path().join("none")), Err(Error::Io(_))));
 }

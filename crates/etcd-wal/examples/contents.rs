@@ -1,4 +1,5 @@
-//! Prints a log as text: `contents DIRECTORY`, where the directory is `member/wal` of a stopped etcd.
+//! Prints a log as text: `contents DIRECTORY`, where the directory is `member/wal` of a stopped
+//! etcd.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Logs with every byte changed and every length cut, and what of them is read.
+//! Tests of reading logs that are corrupted at every byte or truncated at every length.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use crate::{Error, Wal, WalWriter};
 const FILE: &str = "0000000000000000-0000000000000000.wal";
 
 /// A log of one segment.
-struct Sample {
+struct TestLog {
     directory: tempfile::TempDir,
     bytes: Vec<u8>,
     /// Where its frames begin, and where the last one ends.
@@ -30,9 +30,9 @@ struct Contents {
     torn_at: Option<u64>,
 }
 
-impl Sample {
+impl TestLog {
     /// Writes a log with entries of these sizes, each followed by a hard state.
-    fn new(entries: &[usize]) -> Sample {
+    fn new(entries: &[usize]) -> TestLog {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let path = directory.path().join("wal");
         let write = || {
@@ -47,8 +47,8 @@ impl Sample {
             }
             writer.finish()
         };
-        write().expect("the disk has room");
-        let bytes = std::fs::read(path.join(FILE)).expect("it is there");
+        write().expect("the write succeeds");
+        let bytes = std::fs::read(path.join(FILE)).expect("it exists");
         let mut frames = vec![0];
         let mut end = 0;
         while let Some(field) = bytes[end..].first_chunk() {
@@ -56,12 +56,12 @@ impl Sample {
             end += LENGTH_BYTES + (length.record + length.padding) as usize;
             frames.push(end);
         }
-        Sample { directory, bytes, frames }
+        TestLog { directory, bytes, frames }
     }
 
     fn read(&self, bytes: &[u8]) -> Result<Contents, Error> {
         let path = self.directory.path().join("wal");
-        std::fs::write(path.join(FILE), bytes).expect("the disk has room");
+        std::fs::write(path.join(FILE), bytes).expect("the write succeeds");
         read(&path)
     }
 }
@@ -79,33 +79,33 @@ fn read(directory: &Path) -> Result<Contents, Error> {
 }
 
 #[test]
-fn a_log_that_is_cut_anywhere_is_read_up_to_its_last_whole_record() {
-    let sample = Sample::new(&[0, 20, 600]);
-    let after_metadata = sample.frames[2];
-    for frames in sample.frames.windows(2) {
-        let whole = sample.read(&sample.bytes[..frames[0]]);
+fn a_truncated_log_is_read_up_to_its_last_complete_record() {
+    let test_log = TestLog::new(&[0, 20, 600]);
+    let after_metadata = test_log.frames[2];
+    for frames in test_log.frames.windows(2) {
+        let intact = test_log.read(&test_log.bytes[..frames[0]]);
         for length in frames[0]..frames[1] {
-            let cut = sample.read(&sample.bytes[..length]);
+            let cut = test_log.read(&test_log.bytes[..length]);
             if frames[0] < after_metadata {
                 assert!(matches!(cut, Err(Error::Damaged { .. })), "{cut:?} at {length}");
                 continue;
             }
-            let whole = whole.as_ref().expect("it ends with a whole record");
+            let intact = intact.as_ref().expect("it ends with a complete record");
             let torn_at = (length > frames[0]).then_some(frames[0] as u64);
             let cut = cut.expect("it is only torn");
             assert_eq!(cut.torn_at, torn_at, "at {length}");
-            assert_eq!(Contents { torn_at: None, ..cut }, *whole, "at {length}");
+            assert_eq!(Contents { torn_at: None, ..cut }, *intact, "at {length}");
         }
     }
 }
 
 /// What is read when a byte is changed: all (`.`), what was before the record (`t`, torn), an error
-/// that names the record (`D`) or one behind it (`d`), a gap (`g`), or other contents (`?`). Etcd does
-/// the same: its checksums cover neither a record's type nor padding.
-fn outcome(sample: &Sample, frame: usize, at: usize, change: u8) -> char {
-    let mut bytes = sample.bytes.clone();
+/// that names the record (`D`) or one behind it (`d`), a gap (`g`), or other contents (`?`). Etcd
+/// does the same: its checksums cover neither a record's type nor padding.
+fn outcome(test_log: &TestLog, frame: usize, at: usize, change: u8) -> char {
+    let mut bytes = test_log.bytes.clone();
     bytes[at] ^= change;
-    match sample.read(&bytes) {
+    match test_log.read(&bytes) {
         Err(Error::Damaged { file, offset, .. }) => {
             assert_eq!(file.file_name(), Some(FILE.as_ref()));
             if offset == frame as u64 { 'D' } else { 'd' }
@@ -113,29 +113,30 @@ fn outcome(sample: &Sample, frame: usize, at: usize, change: u8) -> char {
         Err(Error::Gap { .. }) => 'g',
         Err(error) => panic!("{error} at {at}"),
         Ok(contents) if contents.torn_at == Some(frame as u64) => {
-            let before = sample.read(&sample.bytes[..frame]).expect("it ends with a whole record");
+            let before =
+                test_log.read(&test_log.bytes[..frame]).expect("it ends with a complete record");
             assert_eq!(Contents { torn_at: None, ..contents }, before, "at {at}");
             't'
         }
         Ok(contents) => {
-            let whole = sample.read(&sample.bytes).expect("it is whole");
-            if contents == whole { '.' } else { '?' }
+            let intact = test_log.read(&test_log.bytes).expect("the data are valid");
+            if contents == intact { '.' } else { '?' }
         }
     }
 }
 
-/// A line for each record: its length field, its other bytes.
+/// Prints a line of outcomes for each record: first for its length field, then for its other bytes.
 fn check(change: u8, expected: Expect) {
-    let sample = Sample::new(&[0, 20]);
+    let test_log = TestLog::new(&[0, 20]);
     let mut map = String::new();
-    for frame in sample.frames.windows(2) {
+    for frame in test_log.frames.windows(2) {
         for at in frame[0]..frame[1] {
             if at == frame[0] + LENGTH_BYTES {
                 map.push(' ');
             }
-            map.push(outcome(&sample, frame[0], at, change));
+            map.push(outcome(&test_log, frame[0], at, change));
         }
-        writeln!(map).expect("a string takes all");
+        writeln!(map).expect("writing to a string cannot fail");
     }
     expected.assert_eq(&map);
 }
@@ -172,16 +173,16 @@ fn a_changed_byte_is_damage_unless_a_record_looks_torn() {
 
 #[test]
 fn a_record_with_an_empty_sector_is_torn() {
-    let sample = Sample::new(&[20, 1600]);
-    // The entry of 1600 bytes: a whole sector of it is that from 1024 on.
-    let frame = sample.frames[6];
-    assert!(frame < 512 && sample.frames[7] > 1536);
+    let test_log = TestLog::new(&[20, 1600]);
+    // The entry of 1600 bytes, which covers the entire sector at offset 1024.
+    let frame = test_log.frames[6];
+    assert!(frame < 512 && test_log.frames[7] > 1536);
     let zeroed = |range: std::ops::Range<usize>| {
-        let mut bytes = sample.bytes.clone();
+        let mut bytes = test_log.bytes.clone();
         bytes[range].fill(0);
-        sample.read(&bytes)
+        test_log.read(&bytes)
     };
-    for range in [1024..1536, frame + LENGTH_BYTES..512, 512..sample.bytes.len()] {
+    for range in [1024..1536, frame + LENGTH_BYTES..512, 512..test_log.bytes.len()] {
         let contents = zeroed(range.clone()).expect("it is only torn");
         assert_eq!(contents.torn_at, Some(frame as u64), "{range:?}");
         assert_eq!(contents.entries.len(), 1, "{range:?}");
@@ -194,21 +195,21 @@ fn a_record_with_an_empty_sector_is_torn() {
 
 #[test]
 fn only_the_last_segment_can_be_torn() {
-    let sample = Sample::new(&[20]);
-    let cut = &sample.bytes[..sample.bytes.len() - 1];
-    assert!(sample.read(cut).expect("it is only torn").torn_at.is_some());
-    let next: PathBuf = sample.directory.path().join("wal/0000000000000001-0000000000000006.wal");
-    std::fs::write(next, []).expect("the disk has room");
-    let outcome = sample.read(cut);
+    let test_log = TestLog::new(&[20]);
+    let cut = &test_log.bytes[..test_log.bytes.len() - 1];
+    assert!(test_log.read(cut).expect("it is only torn").torn_at.is_some());
+    let next: PathBuf = test_log.directory.path().join("wal/0000000000000001-0000000000000006.wal");
+    std::fs::write(next, []).expect("the write succeeds");
+    let outcome = test_log.read(cut);
     assert!(matches!(outcome, Err(Error::Damaged { .. })), "{outcome:?}");
-    sample.read(&sample.bytes).expect("it is whole");
+    test_log.read(&test_log.bytes).expect("the data are valid");
 }
 
 #[test]
 fn what_follows_an_empty_length_field_is_ignored() {
-    let sample = Sample::new(&[20]);
-    let whole = sample.read(&sample.bytes).expect("it is whole");
+    let test_log = TestLog::new(&[20]);
+    let intact = test_log.read(&test_log.bytes).expect("the data are valid");
     let rest = [&[0; LENGTH_BYTES][..], &[0xff; 100]].concat();
-    let longer = sample.read(&[&sample.bytes[..], &rest].concat()).expect("it is whole");
-    assert_eq!(longer, whole);
+    let longer = test_log.read(&[&test_log.bytes[..], &rest].concat()).expect("the data are valid");
+    assert_eq!(longer, intact);
 }

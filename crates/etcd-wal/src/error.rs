@@ -1,19 +1,19 @@
-//! What can go wrong, one variant for each reaction of the caller.
+//! Errors, with one variant for each reaction of the caller.
 
 use std::path::{Path, PathBuf};
 
 /// An error of reading or writing a log or a snapshot file.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The operating system refuses a file or directory.
+    /// A file operation failed.
     #[error("{}: {source}", path.display())]
     Io {
         /// The file or directory.
         path: PathBuf,
-        /// What it says.
+        /// The error of the operating system.
         source: std::io::Error,
     },
-    /// There is nothing to read.
+    /// The directory contains no log.
     #[error("{}: no write-ahead log: it holds no file like {}", directory.display(), "0000000000000000-0000000000000000.wal")]
     NoLog {
         /// Where the log was expected.
@@ -25,25 +25,24 @@ pub enum Error {
         /// The locked file.
         file: PathBuf,
     },
-    /// The bytes are not those that were written once, and more is lost than the record that was
-    /// being written when a member ended. The file is left as it is.
+    /// The file is corrupt in a way that a torn last record does not explain. It is left unchanged.
     #[error("{}: damaged at offset {offset}: {reason}", file.display())]
     Damaged {
         /// The damaged file.
         file: PathBuf,
-        /// Where in it what cannot be read begins.
+        /// The offset at which the unreadable data start.
         offset: u64,
         /// What is wrong there.
         reason: String,
     },
-    /// The log has no valid record of the snapshot after which it shall be read.
+    /// The log has no valid record of the requested snapshot.
     #[error("{}: the log has no snapshot with index {index} and term {term}", directory.display())]
     NoSnapshot {
         /// The log's directory.
         directory: PathBuf,
-        /// The index that was asked for.
+        /// The requested index.
         index: u64,
-        /// The term that was asked for.
+        /// The requested term.
         term: u64,
     },
     /// Entries between two others, or between the snapshot and the first one, are missing.
@@ -59,16 +58,16 @@ pub enum Error {
     /// The log has no entry of this index.
     #[error("entry {index} is not in the log")]
     NoEntry {
-        /// The index that was asked for.
+        /// The requested index.
         index: u64,
     },
-    /// Something stands where a new file or log shall be written. It is left as it is.
+    /// The path for a new file or log already exists. It is left unchanged.
     #[error("{}: exists already; remove it or choose another place", path.display())]
-    Occupied {
-        /// What stands there.
+    AlreadyExists {
+        /// The existing path.
         path: PathBuf,
     },
-    /// What the caller writes is no log that etcd would start from.
+    /// etcd would not start from the log that the caller writes.
     #[error("not a log that etcd starts from: {0}")]
     Unusable(String),
 }

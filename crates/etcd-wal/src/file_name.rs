@@ -1,16 +1,15 @@
-//! Names of two numbers, which segments and snapshot files have, and their directories.
+//! Parses and lists the names of segments and snapshot files, which consist of two numbers.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use crate::Error;
 
-/// How the names of segments end.
-pub(crate) const SEGMENT_ENDING: &str = ".wal";
+pub(crate) const SEGMENT_SUFFIX: &str = ".wal";
 /// Hexadecimal digits of each number.
 const DIGITS: usize = 16;
 
-/// A file whose name says where it belongs. Ordered by its two numbers.
+/// A file with the two numbers of its name, by which files are ordered.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct NumberedFile {
     /// A segment's sequence number; a snapshot file's term.
@@ -20,13 +19,13 @@ pub(crate) struct NumberedFile {
     pub(crate) path: PathBuf,
 }
 
-/// The files of a directory that are named so and end like this, in order.
-pub(crate) fn list(directory: &Path, ending: &str) -> Result<Vec<NumberedFile>, Error> {
+/// Lists the numbered files with this suffix in a directory, in order.
+pub(crate) fn list(directory: &Path, suffix: &str) -> Result<Vec<NumberedFile>, Error> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(directory).map_err(Error::io(directory))? {
         let entry = entry.map_err(Error::io(directory))?;
         let name = entry.file_name();
-        let numbers = name.to_str().and_then(|name| parse(name.strip_suffix(ending)?));
+        let numbers = name.to_str().and_then(|name| parse(name.strip_suffix(suffix)?));
         if let Some((first, second)) = numbers {
             files.push(NumberedFile { first, second, path: entry.path() });
         }
@@ -38,13 +37,14 @@ pub(crate) fn list(directory: &Path, ending: &str) -> Result<Vec<NumberedFile>, 
 fn parse(name: &str) -> Option<(u64, u64)> {
     let (first, second) = name.split_once('-')?;
     let number = |digits: &str| {
-        let whole = digits.len() == DIGITS && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
-        whole.then(|| u64::from_str_radix(digits, 16).ok()).flatten()
+        let is_valid =
+            digits.len() == DIGITS && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
+        is_valid.then(|| u64::from_str_radix(digits, 16).ok()).flatten()
     };
     Some((number(first)?, number(second)?))
 }
 
-/// Makes the names in a directory last.
+/// Makes the entries of a directory durable.
 pub(crate) fn sync_directory(directory: &Path) -> Result<(), Error> {
     File::open(directory).and_then(|opened| opened.sync_all()).map_err(Error::io(directory))
 }

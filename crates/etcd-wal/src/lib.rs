@@ -1,12 +1,13 @@
 //! Reads and writes etcd's write-ahead log and raft snapshot files, of the versions 3.4 to 3.7.
 //!
-//! - [`Wal`] opens a log, checks all of it and says whose it is; [`Log`] has the entries that count
-//!   after a snapshot.
-//! - [`WalWriter`] writes a new log that etcd starts from.
-//! - [`SnapshotFile`] is a `.snap` file, read or to be written.
+//! - [`Wal`] opens and checks a log, and returns its metadata; [`Log`] has the valid entries after
+//!   a snapshot.
+//! - [`WalWriter`] writes a new log that etcd can start from.
+//! - [`SnapshotFile`] reads and writes a `.snap` file.
 //!
-//! A log is a row of segments: files of checksummed records. Where a member was killed the last
-//! record may be torn, which is no error; all other damage is one, and no file is ever changed.
+//! A log is a sequence of segments: files of checksummed records. If a member was killed, the last
+//! record may be torn, which is not an error. Any other corruption is. Reading never changes a
+//! file.
 //!
 //! Never in this crate: what an entry does, a log that is written to while a member runs.
 
@@ -15,7 +16,7 @@ mod file_name;
 mod snapshot_file;
 mod record;
 mod segment;
-mod contents;
+mod record_index;
 mod log;
 mod wal;
 mod writer;
@@ -34,7 +35,7 @@ pub use snapshot_file::SnapshotFile;
 pub use wal::{TornTail, Wal};
 pub use writer::WalWriter;
 
-/// The README's example, kept true.
+/// Runs the README's example as a doctest.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

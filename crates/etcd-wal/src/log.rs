@@ -6,7 +6,7 @@ use std::sync::{Mutex, PoisonError};
 use etcd_proto::raftpb::Entry;
 
 use crate::Error;
-use crate::contents::{Contents, Run};
+use crate::record_index::{RecordIndex, Run};
 use crate::segment::{Segment, Window};
 
 /// Entries with consecutive indexes.
@@ -29,20 +29,20 @@ struct Piece<'w> {
 }
 
 impl<'w> Log<'w> {
-    /// Repeats what raft did: an entry replaces all entries from its index on, and a snapshot from the
-    /// leader replaces a log that conflicts with it.
+    /// Replays the log as raft wrote it: an entry replaces all entries from its index on, and a
+    /// snapshot from the leader replaces a log that conflicts with it.
     pub(crate) fn after(
         segments: &'w [Segment],
-        contents: &'w Contents,
+        record_index: &'w RecordIndex,
         (index, term): (u64, u64),
     ) -> Result<Log<'w>, Error> {
         let window = Mutex::new(Window::new(&segments[0]));
         let mut log = Log { segments, window, first: index + 1, pieces: Vec::new() };
-        // Whether the log has another entry at the snapshot's index than the snapshot.
+        // Whether the entry at the snapshot's index has a different term than the snapshot.
         let mut conflicts = false;
-        let mut records = contents.places_of(index, term).peekable();
-        for (place, run) in contents.runs.iter().enumerate() {
-            while records.next_if(|record| *record <= place).is_some() {
+        let mut records = record_index.runs_before_snapshot(index, term).peekable();
+        for (position, run) in record_index.runs.iter().enumerate() {
+            while records.next_if(|record| *record <= position).is_some() {
                 conflicts = false;
             }
             if run.first <= index {
@@ -71,7 +71,8 @@ impl<'w> Log<'w> {
         Ok(())
     }
 
-    /// The indexes of the entries. Without entries an empty range that starts after the snapshot.
+    /// The indexes of the entries. If there are none, the range is empty and starts after the
+    /// snapshot.
     pub fn indexes(&self) -> Range<u64> {
         self.first..self.pieces.last().map_or(self.first, |piece| piece.indexes.end)
     }
@@ -81,7 +82,7 @@ impl<'w> Log<'w> {
         self.piece(index).map(|piece| piece.run.term)
     }
 
-    /// Reads an entry from its file. Quickest in the order of the indexes.
+    /// Reads an entry from its file. Sequential reads are fastest.
     ///
     /// # Errors
     /// `NoEntry` outside of [`Log::indexes`]; `Io`; `Damaged` when the file has changed.
@@ -97,7 +98,7 @@ impl<'w> Log<'w> {
     }
 
     fn piece(&self, index: u64) -> Option<&Piece<'w>> {
-        let place = self.pieces.partition_point(|piece| piece.indexes.end <= index);
-        self.pieces.get(place).filter(|piece| piece.indexes.contains(&index))
+        let position = self.pieces.partition_point(|piece| piece.indexes.end <= index);
+        self.pieces.get(position).filter(|piece| piece.indexes.contains(&index))
     }
 }

@@ -1,4 +1,4 @@
-//! Logs as etcd leaves them after changes of leaders, snapshots and restarts.
+//! Tests of logs as etcd leaves them after leader changes, snapshots and restarts.
 
 use std::path::{Path, PathBuf};
 
@@ -42,11 +42,11 @@ impl Segment {
     }
 
     fn end(self) {
-        std::fs::write(self.path, self.bytes).expect("the disk has room");
+        std::fs::write(self.path, self.bytes).expect("the write succeeds");
     }
 }
 
-/// Writes a log as a member would that takes these steps, without any check.
+/// Writes the log of a member that takes these steps, without validating them.
 fn write(directory: &Path, steps: &[Step]) {
     let (mut sequence, mut last) = (0, 0);
     let mut segment = Segment::begin(directory, sequence, 0, 0);
@@ -75,7 +75,7 @@ fn write(directory: &Path, steps: &[Step]) {
             }
         }
     }
-    // The last one is allocated ahead of need.
+    // etcd preallocates the last segment.
     segment.bytes.extend([0; 4096]);
     segment.end();
 }
@@ -83,17 +83,17 @@ fn write(directory: &Path, steps: &[Step]) {
 fn open(steps: &[Step]) -> (tempfile::TempDir, Wal) {
     let directory = tempfile::tempdir().expect("a temporary directory");
     write(directory.path(), steps);
-    let wal = Wal::open(directory.path()).expect("it is whole");
+    let wal = Wal::open(directory.path()).expect("the data are valid");
     (directory, wal)
 }
 
-/// The log behind a snapshot: each entry's index and term, as they are read and as they are known.
+/// Returns the index and term of each entry after a snapshot, and checks them against the file.
 fn log(wal: &Wal, index: u64, term: u64) -> Vec<(u64, u64)> {
     let snapshot = Snapshot { index, term, conf_state: None };
     let log: Log<'_> = wal.log_after(&snapshot).expect("it has no gap");
     assert_eq!(log.indexes().start, index + 1);
     let entry = |index| {
-        let entry = log.read(index).expect("it is there");
+        let entry = log.read(index).expect("it exists");
         assert_eq!(entry.data, format!("{index} of term {}", entry.term));
         assert_eq!((entry.index, Some(entry.term)), (index, log.term(index)));
         (index, entry.term)
@@ -102,7 +102,7 @@ fn log(wal: &Wal, index: u64, term: u64) -> Vec<(u64, u64)> {
 }
 
 #[test]
-fn an_entry_takes_the_place_of_all_from_its_index_on() {
+fn an_entry_replaces_all_entries_from_its_index_on() {
     let (_directory, wal) = open(&[
         Step::Snapshot(0, 0),
         Entries(1..6, 1),
@@ -115,7 +115,7 @@ fn an_entry_takes_the_place_of_all_from_its_index_on() {
 }
 
 #[test]
-fn entries_that_were_replaced_before_a_snapshot_stay_away_after_it() {
+fn overwritten_entries_do_not_reappear_after_a_snapshot() {
     let (_directory, wal) = open(&[
         Step::Snapshot(0, 0),
         Entries(1..8, 1),
@@ -128,7 +128,7 @@ fn entries_that_were_replaced_before_a_snapshot_stay_away_after_it() {
 }
 
 #[test]
-fn a_leaders_snapshot_takes_the_place_of_a_log_that_differs() {
+fn a_leaders_snapshot_replaces_a_conflicting_log() {
     let (_directory, wal) = open(&[
         Step::Snapshot(0, 0),
         Entries(1..9, 1),
@@ -141,7 +141,7 @@ fn a_leaders_snapshot_takes_the_place_of_a_log_that_differs() {
 }
 
 #[test]
-fn entries_go_on_behind_a_members_own_snapshot() {
+fn entries_after_a_local_snapshot_are_kept() {
     let (_directory, wal) =
         open(&[Step::Snapshot(0, 0), Entries(1..9, 1), Commit(8), Step::Snapshot(6, 1)]);
     assert_eq!(log(&wal, 6, 1), [(7, 1), (8, 1)]);
@@ -149,7 +149,7 @@ fn entries_go_on_behind_a_members_own_snapshot() {
 }
 
 #[test]
-fn what_a_snapshot_made_up_for_is_a_gap_after_an_older_one() {
+fn entries_skipped_by_a_snapshot_are_a_gap_after_an_older_one() {
     let (_directory, wal) = open(&[
         Step::Snapshot(0, 0),
         Entries(1..3, 1),
@@ -163,7 +163,7 @@ fn what_a_snapshot_made_up_for_is_a_gap_after_an_older_one() {
 }
 
 #[test]
-fn a_snapshot_that_was_not_committed_is_none() {
+fn an_uncommitted_snapshot_is_ignored() {
     let (_directory, wal) =
         open(&[Step::Snapshot(0, 0), Entries(1..4, 1), Commit(3), Step::Snapshot(6, 2)]);
     assert_eq!(wal.snapshots(), [Snapshot::default()]);
@@ -187,8 +187,8 @@ fn a_log_whose_first_segments_are_purged_is_read_from_the_rest() {
     ];
     write(directory.path(), &steps);
     let first = directory.path().join("0000000000000000-0000000000000000.wal");
-    std::fs::remove_file(first).expect("it is there");
-    let wal = Wal::open(directory.path()).expect("it is whole");
+    std::fs::remove_file(first).expect("it exists");
+    let wal = Wal::open(directory.path()).expect("the data are valid");
     assert_eq!(wal.snapshots().len(), 1);
     assert_eq!(log(&wal, 6, 1), [(7, 1), (8, 1)]);
 }
@@ -208,7 +208,7 @@ fn a_missing_segment_is_damage() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     write(directory.path(), &[Step::Snapshot(0, 0), Cut, Entries(1..3, 1), Cut, Commit(2)]);
     let second = directory.path().join("0000000000000001-0000000000000001.wal");
-    std::fs::remove_file(second).expect("it is there");
+    std::fs::remove_file(second).expect("it exists");
     let third = "0000000000000002-0000000000000003.wal".to_owned();
     assert_eq!(damage(directory.path()), (third, "the segment before it is missing".to_owned()));
 }
@@ -222,7 +222,7 @@ fn a_segment_of_another_member_is_damage() {
         let data = Metadata { node_id, cluster_id: 7 }.encode_to_vec();
         crc = crc32c::crc32c_append(crc, &data);
         let record = Record { kind: kind::METADATA, crc, data: &data };
-        std::fs::write(directory.path().join(name), record.encode()).expect("the disk has room");
+        std::fs::write(directory.path().join(name), record.encode()).expect("the write succeeds");
     }
     let expected = (names[1].to_owned(), "the segments before are of another member".to_owned());
     assert_eq!(damage(directory.path()), expected);
@@ -235,7 +235,7 @@ fn a_directory_without_segments_holds_no_log() {
         assert!(!Wal::exists(&path).expect("readable"));
         assert!(matches!(Wal::open(&path), Err(Error::NoLog { .. })));
     }
-    std::fs::write(directory.path().join("0.tmp"), [0; 100]).expect("the disk has room");
+    std::fs::write(directory.path().join("0.tmp"), [0; 100]).expect("the write succeeds");
     assert!(!Wal::exists(directory.path()).expect("readable"));
     write(directory.path(), &[]);
     assert!(Wal::exists(directory.path()).expect("readable"));

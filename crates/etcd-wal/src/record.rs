@@ -1,26 +1,26 @@
-//! Records of a log and the frames around them, as bytes.
+//! Encodes and decodes the records of a log and their frames.
 
 use etcd_proto::raftpb::Entry;
 use prost::encoding::{
     DecodeContext, WireType, decode_key, decode_varint, encode_varint, skip_field,
 };
 
-/// Bytes of a frame's length field, and what frames are padded to.
+/// The size of a frame's length field, which is also the alignment of frames.
 pub(crate) const LENGTH_BYTES: usize = 8;
-/// More than a record or an entry takes beside its data, padding included.
+/// An upper bound on the overhead of a record or an entry, including padding.
 const FIELDS_BYTES: usize = 64;
 
-/// What a record holds.
+/// The record types.
 pub(crate) mod kind {
     pub(crate) const METADATA: i64 = 1;
     pub(crate) const ENTRY: i64 = 2;
     pub(crate) const HARD_STATE: i64 = 3;
-    /// The running checksum, from which the records behind it go on.
+    /// The running checksum, which the following records continue.
     pub(crate) const CHECKSUM: i64 = 4;
     pub(crate) const SNAPSHOT: i64 = 5;
 }
 
-/// A frame's first bytes.
+/// The length field at the start of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Length {
     pub(crate) record: u64,
@@ -28,7 +28,7 @@ pub(crate) struct Length {
     pub(crate) padding: u64,
 }
 
-/// A record where it stands: a `walpb::Record` without a copy of its data.
+/// A `walpb::Record` that borrows its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Record<'b> {
     /// One of [`kind`].
@@ -38,7 +38,7 @@ pub(crate) struct Record<'b> {
     pub(crate) data: &'b [u8],
 }
 
-/// What is kept of an entry in memory. Its data is passed over.
+/// The term and index of an entry. Decoding skips the entry's data.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub(crate) struct EntryPosition {
     #[prost(uint64, tag = "2")]
@@ -48,7 +48,7 @@ pub(crate) struct EntryPosition {
 }
 
 impl Length {
-    /// None for zero: there are no more frames.
+    /// Returns `None` for zero, which marks the end of the frames.
     pub(crate) fn decode(field: [u8; LENGTH_BYTES]) -> Option<Length> {
         let field = u64::from_le_bytes(field);
         let top = field >> 56;
@@ -68,7 +68,7 @@ impl Length {
 }
 
 impl<'b> Record<'b> {
-    /// None when the bytes are no record.
+    /// Returns `None` if the bytes are not a valid record.
     pub(crate) fn decode(mut bytes: &'b [u8]) -> Option<Record<'b>> {
         let mut record = Record { kind: 0, crc: 0, data: &[] };
         while !bytes.is_empty() {
@@ -77,7 +77,7 @@ impl<'b> Record<'b> {
                 (1, WireType::Varint) => {
                     record.kind = decode_varint(&mut bytes).ok()?.cast_signed();
                 }
-                // Protobuf drops what does not fit a field.
+                // Protobuf truncates a number that is too large for its field.
                 (2, WireType::Varint) => record.crc = decode_varint(&mut bytes).ok()? as u32,
                 (3, WireType::LengthDelimited) => {
                     let length = usize::try_from(decode_varint(&mut bytes).ok()?).ok()?;
@@ -90,7 +90,7 @@ impl<'b> Record<'b> {
         Some(record)
     }
 
-    /// The record in its frame.
+    /// Encodes the record with its frame.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut frame = Vec::with_capacity(FIELDS_BYTES + self.data.len());
         frame.extend_from_slice(&[0; LENGTH_BYTES]);
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_fields_are_passed_over_and_wrong_ones_refused() {
+    fn unknown_fields_are_skipped_and_invalid_ones_rejected() {
         let record = Record { kind: kind::ENTRY, crc: 3, data: &[] };
         assert_eq!(Record::decode(&[0x08, 2, 0x20, 9, 0x10, 3]), Some(record));
         for bytes in [&[0x0a, 0][..], &[0x1a, 2, 0], &[0x08], &[0, 0], &[0x1a, 0xff, 0xff, 0xff]] {

@@ -1,4 +1,4 @@
-//! One file of a log, and the walk through its records.
+//! Reads and checks the records of one segment file.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
@@ -14,10 +14,9 @@ use crate::Error;
 use crate::file_name::NumberedFile;
 use crate::record::{LENGTH_BYTES, Length, Record, kind};
 
-/// How much of a file is read at once. Only a greater record makes the buffer grow, and never beyond
-/// the file's size.
+/// The size of the read buffer. It grows for a larger record, but never beyond the file's size.
 const CHUNK_BYTES: u64 = 256 << 10;
-/// A disk writes whole sectors: where a write was cut off, some are still zero.
+/// A disk writes entire sectors, so a torn write leaves some sectors zero.
 const SECTOR_BYTES: usize = 512;
 
 /// A file that is open and locked, so that no etcd writes to it meanwhile.
@@ -35,7 +34,7 @@ pub(crate) struct End {
     /// CRC-32C over the data of all records, those of the segments before included.
     pub(crate) crc: u32,
     pub(crate) offset: u64,
-    /// Whether a record follows that was not written to its end.
+    /// Whether an incomplete record follows.
     pub(crate) torn: bool,
 }
 
@@ -53,10 +52,10 @@ impl Segment {
         Ok(Segment { sequence, path, file, size })
     }
 
-    /// Checks the records front to back and hands each to `visit`, with the offset of its frame.
-    /// `crc` is the running checksum at the end of the segment before. Only in the last segment can a
-    /// record be torn: in another one it is damage.
-    pub(crate) fn walk(
+    /// Checks the records in order, and passes each to `visit` with the offset of its frame. `crc`
+    /// is the running checksum at the end of the previous segment. An incomplete record is a torn
+    /// tail in the last segment, and corruption in any other.
+    pub(crate) fn scan(
         &self,
         crc: u32,
         is_last: bool,
@@ -67,8 +66,8 @@ impl Segment {
         loop {
             let (may_be_torn, reason) = match window.frame(end.offset)? {
                 Frame::None => return Ok(end),
-                Frame::Cut => (true, "the file ends within a record"),
-                Frame::Whole { record, padded } => match check(record, end.crc) {
+                Frame::Truncated => (true, "the file ends within a record"),
+                Frame::Complete { record, padded } => match check(record, end.crc) {
                     Ok(record) => {
                         end.crc = record.crc;
                         if record.kind != kind::CHECKSUM {
@@ -92,18 +91,18 @@ impl Segment {
     }
 }
 
-/// The record, if it is one and goes on from the running checksum.
+/// Decodes a record, and checks that it continues the running checksum.
 fn check(bytes: &[u8], crc: u32) -> Result<Record<'_>, &'static str> {
     let record = Record::decode(bytes).ok_or("not a record")?;
-    let is_right = match record.kind == kind::CHECKSUM {
-        // At zero a walk begins: what was before is no longer there.
+    let is_valid = match record.kind == kind::CHECKSUM {
+        // The checksum is zero at the start of the scan: earlier segments may have been purged.
         true => crc == 0 || crc == record.crc,
         false => crc32c::crc32c_append(crc, record.data) == record.crc,
     };
-    is_right.then_some(record).ok_or("wrong checksum")
+    is_valid.then_some(record).ok_or("wrong checksum")
 }
 
-/// Whether a sector has nothing of what was written behind the length field at this offset.
+/// Whether the record of the frame at `offset` is all zeros within some sector.
 fn has_empty_sector(offset: u64, bytes: &[u8]) -> bool {
     let start = (offset + LENGTH_BYTES as u64) % SECTOR_BYTES as u64;
     let (first, others) = bytes.split_at(bytes.len().min(SECTOR_BYTES - start as usize));
@@ -111,16 +110,16 @@ fn has_empty_sector(offset: u64, bytes: &[u8]) -> bool {
     parts.any(|part| !part.is_empty() && part.iter().all(|byte| *byte == 0))
 }
 
-/// What stands at an offset.
+/// The result of reading a frame.
 enum Frame<'b> {
-    Whole {
+    Complete {
         record: &'b [u8],
         padded: &'b [u8],
     },
     /// The file or its contents end here.
     None,
     /// The file ends before the frame does.
-    Cut,
+    Truncated,
 }
 
 /// The part of a file that is in memory.
@@ -140,12 +139,11 @@ impl<'s> Window<'s> {
         std::ptr::eq(self.segment, segment)
     }
 
-    /// Reads the entry in the frame at an offset, which a walk has checked. Quick for entries that
-    /// follow each other.
+    /// Reads the entry at an offset that [`Segment::scan`] has checked. Sequential reads are fast.
     pub(crate) fn entry(&mut self, offset: u64) -> Result<Entry, Error> {
         let path = &self.segment.path;
         let changed = || Error::damaged(path, offset, "it changed after it was checked");
-        let Frame::Whole { record, .. } = self.frame(offset)? else { return Err(changed()) };
+        let Frame::Complete { record, .. } = self.frame(offset)? else { return Err(changed()) };
         let record = Record::decode(record).ok_or_else(changed)?;
         Entry::decode(Bytes::copy_from_slice(record.data)).map_err(|_| changed())
     }
@@ -156,18 +154,18 @@ impl<'s> Window<'s> {
         let length = match field.first_chunk() {
             Some(field) => Length::decode(*field),
             None if field.is_empty() => None,
-            None => return Ok(Frame::Cut),
+            None => return Ok(Frame::Truncated),
         };
         let Some(length) = length else { return Ok(Frame::None) };
         let frame_bytes = LENGTH_BYTES as u64 + length.record + length.padding;
         if frame_bytes > left {
-            return Ok(Frame::Cut);
+            return Ok(Frame::Truncated);
         }
         let padded = &self.read(offset, frame_bytes)?[LENGTH_BYTES..];
-        Ok(Frame::Whole { record: &padded[..length.record as usize], padded })
+        Ok(Frame::Complete { record: &padded[..length.record as usize], padded })
     }
 
-    /// Bytes of the file, which must have them.
+    /// Reads a range, which must be within the file.
     fn read(&mut self, offset: u64, length: u64) -> Result<&[u8], Error> {
         if offset < self.offset || offset + length > self.offset + self.bytes.len() as u64 {
             let chunk = length.max(CHUNK_BYTES).min(self.segment.size - offset);

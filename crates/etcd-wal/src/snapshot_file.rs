@@ -19,14 +19,14 @@ pub struct SnapshotFile {
     pub index: u64,
     /// That entry's term.
     pub term: u64,
-    /// Who had which part in decisions.
+    /// The voters and learners.
     pub conf_state: ConfState,
     /// The v2 store as JSON.
     pub data: Bytes,
 }
 
 impl SnapshotFile {
-    /// The snapshot files of a directory, newest first. Other files are passed over.
+    /// Lists the snapshot files of a directory, newest first. Other files are skipped.
     ///
     /// # Errors
     /// `Io`.
@@ -45,7 +45,7 @@ impl SnapshotFile {
         let damaged = |reason: &str| Error::damaged(path, 0, reason);
         let frame = snappb::Snapshot::decode(bytes).map_err(|_| damaged("not a snapshot file"))?;
         let data = frame.data.unwrap_or_default();
-        // Etcd takes a checksum of zero for one that was never written.
+        // etcd treats a checksum of zero as missing.
         if data.is_empty() || frame.crc == 0 {
             return Err(damaged("it holds no snapshot"));
         }
@@ -66,18 +66,18 @@ impl SnapshotFile {
     /// Writes the file under the name that etcd looks for, and syncs it. Returns its path.
     ///
     /// # Errors
-    /// `Io`; `Occupied` when there is such a file.
+    /// `Io`; `AlreadyExists` if the file exists.
     pub fn write(&self, directory: &Path) -> Result<PathBuf, Error> {
         let path = directory.join(format!("{:016x}-{:016x}.snap", self.term, self.index));
         let mut file = match File::create_new(&path) {
             Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {
-                return Err(Error::Occupied { path });
+                return Err(Error::AlreadyExists { path });
             }
             file => file.map_err(Error::io(&path))?,
         };
         let written = file.write_all(&self.encode()).and_then(|()| file.sync_all());
         if let Err(error) = written {
-            // It is no use to anybody, and in the way of the next attempt.
+            // The partial file would make the next attempt fail.
             let _ = std::fs::remove_file(&path);
             return Err(Error::io(&path)(error));
         }
@@ -111,11 +111,11 @@ mod tests {
     fn files_are_read_back_and_listed_newest_first() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         for name in ["db", "0000000000000064.snap.db", "1-2.snap", "tmp1.snap"] {
-            std::fs::write(directory.path().join(name), "other").expect("the disk has room");
+            std::fs::write(directory.path().join(name), "other").expect("the write succeeds");
         }
         let files = [file(100, 7), file(90, 8), file(101, 7)];
         for file in &files {
-            file.write(directory.path()).expect("the disk has room");
+            file.write(directory.path()).expect("the write succeeds");
         }
         let paths = SnapshotFile::list(directory.path()).expect("readable");
         let expected = [
@@ -124,26 +124,26 @@ mod tests {
             "0000000000000007-0000000000000064.snap",
         ];
         assert_eq!(paths, expected.map(|name| directory.path().join(name)));
-        assert_eq!(SnapshotFile::read(&paths[0]).expect("it is whole"), files[1]);
-        assert_eq!(SnapshotFile::read(&paths[2]).expect("it is whole"), files[0]);
+        assert_eq!(SnapshotFile::read(&paths[0]).expect("the data are valid"), files[1]);
+        assert_eq!(SnapshotFile::read(&paths[2]).expect("the data are valid"), files[0]);
     }
 
     #[test]
-    fn a_file_that_is_there_stays_as_it_is() {
+    fn an_existing_file_is_not_overwritten() {
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let path = file(1, 1).write(directory.path()).expect("the disk has room");
+        let path = file(1, 1).write(directory.path()).expect("the write succeeds");
         let other = SnapshotFile { data: "other".into(), ..file(1, 1) };
-        assert!(matches!(other.write(directory.path()), Err(Error::Occupied { .. })));
-        assert_eq!(SnapshotFile::read(&path).expect("it is whole"), file(1, 1));
+        assert!(matches!(other.write(directory.path()), Err(Error::AlreadyExists { .. })));
+        assert_eq!(SnapshotFile::read(&path).expect("the data are valid"), file(1, 1));
     }
 
     #[test]
     fn every_changed_byte_and_every_cut_is_damage() {
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let path = file(1, 1).write(directory.path()).expect("the disk has room");
-        let bytes = std::fs::read(&path).expect("it is there");
+        let path = file(1, 1).write(directory.path()).expect("the write succeeds");
+        let bytes = std::fs::read(&path).expect("it exists");
         let check = |bytes: &[u8]| {
-            std::fs::write(&path, bytes).expect("the disk has room");
+            std::fs::write(&path, bytes).expect("the write succeeds");
             let outcome = SnapshotFile::read(&path);
             assert!(matches!(outcome, Err(Error::Damaged { .. })), "{outcome:?} of {bytes:x?}");
         };

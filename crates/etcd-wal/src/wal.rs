@@ -5,27 +5,28 @@ use std::path::{Path, PathBuf};
 use etcd_proto::raftpb::HardState;
 use etcd_proto::walpb::{Metadata, Snapshot};
 
-use crate::contents::Contents;
-use crate::file_name::{self, SEGMENT_ENDING};
+use crate::file_name::{self, SEGMENT_SUFFIX};
+use crate::record_index::RecordIndex;
 use crate::segment::{End, Segment};
 use crate::{Error, Log};
 
-/// All that a log holds, checked; entries are read from the files when they are asked for.
+/// An open, checked log. Entries are read from the files on demand.
 ///
-/// As long as it lives its files are open and locked, so that no etcd can start with them. The lock is
-/// the process's: it ends early when the same process opens and closes one of these files elsewhere.
+/// The files stay open and locked until this is dropped, so that no etcd can start on them. The
+/// lock belongs to the process: it is released early if the process opens and closes one of these
+/// files elsewhere.
 #[derive(Debug)]
 pub struct Wal {
     directory: PathBuf,
     segments: Vec<Segment>,
     metadata: Metadata,
     /// Invariant: its snapshots are the valid ones.
-    contents: Contents,
+    record_index: RecordIndex,
     torn_tail: Option<TornTail>,
 }
 
-/// The end of a log whose last record was not written completely before the member was killed. No
-/// client or peer had an answer that relied on it.
+/// The end of a log whose last record was incomplete when the member was killed. No response to a
+/// client or peer depended on that record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TornTail {
     /// The last segment.
@@ -35,7 +36,7 @@ pub struct TornTail {
 }
 
 impl Wal {
-    /// Whether the directory holds a log: at least one `*.wal`. One that is not there holds none.
+    /// Whether the directory exists and contains at least one `*.wal` file.
     ///
     /// # Errors
     /// `Io`.
@@ -46,27 +47,27 @@ impl Wal {
         };
         for entry in entries {
             let name = entry.map_err(Error::io(directory))?.file_name();
-            if name.as_encoded_bytes().ends_with(SEGMENT_ENDING.as_bytes()) {
+            if name.as_encoded_bytes().ends_with(SEGMENT_SUFFIX.as_bytes()) {
                 return Ok(true);
             }
         }
         Ok(false)
     }
 
-    /// Reads and checks every segment. A torn tail is passed over, and no file is changed: see
+    /// Reads and checks every segment, without changing any file. A torn tail is skipped: see
     /// [`Wal::torn_tail`].
     ///
     /// # Errors
-    /// `NoLog`; `InUse` while a member runs with it; `Damaged`; `Io`.
+    /// `NoLog`; `InUse` if a running member has locked the log; `Damaged`; `Io`.
     pub fn open(directory: &Path) -> Result<Wal, Error> {
-        let files = match file_name::list(directory, SEGMENT_ENDING) {
+        let files = match file_name::list(directory, SEGMENT_SUFFIX) {
             Err(Error::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
                 vec![]
             }
             files => files?,
         };
         let segments = files.into_iter().map(Segment::open).collect::<Result<Vec<_>, _>>()?;
-        let mut contents = Contents::default();
+        let mut record_index = RecordIndex::default();
         let mut end = End::default();
         for (number, segment) in segments.iter().enumerate() {
             if number > 0 && segments[number - 1].sequence.checked_add(1) != Some(segment.sequence)
@@ -74,20 +75,20 @@ impl Wal {
                 return Err(Error::damaged(&segment.path, 0, "the segment before it is missing"));
             }
             let is_last = number + 1 == segments.len();
-            end = segment.walk(end.crc, is_last, |offset, record| {
-                let added = contents.add(number, offset, record);
+            end = segment.scan(end.crc, is_last, |offset, record| {
+                let added = record_index.add(number, offset, record);
                 added.map_err(|reason| Error::damaged(&segment.path, offset, reason))
             })?;
         }
         let Some(last) = segments.last() else {
             return Err(Error::NoLog { directory: directory.to_owned() });
         };
-        let metadata = contents.metadata.ok_or_else(|| {
+        let metadata = record_index.metadata.ok_or_else(|| {
             Error::damaged(&last.path, end.offset, "the log ends before it says whose it is")
         })?;
-        contents.drop_uncommitted_snapshots();
+        record_index.drop_uncommitted_snapshots();
         let torn_tail = end.torn.then(|| TornTail { file: last.path.clone(), offset: end.offset });
-        Ok(Wal { directory: directory.to_owned(), segments, metadata, contents, torn_tail })
+        Ok(Wal { directory: directory.to_owned(), segments, metadata, record_index, torn_tail })
     }
 
     /// The ids of the member and of its cluster.
@@ -95,14 +96,15 @@ impl Wal {
         self.metadata
     }
 
-    /// The last hard state; zeros if there is none. The member may have known more to be committed.
+    /// The last hard state; zeros if there is none. Its commit index may be lower than the member's
+    /// was.
     pub fn hard_state(&self) -> HardState {
-        self.contents.hard_state
+        self.record_index.hard_state
     }
 
     /// The valid snapshots, in file order: those that the last hard state has committed.
     pub fn snapshots(&self) -> &[Snapshot] {
-        &self.contents.snapshots
+        &self.record_index.snapshots
     }
 
     /// The log as it is after a snapshot: overwritten entries are gone.
@@ -113,7 +115,7 @@ impl Wal {
         let is_known =
             |known: &Snapshot| (known.index, known.term) == (snapshot.index, snapshot.term);
         match self.snapshots().iter().any(is_known) {
-            true => Log::after(&self.segments, &self.contents, (snapshot.index, snapshot.term)),
+            true => Log::after(&self.segments, &self.record_index, (snapshot.index, snapshot.term)),
             false => Err(Error::NoSnapshot {
                 directory: self.directory.clone(),
                 index: snapshot.index,

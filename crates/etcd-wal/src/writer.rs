@@ -1,4 +1,4 @@
-//! A new log.
+//! Writes a new log.
 
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{BufWriter, ErrorKind, Write as _};
@@ -10,46 +10,45 @@ use etcd_proto::walpb::{Metadata, Snapshot};
 use prost::Message as _;
 
 use crate::Error;
-use crate::file_name::{SEGMENT_ENDING, sync_directory};
+use crate::file_name::{SEGMENT_SUFFIX, sync_directory};
 use crate::record::{Record, encode_entry, kind};
 
-/// A segment of at least this size is followed by another, as in etcd.
+/// The size from which a new segment is started, as in etcd.
 const SEGMENT_BYTES: u64 = 64_000_000;
-/// How many bytes of records are written at once.
 const BUFFER_BYTES: usize = 256 << 10;
 
 /// Writes a new log front to back, in one or more segments.
 ///
-/// First comes a snapshot, then the entries behind it, and at last a hard state that says how many of
-/// them are committed. Until [`WalWriter::finish`] the files are in a directory beside the log's, with
-/// `.tmp` behind its name: there is a whole log or none. A writer that is dropped removes them.
+/// Write a snapshot first, then the entries after it, and finally a hard state with the commit
+/// index. Until [`WalWriter::finish`], the files are in a sibling directory with the suffix `.tmp`,
+/// so the log appears atomically. Dropping an unfinished writer removes them.
 #[derive(Debug)]
 pub struct WalWriter {
     directory: PathBuf,
-    scratch: Scratch,
+    temp_dir: TempDir,
     metadata: Vec<u8>,
-    /// An entry behind as many bytes begins a new segment.
+    /// Once the segment has this size, the next entry starts a new one.
     pub(crate) segment_bytes: u64,
     segment: SegmentWriter,
     /// CRC-32C over the data of all records.
     crc: u32,
     hard_state: Option<HardState>,
-    /// The greatest index of a snapshot; none before the first.
+    /// The highest snapshot index; `None` before the first snapshot.
     snapshot: Option<u64>,
-    /// The index and term of the last entry, or of a snapshot behind it.
+    /// The index and term of the last entry, or of a later snapshot.
     last: (u64, u64),
 }
 
-/// The directory where the files are until the log is whole.
+/// The temporary directory that holds the files until the log is complete.
 #[derive(Debug)]
-struct Scratch(PathBuf);
+struct TempDir(PathBuf);
 
 #[derive(Debug)]
 struct SegmentWriter {
     sequence: u64,
     path: PathBuf,
     file: BufWriter<File>,
-    /// With what is buffered.
+    /// The size including buffered bytes.
     size: u64,
 }
 
@@ -57,13 +56,13 @@ impl WalWriter {
     /// Begins a log. The directory must not exist, or be empty.
     ///
     /// # Errors
-    /// `Occupied`, `Io`.
+    /// `AlreadyExists`, `Io`.
     pub fn create(directory: &Path, metadata: Metadata) -> Result<WalWriter, Error> {
-        let scratch = Scratch::beside(directory)?;
+        let temp_dir = TempDir::beside(directory)?;
         let mut writer = WalWriter {
             directory: directory.to_owned(),
-            segment: SegmentWriter::create(&scratch.0, 0, 0)?,
-            scratch,
+            segment: SegmentWriter::create(&temp_dir.0, 0, 0)?,
+            temp_dir,
             metadata: metadata.encode_to_vec(),
             segment_bytes: SEGMENT_BYTES,
             crc: 0,
@@ -71,14 +70,14 @@ impl WalWriter {
             snapshot: None,
             last: (0, 0),
         };
-        writer.head()?;
+        writer.write_header()?;
         Ok(writer)
     }
 
-    /// Appends a snapshot. Entries go on behind it if it is newer than they are.
+    /// Appends a snapshot. If it is ahead of the last entry, the next entry must follow it.
     ///
     /// # Errors
-    /// `Unusable` without the members, which etcd demands from index 1 on; `Io`.
+    /// `Unusable` without a conf state, which etcd requires from index 1 on; `Io`.
     pub fn snapshot(&mut self, snapshot: &Snapshot) -> Result<(), Error> {
         if snapshot.index > 0 && snapshot.conf_state.is_none() {
             return Err(unusable(format!("snapshot {} does not say who votes", snapshot.index)));
@@ -102,9 +101,9 @@ impl WalWriter {
         }
         if self.segment.size >= self.segment_bytes {
             let next =
-                SegmentWriter::create(&self.scratch.0, self.segment.sequence + 1, entry.index)?;
+                SegmentWriter::create(&self.temp_dir.0, self.segment.sequence + 1, entry.index)?;
             std::mem::replace(&mut self.segment, next).finish()?;
-            self.head()?;
+            self.write_header()?;
         }
         self.append(kind::ENTRY, &encode_entry(entry))?;
         self.last = (entry.index, entry.term);
@@ -121,24 +120,26 @@ impl WalWriter {
         Ok(())
     }
 
-    /// Syncs the files and gives the directory its name. From then on there is a log.
+    /// Syncs the files, and renames the directory to its final name.
     ///
     /// # Errors
-    /// `Unusable` when the last hard state does not fit the entries and snapshots; `Occupied`; `Io`.
+    /// `Unusable` when the last hard state does not fit the entries and snapshots; `AlreadyExists`;
+    /// `Io`.
     pub fn finish(mut self) -> Result<(), Error> {
         self.check()?;
         self.segment.finish()?;
-        sync_directory(&self.scratch.0)?;
-        match std::fs::rename(&self.scratch.0, &self.directory) {
+        sync_directory(&self.temp_dir.0)?;
+        match std::fs::rename(&self.temp_dir.0, &self.directory) {
             Err(error) if error.kind() == ErrorKind::DirectoryNotEmpty => {
-                return Err(Error::Occupied { path: self.directory.clone() });
+                return Err(Error::AlreadyExists { path: self.directory.clone() });
             }
             renamed => renamed.map_err(Error::io(&self.directory))?,
         }
         sync_directory(parent(&self.directory))
     }
 
-    /// Whether etcd would start: it ends at once, or never elects, with a state that does not fit.
+    /// Checks that etcd would start. With an inconsistent hard state it exits, or never elects a
+    /// leader.
     fn check(&self) -> Result<(), Error> {
         let snapshot = self.snapshot.ok_or_else(|| unusable("it has no snapshot".to_owned()))?;
         let HardState { term, commit, .. } = self.hard_state.unwrap_or_default();
@@ -153,8 +154,8 @@ impl WalWriter {
         Ok(())
     }
 
-    /// What each segment begins with.
-    fn head(&mut self) -> Result<(), Error> {
+    /// Writes the records that start each segment.
+    fn write_header(&mut self) -> Result<(), Error> {
         self.append(kind::CHECKSUM, &[])?;
         self.append(kind::METADATA, &self.metadata.clone())?;
         match self.hard_state {
@@ -169,10 +170,10 @@ impl WalWriter {
     }
 }
 
-impl Scratch {
-    fn beside(directory: &Path) -> Result<Scratch, Error> {
+impl TempDir {
+    fn beside(directory: &Path) -> Result<TempDir, Error> {
         match std::fs::read_dir(directory).map(|mut entries| entries.next().is_some()) {
-            Ok(true) => return Err(Error::Occupied { path: directory.to_owned() }),
+            Ok(true) => return Err(Error::AlreadyExists { path: directory.to_owned() }),
             Err(error) if error.kind() != ErrorKind::NotFound => {
                 return Err(Error::io(directory)(error));
             }
@@ -187,22 +188,25 @@ impl Scratch {
         builder.create(parent).map_err(Error::io(parent))?;
         let path = directory.with_file_name(name);
         match builder.recursive(false).create(&path) {
-            Err(error) if error.kind() == ErrorKind::AlreadyExists => Err(Error::Occupied { path }),
-            created => created.map(|()| Scratch(path.clone())).map_err(Error::io(&path)),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+                Err(Error::AlreadyExists { path })
+            }
+            created => created.map(|()| TempDir(path.clone())).map_err(Error::io(&path)),
         }
     }
 }
 
-impl Drop for Scratch {
+impl Drop for TempDir {
     fn drop(&mut self) {
-        // It is gone when the log was finished. If it cannot be removed, the next writer says so.
+        // A finished log has been renamed. If the removal fails, the next writer reports the
+        // directory.
         let _ = std::fs::remove_dir_all(&self.0);
     }
 }
 
 impl SegmentWriter {
     fn create(directory: &Path, sequence: u64, index: u64) -> Result<SegmentWriter, Error> {
-        let path = directory.join(format!("{sequence:016x}-{index:016x}{SEGMENT_ENDING}"));
+        let path = directory.join(format!("{sequence:016x}-{index:016x}{SEGMENT_SUFFIX}"));
         let mut options = OpenOptions::new();
         let file = options.write(true).create_new(true).mode(0o600).open(&path);
         let file = BufWriter::with_capacity(BUFFER_BYTES, file.map_err(Error::io(&path))?);

@@ -1,4 +1,4 @@
-//! Logs written and read back.
+//! Tests that write logs and read them back.
 
 use std::path::Path;
 
@@ -32,7 +32,7 @@ fn writer() -> (tempfile::TempDir, WalWriter) {
 }
 
 fn names(directory: &Path) -> Vec<String> {
-    let entries = std::fs::read_dir(directory).expect("it is there");
+    let entries = std::fs::read_dir(directory).expect("it exists");
     let name = |entry: std::io::Result<std::fs::DirEntry>| entry.expect("readable").file_name();
     let mut names: Vec<_> = entries.map(|entry| name(entry).to_string_lossy().into()).collect();
     names.sort();
@@ -42,11 +42,11 @@ fn names(directory: &Path) -> Vec<String> {
 #[test]
 fn a_log_has_the_bytes_that_etcd_writes() {
     let (parent, mut writer) = writer();
-    writer.snapshot(&snapshot(100, 7)).expect("the disk has room");
-    writer.hard_state(&state(7, 100)).expect("the disk has room");
-    writer.finish().expect("it is whole");
+    writer.snapshot(&snapshot(100, 7)).expect("the write succeeds");
+    writer.hard_state(&state(7, 100)).expect("the write succeeds");
+    writer.finish().expect("the data are valid");
     let file = parent.path().join("wal/0000000000000000-0000000000000000.wal");
-    let bytes = std::fs::read(file).expect("it is there");
+    let bytes = std::fs::read(file).expect("it exists");
     let expected = [
         0x8400_0000_0000_0004_u64.to_le_bytes(),
         0x0804_1000_0000_0000_u64.to_be_bytes(),
@@ -91,16 +91,16 @@ proptest! {
         let first = entries.first().map_or(5, |entry| entry.index);
         let last = entries.last().map_or((4, 1), |entry| (entry.index, entry.term));
         let snapshot = snapshot(first - 1, 1);
-        writer.snapshot(&snapshot).expect("the disk has room");
+        writer.snapshot(&snapshot).expect("the write succeeds");
         for entry in &entries {
-            writer.entry(entry).expect("the disk has room");
+            writer.entry(entry).expect("the write succeeds");
         }
         let commit = first - 1 + committed.index(entries.len() + 1) as u64;
         let state = HardState { term: last.1, vote: 3, commit };
-        writer.hard_state(&state).expect("the disk has room");
-        writer.finish().expect("it is whole");
+        writer.hard_state(&state).expect("the write succeeds");
+        writer.finish().expect("the data are valid");
 
-        let wal = Wal::open(&parent.path().join("wal")).expect("it is whole");
+        let wal = Wal::open(&parent.path().join("wal")).expect("the data are valid");
         prop_assert_eq!(wal.metadata(), METADATA);
         prop_assert_eq!(wal.hard_state(), state);
         prop_assert_eq!(wal.snapshots(), std::slice::from_ref(&snapshot));
@@ -109,7 +109,7 @@ proptest! {
         prop_assert_eq!(log.indexes(), first..last.0 + 1);
         for entry in &entries {
             prop_assert_eq!(log.term(entry.index), Some(entry.term));
-            prop_assert_eq!(&log.read(entry.index).expect("it is there"), entry);
+            prop_assert_eq!(&log.read(entry.index).expect("it exists"), entry);
         }
         prop_assert_eq!(log.term(first - 1), None);
         let behind = log.read(last.0 + 1);
@@ -121,12 +121,12 @@ proptest! {
 fn a_full_segment_is_followed_by_one_named_after_its_first_entry() {
     let (parent, mut writer) = writer();
     writer.segment_bytes = 150;
-    writer.snapshot(&snapshot(0, 0)).expect("the disk has room");
+    writer.snapshot(&snapshot(0, 0)).expect("the write succeeds");
     for index in 1..=8 {
-        writer.entry(&entry(index, 1)).expect("the disk has room");
+        writer.entry(&entry(index, 1)).expect("the write succeeds");
     }
-    writer.hard_state(&state(1, 8)).expect("the disk has room");
-    writer.finish().expect("it is whole");
+    writer.hard_state(&state(1, 8)).expect("the write succeeds");
+    writer.finish().expect("the data are valid");
     let expected = [
         "0000000000000000-0000000000000000.wal",
         "0000000000000001-0000000000000003.wal",
@@ -136,52 +136,52 @@ fn a_full_segment_is_followed_by_one_named_after_its_first_entry() {
 }
 
 #[test]
-fn there_is_a_whole_log_or_none() {
+fn a_log_is_created_atomically() {
     let (parent, mut writer) = writer();
     let directory = parent.path().join("wal");
     assert_eq!(names(parent.path()), ["wal.tmp"]);
     assert!(!Wal::exists(&directory).expect("readable"));
     let second = WalWriter::create(&directory, METADATA);
-    assert!(matches!(second, Err(Error::Occupied { .. })), "{second:?}");
-    writer.snapshot(&snapshot(0, 0)).expect("the disk has room");
+    assert!(matches!(second, Err(Error::AlreadyExists { .. })), "{second:?}");
+    writer.snapshot(&snapshot(0, 0)).expect("the write succeeds");
     drop(writer);
     assert_eq!(names(parent.path()), [""; 0]);
 
-    // An empty directory is as good as none.
-    std::fs::create_dir(&directory).expect("the disk has room");
+    // An empty directory is treated like a missing one.
+    std::fs::create_dir(&directory).expect("the write succeeds");
     let mut writer = WalWriter::create(&directory, METADATA).expect("it is empty");
-    writer.snapshot(&snapshot(0, 0)).expect("the disk has room");
-    writer.finish().expect("it is whole");
+    writer.snapshot(&snapshot(0, 0)).expect("the write succeeds");
+    writer.finish().expect("the data are valid");
     assert!(Wal::exists(&directory).expect("readable"));
     assert_eq!(names(parent.path()), ["wal"]);
     let third = WalWriter::create(&directory, METADATA);
-    assert!(matches!(third, Err(Error::Occupied { .. })), "{third:?}");
+    assert!(matches!(third, Err(Error::AlreadyExists { .. })), "{third:?}");
 }
 
 #[test]
-fn a_log_that_etcd_would_not_start_from_is_refused() {
-    let refused = |write: fn(WalWriter) -> Result<(), Error>, expected: &str| {
+fn a_log_that_etcd_would_not_start_from_is_rejected() {
+    let rejected = |write: fn(WalWriter) -> Result<(), Error>, expected: &str| {
         let (parent, writer) = writer();
         match write(writer) {
             Err(Error::Unusable(reason)) => assert_eq!(reason, expected),
-            outcome => panic!("{outcome:?} where {expected} is wrong"),
+            outcome => panic!("{outcome:?} instead of the error: {expected}"),
         }
         assert_eq!(names(parent.path()), [""; 0]);
     };
-    refused(|writer| writer.finish(), "it has no snapshot");
-    refused(|mut writer| writer.entry(&entry(1, 1)), "no snapshot comes before the entries");
-    refused(
+    rejected(|writer| writer.finish(), "it has no snapshot");
+    rejected(|mut writer| writer.entry(&entry(1, 1)), "no snapshot comes before the entries");
+    rejected(
         |mut writer| writer.snapshot(&Snapshot { index: 1, term: 1, conf_state: None }),
         "snapshot 1 does not say who votes",
     );
-    refused(
+    rejected(
         |mut writer| {
             writer.snapshot(&snapshot(4, 1))?;
             writer.entry(&entry(6, 1))
         },
         "entry 6 follows 4",
     );
-    refused(
+    rejected(
         |mut writer| {
             writer.snapshot(&snapshot(4, 1))?;
             writer.hard_state(&state(1, 5))?;
@@ -189,7 +189,7 @@ fn a_log_that_etcd_would_not_start_from_is_refused() {
         },
         "5 is committed, but its snapshot is 4, its last entry 4",
     );
-    refused(
+    rejected(
         |mut writer| {
             writer.snapshot(&snapshot(4, 1))?;
             writer.entry(&entry(5, 3))?;

@@ -1,4 +1,4 @@
-//! What the records of a log say, in file order.
+//! The in-memory index of a log's records, in file order.
 
 use etcd_proto::raftpb::HardState;
 use etcd_proto::walpb::{Metadata, Snapshot};
@@ -8,20 +8,20 @@ use crate::record::{EntryPosition, Record, kind};
 
 /// What is kept in memory of a log's records.
 #[derive(Debug, Default)]
-pub(crate) struct Contents {
+pub(crate) struct RecordIndex {
     pub(crate) metadata: Option<Metadata>,
     pub(crate) hard_state: HardState,
     pub(crate) runs: Vec<Run>,
     pub(crate) snapshots: Vec<Snapshot>,
     /// For each snapshot the number of runs before it.
-    pub(crate) places: Vec<usize>,
+    pub(crate) runs_before: Vec<usize>,
 }
 
-/// Entries with consecutive indexes, of one term and in one segment. A log has millions of entries, but
-/// few runs.
+/// Entries with consecutive indexes, of one term and in one segment. A log has millions of entries,
+/// but few runs.
 #[derive(Debug)]
 pub(crate) struct Run {
-    /// Its place among the segments.
+    /// The index of its segment.
     pub(crate) segment: usize,
     pub(crate) term: u64,
     /// The index of its first entry.
@@ -31,14 +31,14 @@ pub(crate) struct Run {
 }
 
 impl Run {
-    /// The index behind its last entry.
+    /// The index after the last entry.
     pub(crate) fn end(&self) -> u64 {
         self.first + self.offsets.len() as u64
     }
 }
 
-impl Contents {
-    /// Takes in a record of a segment. Fails with what is wrong with it.
+impl RecordIndex {
+    /// Adds a record of a segment. The error says why the record is invalid.
     pub(crate) fn add(
         &mut self,
         segment: usize,
@@ -59,7 +59,7 @@ impl Contents {
                 if snapshot.index == u64::MAX {
                     return Err("a snapshot with an impossible index");
                 }
-                self.places.push(self.runs.len());
+                self.runs_before.push(self.runs.len());
                 self.snapshots.push(snapshot);
             }
             _ => return Err("a record of an unknown type"),
@@ -67,21 +67,25 @@ impl Contents {
         Ok(())
     }
 
-    /// Removes the snapshots that are not valid: after the last hard state's commit index. A member that
-    /// was killed before it saved that state starts from an older one.
+    /// Removes the snapshots beyond the commit index of the last hard state. They are invalid: a
+    /// member that was killed before it saved the hard state restarts from an older snapshot.
     pub(crate) fn drop_uncommitted_snapshots(&mut self) {
         let commit = self.hard_state.commit;
         let mut kept = self.snapshots.iter().map(|snapshot| snapshot.index <= commit);
-        self.places.retain(|_| kept.next().expect("each snapshot has a place"));
+        self.runs_before.retain(|_| kept.next().expect("both lists have the same length"));
         self.snapshots.retain(|snapshot| snapshot.index <= commit);
     }
 
-    /// The places of a snapshot's records, in order: a member may have recorded it twice.
-    pub(crate) fn places_of(&self, index: u64, term: u64) -> impl Iterator<Item = usize> {
-        let records = self.snapshots.iter().zip(&self.places);
+    /// The number of runs before each record of a snapshot, in order. It may be recorded twice.
+    pub(crate) fn runs_before_snapshot(
+        &self,
+        index: u64,
+        term: u64,
+    ) -> impl Iterator<Item = usize> {
+        let records = self.snapshots.iter().zip(&self.runs_before);
         records
             .filter(move |(snapshot, _)| (snapshot.index, snapshot.term) == (index, term))
-            .map(|(_, place)| *place)
+            .map(|(_, position)| *position)
     }
 
     fn add_metadata(&mut self, data: &[u8]) -> Result<(), &'static str> {
@@ -101,11 +105,11 @@ impl Contents {
         if entry.index == u64::MAX {
             return Err("an entry with an impossible index");
         }
-        // No run contains a snapshot's record, so that its place is between two of them.
-        let is_behind_snapshot = self.places.last() == Some(&self.runs.len());
+        // A snapshot record ends a run, so that it always lies between two runs.
+        let follows_snapshot = self.runs_before.last() == Some(&self.runs.len());
         match self.runs.last_mut() {
             Some(run)
-                if !is_behind_snapshot
+                if !follows_snapshot
                     && (run.segment, run.term, run.end()) == (segment, entry.term, entry.index) =>
             {
                 run.offsets.push(offset);
