@@ -1,4 +1,4 @@
-//! Fills an etcd with keys, or puts some of them again at a steady rate and then moves to another one.
+//! Fills an etcd with keys, or overwrites keys at a steady rate and then switches to another etcd.
 //!
 //! `load URL KEYS VALUE_BYTES [PUTS_PER_SECOND SECONDS NEW_URL]`
 
@@ -13,20 +13,18 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 
-/// Keys in one transaction, which is as many as etcd takes.
+/// The keys per txn, which is etcd's default limit.
 const TXN_KEYS: usize = 128;
-/// Requests that are under way at once.
-const REQUESTS: usize = 64;
-/// From one key to the next that is put again.
+const MAX_IN_FLIGHT: usize = 64;
+/// The distance between two keys that are overwritten in turn.
 const STRIDE: usize = 7919;
-/// So often puts are sent.
-const BEAT: Duration = Duration::from_millis(10);
-/// Between two attempts to reach the new etcd.
+/// The interval between batches of puts.
+const TICK: Duration = Duration::from_millis(10);
+/// The interval between attempts to reach the new etcd.
 const RETRY_INTERVAL: Duration = Duration::from_millis(5);
-/// Before it is given up.
-const ATTEMPTS: usize = 12_000;
+const MAX_ATTEMPTS: usize = 12_000;
 
-/// Keys of one length and their values.
+/// The number of keys and the size of their values.
 #[derive(Clone, Copy)]
 struct Keys {
     count: usize,
@@ -35,10 +33,10 @@ struct Keys {
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<()> {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let [url, count, value_bytes, rest @ ..] = &words[..] else {
-        bail!("give URL KEYS VALUE_BYTES [PUTS_PER_SECOND SECONDS NEW_URL]");
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    let [url, count, value_bytes, rest @ ..] = &args[..] else {
+        bail!("usage: load URL KEYS VALUE_BYTES [PUTS_PER_SECOND SECONDS NEW_URL]");
     };
     let keys = Keys { count: count.parse()?, value_bytes: value_bytes.parse()? };
     let old = KvClient::new(Endpoint::from_shared((*url).to_owned())?.connect().await?);
@@ -75,7 +73,7 @@ impl Keys {
             let txn = TxnRequest { success: puts.collect(), ..TxnRequest::default() };
             let mut client = client.clone();
             requests.spawn(async move { client.txn(txn).await.map(drop) });
-            if requests.len() >= REQUESTS {
+            if requests.len() >= MAX_IN_FLIGHT {
                 requests.join_next().await.context("there are requests")???;
             }
         }
@@ -85,7 +83,7 @@ impl Keys {
         Ok(())
     }
 
-    /// Returns the last revision that was answered.
+    /// Returns the last acknowledged revision.
     async fn put_steadily(
         self,
         client: &KvClient<Channel>,
@@ -93,15 +91,15 @@ impl Keys {
         seconds: usize,
     ) -> Result<i64> {
         let mut requests: JoinSet<Result<i64, Status>> = JoinSet::new();
-        let mut beats = interval(BEAT);
-        beats.set_missed_tick_behavior(MissedTickBehavior::Burst);
-        let beats_per_second = 100;
-        let per_beat = rate / beats_per_second;
+        let mut ticks = interval(TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
+        let ticks_per_second = 100;
+        let per_tick = rate / ticks_per_second;
         let mut last = 0;
-        for beat in 0..seconds * beats_per_second {
-            beats.tick().await;
-            for number in 0..per_beat {
-                let put = self.put((beat * per_beat + number) * STRIDE % self.count);
+        for tick in 0..seconds * ticks_per_second {
+            ticks.tick().await;
+            for number in 0..per_tick {
+                let put = self.put((tick * per_tick + number) * STRIDE % self.count);
                 let mut client = client.clone();
                 requests.spawn(async move {
                     let response = client.put(put).await?.into_inner();
@@ -118,9 +116,9 @@ impl Keys {
         Ok(last)
     }
 
-    /// Puts a key as soon as somebody takes it, and returns its revision.
+    /// Retries a put until it succeeds, and returns its revision.
     async fn put_at(self, new: &Endpoint) -> Result<i64> {
-        for _ in 0..ATTEMPTS {
+        for _ in 0..MAX_ATTEMPTS {
             if let Ok(channel) = new.connect().await
                 && let Ok(response) = KvClient::new(channel).put(self.put(0)).await
             {
@@ -128,6 +126,6 @@ impl Keys {
             }
             sleep(RETRY_INTERVAL).await;
         }
-        bail!("{}: it takes no puts", new.uri())
+        bail!("{}: no put succeeded", new.uri())
     }
 }

@@ -1,14 +1,14 @@
-//! The cluster that takes the source's place, as the flags of a restore name it.
+//! Derives the members and data directories of the new cluster from the flags.
 
 use std::net::ToSocketAddrs as _;
 use std::path::Path;
 
 use etcd_membership::{ClusterId, InitialCluster, Members, PeerUrls, cluster_id};
-use etcd_migration::Founder;
+use etcd_migration::LocalMember;
 
 use crate::Error;
 
-/// Who founds the new cluster. An empty text is a flag that was not given.
+/// The flags that describe the new cluster. An empty string means that a flag is not set.
 #[derive(Debug, Clone, Default)]
 pub struct NewCluster {
     /// `--name`: the only member that gets a data directory.
@@ -23,19 +23,19 @@ pub struct NewCluster {
 
 /// The members with their ids, and those that get data directories.
 #[derive(Debug)]
-pub(crate) struct Founders {
+pub(crate) struct ClusterPlan {
     pub(crate) cluster: ClusterId,
     pub(crate) members: Members,
-    pub(crate) founders: Vec<Founder>,
+    pub(crate) local_members: Vec<LocalMember>,
 }
 
 const DEFAULT_NAME: &str = "default";
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 
 impl NewCluster {
-    /// Checks the flags as a server does that founds a cluster. Without a name every member gets a data
-    /// directory: the only one `data_dir` itself, several ones a folder each in it.
-    pub(crate) fn founders(&self, data_dir: &Path) -> Result<Founders, Error> {
+    /// Validates the flags as a bootstrapping server does. Without a name, every member gets a data
+    /// directory: `data_dir` itself for a single member, otherwise a subdirectory for each.
+    pub(crate) fn plan(&self, data_dir: &Path) -> Result<ClusterPlan, Error> {
         let or = |text: &str, default: &str| match text {
             "" => default.to_owned(),
             text => text.to_owned(),
@@ -62,24 +62,24 @@ impl NewCluster {
         }
         let members = initial.members(&self.initial_cluster_token)?;
         let is_alone = names.len() == 1;
-        let founders = names.into_iter().map(|name| {
-            let is_folder = !name.contains('/') && !matches!(name, "" | "." | ".." | "member");
-            if !is_alone && !is_folder {
+        let local_members = names.into_iter().map(|name| {
+            let is_valid_name = !name.contains('/') && !matches!(name, "" | "." | ".." | "member");
+            if !is_alone && !is_valid_name {
                 let reason = format!("no folder can be called {name:?}: give --name");
                 return Err(Error::Options(reason));
             }
             let member = members.iter().find(|member| member.name == name);
             let id = member.expect("the name was found among the members").id;
             let data_dir = if is_alone { data_dir.to_owned() } else { data_dir.join(name) };
-            Ok(Founder { id, data_dir })
+            Ok(LocalMember { id, data_dir })
         });
-        let founders = founders.collect::<Result<_, _>>()?;
+        let local_members = local_members.collect::<Result<_, _>>()?;
         let cluster = cluster_id(members.iter().map(|member| member.id));
-        Ok(Founders { cluster, members, founders })
+        Ok(ClusterPlan { cluster, members, local_members })
     }
 }
 
-/// The first address of a host and port, for URLs that differ only as text.
+/// Resolves a host and port to the first address, to compare URLs whose text differs.
 fn resolve(host: &str) -> Result<String, String> {
     let mut addresses = host.to_socket_addrs().map_err(|error| error.to_string())?;
     addresses.next().map(|address| address.to_string()).ok_or_else(|| "no address".to_owned())
@@ -89,25 +89,25 @@ fn resolve(host: &str) -> Result<String, String> {
 mod tests {
     use super::*;
 
-    fn places(name: &str, initial_cluster: &str) -> Result<Vec<String>, String> {
+    fn data_dirs(name: &str, initial_cluster: &str) -> Result<Vec<String>, String> {
         let cluster = NewCluster {
             name: name.to_owned(),
             initial_cluster: initial_cluster.to_owned(),
             ..NewCluster::default()
         };
-        let founders = cluster.founders(Path::new("new")).map_err(|error| error.to_string())?;
-        let place = |founder: Founder| founder.data_dir.display().to_string();
-        Ok(founders.founders.into_iter().map(place).collect())
+        let plan = cluster.plan(Path::new("new")).map_err(|error| error.to_string())?;
+        let data_dir = |local_member: LocalMember| local_member.data_dir.display().to_string();
+        Ok(plan.local_members.into_iter().map(data_dir).collect())
     }
 
     #[test]
-    fn several_members_without_a_name_get_a_folder_each() {
+    fn without_a_name_each_member_gets_a_subdirectory() {
         let two = "a=http://127.0.0.1:1,b=http://127.0.0.1:2";
-        assert_eq!(places("", ""), Ok(vec!["new".to_owned()]));
-        assert_eq!(places("", "a=http://127.0.0.1:1"), Ok(vec!["new".to_owned()]));
-        assert_eq!(places("", two), Ok(vec!["new/a".to_owned(), "new/b".to_owned()]));
-        assert_eq!(places("b", two), Ok(vec!["new".to_owned()]));
-        assert!(places("c", two).is_err());
-        assert!(places("", "a=http://127.0.0.1:1,../b=http://127.0.0.1:2").is_err());
+        assert_eq!(data_dirs("", ""), Ok(vec!["new".to_owned()]));
+        assert_eq!(data_dirs("", "a=http://127.0.0.1:1"), Ok(vec!["new".to_owned()]));
+        assert_eq!(data_dirs("", two), Ok(vec!["new/a".to_owned(), "new/b".to_owned()]));
+        assert_eq!(data_dirs("b", two), Ok(vec!["new".to_owned()]));
+        assert!(data_dirs("c", two).is_err());
+        assert!(data_dirs("", "a=http://127.0.0.1:1,../b=http://127.0.0.1:2").is_err());
     }
 }

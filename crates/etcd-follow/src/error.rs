@@ -1,9 +1,10 @@
-//! Why an etcd was not followed to the end.
+//! Errors of following an etcd.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// An error of following. The source is unchanged, and no data directory was made unless it says so.
+/// An error of [`follow`](crate::follow). The source is unchanged, and no data directory was
+/// created unless the variant says so.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// An option has a value that cannot be used.
@@ -12,15 +13,15 @@ pub enum Error {
     /// The source cannot be reached at any endpoint.
     #[error("cannot reach the source: {0}")]
     Unreachable(String),
-    /// The source refuses what it is asked.
+    /// The source rejected a request.
     #[error("{endpoint}: {reason}{}", advice(.reason))]
-    Refused {
-        /// Who refuses it.
+    Rejected {
+        /// The endpoint that rejected it.
         endpoint: String,
-        /// What it says.
+        /// The error message of the source.
         reason: String,
     },
-    /// The copy cannot become that of the source any more: another one must be begun.
+    /// The copy can no longer catch up with the source, and must restart.
     #[error("{0}")]
     Outdated(String),
     /// The copy differs from the source.
@@ -28,40 +29,40 @@ pub enum Error {
         "the copy differs from the source at revision {revision}: its hash is {found}, the source's \
          {expected}. Do not use it, and report this"
     )]
-    Different {
-        /// Where both were hashed.
+    HashMismatch {
+        /// The revision at which both were hashed.
         revision: i64,
         /// The source's hash.
         expected: u32,
-        /// The copy's.
+        /// The copy's hash.
         found: u32,
     },
-    /// The data directories are there, but nobody knows whether they hold what the source has.
+    /// The data directories were created, but could not be compared with the source.
     #[error("the data are ready, but could not be verified: {0}")]
     Unverified(String),
-    /// The data directories are there, but somebody wrote to the source after the cut-over.
+    /// The data directories were created, but a client wrote to the source after the cut-over.
     #[error(
         "the data are ready at revision {revision}, but the source was written to since, up to revision \
          {source_revision}: to have these changes, too, stop all writers and begin anew"
     )]
     Incomplete {
-        /// The last one that is in the data directories.
+        /// The last revision in the data directories.
         revision: i64,
-        /// The source's.
+        /// The last revision of the source.
         source_revision: i64,
     },
-    /// The second signal came before all was done.
+    /// A second signal arrived before the cut-over was complete.
     #[error("given up at the second signal")]
-    GivenUp,
-    /// The disk refused something.
+    Aborted,
+    /// A file operation failed.
     #[error("{path}: {source}")]
     Io {
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The error of the operating system.
         source: io::Error,
     },
-    /// The snapshot cannot be taken over.
+    /// The snapshot cannot be imported.
     #[error(transparent)]
     Migration(#[from] etcd_migration::Error),
     /// The copy cannot be read.
@@ -73,7 +74,7 @@ pub enum Error {
 }
 
 impl Error {
-    /// Names the file or folder of an error of the system.
+    /// Adds the path to an I/O error.
     pub(crate) fn io(path: &Path) -> impl FnOnce(io::Error) -> Error + '_ {
         move |source| Error::Io { path: path.to_owned(), source }
     }
@@ -85,7 +86,7 @@ impl From<etcd_membership::Error> for Error {
     }
 }
 
-/// What to do about a refusal.
+/// The hint to append to the message of a rejected request.
 fn advice(reason: &str) -> &'static str {
     let lacks_rights =
         ["user name is empty", "permission denied"].iter().any(|text| reason.contains(text));

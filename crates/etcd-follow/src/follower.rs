@@ -7,34 +7,34 @@ use std::time::Duration;
 use etcd_proto::leasepb::Lease;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::cluster::Founders;
-use crate::copy::{Copy, verify_kept};
+use crate::cluster::ClusterPlan;
 use crate::download::download;
 use crate::leases::leases;
+use crate::local_copy::{LocalCopy, verify_checkpoint};
+use crate::output_dir::OutputDir;
 use crate::progress::Progress;
 use crate::signals::Signals;
 use crate::source::Source;
-use crate::target::Target;
 use crate::watch::Watch;
 use crate::{Error, NewCluster, SourceOptions};
 
-/// Before a copy is begun anew.
-const ANEW_INTERVAL: Duration = Duration::from_secs(1);
-/// Between two questions for what no watch tells.
-const SURVEY_INTERVAL: Duration = Duration::from_secs(1);
-/// The same while the cut-over waits.
+/// The delay before the copy restarts.
+const RESTART_DELAY: Duration = Duration::from_secs(1);
+/// The interval for polling the revisions of the source, which a watch does not report.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The polling interval while the cut-over is pending.
 const CUT_OVER_INTERVAL: Duration = Duration::from_millis(50);
-/// After so long without a change nobody writes to the source any more.
+/// After this time without a change, the writers of the source are assumed to have stopped.
 const QUIET_TIME: Duration = Duration::from_millis(200);
 
-/// What to follow, and what becomes of it.
+/// The options of [`follow`].
 #[derive(Debug, Clone, Default)]
 pub struct Options {
     /// The cluster to follow.
     pub source: SourceOptions,
-    /// The folder that becomes the new cluster's data. It may hold nothing yet.
+    /// The directory for the new cluster's data. It must be empty or missing.
     pub data_dir: PathBuf,
-    /// Who founds the new cluster.
+    /// The members of the new cluster.
     pub cluster: NewCluster,
     /// Cuts over as soon as the copy has caught up, without a signal.
     pub cut_over: bool,
@@ -44,70 +44,70 @@ pub struct Options {
     pub ignore_auth_changes: bool,
 }
 
-/// A copy that took its place.
+/// The result of a cut-over.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CutOver {
-    /// Its last revision.
+    /// The last revision of the copy.
     pub revision: i64,
-    /// Leases that it took over.
+    /// The number of copied leases.
     pub leases: usize,
     /// The data directories that were made.
     pub data_dirs: Vec<PathBuf>,
 }
 
-/// Follows a source until SIGINT, SIGTERM or [`Options::cut_over`], and founds a cluster with its data as
-/// soon as nobody writes to the source any more. A second signal gives up.
+/// Follows a source until SIGINT, SIGTERM or [`Options::cut_over`], and bootstraps a cluster from
+/// its data as soon as writes to the source have stopped. A second signal aborts.
 ///
 /// # Errors
-/// An option is wrong, the source cannot be reached at the start or refuses something, or the disk does.
-/// A source that goes away later is awaited.
+/// An option is invalid, the source is unreachable at the start or rejects a request, or an I/O
+/// error occurs. If the source becomes unreachable later, this function waits for it.
 pub fn follow(options: &Options) -> Result<CutOver, Error> {
-    let founders = options.cluster.founders(&options.data_dir)?;
+    let plan = options.cluster.plan(&options.data_dir)?;
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime = runtime.map_err(|error| Error::Options(format!("no thread: {error}")))?;
     let outcome = runtime.block_on(async {
         let source = Source::new(&options.source)?;
-        // Before there is a folder.
+        // Check that the source is reachable before the directory is created.
         source.revision().await?;
-        let target = Target::claim(&options.data_dir)?;
+        let output_dir = OutputDir::lock(&options.data_dir)?;
         let signals = Signals::listen().map_err(Error::io(&options.data_dir))?;
         let progress = Progress::new();
         let follower = Follower {
             options,
-            founders,
+            plan,
             source: &source,
-            target: &target,
+            output_dir: &output_dir,
             signals: &signals,
             progress: &progress,
         };
-        let given_up = async {
+        let aborted = async {
             signals.reached(1).await;
             progress
-                .say("cutting over once nothing writes to the source; a second signal gives up");
+                .print("cutting over once nothing writes to the source; a second signal gives up");
             signals.reached(2).await;
         };
         let outcome = tokio::select! {
             biased;
             outcome = follower.run() => outcome,
-            () = given_up => Err(Error::GivenUp),
+            () = aborted => Err(Error::Aborted),
         };
         if outcome.is_err() {
             // The next copy removes what is left, too.
-            let _ = target.clear();
+            let _ = output_dir.clear();
         }
         outcome
     });
-    // A snapshot may be under way to the disk.
+    // Do not wait for a blocking task that may still be importing a snapshot.
     runtime.shutdown_background();
     outcome
 }
 
 struct Follower<'f> {
     options: &'f Options,
-    founders: Founders,
+    plan: ClusterPlan,
     source: &'f Source,
-    target: &'f Target,
+    output_dir: &'f OutputDir,
     signals: &'f Signals,
     progress: &'f Progress,
 }
@@ -116,44 +116,44 @@ impl Follower<'_> {
     async fn run(&self) -> Result<CutOver, Error> {
         loop {
             let outcome = match self.copy().await {
-                Ok(copy) => self.go_on(copy).await,
+                Ok(copy) => self.replicate(copy).await,
                 Err(error) => Err(error),
             };
             match outcome {
                 Err(Error::Outdated(reason)) => {
-                    self.progress.say(&format!("{reason}: copying anew"));
+                    self.progress.print(&format!("{reason}: copying anew"));
                 }
-                Err(Error::Unreachable(reason)) => self.await_source(&reason),
+                Err(Error::Unreachable(reason)) => self.report_unreachable(&reason),
                 outcome => return outcome,
             }
-            sleep(ANEW_INTERVAL).await;
+            sleep(RESTART_DELAY).await;
         }
     }
 
-    fn await_source(&self, reason: &str) {
+    fn report_unreachable(&self, reason: &str) {
         self.progress.show(format!("waiting for the source: {reason}"));
     }
 
-    /// Takes a snapshot, and makes a state of it.
-    async fn copy(&self) -> Result<Copy, Error> {
-        self.target.clear()?;
-        let folder = self.target.unfinished();
-        let file = self.target.create_snapshot()?;
+    /// Downloads a snapshot, and converts it to a state.
+    async fn copy(&self) -> Result<LocalCopy, Error> {
+        self.output_dir.clear()?;
+        let directory = self.output_dir.unfinished();
+        let file = self.output_dir.prepare_snapshot_path()?;
         download(self.source, &file, self.progress).await?;
         self.progress.show("making a state of the snapshot".to_owned());
         let create = move || {
-            let copy = Copy::create(&folder, &file)?;
+            let copy = LocalCopy::create(&directory, &file)?;
             std::fs::remove_file(&file).map_err(Error::io(&file))?;
             Ok(copy)
         };
         tokio::task::spawn_blocking(create).await.expect("it does not panic")
     }
 
-    /// Adds what happens at the source to a copy, until it takes the source's place.
-    async fn go_on(&self, mut copy: Copy) -> Result<CutOver, Error> {
+    /// Adds the changes of the source to the copy until the cut-over.
+    async fn replicate(&self, mut copy: LocalCopy) -> Result<CutOver, Error> {
         let mut watch = Watch::new(self.source, self.progress);
-        let mut pace = Pace::begin(&copy);
-        let mut next_survey = Instant::now();
+        let mut catch_up = CatchUp::begin(&copy);
+        let mut next_poll = Instant::now();
         let mut is_signalled = false;
         loop {
             tokio::select! {
@@ -161,53 +161,54 @@ impl Follower<'_> {
                     copy.add(&response?)?;
                     continue;
                 }
-                () = sleep_until(next_survey) => {}
+                () = sleep_until(next_poll) => {}
                 () = self.signals.reached(1), if !is_signalled => is_signalled = true,
             }
-            let is_due = is_signalled || (self.options.cut_over && pace.has_caught_up);
-            match self.compare(&mut copy, &mut watch, &mut pace, is_due).await {
+            let is_due = is_signalled || (self.options.cut_over && catch_up.has_caught_up);
+            match self.compare(&mut copy, &mut watch, &mut catch_up, is_due).await {
                 Ok(Some(leases)) => return self.cut_over(copy, &leases).await,
                 Ok(None) => {}
-                Err(Error::Unreachable(reason)) => self.await_source(&reason),
+                Err(Error::Unreachable(reason)) => self.report_unreachable(&reason),
                 Err(error) => return Err(error),
             }
-            let interval = if is_due { CUT_OVER_INTERVAL } else { SURVEY_INTERVAL };
-            next_survey = Instant::now() + interval;
+            let interval = if is_due { CUT_OVER_INTERVAL } else { POLL_INTERVAL };
+            next_poll = Instant::now() + interval;
         }
     }
 
-    /// Holds the copy against the source. Returns the source's leases once the cut-over is due and
-    /// nobody writes to the source any more.
+    /// Compares the copy with the source. Returns the source's leases once the cut-over is due and
+    /// writes to the source have stopped.
     async fn compare(
         &self,
-        copy: &mut Copy,
+        copy: &mut LocalCopy,
         watch: &mut Watch<'_>,
-        pace: &mut Pace,
+        catch_up: &mut CatchUp,
         is_due: bool,
     ) -> Result<Option<Vec<Lease>>, Error> {
-        let revision = self.survey(copy).await?;
-        self.progress.show(pace.describe(copy, revision, is_due));
-        // The source may have gone on while it answered.
-        let owed = revision.min(mem::replace(&mut pace.source_revision, revision));
-        if copy.revision() < owed {
-            watch.leave_if_silent();
-        } else if !is_due && !pace.has_caught_up {
-            pace.has_caught_up = !self.options.verify || self.verify(copy).await?;
-            if pace.has_caught_up {
-                self.progress.say(&format!("caught up at revision {}", copy.revision()));
+        let revision = self.poll_source(copy).await?;
+        self.progress.show(catch_up.describe(copy, revision, is_due));
+        // The source may have advanced during the poll, so the copy only has to reach the revision
+        // of the previous poll.
+        let expected_revision = revision.min(mem::replace(&mut catch_up.source_revision, revision));
+        if copy.revision() < expected_revision {
+            watch.fail_over_if_silent();
+        } else if !is_due && !catch_up.has_caught_up {
+            catch_up.has_caught_up = !self.options.verify || self.verify(copy).await?;
+            if catch_up.has_caught_up {
+                self.progress.print(&format!("caught up at revision {}", copy.revision()));
             }
         }
         if !is_due || copy.revision() < revision || copy.last_change.elapsed() < QUIET_TIME {
             return Ok(None);
         }
         let leases = leases(self.source).await?;
-        // A lease that ends takes its keys along, which the revision tells.
+        // A lease that expired in the meantime deletes its keys, which raises the revision.
         let is_last = self.source.revision().await? == copy.revision();
         Ok(is_last.then_some(leases))
     }
 
-    /// Asks for what no watch tells. Returns the source's revision.
-    async fn survey(&self, copy: &mut Copy) -> Result<i64, Error> {
+    /// Polls the source's revision, auth revision and compact revision. Returns the first.
+    async fn poll_source(&self, copy: &mut LocalCopy) -> Result<i64, Error> {
         let revision = self.source.revision().await?;
         if revision < copy.revision() {
             let reason = "the source has lost changes that it had told";
@@ -223,84 +224,85 @@ impl Follower<'_> {
         Ok(revision)
     }
 
-    /// Compares the hashes of both. `false` when the source cannot tell its own.
-    async fn verify(&self, copy: &mut Copy) -> Result<bool, Error> {
+    /// Compares the hashes of copy and source. Returns `false` if the source cannot compute its
+    /// hash.
+    async fn verify(&self, copy: &mut LocalCopy) -> Result<bool, Error> {
         let revision = copy.revision();
         let hash = self.source.hash_kv(revision, copy.compact_revision()).await?;
         let Some(hash) = hash else { return Ok(false) };
         copy.verify(&hash, revision)?;
-        self.say_verified(hash.hash, revision);
+        self.print_verified(hash.hash, revision);
         Ok(true)
     }
 
-    fn say_verified(&self, hash: u32, revision: i64) {
+    fn print_verified(&self, hash: u32, revision: i64) {
         let text = format!("verified: hash {hash} at revision {revision} on both sides");
-        self.progress.say(&text);
+        self.progress.print(&text);
     }
 
-    /// Puts the copy into use, and verifies it then: that takes longer than all the rest.
-    async fn cut_over(&self, copy: Copy, leases: &[Lease]) -> Result<CutOver, Error> {
+    /// Installs the copy, and only then verifies it, because that takes longer than all the rest.
+    async fn cut_over(&self, copy: LocalCopy, leases: &[Lease]) -> Result<CutOver, Error> {
         let (revision, compact_revision) = (copy.revision(), copy.compact_revision());
-        let kept = self.target.kept();
+        let checkpoint_dir = self.output_dir.checkpoint_dir();
         if self.options.verify {
-            copy.keep(&kept)?;
+            copy.checkpoint(&checkpoint_dir)?;
         }
-        let data_dirs = self.found(copy, leases)?;
-        self.progress.say(&format!("the data are ready at revision {revision}"));
+        let data_dirs = self.create_data_dirs(copy, leases)?;
+        self.progress.print(&format!("the data are ready at revision {revision}"));
         if self.options.verify {
             let hash = self.source.hash_kv(revision, compact_revision).await;
             let hash = hash.map_err(|error| Error::Unverified(error.to_string()))?;
             let compacted = || Error::Unverified("the source was compacted meanwhile".to_owned());
             let hash = hash.ok_or_else(compacted)?;
-            verify_kept(&kept, &hash, revision)?;
-            self.say_verified(hash.hash, revision);
-            self.target.clear()?;
+            verify_checkpoint(&checkpoint_dir, &hash, revision)?;
+            self.print_verified(hash.hash, revision);
+            self.output_dir.clear()?;
         }
         match self.source.revision().await {
             Ok(source_revision) if source_revision > revision => {
                 Err(Error::Incomplete { revision, source_revision })
             }
-            // A source that has ended has no writers.
+            // A stopped source has no writers.
             _ => Ok(CutOver { revision, leases: leases.len(), data_dirs }),
         }
     }
 
-    /// Makes the data directories.
-    fn found(&self, copy: Copy, leases: &[Lease]) -> Result<Vec<PathBuf>, Error> {
-        let Founders { cluster, members, founders } = &self.founders;
-        let founded = copy.into_founding().found(*cluster, members, leases, founders);
-        if founded.is_err() {
-            // A part of a cluster is of no use. What matters is why it failed.
-            for founder in founders {
-                let _ = std::fs::remove_dir_all(founder.data_dir.join("member"));
+    fn create_data_dirs(&self, copy: LocalCopy, leases: &[Lease]) -> Result<Vec<PathBuf>, Error> {
+        let ClusterPlan { cluster, members, local_members } = &self.plan;
+        let created = copy.into_bootstrap().finish(*cluster, members, leases, local_members);
+        if created.is_err() {
+            // A partial cluster is useless. The cleanup is best effort: the original error is
+            // reported.
+            for local_member in local_members {
+                let _ = std::fs::remove_dir_all(local_member.data_dir.join("member"));
             }
         }
-        founded?;
-        Ok(founders.iter().map(|founder| founder.data_dir.clone()).collect())
+        created?;
+        Ok(local_members.iter().map(|local_member| local_member.data_dir.clone()).collect())
     }
 }
 
-/// How a copy comes on.
-struct Pace {
-    /// Whether the copy has once had all that the source had.
+/// Tracks how the copy catches up with the source.
+struct CatchUp {
+    /// Whether the copy has caught up at least once.
     has_caught_up: bool,
-    /// The revision that the source had at the last survey.
+    /// The revision of the source at the last poll.
     source_revision: i64,
-    /// The changes that the copy had then.
+    /// The number of changes in the copy at the last poll.
     changes: u64,
-    surveyed: Instant,
+    last_poll: Instant,
 }
 
-impl Pace {
-    fn begin(copy: &Copy) -> Pace {
-        let (source_revision, surveyed) = (i64::MAX, Instant::now());
-        Pace { has_caught_up: false, source_revision, changes: copy.changes, surveyed }
+impl CatchUp {
+    fn begin(copy: &LocalCopy) -> CatchUp {
+        let (source_revision, last_poll) = (i64::MAX, Instant::now());
+        CatchUp { has_caught_up: false, source_revision, changes: copy.changes, last_poll }
     }
 
-    /// What a person wants to know while he waits.
-    fn describe(&mut self, copy: &Copy, source_revision: i64, is_due: bool) -> String {
-        let (changes, elapsed) = (copy.changes - self.changes, self.surveyed.elapsed());
-        (self.changes, self.surveyed) = (copy.changes, Instant::now());
+    /// Formats the progress line: revision, lag and rate.
+    fn describe(&mut self, copy: &LocalCopy, source_revision: i64, is_due: bool) -> String {
+        let (changes, elapsed) = (copy.changes - self.changes, self.last_poll.elapsed());
+        (self.changes, self.last_poll) = (copy.changes, Instant::now());
         let revision = copy.revision();
         let behind = source_revision - revision;
         let rate = changes * 1000 / u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX).max(1);

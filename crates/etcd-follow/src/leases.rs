@@ -1,4 +1,4 @@
-//! The leases of the source, with the time that each has left.
+//! Fetches the leases of the source with their remaining TTLs.
 
 use std::time::Duration;
 
@@ -12,38 +12,40 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use crate::Error;
 use crate::source::{RESPONSE_BYTES_MAX, Source};
 
-/// Within this time the source answers.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Leases that are asked for at once.
-const QUESTIONS: usize = 64;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_IN_FLIGHT: usize = 64;
 
-/// All leases that live now, as a state has them.
+/// Fetches all current leases, as the records that a state stores.
 pub(crate) async fn leases(source: &Source) -> Result<Vec<Lease>, Error> {
-    let listed = source.ask(ANSWER_TIMEOUT, async |link| {
-        // A member lists the leases that it knows, which after this are all.
-        link.revision().await?;
-        let mut client =
-            LeaseClient::new(link.channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX);
-        Ok(client.lease_leases(link.request(LeaseLeasesRequest {})).await?.into_inner().leases)
+    let listed = source.call(REQUEST_TIMEOUT, async |connection| {
+        // A member lists only the leases that it knows. After a linearizable read it knows all.
+        connection.revision().await?;
+        let mut client = LeaseClient::new(connection.channel.clone())
+            .max_decoding_message_size(RESPONSE_BYTES_MAX);
+        Ok(client
+            .lease_leases(connection.request(LeaseLeasesRequest {}))
+            .await?
+            .into_inner()
+            .leases)
     });
-    let answers = stream::iter(listed.await?).map(|lease| time_to_live(source, lease.id));
-    let answers = answers.buffer_unordered(QUESTIONS).try_collect::<Vec<_>>().await?;
-    Ok(answers.iter().filter_map(lease).collect())
+    let responses = stream::iter(listed.await?).map(|lease| time_to_live(source, lease.id));
+    let responses = responses.buffer_unordered(MAX_IN_FLIGHT).try_collect::<Vec<_>>().await?;
+    Ok(responses.iter().filter_map(lease).collect())
 }
 
 async fn time_to_live(source: &Source, id: i64) -> Result<LeaseTimeToLiveResponse, Error> {
-    let answer = source.ask(ANSWER_TIMEOUT, async |link| {
-        let mut client = LeaseClient::new(link.channel.clone());
+    let response = source.call(REQUEST_TIMEOUT, async |connection| {
+        let mut client = LeaseClient::new(connection.channel.clone());
         let request = LeaseTimeToLiveRequest { id, keys: false };
-        Ok(client.lease_time_to_live(link.request(request)).await?.into_inner())
+        Ok(client.lease_time_to_live(connection.request(request)).await?.into_inner())
     });
-    answer.await
+    response.await
 }
 
-/// `None` if it is gone. A lease whose time is over lives, and has its keys, until the source revokes it.
-fn lease(answer: &LeaseTimeToLiveResponse) -> Option<Lease> {
-    let LeaseTimeToLiveResponse { id, ttl, granted_ttl, .. } = *answer;
-    // A state without a remaining time means that the whole is left.
+/// Returns `None` if the lease was revoked. An expired lease and its keys exist until then.
+fn lease(response: &LeaseTimeToLiveResponse) -> Option<Lease> {
+    let LeaseTimeToLiveResponse { id, ttl, granted_ttl, .. } = *response;
+    // A stored remaining TTL of 0 would mean the full TTL.
     (granted_ttl > 0).then(|| Lease { id, ttl: granted_ttl, remaining_ttl: ttl.max(1) })
 }
 
@@ -54,8 +56,9 @@ mod tests {
     #[test]
     fn a_lease_lives_until_it_is_revoked() {
         let remaining = |ttl, granted_ttl| {
-            let answer = LeaseTimeToLiveResponse { id: 7, ttl, granted_ttl, ..Default::default() };
-            lease(&answer).map(|lease| lease.remaining_ttl)
+            let response =
+                LeaseTimeToLiveResponse { id: 7, ttl, granted_ttl, ..Default::default() };
+            lease(&response).map(|lease| lease.remaining_ttl)
         };
         assert_eq!(remaining(42, 60), Some(42));
         assert_eq!(remaining(0, 60), Some(1));

@@ -1,8 +1,8 @@
 //! Copies a running etcd and follows it, until a cluster of this server takes its place.
 //!
-//! [`follow`] takes a snapshot, makes this server's state of it, and adds every change that a watch on
-//! all keys tells, as the row that the source has of it. At the cut-over it leaves the data
-//! directories of a new cluster, whose revisions go on where the source's ended.
+//! [`follow`] downloads a snapshot and converts it to this server's state. It then watches all
+//! keys, and stores each event as the same row that the source has. At the cut-over it creates the
+//! data directories of a new cluster, whose revisions continue those of the source.
 //!
 //! Never in this crate: a listener, a change of the source.
 
@@ -10,12 +10,12 @@ mod error;
 mod progress;
 mod signals;
 mod cluster;
-mod target;
+mod output_dir;
 mod source;
 mod watch;
 mod download;
-mod rows;
-mod copy;
+mod event_converter;
+mod local_copy;
 mod leases;
 mod follower;
 
@@ -24,7 +24,7 @@ pub use error::Error;
 pub use follower::{CutOver, Options, follow};
 pub use source::{Credentials, SourceOptions};
 
-/// The README's example, kept true.
+/// Runs the README's example as a doctest.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

@@ -1,5 +1,4 @@
-//! Tells a person how far behind the copy is: one line that changes on a terminal, else lines now and
-//! then.
+//! Reports progress: as a status line on a terminal, otherwise as periodic lines.
 
 use std::cell::Cell;
 use std::io::Write as _;
@@ -7,17 +6,17 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-/// Between two lines where there is no terminal.
+/// The interval between status lines if stderr is not a terminal.
 const LINE_INTERVAL: Duration = Duration::from_secs(10);
-/// Between two changes of the line on a terminal.
+/// The interval between redraws on a terminal.
 const TICK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Writes to the standard error output.
 #[derive(Debug)]
 pub(crate) struct Progress {
     bar: ProgressBar,
-    /// When a line was last written that nobody had to read.
-    told: Cell<Option<Instant>>,
+    /// When [`Progress::show`] last printed a line.
+    last_shown: Cell<Option<Instant>>,
 }
 
 impl Progress {
@@ -26,21 +25,25 @@ impl Progress {
         let style = ProgressStyle::with_template("{spinner} {msg}");
         bar.set_style(style.expect("the template is valid"));
         bar.enable_steady_tick(TICK_INTERVAL);
-        Progress { bar, told: Cell::new(None) }
+        Progress { bar, last_shown: Cell::new(None) }
     }
 
-    /// Shows what is going on now.
+    /// Shows the current status. Without a terminal, the output is rate-limited.
     pub(crate) fn show(&self, text: String) {
         if !self.bar.is_hidden() {
             self.bar.set_message(text);
-        } else if self.told.get().is_none_or(|told| told.elapsed() >= LINE_INTERVAL) {
-            self.told.set(Some(Instant::now()));
+        } else if self
+            .last_shown
+            .get()
+            .is_none_or(|last_shown| last_shown.elapsed() >= LINE_INTERVAL)
+        {
+            self.last_shown.set(Some(Instant::now()));
             write(&text);
         }
     }
 
-    /// Tells what a person must not miss.
-    pub(crate) fn say(&self, text: &str) {
+    /// Prints a message that is never skipped or overwritten.
+    pub(crate) fn print(&self, text: &str) {
         self.bar.suspend(|| write(text));
     }
 }
@@ -52,6 +55,6 @@ impl Drop for Progress {
 }
 
 fn write(text: &str) {
-    // Nobody is left to be told that this fails.
+    // A failed write to stderr cannot be reported anywhere.
     let _ = writeln!(std::io::stderr(), "{text}");
 }

@@ -1,4 +1,4 @@
-//! SIGINT and SIGTERM: the first asks for the cut-over, the second for the end.
+//! Counts SIGINT and SIGTERM: the first signal requests the cut-over, the second aborts.
 
 use std::io;
 
@@ -12,7 +12,7 @@ pub(crate) struct Signals {
 }
 
 impl Signals {
-    /// Takes both signals over from the system.
+    /// Installs handlers for both signals.
     pub(crate) fn listen() -> io::Result<Signals> {
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut terminate = signal(SignalKind::terminate())?;
@@ -29,11 +29,11 @@ impl Signals {
         Ok(Signals { count })
     }
 
-    /// Completes once so many signals have come.
+    /// Completes once `wanted` signals have arrived.
     pub(crate) async fn reached(&self, wanted: u32) {
         let mut count = self.count.clone();
         if count.wait_for(|count| *count >= wanted).await.is_err() {
-            // The runtime ends.
+            // The runtime is shutting down.
             std::future::pending::<()>().await;
         }
     }

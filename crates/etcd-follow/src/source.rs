@@ -1,4 +1,4 @@
-//! The cluster that is followed: its endpoints, and what it is asked.
+//! The client of the source cluster, with failover between its endpoints.
 
 use std::path::PathBuf;
 use std::sync::Mutex;
@@ -19,36 +19,35 @@ use tonic::{Code, Request, Status};
 
 use crate::Error;
 
-/// Within this time a member answers what is small.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Within this time it has hashed all keys.
+/// The timeout of small requests.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout of `HashKV`, which reads all keys.
 const HASH_TIMEOUT: Duration = Duration::from_secs(120);
-/// Within this time it is connected.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// etcd takes pings that come more often than every five seconds for an attack.
+/// etcd treats pings that are less than five seconds apart as abuse.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
-/// Most bytes of one answer. A source splits what a watch tells, but not a single change.
+/// The maximum size of a response. The source fragments watch responses, but not single events.
 pub(crate) const RESPONSE_BYTES_MAX: usize = 256 << 20;
-/// A key that is asked for where only the header of the answer counts.
+/// The key for requests of which only the response header matters.
 const ANY_KEY: &[u8] = b"\0";
 
-/// Stands for whichever is the last one.
+/// In a request, revision 0 means the latest revision.
 const LAST_REVISION: i64 = 0;
 
-/// How the source is reached.
+/// The options for connecting to the source.
 #[derive(Debug, Clone, Default)]
 pub struct SourceOptions {
     /// URLs, or hosts with ports.
     pub endpoints: Vec<String>,
-    /// The authorities that the source's certificates come from.
+    /// The CA bundle that verifies the source's certificates.
     pub cacert: Option<PathBuf>,
-    /// The certificate to show.
+    /// The client certificate.
     pub cert: Option<PathBuf>,
-    /// Its key.
+    /// The key of the client certificate.
     pub key: Option<PathBuf>,
-    /// Whether any certificate of the source will do.
+    /// Skips the verification of the source's certificates.
     pub insecure_skip_tls_verify: bool,
-    /// Who asks, if the source has users.
+    /// The user, if the source has authentication enabled.
     pub credentials: Option<Credentials>,
 }
 
@@ -67,36 +66,36 @@ impl std::fmt::Debug for Credentials {
     }
 }
 
-/// Asks one endpoint, and the next one when that fails.
+/// Sends requests to one endpoint, and fails over to the next one on an error.
 pub(crate) struct Source {
     dialer: Dialer,
     endpoints: Vec<String>,
     credentials: Option<Credentials>,
-    link: Mutex<Link>,
+    connection: Mutex<Connection>,
 }
 
 /// A connection to one endpoint.
 #[derive(Debug, Clone)]
-pub(crate) struct Link {
-    /// The endpoint's place in the list.
-    at: usize,
+pub(crate) struct Connection {
+    /// The index of the endpoint.
+    index: usize,
     pub(crate) channel: Channel,
     token: Option<MetadataValue<Ascii>>,
 }
 
-impl Link {
-    /// A request with what its metadata must say.
+impl Connection {
+    /// Builds a request with the token and `hasleader` in its metadata.
     pub(crate) fn request<M>(&self, message: M) -> Request<M> {
         let mut request = Request::new(message);
         if let Some(token) = &self.token {
             request.metadata_mut().insert("token", token.clone());
         }
-        // A member that has lost its leader says so and does not just fall silent.
+        // With this, a member that has lost its leader returns an error instead of hanging.
         request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
         request
     }
 
-    /// The revision that the cluster has. The member has it, too, before it answers.
+    /// Returns the cluster's revision. The read is linearizable, so the member has caught up too.
     pub(crate) async fn revision(&self) -> Result<i64, Status> {
         let request = RangeRequest { key: ANY_KEY.into(), count_only: true, ..Default::default() };
         let response = KvClient::new(self.channel.clone()).range(self.request(request)).await?;
@@ -107,10 +106,10 @@ impl Link {
 }
 
 impl Source {
-    /// Connects to nothing yet.
+    /// Creates the client, which connects lazily.
     ///
     /// # Errors
-    /// An endpoint is no URL, or a file for TLS cannot be used.
+    /// An endpoint is not a URL, or a TLS file is unusable.
     pub(crate) fn new(options: &SourceOptions) -> Result<Source, Error> {
         let SourceOptions { cacert, cert, key, insecure_skip_tls_verify, .. } = options;
         let has_tls =
@@ -138,41 +137,43 @@ impl Source {
             ..DialOptions::default()
         });
         let channels = endpoints.iter().map(|endpoint| dialer.channel(&[endpoint]));
-        let channels = channels.collect::<Result<Vec<_>, _>>().map_err(option)?;
+        let channels = channels.collect::<Result<Vec<_>, _>>().map_err(options_error)?;
         let Some(channel) = channels.into_iter().next() else {
             return Err(Error::Options("no endpoint of the source is given".to_owned()));
         };
-        let link = Mutex::new(Link { at: 0, channel, token: None });
-        Ok(Source { dialer, endpoints, credentials: options.credentials.clone(), link })
+        let connection = Mutex::new(Connection { index: 0, channel, token: None });
+        Ok(Source { dialer, endpoints, credentials: options.credentials.clone(), connection })
     }
 
-    /// Asks for an answer until an endpoint gives one, each at most once more than there are endpoints.
+    /// Tries `rpc` on the endpoints in turn, with at most one attempt more than there are
+    /// endpoints.
     ///
     /// # Errors
-    /// `Unreachable` when none answers, `Refused` when one refuses the question.
-    pub(crate) async fn ask<T>(
+    /// `Unreachable` if all attempts fail; `Rejected` on an error that is not retryable.
+    pub(crate) async fn call<T>(
         &self,
         limit: Duration,
-        question: impl AsyncFn(&Link) -> Result<T, Status>,
+        rpc: impl AsyncFn(&Connection) -> Result<T, Status>,
     ) -> Result<T, Error> {
         let mut reasons = Vec::new();
         for _ in 0..=self.endpoints.len() {
-            let mut link = self.link.lock().unwrap_or_else(PoisonError::into_inner).clone();
-            let answer = timeout(limit, async {
-                self.authenticate(&mut link).await?;
-                question(&link).await
+            let mut connection =
+                self.connection.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let result = timeout(limit, async {
+                self.authenticate(&mut connection).await?;
+                rpc(&connection).await
             });
-            let answer = answer.await;
-            let answer = answer.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer")));
-            let status = match answer {
-                Ok(answer) => return Ok(answer),
+            let result = result.await;
+            let result = result.unwrap_or_else(|_| Err(Status::deadline_exceeded("no answer")));
+            let status = match result {
+                Ok(result) => return Ok(result),
                 Err(status) => status,
             };
-            let endpoint = self.endpoints[link.at].clone();
+            let endpoint = self.endpoints[connection.index].clone();
             let reason = Dialer::reason(&status);
-            self.leave(&link);
-            if !may_pass(&status) {
-                return Err(Error::Refused { endpoint, reason });
+            self.fail_over(&connection);
+            if !is_retryable(&status) {
+                return Err(Error::Rejected { endpoint, reason });
             }
             reasons.push(format!("{endpoint}: {reason}"));
         }
@@ -180,51 +181,52 @@ impl Source {
         Err(Error::Unreachable(reasons.join("; ")))
     }
 
-    /// Goes on to the next endpoint, unless somebody has already left this one.
-    pub(crate) fn leave(&self, link: &Link) {
-        let at = (link.at + 1) % self.endpoints.len();
-        let channel = self.dialer.channel(&[&self.endpoints[at]]);
-        let mut current = self.link.lock().unwrap_or_else(PoisonError::into_inner);
-        if current.at == link.at {
+    /// Switches to the next endpoint, unless another request has already done so.
+    pub(crate) fn fail_over(&self, connection: &Connection) {
+        let index = (connection.index + 1) % self.endpoints.len();
+        let channel = self.dialer.channel(&[&self.endpoints[index]]);
+        let mut current = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
+        if current.index == connection.index {
             let channel = channel.expect("the endpoint was checked at the start");
-            *current = Link { at, channel, token: None };
+            *current = Connection { index, channel, token: None };
         }
     }
 
     /// The endpoint of a connection.
-    pub(crate) fn endpoint(&self, link: &Link) -> &str {
-        &self.endpoints[link.at]
+    pub(crate) fn endpoint(&self, connection: &Connection) -> &str {
+        &self.endpoints[connection.index]
     }
 
-    async fn authenticate(&self, link: &mut Link) -> Result<(), Status> {
-        let (Some(Credentials { name, password }), None) = (&self.credentials, &link.token) else {
+    async fn authenticate(&self, connection: &mut Connection) -> Result<(), Status> {
+        let (Some(Credentials { name, password }), None) = (&self.credentials, &connection.token)
+        else {
             return Ok(());
         };
         let request = AuthenticateRequest { name: name.clone(), password: password.clone() };
-        match AuthClient::new(link.channel.clone()).authenticate(request).await {
+        match AuthClient::new(connection.channel.clone()).authenticate(request).await {
             Ok(response) => {
                 let token = response.into_inner().token.parse();
-                link.token =
+                connection.token =
                     Some(token.map_err(|_| Status::internal("a token of strange letters"))?);
             }
-            // Nobody has to say who he is.
+            // Authentication is not enabled.
             Err(status) if status.code() == Code::FailedPrecondition => return Ok(()),
             Err(status) => return Err(status),
         }
-        let mut current = self.link.lock().unwrap_or_else(PoisonError::into_inner);
-        if current.at == link.at {
-            current.token.clone_from(&link.token);
+        let mut current = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
+        if current.index == connection.index {
+            current.token.clone_from(&connection.token);
         }
         Ok(())
     }
 
-    /// The revision that the source has by now.
+    /// The current revision of the source.
     pub(crate) async fn revision(&self) -> Result<i64, Error> {
-        self.ask(ANSWER_TIMEOUT, async |link| link.revision().await).await
+        self.call(REQUEST_TIMEOUT, async |connection| connection.revision().await).await
     }
 
-    /// The compact revision, which no answer tells: the first revision that can be read. It lies
-    /// between `known`, the last one that was found, and `current`.
+    /// Finds the compact revision, which no response reports, by a binary search for the first
+    /// readable revision between `known` (the previous result) and `current`.
     pub(crate) async fn compact_revision(&self, known: i64, current: i64) -> Result<i64, Error> {
         let (mut first, mut end) = (known.max(1), current);
         let mut middle = first;
@@ -242,9 +244,9 @@ impl Source {
     async fn is_readable(&self, revision: i64) -> Result<bool, Error> {
         let key = ANY_KEY.into();
         let request = RangeRequest { key, revision, count_only: true, ..Default::default() };
-        self.ask(ANSWER_TIMEOUT, async |link| {
-            let mut client = KvClient::new(link.channel.clone());
-            match client.range(link.request(request.clone())).await {
+        self.call(REQUEST_TIMEOUT, async |connection| {
+            let mut client = KvClient::new(connection.channel.clone());
+            match client.range(connection.request(request.clone())).await {
                 Ok(_) => Ok(true),
                 Err(status) if is_compacted(&status) => Ok(false),
                 Err(status) => Err(status),
@@ -253,12 +255,12 @@ impl Source {
         .await
     }
 
-    /// The hash of all changes up to a revision that are not compacted. `None` if the source cannot tell
-    /// it: it was compacted beyond that revision, or it has gone on since a compaction at it.
+    /// Returns the hash of all uncompacted changes up to `revision`. `None` if the source cannot
+    /// compute it: it was compacted beyond `revision`, or at `revision` and has advanced since.
     ///
-    /// `compact_revision` is the source's. A source that was compacted at `revision` answers with the hash
-    /// from before the compaction, and says so by an older compact revision. It computes a new hash only
-    /// when it is asked for its last revision.
+    /// `compact_revision` is the source's. A source that was compacted at `revision` returns the
+    /// hash from before the compaction, with an older compact revision. It computes a new hash only
+    /// for its latest revision.
     pub(crate) async fn hash_kv(
         &self,
         revision: i64,
@@ -274,9 +276,9 @@ impl Source {
     }
 
     async fn hash_up_to(&self, revision: i64) -> Result<Option<HashKvResponse>, Error> {
-        self.ask(HASH_TIMEOUT, async |link| {
-            let mut client = MaintenanceClient::new(link.channel.clone());
-            match client.hash_kv(link.request(HashKvRequest { revision })).await {
+        self.call(HASH_TIMEOUT, async |connection| {
+            let mut client = MaintenanceClient::new(connection.channel.clone());
+            match client.hash_kv(connection.request(HashKvRequest { revision })).await {
                 Ok(response) => Ok(Some(response.into_inner())),
                 Err(status) if is_compacted(&status) => Ok(None),
                 Err(status) => Err(status),
@@ -285,11 +287,11 @@ impl Source {
         .await
     }
 
-    /// The number that grows with every change of users and roles. etcd tells it since 3.5.
+    /// The auth revision, which grows with every change of users and roles. `None` before etcd 3.5.
     pub(crate) async fn auth_revision(&self) -> Result<Option<u64>, Error> {
-        self.ask(ANSWER_TIMEOUT, async |link| {
-            let mut client = AuthClient::new(link.channel.clone());
-            match client.auth_status(link.request(AuthStatusRequest {})).await {
+        self.call(REQUEST_TIMEOUT, async |connection| {
+            let mut client = AuthClient::new(connection.channel.clone());
+            match client.auth_status(connection.request(AuthStatusRequest {})).await {
                 Ok(response) => Ok(Some(response.into_inner().auth_revision)),
                 Err(status) if status.code() == Code::Unimplemented => Ok(None),
                 Err(status) => Err(status),
@@ -311,16 +313,16 @@ fn client_tls(options: &SourceOptions) -> Result<ClientTls, Error> {
         server_verification,
         ..Tls::default()
     };
-    tls.client().map_err(option)
+    tls.client().map_err(options_error)
 }
 
-fn option(error: etcd_transport::Error) -> Error {
+fn options_error(error: etcd_transport::Error) -> Error {
     Error::Options(error.to_string())
 }
 
-/// Whether another endpoint, or the same one later, may answer. A token can be too old: etcd then calls
-/// it invalid or, when users were changed since, its own revision old.
-fn may_pass(status: &Status) -> bool {
+/// Whether a retry, here or at another endpoint, may succeed. This includes a stale token: etcd
+/// reports it as invalid or, if users have changed since, as an old auth revision.
+fn is_retryable(status: &Status) -> bool {
     match status.code() {
         Code::PermissionDenied | Code::Unimplemented | Code::FailedPrecondition => false,
         Code::InvalidArgument => status.message().contains("revision of auth store is old"),
@@ -328,7 +330,7 @@ fn may_pass(status: &Status) -> bool {
     }
 }
 
-/// Whether a revision is gone. One that a member does not have yet is out of range, too.
+/// Whether the revision was compacted. A future revision has the code `OutOfRange` too.
 fn is_compacted(status: &Status) -> bool {
     status.code() == Code::OutOfRange && status.message().contains("compacted")
 }

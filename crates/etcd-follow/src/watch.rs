@@ -1,4 +1,4 @@
-//! The watch on all keys of the source, which is begun again wherever it breaks.
+//! Watches all keys of the source, and resumes the watch when it breaks.
 
 use std::time::{Duration, Instant};
 
@@ -14,54 +14,55 @@ use tonic::Streaming;
 
 use crate::Error;
 use crate::progress::Progress;
-use crate::source::{Link, RESPONSE_BYTES_MAX, Source};
+use crate::source::{Connection, RESPONSE_BYTES_MAX, Source};
 
-/// Within this time the source accepts the watch.
-const BEGIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// Before each attempt to reach the source.
+/// The timeout for opening the watch stream.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The delay before each attempt to open the watch.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
-/// So long a source may owe changes before another endpoint is asked for them.
+/// How long a watch may stay silent while the copy lags, before it moves to another endpoint.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(15);
-/// From the first to the last of all keys.
+/// As both key and range end, this selects all keys.
 const ALL_KEYS: &[u8] = b"\0";
 
-type Stream = (Link, Streaming<WatchResponse>);
+type Stream = (Connection, Streaming<WatchResponse>);
 
-/// All changes from a revision on.
+/// A watch on all keys that reconnects by itself.
 pub(crate) struct Watch<'s> {
     source: &'s Source,
     progress: &'s Progress,
     stream: Option<Stream>,
-    /// The attempt under way. It outlives the calls that wait for it, so that a source may be slow.
+    /// The pending attempt to open the watch. It survives the cancellation of [`Watch::next`], so
+    /// that it can complete even if the source is slow.
     attempt: Option<LocalBoxFuture<'s, Result<Stream, Error>>>,
-    /// When the source last told something, or accepted the watch.
-    heard: Instant,
-    /// Why there was no watch, as it was last said.
-    trouble: Option<String>,
+    /// When the source last sent a response, or accepted the watch.
+    last_response: Instant,
+    /// The last reported reason for reopening the watch.
+    last_error: Option<String>,
 }
 
 impl<'s> Watch<'s> {
     pub(crate) fn new(source: &'s Source, progress: &'s Progress) -> Watch<'s> {
-        let heard = Instant::now();
-        Watch { source, progress, stream: None, attempt: None, heard, trouble: None }
+        let last_response = Instant::now();
+        Watch { source, progress, stream: None, attempt: None, last_response, last_error: None }
     }
 
-    /// The next response. It may be dropped and called again: no response gets lost. A watch that is
-    /// begun starts at revision `from`, and its first response says that it was created.
+    /// Returns the next response. It is cancel safe. A new watch starts at revision `from`, and its
+    /// first response has `created` set.
     ///
     /// # Errors
-    /// `Outdated` when the source has forgotten changes that are missing here, `Refused` when it
-    /// refuses the watch.
+    /// `Outdated` if the source has compacted changes that the copy lacks; `Rejected` if it rejects
+    /// the watch.
     pub(crate) async fn next(&mut self, from: i64) -> Result<WatchResponse, Error> {
         loop {
-            let Some((link, stream)) = &mut self.stream else {
-                self.begin(from).await?;
+            let Some((connection, stream)) = &mut self.stream else {
+                self.open(from).await?;
                 continue;
             };
             let reason = match stream.message().await {
                 Ok(Some(response)) if !response.canceled => {
-                    self.trouble = None;
-                    self.heard = Instant::now();
+                    self.last_error = None;
+                    self.last_response = Instant::now();
                     return Ok(response);
                 }
                 Ok(Some(response)) if response.compact_revision > 0 => {
@@ -72,52 +73,52 @@ impl<'s> Watch<'s> {
                     return Err(Error::Outdated(reason));
                 }
                 Ok(Some(response)) if response.cancel_reason.contains("permission denied") => {
-                    let endpoint = self.source.endpoint(link).to_owned();
-                    return Err(Error::Refused { endpoint, reason: response.cancel_reason });
+                    let endpoint = self.source.endpoint(connection).to_owned();
+                    return Err(Error::Rejected { endpoint, reason: response.cancel_reason });
                 }
                 Ok(Some(response)) => response.cancel_reason,
                 Ok(None) => "it ended the watch".to_owned(),
                 Err(status) => Dialer::reason(&status),
             };
-            self.leave(&reason);
+            self.fail_over(&reason);
         }
     }
 
-    /// Asks another endpoint for changes that this one has owed for long.
-    pub(crate) fn leave_if_silent(&mut self) {
-        if self.heard.elapsed() > SILENCE_TIMEOUT {
-            self.leave("it tells no changes");
+    /// Moves the watch to another endpoint if this one has been silent for too long.
+    pub(crate) fn fail_over_if_silent(&mut self) {
+        if self.last_response.elapsed() > SILENCE_TIMEOUT {
+            self.fail_over("it tells no changes");
         }
     }
 
-    /// Gives the present watch up in favour of one at the next endpoint.
-    fn leave(&mut self, reason: &str) {
-        if let Some((link, _)) = self.stream.take() {
-            self.source.leave(&link);
-            self.complain(format!("{}: {reason}", self.source.endpoint(&link)));
+    /// Drops the current watch, so that it is reopened at the next endpoint.
+    fn fail_over(&mut self, reason: &str) {
+        if let Some((connection, _)) = self.stream.take() {
+            self.source.fail_over(&connection);
+            self.report_error(format!("{}: {reason}", self.source.endpoint(&connection)));
         }
     }
 
-    async fn begin(&mut self, from: i64) -> Result<(), Error> {
+    async fn open(&mut self, from: i64) -> Result<(), Error> {
         let attempt = || attempt(self.source, from).boxed_local();
-        let begun = self.attempt.get_or_insert_with(attempt).await;
+        let opened = self.attempt.get_or_insert_with(attempt).await;
         self.attempt = None;
-        match begun {
+        match opened {
             Ok(stream) => {
                 self.stream = Some(stream);
-                self.heard = Instant::now();
+                self.last_response = Instant::now();
             }
-            Err(Error::Unreachable(reason)) => self.complain(reason),
+            Err(Error::Unreachable(reason)) => self.report_error(reason),
             Err(error) => return Err(error),
         }
         Ok(())
     }
 
-    /// Says why there is no watch, once.
-    fn complain(&mut self, reason: String) {
-        if self.trouble.as_ref() != Some(&reason) {
-            self.progress.say(&format!("watching anew: {reason}"));
-            self.trouble = Some(reason);
+    /// Prints why the watch is reopened, unless the reason is the same as last time.
+    fn report_error(&mut self, reason: String) {
+        if self.last_error.as_ref() != Some(&reason) {
+            self.progress.print(&format!("watching anew: {reason}"));
+            self.last_error = Some(reason);
         }
     }
 }
@@ -131,15 +132,15 @@ async fn attempt(source: &Source, from: i64) -> Result<Stream, Error> {
         fragment: true,
         ..Default::default()
     };
-    let begun = source.ask(BEGIN_TIMEOUT, async |link| {
+    let opened = source.call(OPEN_TIMEOUT, async |connection| {
         let request_union = Some(RequestUnion::CreateRequest(create.clone()));
-        // The watch ends with the requests, so they never do.
+        // The request stream stays open, because closing it would end the watch.
         let requests = tokio_stream::once(WatchRequest { request_union });
         let requests = requests.chain(tokio_stream::pending());
-        let mut client =
-            WatchClient::new(link.channel.clone()).max_decoding_message_size(RESPONSE_BYTES_MAX);
-        let stream = client.watch(link.request(requests)).await?.into_inner();
-        Ok((link.clone(), stream))
+        let mut client = WatchClient::new(connection.channel.clone())
+            .max_decoding_message_size(RESPONSE_BYTES_MAX);
+        let stream = client.watch(connection.request(requests)).await?.into_inner();
+        Ok((connection.clone(), stream))
     });
-    begun.await
+    opened.await
 }

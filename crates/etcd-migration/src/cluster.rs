@@ -1,4 +1,4 @@
-//! The members and the version of a cluster, as entry after entry makes them.
+//! Tracks the members and the version of a cluster while log entries are replayed.
 
 use bytes::Bytes;
 use etcd_membership::Members;
@@ -6,36 +6,37 @@ use etcd_raft::{Membership, Payload, Position, Proposal, RaftMember};
 
 use crate::entry::{ClusterRequest, EtcdEntry};
 
-/// What a cluster is at one place of its log.
+/// The members and the version of a cluster at one log position.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Cluster {
     pub(crate) members: Members,
-    /// As "3.5.0"; none before the members agreed on one.
+    /// For example "3.5.0"; `None` until the members have agreed on a version.
     pub(crate) version: Option<String>,
-    /// `--max-learners`: what goes beyond it is refused, as it was by etcd.
+    /// `--max-learners`. A change that exceeds it is rejected, as it was by etcd.
     pub(crate) max_learners: usize,
 }
 
 impl Cluster {
-    /// Does what an entry asks for.
+    /// Applies an entry to the members and the version.
     pub(crate) fn apply(&mut self, entry: &EtcdEntry) -> Result<(), String> {
         match entry {
             EtcdEntry::Blank => {}
             EtcdEntry::Change(change) => {
-                // A refused change stays in the log without any effect.
+                // A rejected change stays in the log without any effect.
                 let _ = self.members.change(change, self.max_learners);
             }
-            EtcdEntry::Request(request) => self.note(request)?,
+            EtcdEntry::Request(request) => self.apply_request(request)?,
         }
         Ok(())
     }
 
-    /// The entry as this server's log has it, which a change of members is the result of.
+    /// Converts an entry for this server's log. A membership change is applied, and becomes the
+    /// resulting membership.
     pub(crate) fn convert(&mut self, position: Position, entry: EtcdEntry) -> Payload {
         match entry {
             EtcdEntry::Blank => Payload::Blank,
             EtcdEntry::Request(command) => {
-                // Nobody waits for it.
+                // No client waits for the response.
                 Payload::Commands(vec![Proposal { id: 0, command, awaited: false }])
             }
             EtcdEntry::Change(change) => match self.members.change(&change, self.max_learners) {
@@ -45,7 +46,7 @@ impl Cluster {
         }
     }
 
-    /// The members as raft knows them, since the entry at `position`.
+    /// Returns the raft membership, in effect since the entry at `position`.
     pub(crate) fn membership(&self, position: Position) -> Membership {
         let member = |member: &etcd_membership::Member| RaftMember {
             peer_urls: member.peer_urls.clone(),
@@ -56,14 +57,14 @@ impl Cluster {
         Membership { position, members }
     }
 
-    fn note(&mut self, request: &Bytes) -> Result<(), String> {
+    fn apply_request(&mut self, request: &Bytes) -> Result<(), String> {
         let ClusterRequest { version, attributes, .. } = ClusterRequest::of(request)?;
         if let Some(version) = version {
             self.version = Some(version.ver);
         }
         if let Some(set) = attributes {
             let attributes = set.member_attributes.unwrap_or_default();
-            // Of a member that was removed meanwhile there is nothing to note.
+            // The member may have been removed in the meantime.
             let _ = self.members.set_attributes(
                 etcd_membership::MemberId(set.member_id),
                 attributes.name,
@@ -81,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_that_is_refused_leaves_an_entry_without_effect() {
+    fn a_rejected_change_becomes_a_blank_entry() {
         let mut cluster = Cluster { max_learners: 1, ..Cluster::default() };
         let urls = |id: u64| vec![format!("http://{id}:1")];
         let add = |id, is_learner| {
@@ -94,9 +95,10 @@ mod tests {
         assert_eq!((first.position, first.members.len()), (at(1), 1));
         let Payload::Membership(second) = convert(2, add(2, true)) else { panic!("accepted") };
         assert_eq!(second.voters().collect::<Vec<_>>(), [MemberId(1)]);
-        for refused in [add(3, true), add(1, false), EtcdEntry::Change(Change::Remove(MemberId(9)))]
+        for rejected in
+            [add(3, true), add(1, false), EtcdEntry::Change(Change::Remove(MemberId(9)))]
         {
-            assert!(matches!(convert(3, refused), Payload::Blank));
+            assert!(matches!(convert(3, rejected), Payload::Blank));
         }
     }
 }

@@ -1,4 +1,4 @@
-//! An etcd's database: the file `db` of a member, one that a leader sent, or a snapshot.
+//! Reads an etcd database: a member's `db` file, one received from a leader, or a snapshot.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, TryLockError};
@@ -12,16 +12,15 @@ use etcd_storage::Table;
 
 use crate::Error;
 
-/// What the bucket `meta` says of raft: the index and term of the last applied entry.
+/// The keys in the bucket `meta` for the index and the term of the last applied entry.
 pub(crate) const CONSISTENT_INDEX: &[u8] = b"consistent_index";
 pub(crate) const TERM: &[u8] = b"term";
-/// And of the format.
+/// The key in the bucket `meta` for the storage version.
 pub(crate) const STORAGE_VERSION: &[u8] = b"storageVersion";
 
-/// Between two attempts to lock a file that another process has locked.
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A file of buckets, locked as etcd locks it for as long as this is there.
+/// An open bbolt file. It holds the same kind of file lock as etcd until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Database {
     path: PathBuf,
@@ -29,12 +28,10 @@ pub(crate) struct Database {
     buckets: BTreeMap<Bytes, Bucket>,
 }
 
-/// Who else may use a file meanwhile.
+/// The mode of a file lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Lock {
-    /// Everybody who reads it.
     Shared,
-    /// Nobody.
     Exclusive,
 }
 
@@ -42,26 +39,26 @@ pub(crate) enum Lock {
 type Pair = Result<(Bytes, Bytes), Error>;
 
 impl Database {
-    /// Opens a database for nobody else, unless a process has it open.
+    /// Opens a database with an exclusive lock, without waiting for it.
     ///
     /// # Errors
-    /// `InUse`; `Io`, or `Data` for what is no database or is cut off.
+    /// `InUse`; `Io`; `Data` if the file is not a database or is truncated.
     pub(crate) fn open(path: &Path) -> Result<Database, Error> {
-        Database::open_within(path, Lock::Exclusive, Some(Duration::ZERO))
+        Database::open_with_timeout(path, Lock::Exclusive, Some(Duration::ZERO))
     }
 
-    /// Opens a database as soon as no running member uses it, which is awaited for `lock_timeout`;
-    /// without one, forever.
+    /// Opens a database. Waits up to `lock_timeout` for a running member to release its lock, or
+    /// forever with `None`.
     ///
     /// # Errors
     /// As [`Database::open`].
-    pub(crate) fn open_within(
+    pub(crate) fn open_with_timeout(
         path: &Path,
         lock: Lock,
         lock_timeout: Option<Duration>,
     ) -> Result<Database, Error> {
-        let file = await_lock(path, lock_timeout, || {
-            // A network file system locks exclusively only what is open for writing.
+        let file = wait_for_lock(path, lock_timeout, || {
+            // On a network file system, an exclusive lock needs a file that is open for writing.
             let mut options = File::options();
             let options = options.read(true).write(lock == Lock::Exclusive);
             let file = options.open(path).map_err(Error::io(path))?;
@@ -70,10 +67,10 @@ impl Database {
                 Lock::Exclusive => file.try_lock(),
             };
             match locked {
-                // Whoever had it until now may have put another file in its place.
+                // The previous holder of the lock may have replaced the file.
                 Ok(()) => Ok(is_at(&file, path)?.then_some(file)),
                 Err(TryLockError::WouldBlock) => Ok(None),
-                // Backups lie on file systems without locks, too.
+                // A backup may be on a file system without locks.
                 Err(TryLockError::Error(_)) if lock == Lock::Shared => Ok(Some(file)),
                 Err(TryLockError::Error(error)) => Err(Error::io(path)(error)),
             }
@@ -81,10 +78,10 @@ impl Database {
         Database::of(path, file)
     }
 
-    /// The same for a file that is open already and needs no lock.
+    /// Reads a file that is already open and needs no lock.
     ///
     /// # Errors
-    /// `Io`, or `Data` for what is no database or is cut off.
+    /// `Io`; `Data` if the file is not a database or is truncated.
     pub(crate) fn of(path: &Path, file: File) -> Result<Database, Error> {
         let reader = BoltReader::of(file).map_err(Error::bolt(path))?;
         let mut buckets = BTreeMap::new();
@@ -98,7 +95,6 @@ impl Database {
         Ok(Database { path: path.to_owned(), reader, buckets })
     }
 
-    /// The file.
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
@@ -124,13 +120,14 @@ impl Database {
         })
     }
 
-    /// The rows of a table in key order; none if it is missing, as in a database killed at its birth.
+    /// The rows of a table in key order. A missing bucket counts as empty: etcd may have been
+    /// killed before it created the bucket.
     pub(crate) fn rows(&self, table: Table) -> impl Iterator<Item = Pair> + '_ {
         let bucket = self.buckets.get(table.name().as_bytes());
         bucket.into_iter().flat_map(|bucket| self.pairs(bucket))
     }
 
-    /// The value of a key in a table of few rows.
+    /// Looks up a key by a linear scan, so the table should be small.
     pub(crate) fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, Error> {
         for row in self.rows(table) {
             let (found, value) = row?;
@@ -141,17 +138,17 @@ impl Database {
         Ok(None)
     }
 
-    /// The index of the last entry whose effects are all in it; 0 if it never applied one.
+    /// The index of the last applied entry; 0 if no entry was applied.
     pub(crate) fn consistent_index(&self) -> Result<u64, Error> {
         Ok(self.number(CONSISTENT_INDEX)?.unwrap_or_default())
     }
 
-    /// The term of that entry, which etcd keeps since 3.5.
+    /// The term of the last applied entry, which etcd stores since 3.5.
     pub(crate) fn term(&self) -> Result<Option<u64>, Error> {
         self.number(TERM)
     }
 
-    /// The version of etcd whose format it has, which etcd keeps since 3.6: "3.7.0".
+    /// The storage version, such as "3.7.0", which etcd stores since 3.6.
     pub(crate) fn storage_version(&self) -> Result<Option<String>, Error> {
         let version = self.get(Table::Meta, STORAGE_VERSION)?;
         Ok(version.map(|version| String::from_utf8_lossy(&version).into_owned()))
@@ -172,22 +169,22 @@ fn is_at(file: &File, path: &Path) -> Result<bool, Error> {
     Ok(id(opened) == id(fs::metadata(path).map_err(Error::io(path))?))
 }
 
-/// Tries again and again what finds `path` locked by a running member, for `timeout`; without one,
-/// forever.
+/// Retries `attempt` while it returns `None` because `path` is locked. Without a `timeout`, it
+/// retries forever.
 ///
 /// # Errors
-/// `InUse` once the time is up, and those of `attempt`.
-pub(crate) fn await_lock<T>(
+/// `InUse` after the timeout, and the errors of `attempt`.
+pub(crate) fn wait_for_lock<T>(
     path: &Path,
     timeout: Option<Duration>,
     mut attempt: impl FnMut() -> Result<Option<T>, Error>,
 ) -> Result<T, Error> {
-    let begun = Instant::now();
+    let started = Instant::now();
     loop {
         if let Some(opened) = attempt()? {
             return Ok(opened);
         }
-        if timeout.is_some_and(|timeout| begun.elapsed() >= timeout) {
+        if timeout.is_some_and(|timeout| started.elapsed() >= timeout) {
             return Err(Error::InUse { path: path.to_owned() });
         }
         std::thread::sleep(LOCK_RETRY_INTERVAL);

@@ -1,4 +1,4 @@
-//! Makes a database as small as what it holds.
+//! Defragments the database of a stopped member.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,39 +7,39 @@ use etcd_storage::Storage;
 
 use crate::database::{Database, Lock};
 use crate::replace::replace;
-use crate::rewrite::{Changes, Rewrite};
+use crate::rewrite::{Edits, Rewrite};
 use crate::source::State;
 use crate::{DataPaths, Error};
 
-/// The database of a member that does not run, either an etcd's or this server's.
+/// The database of a stopped member of etcd or of this server, opened for defragmentation.
 pub struct Defragmentation {
-    /// The file, or the folder of this server's state.
+    /// The etcd database file, or the directory of this server's state.
     pub path: PathBuf,
-    /// How large it is now.
+    /// The size before the defragmentation.
     pub size: DatabaseSize,
-    subject: Subject,
+    backend: Backend,
 }
 
-/// How large a database is.
+/// The size of a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DatabaseSize {
-    /// All that it takes.
+    /// The total size.
     pub bytes: u64,
-    /// What would be left of that after a defragmentation.
+    /// The size that the database would have after a defragmentation.
     pub bytes_in_use: u64,
 }
 
-enum Subject {
+enum Backend {
     Etcd(Rewrite),
     State(State),
 }
 
 impl Defragmentation {
-    /// Opens the database. If a member runs on it, its end is awaited for `lock_timeout`; without one,
-    /// forever.
+    /// Opens the database. Waits up to `lock_timeout` for a running member to release its lock, or
+    /// forever with `None`.
     ///
     /// # Errors
-    /// There is no such data, they are damaged, or a member still runs on them.
+    /// The data are missing, corrupt, or still locked.
     pub fn open(
         paths: &DataPaths,
         lock_timeout: Option<Duration>,
@@ -47,28 +47,28 @@ impl Defragmentation {
         if paths.state().is_dir() {
             let state = State::open(paths, lock_timeout)?;
             let (path, size) = (paths.state(), DatabaseSize::of(&state.storage));
-            return Ok(Defragmentation { path, size, subject: Subject::State(state) });
+            return Ok(Defragmentation { path, size, backend: Backend::State(state) });
         }
         let path = paths.etcd_snap().join("db");
-        let database = Database::open_within(&path, Lock::Exclusive, lock_timeout)?;
+        let database = Database::open_with_timeout(&path, Lock::Exclusive, lock_timeout)?;
         let bytes = database.byte_size();
-        let rewrite = Rewrite::measure(database, Changes::default())?;
+        let rewrite = Rewrite::measure(database, Edits::default())?;
         let size = DatabaseSize { bytes, bytes_in_use: rewrite.byte_size() };
-        Ok(Defragmentation { path, size, subject: Subject::Etcd(rewrite) })
+        Ok(Defragmentation { path, size, backend: Backend::Etcd(rewrite) })
     }
 
-    /// Writes the database anew. It takes the place of the old one at once, when it is whole.
+    /// Rewrites the database. The new one replaces the old one atomically once it is complete.
     ///
     /// # Errors
-    /// The disk has no room for both, or refuses something else. The old one is still there then.
+    /// The disk has no space for both, or another I/O error occurs. The old database remains.
     pub fn run(self) -> Result<DatabaseSize, Error> {
-        match self.subject {
-            Subject::Etcd(rewrite) => {
+        match self.backend {
+            Backend::Etcd(rewrite) => {
                 let bytes = rewrite.byte_size();
                 replace(rewrite)?;
                 Ok(DatabaseSize { bytes, bytes_in_use: bytes })
             }
-            Subject::State(State { storage, .. }) => {
+            Backend::State(State { storage, .. }) => {
                 storage.compact()?;
                 Ok(DatabaseSize::of(&storage))
             }

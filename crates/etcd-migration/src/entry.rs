@@ -1,4 +1,4 @@
-//! What the entries of an etcd's log ask for.
+//! Decodes the entries of an etcd log, and converts the requests of older versions.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -15,19 +15,19 @@ use serde::Deserialize;
 use crate::password;
 use crate::v2_store;
 
-/// An entry as this server's log has it.
+/// A decoded entry of an etcd log.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum EtcdEntry {
-    /// Nothing but an index.
+    /// An entry without effect.
     Blank,
-    /// A change of the members, which may be refused.
+    /// A membership change, which may be rejected.
     Change(Change),
     /// An encoded [`InternalRaftRequest`].
     Request(Bytes),
 }
 
-/// Of an [`InternalRaftRequest`] the fields that are looked at here. The others are passed over: a
-/// transaction may stand deeper in itself than a decoder of all fields can follow.
+/// The fields of an [`InternalRaftRequest`] that the import needs. The others are skipped, because
+/// a txn may be nested deeper than prost's recursion limit.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct ClusterRequest {
     #[prost(message, optional, tag = "1100")]
@@ -40,15 +40,15 @@ pub(crate) struct ClusterRequest {
     pub(crate) attributes: Option<ClusterMemberAttrSetRequest>,
 }
 
-/// What tells a request to the v2 store, which logs up to 3.5 have.
+/// Detects a request to the v2 store, which logs up to 3.5 contain.
 #[derive(Clone, PartialEq, prost::Message)]
 struct MaybeV2 {
-    /// Never filled in an [`InternalRaftRequest`].
+    /// Never set in an [`InternalRaftRequest`].
     #[prost(bytes = "bytes", tag = "2")]
     method: Bytes,
 }
 
-/// What stands beside the member in a change's context.
+/// The field that marks a promotion in the context of a conf change.
 #[derive(Deserialize)]
 struct Promotion {
     #[serde(rename = "isPromote", default)]
@@ -81,9 +81,9 @@ fn request(data: &Bytes, index: u64) -> Result<EtcdEntry, String> {
     if !MaybeV2::decode(data.clone()).map_err(unreadable)?.method.is_empty() {
         return v2_request(&Request::decode(data.clone()).map_err(unreadable)?);
     }
-    let looked = ClusterRequest::of(data)?;
+    let fields = ClusterRequest::of(data)?;
     let is_plain = |password: &str, hashed: &str| !password.is_empty() && hashed.is_empty();
-    let request = match looked {
+    let request = match fields {
         ClusterRequest { user_add: Some(mut user), .. }
             if is_plain(&user.password, &user.hashed_password) =>
         {
@@ -101,13 +101,14 @@ fn request(data: &Bytes, index: u64) -> Result<EtcdEntry, String> {
     Ok(EtcdEntry::Request(Bytes::from(request.encode_to_vec())))
 }
 
-/// A request without anything but who asks for it.
+/// Returns a request with only the header and the id of the encoded one.
 fn header(data: &Bytes) -> Result<InternalRaftRequest, String> {
     let request = InternalRaftRequest::decode(data.clone()).map_err(|error| error.to_string())?;
     Ok(InternalRaftRequest { header: request.header, id: request.id, ..Default::default() })
 }
 
-/// etcd 3.4 logs passwords as they were typed, and each member hashes them with a salt of its own.
+/// Hashes a password. etcd 3.4 logs plaintext passwords, and each of its members hashes them with
+/// its own salt.
 fn hashed(password: &str, user: &str, index: u64) -> Result<String, String> {
     password::hash(password, user, index).map(|hash| BASE64_STANDARD.encode(hash))
 }
@@ -157,14 +158,18 @@ fn v2_request(request: &Request) -> Result<EtcdEntry, String> {
             let set = ClusterVersionSetRequest { ver: val.clone() };
             InternalRaftRequest { cluster_version_set: Some(set), ..Default::default() }
         }
-        _ => return Err(format!("{method} {path} is a request of the v2 API, which {V2_GONE}")),
+        _ => {
+            return Err(format!(
+                "{method} {path} is a request of the v2 API, which {V2_UNSUPPORTED}"
+            ));
+        }
     };
     Ok(EtcdEntry::Request(Bytes::from(request.encode_to_vec())))
 }
 
-/// Why keys of the v2 API are refused, and what to do.
-pub(crate) const V2_GONE: &str = "ended with etcd 3.5: delete its keys with that etcd first, or move \
-                                  them to the v3 API, and start it until it has taken a snapshot";
+/// The end of the error message for keys of the v2 API: the reason and the remedy.
+pub(crate) const V2_UNSUPPORTED: &str = "ended with etcd 3.5: delete its keys with that etcd \
+    first, or move them to the v3 API, and start it until it has taken a snapshot";
 
 #[cfg(test)]
 mod tests {
@@ -216,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_to_the_v2_store_become_those_that_came_after_them() {
+    fn v2_store_requests_become_their_v3_equivalents() {
         let attributes = r#"{"name":"m1","clientURLs":["http://a:2"]}"#;
         let Ok(EtcdEntry::Request(request)) = v2("PUT", "/0/members/a/attributes", attributes)
         else {

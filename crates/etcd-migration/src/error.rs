@@ -1,15 +1,15 @@
-//! Why data were not converted.
+//! Errors of conversions.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// An error of converting data. What was there before is unchanged.
+/// A conversion error. The original data are unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// A file or folder is not what it should be.
+    /// A file or directory has invalid or unexpected contents.
     #[error("{path}: {reason}")]
     Data {
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
         /// What is wrong with it, and what to do.
         reason: String,
@@ -17,23 +17,23 @@ pub enum Error {
     /// A running etcd uses the data.
     #[error("{path} is in use by a running etcd: stop it first")]
     InUse {
-        /// The file that it holds.
+        /// The locked file.
         path: PathBuf,
     },
-    /// The disk refused something.
+    /// A file operation failed.
     #[error("{path}: {source}")]
     Io {
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
-        /// What the system said.
+        /// The error of the operating system.
         source: io::Error,
     },
-    /// Nobody in the cluster is called so.
+    /// No member has this name or id.
     #[error("no member {wanted:?}: the cluster has {members}")]
     UnknownMember {
-        /// The name or id that was asked for.
+        /// The requested name or id.
         wanted: String,
-        /// Who there is.
+        /// The ids and names of all members.
         members: String,
     },
     /// etcd's log or a snapshot file cannot be read or written.
@@ -42,23 +42,22 @@ pub enum Error {
     /// This server's state or log cannot be read or written.
     #[error(transparent)]
     Storage(#[from] etcd_storage::Error),
-    /// This server's raft log does not take what it is given.
+    /// This server's raft log cannot be imported or replayed.
     #[error(transparent)]
     Raft(#[from] etcd_raft::Error),
 }
 
 impl Error {
-    /// Something is wrong with a file or folder.
     pub(crate) fn data(path: &Path, reason: impl Into<String>) -> Error {
         Error::Data { path: path.to_owned(), reason: reason.into() }
     }
 
-    /// Names the file or folder of an error of the system.
+    /// Adds the path to an I/O error.
     pub(crate) fn io(path: &Path) -> impl FnOnce(io::Error) -> Error + '_ {
         move |source| Error::Io { path: path.to_owned(), source }
     }
 
-    /// Names the file of a database's error.
+    /// Adds the path to a bbolt error.
     pub(crate) fn bolt(path: &Path) -> impl FnOnce(etcd_bolt::Error) -> Error + '_ {
         move |error| match error {
             etcd_bolt::Error::Io(source) => Error::Io { path: path.to_owned(), source },
@@ -66,7 +65,7 @@ impl Error {
         }
     }
 
-    /// Names the file or folder of an error of this server's state.
+    /// Adds the path to an error of the state machine.
     pub(crate) fn state(path: &Path) -> impl FnOnce(etcd_apply::Error) -> Error + '_ {
         move |error| Error::data(path, error.to_string())
     }

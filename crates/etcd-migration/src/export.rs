@@ -1,4 +1,4 @@
-//! Makes an etcd's data directory of this server's: the way back.
+//! Exports this server's data as an etcd data directory.
 
 use std::fs::{self, File};
 use std::io::{BufWriter, Write as _};
@@ -13,33 +13,34 @@ use etcd_wal::WalWriter;
 
 use crate::{DataPaths, Error};
 
-/// A copy of the state, beside it, which is brought to the end of the log.
+/// The directory of a temporary copy of the state, to which the rest of the log is applied.
 const COPY: &str = "export.tmp";
-/// What a storage calls the first state that it has.
-const FIRST_STATE: &str = "00000001";
+/// The directory name of the first generation of a storage.
+const FIRST_GENERATION: &str = "00000001";
 
-/// What was exported.
+/// The result of an export.
 #[derive(Debug, Clone)]
 pub struct Exported {
-    /// Whose data directory was made.
+    /// The member and the cluster that the new data directory belongs to.
     pub identity: Identity,
     /// The last entry of the log, whose effects the data hold.
     pub position: Position,
-    /// Everybody who belongs to the cluster.
+    /// All members of the cluster.
     pub members: Members,
 }
 
-/// Makes the data directory of an etcd 3.7 in `target` from the data of a member that does not run,
-/// which stay as they are. With `member`, a name or an id, it is that of another member of the same
-/// cluster: all are to be made from the data of one, the one whose log reaches furthest.
+/// Creates an etcd 3.7 data directory in `target` from the data of a stopped member, which stay
+/// unchanged. If `member` (a name or an id) is given, the directory is for that member of the same
+/// cluster. Export all members from the data of the one with the most up-to-date log.
 ///
-/// What the log holds counts, also what is not known to be committed, as with `--force-new-cluster`.
+/// All log entries are applied, even those not known to be committed, as with
+/// `--force-new-cluster`.
 ///
 /// # Errors
-/// A running member uses the data, they are damaged, `target` is not empty, or nobody is called
-/// `member`. Nothing is left in `target`.
+/// The data are in use or corrupt, `target` is not empty, or `member` is unknown. No partial output
+/// is left in `target`.
 pub fn export(paths: &DataPaths, target: &Path, member: Option<&str>) -> Result<Exported, Error> {
-    refuse_filled(target)?;
+    ensure_empty(target)?;
     if !paths.state().exists() {
         return Err(Error::data(&paths.state(), "there is no data of this server's"));
     }
@@ -57,7 +58,7 @@ pub fn export(paths: &DataPaths, target: &Path, member: Option<&str>) -> Result<
         let term = HardState::load(&log)?.term.max(applied.position.term);
         let written = write(target, identity, term, &applied, &views);
         if written.is_err() {
-            // What matters is why it failed.
+            // The cleanup is best effort: the original error is reported.
             let _ = fs::remove_dir_all(target);
         }
         written?;
@@ -68,7 +69,7 @@ pub fn export(paths: &DataPaths, target: &Path, member: Option<&str>) -> Result<
     exported
 }
 
-fn refuse_filled(target: &Path) -> Result<(), Error> {
+fn ensure_empty(target: &Path) -> Result<(), Error> {
     match fs::read_dir(target).map(|mut names| names.next().is_some()) {
         Ok(true) => Err(Error::data(target, "it is not empty: name a new folder")),
         Ok(false) => Ok(()),
@@ -77,14 +78,14 @@ fn refuse_filled(target: &Path) -> Result<(), Error> {
     }
 }
 
-/// Copies the state by hard links. What is changed in the copy leaves the original alone.
+/// Copies the state with hard links. Changes to the copy do not affect the original.
 fn copy_state(paths: &DataPaths, copy: &Path) -> Result<Storage, Error> {
     if copy.exists() {
         fs::remove_dir_all(copy).map_err(Error::io(copy))?;
     }
     fs::create_dir(copy).map_err(Error::io(copy))?;
     let storage = Storage::open(&paths.state(), StorageOptions::default())?;
-    storage.checkpoint(&copy.join(FIRST_STATE))?;
+    storage.checkpoint(&copy.join(FIRST_GENERATION))?;
     drop(storage);
     Ok(Storage::open(copy, StorageOptions::default())?)
 }
@@ -121,14 +122,16 @@ fn write(
         raftpb::ConfState { voters: ids(false), learners: ids(true), ..Default::default() };
     let Position { term: applied_term, index } = applied.position;
     let snapshot = walpb::Snapshot { index, term: applied_term, conf_state: Some(conf_state) };
-    // The log comes last: it is what makes a directory one of a member that has run.
+    // The WAL is written last, because it marks the directory as that of an existing member.
     let metadata = walpb::Metadata { node_id: identity.member.0, cluster_id: identity.cluster.0 };
     let mut writer = WalWriter::create(&paths.etcd_wal(), metadata)?;
     writer.snapshot(&snapshot)?;
     writer.hard_state(&raftpb::HardState { term, vote: 0, commit: index })?;
     writer.finish()?;
-    for folder in [&snap, &paths.member(), &paths.data_dir] {
-        File::open(folder).and_then(|folder| folder.sync_all()).map_err(Error::io(folder))?;
+    for directory in [&snap, &paths.member(), &paths.data_dir] {
+        File::open(directory)
+            .and_then(|directory| directory.sync_all())
+            .map_err(Error::io(directory))?;
     }
     Ok(())
 }

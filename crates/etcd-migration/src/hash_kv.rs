@@ -1,4 +1,4 @@
-//! The hash of all changes of keys up to a revision, by which members are compared.
+//! Computes the `HashKV` hash of the key history, by which members are compared.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -12,15 +12,15 @@ use crate::history::{Revision, changes, compact_revision};
 use crate::source::{Source, State};
 
 /// The revision of a store without any change, and its compact revision.
-const NO_CHANGE: i64 = 1;
+const INITIAL_REVISION: i64 = 1;
 const NO_COMPACTION: i64 = -1;
 
-/// The keys of a snapshot or of a member that does not run, with all that was not compacted.
+/// The uncompacted key history of a snapshot or of a stopped member.
 pub struct KeyHistory {
     keys: Keys,
     /// The last revision.
     pub revision: i64,
-    /// Below this one nothing can be read; -1 if there was no compaction.
+    /// The oldest readable revision; -1 if there was no compaction.
     pub compact_revision: i64,
 }
 
@@ -29,16 +29,16 @@ enum Keys {
     State(Box<State>),
 }
 
-/// The keys that exist at a revision, each with its last change up to there. None if nothing was
-/// compacted: then they are of no use.
+/// The keys that exist at a revision, each with the revision of its last change. Empty if there was
+/// no compaction, because the hash does not need them then.
 type LiveKeys = HashMap<Box<[u8]>, Revision>;
 
 impl KeyHistory {
-    /// Opens a snapshot, an etcd's database, or the data directory of a member of either server. If a
-    /// member runs on it, its end is awaited for `lock_timeout`; without one, forever.
+    /// Opens a snapshot, an etcd database, or a data directory of etcd or of this server. Waits up
+    /// to `lock_timeout` for a running member to release its lock, or forever with `None`.
     ///
     /// # Errors
-    /// There is no such data, they are damaged, or a member still runs on them.
+    /// The data are missing, corrupt, or still locked.
     pub fn open(path: &Path, lock_timeout: Option<Duration>) -> Result<KeyHistory, Error> {
         let database = match Source::open(path, lock_timeout)? {
             Source::Etcd(database) => database,
@@ -55,8 +55,8 @@ impl KeyHistory {
         Ok(KeyHistory { keys: Keys::Etcd(database, live), revision, compact_revision })
     }
 
-    /// The CRC-32C over all changes up to `revision` that a compaction at the compact revision leaves.
-    /// The revision must lie between the two of this history.
+    /// Returns the CRC-32C of all changes up to `revision` that survive the last compaction.
+    /// `revision` must be between the compact revision and the last revision.
     ///
     /// # Errors
     /// The data are damaged.
@@ -84,7 +84,7 @@ fn hash(database: &Database, live: &LiveKeys, compacted: i64, revision: i64) -> 
         if main > revision {
             break;
         }
-        // Without any live key etcd hashes all that is there.
+        // If no key is live, etcd hashes all rows.
         let is_replaced = main <= compacted
             && !live.is_empty()
             && live.get(&*change.key) != Some(&change.revision);
@@ -98,9 +98,9 @@ fn hash(database: &Database, live: &LiveKeys, compacted: i64, revision: i64) -> 
     Ok(crc)
 }
 
-/// Also returns the last revision up to there.
+/// Returns the live keys at `revision`, and the revision of the last change up to it.
 fn live_keys(database: &Database, compacted: i64, revision: i64) -> Result<(LiveKeys, i64), Error> {
-    let (mut live, mut last) = (HashMap::new(), NO_CHANGE);
+    let (mut live, mut last) = (HashMap::new(), INITIAL_REVISION);
     for change in changes(database) {
         let change = change?;
         if change.revision.0 > revision {

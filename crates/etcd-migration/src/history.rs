@@ -8,7 +8,7 @@ use prost::Message as _;
 use crate::Error;
 use crate::database::Database;
 
-/// Up to where compactions were asked for, and up to where they have removed what they should.
+/// The keys in `meta` for the revisions of the last scheduled and the last finished compaction.
 pub(crate) const SCHEDULED_COMPACTION: &[u8] = b"scheduledCompactRev";
 const FINISHED_COMPACTION: &[u8] = b"finishedCompactRev";
 
@@ -44,7 +44,7 @@ impl Change {
     }
 }
 
-/// All changes that a database still knows.
+/// Iterates over all changes in a database.
 pub(crate) fn changes(database: &Database) -> impl Iterator<Item = Result<Change, Error>> + '_ {
     database.rows(Table::Key).map(|row| {
         let (key, value) = row?;
@@ -52,8 +52,8 @@ pub(crate) fn changes(database: &Database) -> impl Iterator<Item = Result<Change
     })
 }
 
-/// Below this revision nothing can be read; none if there was no compaction. One that was cut off counts
-/// from when it was asked for.
+/// The oldest readable revision; `None` if there was no compaction. A scheduled compaction counts
+/// even if it was interrupted.
 pub(crate) fn compact_revision(database: &Database) -> Result<Option<i64>, Error> {
     let finished = compaction(database, FINISHED_COMPACTION)?;
     let scheduled = compaction(database, SCHEDULED_COMPACTION)?.filter(|main| *main > 0);
@@ -80,7 +80,7 @@ fn decode_revision(bytes: &[u8]) -> Option<(Revision, bool)> {
     let (main, rest) = revision.split_first_chunk()?;
     let (separator, sub) = rest.split_first()?;
     let is_deletion = mark == [TOMBSTONE];
-    let is_whole = *separator == SEPARATOR && (mark.is_empty() || is_deletion);
+    let is_valid = *separator == SEPARATOR && (mark.is_empty() || is_deletion);
     let revision = (i64::from_be_bytes(*main), i64::from_be_bytes(sub.try_into().ok()?));
-    is_whole.then_some((revision, is_deletion))
+    is_valid.then_some((revision, is_deletion))
 }

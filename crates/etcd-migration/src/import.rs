@@ -1,4 +1,4 @@
-//! Takes the data directory of an etcd over, as the member that it belongs to.
+//! Imports an etcd data directory, keeping the identity of its member.
 
 use std::fs::{self, File};
 use std::ops::Range;
@@ -11,42 +11,43 @@ use etcd_wal::{Log, SnapshotFile, Wal};
 
 use crate::cluster::Cluster;
 use crate::database::Database;
-use crate::entry::{EtcdEntry, V2_GONE};
-use crate::staging::{self, RETIRED, Staging};
+use crate::entry::{EtcdEntry, V2_UNSUPPORTED};
+use crate::staging::{self, BACKUP_SUFFIX, Staging};
 use crate::v2_store::V2Store;
 use crate::{DataPaths, Error, state};
 
 /// Applied entries that are kept for followers that lack them (etcd: 5000, too).
 const CATCH_UP_ENTRIES: u64 = 5000;
-/// From this version on the database says who belongs to the cluster, as "3.7.0".
+/// The first storage version whose database is authoritative for the membership.
 const MEMBERS_IN_DATABASE: (u64, u64) = (3, 7);
 
-/// The data directory of an etcd that does not run.
+/// The data directory of a stopped etcd.
 ///
-/// Its database holds the effects of all entries up to one position. The members, who votes, and the
-/// log from there on are read as an etcd of its version reads them; entries behind that position go
-/// into this server's log unapplied, so that members which stopped at different moments go on by
-/// raft's own rules.
+/// Its database holds the effects of all entries up to the applied position. The membership and the
+/// log are read as the etcd version that wrote them would read them. Later entries go into this
+/// server's log unapplied, so that members which stopped at different positions resume by the
+/// normal rules of Raft.
 #[derive(Debug)]
 pub struct EtcdDirectory {
     paths: DataPaths,
     database: Database,
     wal: Wal,
-    /// Where the log begins.
+    /// The snapshot after which the log is read.
     start: walpb::Snapshot,
     /// The last entry whose effects the database holds.
     applied: Position,
-    /// At that position.
+    /// The cluster at the applied position.
     cluster: Cluster,
-    /// Invariant: no entry behind this position and up to the applied one changes the members.
+    /// The imported log starts after this position. Invariant: no later entry up to the applied one
+    /// changes the membership.
     kept_after: Position,
-    /// Of two processes that start on the same data only one imports them.
+    /// Prevents two processes from importing the same data.
     _lock: Option<File>,
 }
 
 impl EtcdDirectory {
-    /// Finds and reads an etcd's data where a member starts. `None` if there are none, also after an
-    /// import that was interrupted has been finished.
+    /// Reads the etcd data at `paths`. Returns `None` if there are none, or if this call has
+    /// finished an interrupted import.
     ///
     /// # Errors
     /// The data are in use, damaged, or mixed with this server's. Nothing was changed.
@@ -59,7 +60,7 @@ impl EtcdDirectory {
         let path = paths.etcd_snap().join("db");
         let has_log = Wal::exists(&paths.etcd_wal())?;
         if !has_log && !path.exists() {
-            return refuse_proxy(paths).map(|()| None);
+            return reject_proxy(paths).map(|()| None);
         }
         let database = Database::open(&path)?;
         if !has_log && is_empty(&database)? {
@@ -87,8 +88,8 @@ impl EtcdDirectory {
         database: Database,
         wal: Wal,
     ) -> Result<EtcdDirectory, Error> {
-        let Beginning { snapshot: start, store } = Beginning::find(paths, &database, &wal)?;
-        let database = reaching(database, paths, start.index)?;
+        let ReplayStart { snapshot: start, store } = ReplayStart::find(paths, &database, &wal)?;
+        let database = database_covering(database, paths, start.index)?;
         let log = wal.log_after(&start)?;
         let applied = database.consistent_index()?;
         let term = match term_of(&log, &start, applied) {
@@ -97,21 +98,21 @@ impl EtcdDirectory {
             None => database.term()?.unwrap_or(wal.hard_state().term),
         };
         let applied = Position { term, index: applied };
-        let is_stored = store.is_none();
-        let store = store.map_or_else(|| members_of(&database), Ok)?;
+        let uses_database_members = store.is_none();
+        let store = store.map_or_else(|| members_in_database(&database), Ok)?;
         let mut cluster = Cluster { members: store.members, version: store.version, max_learners };
         let replayed = start.index + 1..log.indexes().end.min(applied.index + 1);
         let last = replayed.end.max(1) - 1;
         let mut kept_after = start.index.max(last.saturating_sub(CATCH_UP_ENTRIES));
         for index in replayed {
-            if is_stored && index <= kept_after {
+            if uses_database_members && index <= kept_after {
                 continue;
             }
             let entry = read(&log, index, paths)?;
             if matches!(entry, EtcdEntry::Change(_)) {
                 kept_after = kept_after.max(index);
             }
-            if !is_stored {
+            if !uses_database_members {
                 cluster.apply(&entry).map_err(|reason| unreadable(paths, index, &reason))?;
             }
         }
@@ -123,7 +124,7 @@ impl EtcdDirectory {
         Ok(EtcdDirectory { paths, database, wal, start, applied, cluster, kept_after, _lock: None })
     }
 
-    /// Whose data they are.
+    /// The ids of the member and of its cluster.
     pub fn identity(&self) -> Identity {
         let metadata = self.wal.metadata();
         Identity {
@@ -132,21 +133,21 @@ impl EtcdDirectory {
         }
     }
 
-    /// Who belonged to the cluster when the last entry was applied.
+    /// The members at the last applied entry.
     pub fn members(&self) -> &Members {
         &self.cluster.members
     }
 
-    /// The version that the members had agreed on, as "3.5.0".
+    /// The cluster version, such as "3.5.0".
     pub fn cluster_version(&self) -> Option<&str> {
         self.cluster.version.as_deref()
     }
 
-    /// Makes this server's data of them. The original files stay, renamed.
+    /// Converts the data to this server's format. The original files are renamed and kept.
     ///
     /// # Errors
-    /// The data are damaged, or the disk is full. Nothing was changed, unless the disk refused the very
-    /// last steps: then the next [`EtcdDirectory::find`] finishes them.
+    /// The data are corrupt, or the disk is full. Nothing was changed, unless the final renames
+    /// failed: then the next [`EtcdDirectory::find`] finishes them.
     pub fn import(self) -> Result<(), Error> {
         let (paths, applied) = (self.paths.clone(), self.applied);
         let identity = self.identity();
@@ -164,18 +165,18 @@ impl EtcdDirectory {
         position.membership = self.cluster.membership(self.kept_after);
         state::create(&staging.state(), &self.database, &self.cluster, &position)?;
         let log = etcd_storage::Log::open(&staging.log(), &LogOptions::default())?;
-        self.fill(&log, identity)?;
+        self.import_log(&log, identity)?;
         drop(log);
-        // The database is locked until then: no etcd starts on what goes away.
+        // The database stays locked during the commit, so that no etcd starts on the old files.
         staging.commit()?;
         tracing::info!(
             snap = %paths.etcd_snap().display(), wal = %paths.etcd_wal().display(),
-            "the data of the etcd are imported; its own files are kept with the suffix {RETIRED}: \
-             remove them when you need no way back");
+            "the data of the etcd are imported; its own files are kept with the suffix \
+             {BACKUP_SUFFIX}: remove them when you need no way back");
         Ok(())
     }
 
-    fn fill(&self, log: &etcd_storage::Log, identity: Identity) -> Result<(), Error> {
+    fn import_log(&self, log: &etcd_storage::Log, identity: Identity) -> Result<(), Error> {
         let etcd_log = self.wal.log_after(&self.start)?;
         let mut cluster = self.cluster.clone();
         let mut import = LogImport::begin(log, identity, self.kept_after)?;
@@ -188,34 +189,34 @@ impl EtcdDirectory {
         let raftpb::HardState { mut term, mut vote, commit } = self.wal.hard_state();
         let last = etcd_log.indexes().end - 1;
         let term_at = |index| term_of(&etcd_log, &self.start, index).unwrap_or(self.applied.term);
-        // A term's first entries are written before the term itself, and a member can be killed between
-        // the two. It has answered nobody in that term, and gives no vote in it.
+        // etcd writes the first entries of a term before the hard state, and can be killed in
+        // between. The member has then sent no response in that term, and grants no vote in it.
         let newest_term = term_at(last).max(self.applied.term);
         if newest_term > term {
             (term, vote) = (newest_term, 0);
         }
-        // What was applied was committed, whether the log says so or not.
+        // An applied entry is committed, even if the commit index in the log is lower.
         let commit = commit.min(last).max(self.applied.index);
         let commit = Position { term: term_at(commit), index: commit };
         import.finish(HardState { term, vote: MemberId(vote), commit })?;
         Ok(())
     }
 
-    /// The indexes of the entries that this server's log takes.
+    /// The indexes of the entries to import.
     fn entries(&self, log: &Log<'_>) -> Range<u64> {
         self.kept_after.index + 1..log.indexes().end
     }
 }
 
-/// Where an etcd of the data's version begins to read.
-struct Beginning {
+/// The snapshot from which the etcd version that wrote the data would replay the log.
+struct ReplayStart {
     snapshot: walpb::Snapshot,
-    /// What the snapshot file says of the cluster, where that counts and not the database.
+    /// The v2 store at the snapshot; `None` if the membership comes from the database.
     store: Option<V2Store>,
 }
 
-impl Beginning {
-    fn find(paths: &DataPaths, database: &Database, wal: &Wal) -> Result<Beginning, Error> {
+impl ReplayStart {
+    fn find(paths: &DataPaths, database: &Database, wal: &Wal) -> Result<ReplayStart, Error> {
         let snapshots = wal.snapshots();
         let Some(newest) = snapshots.last() else {
             let reason =
@@ -223,8 +224,8 @@ impl Beginning {
             return Err(Error::data(&paths.etcd_wal(), reason));
         };
         let version = database.storage_version()?;
-        if version.as_deref().and_then(numbers).is_some_and(|v| v >= MEMBERS_IN_DATABASE) {
-            return Ok(Beginning { snapshot: newest.clone(), store: None });
+        if version.as_deref().and_then(major_minor).is_some_and(|v| v >= MEMBERS_IN_DATABASE) {
+            return Ok(ReplayStart { snapshot: newest.clone(), store: None });
         }
         let mut damage = None;
         for path in SnapshotFile::list(&paths.etcd_snap())? {
@@ -239,25 +240,26 @@ impl Beginning {
             let mut known = snapshots.iter();
             let known = known.find(|known| (known.index, known.term) == (file.index, file.term));
             if let Some(snapshot) = known {
-                let store = members_in(&file).map_err(|reason| Error::data(&path, reason))?;
-                return Ok(Beginning { snapshot: snapshot.clone(), store: Some(store) });
+                let store =
+                    members_in_snapshot(&file).map_err(|reason| Error::data(&path, reason))?;
+                return Ok(ReplayStart { snapshot: snapshot.clone(), store: Some(store) });
             }
         }
-        // A log that is there from its first entry on says who the members are.
+        // If the log starts at the first entry, replaying it yields the membership.
         let store = (newest.index == 0).then(V2Store::default);
         if let (None, Some(damage)) = (&store, damage) {
             return Err(damage.into());
         }
-        Ok(Beginning { snapshot: newest.clone(), store })
+        Ok(ReplayStart { snapshot: newest.clone(), store })
     }
 }
 
-/// The members in a snapshot file. Who learns only is said by raft's own configuration in it: some
-/// versions forgot it elsewhere when a member's URLs changed.
-fn members_in(file: &SnapshotFile) -> Result<V2Store, String> {
+/// Reads the members from a snapshot file. The learners are taken from its conf state, because some
+/// etcd versions lost the learner flag in the v2 store when a member's URLs changed.
+fn members_in_snapshot(file: &SnapshotFile) -> Result<V2Store, String> {
     let mut store = V2Store::decode(&file.data)?;
     if let Some(key) = &store.user_key {
-        return Err(format!("{key} is a key of the v2 API, which {V2_GONE}"));
+        return Err(format!("{key} is a key of the v2 API, which {V2_UNSUPPORTED}"));
     }
     let learners = &file.conf_state.learners;
     let members = store.members.iter().cloned().map(|mut member| {
@@ -270,8 +272,7 @@ fn members_in(file: &SnapshotFile) -> Result<V2Store, String> {
     Ok(store)
 }
 
-/// The members in a database.
-fn members_of(database: &Database) -> Result<V2Store, Error> {
+fn members_in_database(database: &Database) -> Result<V2Store, Error> {
     let (mut members, mut removed) = (Vec::new(), Vec::new());
     for row in database.rows(Table::Members) {
         members.push(row?.1);
@@ -286,12 +287,16 @@ fn members_of(database: &Database) -> Result<V2Store, Error> {
     Ok(V2Store { members, version, user_key: None })
 }
 
-/// The database that reaches up to where the log begins: the member's own, or one that a leader sent
-/// and that was not in its place yet.
-fn reaching(mut database: Database, paths: &DataPaths, index: u64) -> Result<Database, Error> {
-    let sent = paths.etcd_snap().join(format!("{index:016x}.snap.db"));
-    if database.consistent_index()? < index && sent.exists() {
-        database = Database::open(&sent)?;
+/// Returns a database that has applied `index`: the member's own, or one that was received from a
+/// leader but not yet installed.
+fn database_covering(
+    mut database: Database,
+    paths: &DataPaths,
+    index: u64,
+) -> Result<Database, Error> {
+    let received = paths.etcd_snap().join(format!("{index:016x}.snap.db"));
+    if database.consistent_index()? < index && received.exists() {
+        database = Database::open(&received)?;
     }
     let applied = database.consistent_index()?;
     if applied >= index {
@@ -317,14 +322,13 @@ fn term_of(log: &Log<'_>, start: &walpb::Snapshot, index: u64) -> Option<u64> {
     if index == start.index { Some(start.term) } else { log.term(index) }
 }
 
-/// The first two numbers of a version.
-fn numbers(version: &str) -> Option<(u64, u64)> {
-    let mut numbers = version.split('.').map(str::parse);
-    Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
+fn major_minor(version: &str) -> Option<(u64, u64)> {
+    let mut major_minor = version.split('.').map(str::parse);
+    Some((major_minor.next()?.ok()?, major_minor.next()?.ok()?))
 }
 
 /// etcd up to 3.5 can be a proxy, which has no data.
-fn refuse_proxy(paths: &DataPaths) -> Result<(), Error> {
+fn reject_proxy(paths: &DataPaths) -> Result<(), Error> {
     let proxy = paths.data_dir.join("proxy");
     if fs::exists(&proxy).map_err(Error::io(&proxy))? {
         let reason = "it is of a proxy of etcd's v2 API, which ended with etcd 3.5: give another \
@@ -334,7 +338,7 @@ fn refuse_proxy(paths: &DataPaths) -> Result<(), Error> {
     Ok(())
 }
 
-/// Whether an etcd was killed at its birth, before it had a log.
+/// Whether the database was never used, as when etcd is killed before it creates its WAL.
 fn is_empty(database: &Database) -> Result<bool, Error> {
     Ok(database.consistent_index()? == 0 && database.rows(Table::Key).next().is_none())
 }

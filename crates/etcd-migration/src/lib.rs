@@ -1,11 +1,11 @@
 //! Converts data directories of etcd into this server's, and back.
 //!
-//! - [`EtcdDirectory`] is an etcd's data where this server starts: it imports them.
-//! - [`export`] makes an etcd's data directory of this server's.
-//! - [`SnapshotStatus`], [`KeyHistory`], [`Restoration`], [`Defragmentation`] and [`VersionedStorage`]
-//!   do what the commands of `etcdutl` do.
-//! - [`Founding`] founds a cluster with the data of another one.
-//! - [`DataPaths`] says where the data of a member are.
+//! - [`EtcdDirectory`] imports an etcd data directory when this server starts on it.
+//! - [`export`] writes this server's data as an etcd data directory.
+//! - [`SnapshotStatus`], [`KeyHistory`], [`SnapshotRestore`], [`Defragmentation`] and
+//!   [`VersionedStorage`] implement the commands of `etcdutl`.
+//! - [`Bootstrap`] creates a cluster from the data of another one.
+//! - [`DataPaths`] has the paths of a member's data.
 //!
 //! Never in this crate: a running member, the network.
 
@@ -20,7 +20,7 @@ mod cluster;
 mod state;
 mod import;
 mod export;
-mod founding;
+mod bootstrap;
 
 mod history;
 mod rewrite;
@@ -34,19 +34,19 @@ mod snapshot_digest;
 mod v2_members;
 mod restore;
 
+pub use bootstrap::{Bootstrap, LocalMember};
 pub use defrag::{DatabaseSize, Defragmentation};
 pub use error::Error;
 pub use export::{Exported, export};
-pub use founding::{Founder, Founding};
 pub use hash_kv::KeyHistory;
 pub use import::EtcdDirectory;
 pub use paths::DataPaths;
-pub use restore::{BumpedRevision, NewMember, Restoration};
+pub use restore::{BumpedRevision, NewMember, SnapshotRestore};
 pub use snapshot_digest::SnapshotDigest;
 pub use status::SnapshotStatus;
 pub use storage_version::{VersionedStorage, storage_versions_between};
 
-/// The README's example, kept true.
+/// Runs the README's example as a doctest.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

@@ -1,15 +1,15 @@
-//! Passwords that etcd 3.4 left in its log.
+//! Hashes the plaintext passwords in the log of etcd 3.4.
 
 use bcrypt::Version;
 use sha2::{Digest, Sha256};
 
 /// etcd's default.
 const COST: u32 = 10;
-/// Bytes that bcrypt looks at.
+/// bcrypt ignores the rest of a longer password.
 const MAX_BYTES: usize = 72;
 
-/// bcrypt's text of a password. The salt comes from the entry that holds the password, so that all
-/// members that convert the entry store the same.
+/// Returns the bcrypt hash of a password. The salt is derived from the log entry, so that all
+/// members that convert the entry store the same hash.
 pub(crate) fn hash(password: &str, user: &str, index: u64) -> Result<String, String> {
     let digest = Sha256::new().chain_update(index.to_be_bytes()).chain_update(user);
     let digest = digest.chain_update([0]).chain_update(password).finalize();

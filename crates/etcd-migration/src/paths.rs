@@ -1,18 +1,18 @@
-//! Where a member keeps its data: this server's, and etcd's.
+//! The paths of a member's data, in this server's layout and in etcd's.
 
 use std::path::{Path, PathBuf};
 
-/// The folders of one member, as `--data-dir` and `--wal-dir` name them.
+/// The directories of one member, as `--data-dir` and `--wal-dir` name them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DataPaths {
     /// `--data-dir`.
     pub data_dir: PathBuf,
-    /// `--wal-dir`: the log elsewhere than in the data directory.
+    /// `--wal-dir`, if the log is outside the data directory.
     pub wal_dir: Option<PathBuf>,
 }
 
 impl DataPaths {
-    /// The folder that holds everything, except a log elsewhere.
+    /// The `member` directory, which holds everything except a log in `--wal-dir`.
     pub fn member(&self) -> PathBuf {
         self.data_dir.join("member")
     }
@@ -38,7 +38,6 @@ impl DataPaths {
     }
 }
 
-/// A path with more behind its name.
 pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut path = path.as_os_str().to_owned();
     path.push(suffix);

@@ -1,4 +1,4 @@
-//! Puts a database in the place of the one that it is made from.
+//! Replaces a database file atomically with its rewritten copy.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -8,50 +8,52 @@ use std::path::Path;
 use crate::Error;
 use crate::rewrite::Rewrite;
 
-/// Follows the name of a database that is not whole, and comes before a number.
+/// A temporary file is named after the database, followed by this text and the process id.
 const UNFINISHED: &str = ".tmp.";
-/// Bytes in which both meta pages are, whatever the size of a page.
+/// This length covers both meta pages at any page size.
 const META_BYTES: usize = 2 * (64 << 10);
 
-/// Writes a database beside its source and gives it the source's name, owner and mode. A crash leaves
-/// one of the two there.
+/// Writes the new database next to its source, and gives it the source's name, owner and mode.
+/// After a crash, the path holds either the old or the new database.
 ///
 /// # Errors
-/// The disk refuses something. The source is still there then.
+/// An I/O error occurs. The source then remains.
 pub(crate) fn replace(rewrite: Rewrite) -> Result<(), Error> {
     let path = rewrite.source().path();
-    let folder = path.parent().unwrap_or(Path::new("."));
+    let directory = path.parent().unwrap_or(Path::new("."));
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let unfinished_name = format!("{name}{UNFINISHED}");
-    // The source is locked, so whoever left these is gone.
-    remove_all(folder, &unfinished_name).map_err(Error::io(folder))?;
+    // This process holds the lock, so the processes that left these files have exited.
+    remove_all(directory, &unfinished_name).map_err(Error::io(directory))?;
     // etcd removes files of this name, should one be left over.
-    let unfinished = folder.join(format!("{unfinished_name}{}", std::process::id()));
+    let unfinished = directory.join(format!("{unfinished_name}{}", std::process::id()));
     let old = OpenOptions::new().write(true).open(path).map_err(Error::io(path))?;
     let replaced = create_like(&old, &unfinished)
         .map_err(Error::io(&unfinished))
         .and_then(|file| rewrite.write(&unfinished, file))
         .and_then(|()| fs::rename(&unfinished, path).map_err(Error::io(&unfinished)));
     if replaced.is_err() {
-        // What matters is why it failed.
+        // The cleanup is best effort: the original error is reported.
         let _ = fs::remove_file(&unfinished);
         return replaced;
     }
-    File::open(folder).and_then(|folder| folder.sync_all()).map_err(Error::io(folder))?;
+    File::open(directory)
+        .and_then(|directory| directory.sync_all())
+        .map_err(Error::io(directory))?;
     invalidate(&old).map_err(Error::io(path))
 }
 
-fn remove_all(folder: &Path, beginning: &str) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
+fn remove_all(directory: &Path, prefix: &str) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
         let entry = entry?;
-        if entry.file_name().to_string_lossy().starts_with(beginning) {
+        if entry.file_name().to_string_lossy().starts_with(prefix) {
             fs::remove_file(entry.path())?;
         }
     }
     Ok(())
 }
 
-/// Whoever runs the member may be another than who runs this.
+/// Creates a file with the owner and mode of `model`, since the member may run as another user.
 fn create_like(model: &File, path: &Path) -> io::Result<File> {
     let model = model.metadata()?;
     let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
@@ -63,8 +65,8 @@ fn create_like(model: &File, path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// An etcd that was started meanwhile waits for the lock of the file that it has opened. Once it had it, it
-/// would go on in a file that no name leads to. Now it finds no database there and says so.
+/// Zeroes the meta pages of the old file if it is unlinked. An etcd that started in the meantime
+/// has this file open and waits for its lock. It must fail instead of writing to an unlinked file.
 fn invalidate(old: &File) -> io::Result<()> {
     if old.metadata()?.nlink() > 0 {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Makes the data directory of a member of a new cluster from a snapshot, as etcd does it.
+//! Restores a snapshot to the data directory of a member of a new cluster, as etcd does.
 //!
 //! Keys, leases and users are the snapshot's. The members are new, and so is their log.
 
@@ -17,56 +17,56 @@ use prost::Message as _;
 
 use crate::database::{CONSISTENT_INDEX, Database, Lock, TERM};
 use crate::history::{SCHEDULED_COMPACTION, changes, compact_revision, encode_revision};
-use crate::rewrite::{Changes, Rewrite};
+use crate::rewrite::{Edits, Rewrite};
 use crate::{DataPaths, Error, v2_members};
 
 /// The term of a new cluster's first entries.
 const FIRST_TERM: u64 = 1;
-/// The folder in a data directory that becomes `member` once it is whole.
+/// The name of the `member` directory until it is complete.
 const UNFINISHED: &str = "member.tmp";
 
-/// Whose data a snapshot shall become.
+/// The member for which a snapshot is restored.
 #[derive(Debug, Clone)]
 pub struct NewMember {
     /// The member's id.
     pub id: MemberId,
     /// The id of its cluster.
     pub cluster: ClusterId,
-    /// Everybody in the cluster. All of them vote.
+    /// All members of the cluster. They are all voters.
     pub members: Members,
 }
 
 /// A snapshot that was opened to be restored.
 #[derive(Debug)]
-pub struct Restoration {
+pub struct SnapshotRestore {
     database: Database,
-    changes: Changes,
+    edits: Edits,
 }
 
-/// How the last revision of a snapshot is raised.
+/// The result of bumping the revision of a snapshot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BumpedRevision {
     /// The last revision of the snapshot.
     pub from: i64,
-    /// That of the restored data. All before it counts as compacted.
+    /// The revision of the restored data. All earlier revisions count as compacted.
     pub to: i64,
 }
 
-impl Restoration {
-    /// Opens a snapshot. A digest behind it is not looked at. If it is the database of a running member,
-    /// which changes while it is read, the member's end is awaited for `lock_timeout`; without one,
-    /// forever.
+impl SnapshotRestore {
+    /// Opens a snapshot without checking its digest. The file may also be the database of a member,
+    /// which must not change while it is read. Waits up to `lock_timeout` for a running member to
+    /// release its lock, or forever with `None`.
     ///
     /// # Errors
-    /// It cannot be read, is no snapshot, or a member still runs on it.
-    pub fn open(snapshot: &Path, lock_timeout: Option<Duration>) -> Result<Restoration, Error> {
-        let database = Database::open_within(snapshot, Lock::Shared, lock_timeout)?;
-        Ok(Restoration { database, changes: Changes::default() })
+    /// The file is unreadable, not a snapshot, or still locked.
+    pub fn open(snapshot: &Path, lock_timeout: Option<Duration>) -> Result<SnapshotRestore, Error> {
+        let database = Database::open_with_timeout(snapshot, Lock::Shared, lock_timeout)?;
+        Ok(SnapshotRestore { database, edits: Edits::default() })
     }
 
-    /// Whether data can be written to a directory: it is missing, or holds at most what an interrupted
-    /// restore left.
-    pub fn has_room_in(data_dir: &Path) -> bool {
+    /// Whether data can be written to a directory: it is missing, or holds at most what an
+    /// interrupted restore left.
+    pub fn can_write_to(data_dir: &Path) -> bool {
         match fs::read_dir(data_dir) {
             Ok(mut entries) => {
                 entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == UNFINISHED))
@@ -75,11 +75,11 @@ impl Restoration {
         }
     }
 
-    /// Raises the last revision, so that clients that have seen later ones than the snapshot's never
-    /// see one twice.
+    /// Raises the last revision, so that clients that have seen later ones than the snapshot's
+    /// never see one twice.
     ///
     /// # Errors
-    /// The snapshot is damaged, or there are not so many revisions.
+    /// The snapshot is corrupt, or the revision would overflow.
     pub fn bump_revision(&mut self, amount: u64) -> Result<BumpedRevision, Error> {
         let last = changes(&self.database).last().transpose()?;
         let last = last.map_or(0, |change| change.revision.0);
@@ -89,56 +89,57 @@ impl Restoration {
             let reason = format!("its revision {from} cannot be raised by {amount}");
             Error::data(self.database.path(), reason)
         })?;
-        self.changes.put(Table::Key, &encode_revision(to), Vec::new());
-        self.changes.put(Table::Meta, SCHEDULED_COMPACTION, encode_revision(to));
+        self.edits.put(Table::Key, &encode_revision(to), Vec::new());
+        self.edits.put(Table::Meta, SCHEDULED_COMPACTION, encode_revision(to));
         Ok(BumpedRevision { from, to })
     }
 
-    /// Writes the data of `member`. They appear in their place when they are whole.
+    /// Writes the data of `member`. The `member` directory appears only when it is complete.
     ///
     /// # Errors
-    /// The snapshot is damaged, or the disk refuses something. Nothing is left then.
+    /// The snapshot is corrupt, or an I/O error occurs. Partial output is removed.
     pub fn write(mut self, paths: &DataPaths, member: &NewMember) -> Result<(), Error> {
-        let Restoration { changes, .. } = &mut self;
-        changes.clear(Table::Members);
-        changes.clear(Table::MembersRemoved);
+        let SnapshotRestore { edits, .. } = &mut self;
+        edits.clear(Table::Members);
+        edits.clear(Table::MembersRemoved);
         for member in member.members.iter() {
-            changes.put(Table::Members, &member.key(), member.encode());
+            edits.put(Table::Members, &member.key(), member.encode());
         }
         let index = member.members.len() as u64;
-        changes.put(Table::Meta, CONSISTENT_INDEX, index.to_be_bytes().to_vec());
-        changes.put(Table::Meta, TERM, FIRST_TERM.to_be_bytes().to_vec());
-        // A damaged snapshot is found out here, before there is anything to remove again.
-        let rewrite = Rewrite::measure(self.database, self.changes)?;
+        edits.put(Table::Meta, CONSISTENT_INDEX, index.to_be_bytes().to_vec());
+        edits.put(Table::Meta, TERM, FIRST_TERM.to_be_bytes().to_vec());
+        // This detects a corrupt snapshot before any file is created.
+        let rewrite = Rewrite::measure(self.database, self.edits)?;
 
-        let mut folders = Folders::default();
-        folders.create(&paths.data_dir)?;
-        let _claim = claim(&paths.data_dir)?;
-        let folder = paths.data_dir.join(UNFINISHED);
-        let snap = folder.join("snap");
-        folders.create(&snap)?;
+        let mut directories = CreatedDirectories::default();
+        directories.create(&paths.data_dir)?;
+        let _lock = lock(&paths.data_dir)?;
+        let directory = paths.data_dir.join(UNFINISHED);
+        let snap = directory.join("snap");
+        directories.create(&snap)?;
         let database = snap.join("db");
         let mut options = OpenOptions::new();
         let file = options.write(true).create_new(true).mode(0o600).open(&database);
         rewrite.write(&database, file.map_err(Error::io(&database))?)?;
-        // With a log and no database an etcd does not start; the other way round it would begin anew.
+        // etcd does not start with a WAL but no database. With a database but no WAL it would
+        // bootstrap again.
         let wal = match &paths.wal_dir {
-            // Without a slash at the end: a folder of a similar name is made beside it.
+            // Strip a trailing slash: the writer derives the name of a sibling directory from it.
             Some(wal_dir) => wal_dir.components().collect(),
-            None => folder.join("wal"),
+            None => directory.join("wal"),
         };
-        folders.create(parent(&wal))?;
+        directories.create(parent(&wal))?;
         write_log(&wal, &snap, member)?;
-        folders.created.push(wal);
+        directories.created.push(wal);
         sync(&snap)?;
-        sync(&folder)?;
-        fs::rename(&folder, paths.member()).map_err(Error::io(&folder))?;
-        folders.created.clear();
+        sync(&directory)?;
+        fs::rename(&directory, paths.member()).map_err(Error::io(&directory))?;
+        directories.created.clear();
         sync(&paths.data_dir)
     }
 }
 
-/// Writes the log of a cluster that has done nothing yet but to take its members in.
+/// Writes the WAL and the snapshot file of a new cluster. Its only entries add the members.
 fn write_log(wal: &Path, snap: &Path, member: &NewMember) -> Result<(), Error> {
     let NewMember { id, cluster, members } = member;
     let mut writer = WalWriter::create(wal, Metadata { node_id: id.0, cluster_id: cluster.0 })?;
@@ -173,54 +174,54 @@ fn write_log(wal: &Path, snap: &Path, member: &NewMember) -> Result<(), Error> {
     Ok(writer.finish()?)
 }
 
-/// Keeps others from restoring to a directory, and removes what an interrupted restore left there.
-fn claim(data_dir: &Path) -> Result<File, Error> {
-    let claim = File::open(data_dir).map_err(Error::io(data_dir))?;
-    // Without locks, as on some file systems, nothing tells that somebody is at it.
-    if let Err(TryLockError::WouldBlock) = claim.try_lock() {
+/// Locks a directory against concurrent restores, and removes what an interrupted restore left.
+fn lock(data_dir: &Path) -> Result<File, Error> {
+    let lock = File::open(data_dir).map_err(Error::io(data_dir))?;
+    // On a file system without locks, a concurrent restore cannot be detected.
+    if let Err(TryLockError::WouldBlock) = lock.try_lock() {
         return Err(Error::data(data_dir, "another process restores to it"));
     }
     let unfinished = data_dir.join(UNFINISHED);
     match fs::remove_dir_all(&unfinished) {
         Err(error) if error.kind() != ErrorKind::NotFound => Err(Error::io(&unfinished)(error)),
-        _ => Ok(claim),
+        _ => Ok(lock),
     }
 }
 
-/// The folders that were made, in this order. They are removed when it is dropped.
+/// A guard that removes the created directories in reverse order when it is dropped.
 #[derive(Debug, Default)]
-struct Folders {
+struct CreatedDirectories {
     created: Vec<PathBuf>,
 }
 
-impl Folders {
-    /// Makes a folder, and those above it that are missing.
-    fn create(&mut self, folder: &Path) -> Result<(), Error> {
+impl CreatedDirectories {
+    /// Creates a directory and its missing parents.
+    fn create(&mut self, directory: &Path) -> Result<(), Error> {
         let missing =
-            folder.ancestors().take_while(|it| !it.as_os_str().is_empty() && !it.exists());
-        for folder in missing.collect::<Vec<_>>().into_iter().rev() {
-            DirBuilder::new().mode(0o700).create(folder).map_err(Error::io(folder))?;
-            self.created.push(folder.to_owned());
-            sync(parent(folder))?;
+            directory.ancestors().take_while(|it| !it.as_os_str().is_empty() && !it.exists());
+        for directory in missing.collect::<Vec<_>>().into_iter().rev() {
+            DirBuilder::new().mode(0o700).create(directory).map_err(Error::io(directory))?;
+            self.created.push(directory.to_owned());
+            sync(parent(directory))?;
         }
         Ok(())
     }
 }
 
-impl Drop for Folders {
+impl Drop for CreatedDirectories {
     fn drop(&mut self) {
-        for folder in self.created.iter().rev() {
-            // What matters is why it failed.
-            let _ = fs::remove_dir_all(folder);
+        for directory in self.created.iter().rev() {
+            // The cleanup is best effort: the original error is reported.
+            let _ = fs::remove_dir_all(directory);
         }
     }
 }
 
-/// The folder that a path is in.
+/// The parent directory; `.` for a bare name.
 fn parent(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-fn sync(folder: &Path) -> Result<(), Error> {
-    File::open(folder).and_then(|folder| folder.sync_all()).map_err(Error::io(folder))
+fn sync(directory: &Path) -> Result<(), Error> {
+    File::open(directory).and_then(|directory| directory.sync_all()).map_err(Error::io(directory))
 }

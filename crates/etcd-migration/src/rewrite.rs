@@ -1,7 +1,7 @@
-//! Makes a database anew from another one, with changes.
+//! Copies a database to a new file, with edits.
 //!
-//! A bbolt file is written front to back, so the whole source is gone through twice: to measure the
-//! new file, and to write it.
+//! A bbolt file is written sequentially, so the source is read twice: once to measure the new file,
+//! and once to write it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -15,44 +15,43 @@ use etcd_storage::Table;
 use crate::Error;
 use crate::database::Database;
 
-/// Bytes that are written to a file at once.
 const WRITE_BUFFER_BYTES: usize = 1 << 20;
 
-/// What a new database has otherwise than its source.
+/// The differences between the new database and its source.
 #[derive(Debug, Default)]
-pub(crate) struct Changes {
-    buckets: BTreeMap<Bytes, BucketChanges>,
+pub(crate) struct Edits {
+    buckets: BTreeMap<Bytes, BucketEdits>,
 }
 
 #[derive(Debug, Default)]
-struct BucketChanges {
+struct BucketEdits {
     is_cleared: bool,
-    /// The new values by key; without one, the key is left out.
+    /// The new values by key. `None` deletes the key.
     pairs: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
 }
 
-/// A database that was measured and can be written. Its source stays locked for as long as this is there.
+/// A measured copy that is ready to be written. The source stays locked until this is dropped.
 #[derive(Debug)]
 pub(crate) struct Rewrite {
     source: Database,
-    changes: Changes,
+    edits: Edits,
     layout: Layout,
 }
 
-/// Tells what the source has done wrong from what the new file has.
-enum Fault {
+/// Distinguishes errors of reading the source from errors of writing the new file.
+enum CopyError {
     Source(Error),
     Target(etcd_bolt::Error),
 }
 
-impl From<etcd_bolt::Error> for Fault {
-    fn from(error: etcd_bolt::Error) -> Fault {
-        Fault::Target(error)
+impl From<etcd_bolt::Error> for CopyError {
+    fn from(error: etcd_bolt::Error) -> CopyError {
+        CopyError::Target(error)
     }
 }
 
-impl Changes {
-    /// Leaves out everything that a table of the source holds.
+impl Edits {
+    /// Drops all rows that the source has in a table.
     pub(crate) fn clear(&mut self, table: Table) {
         self.bucket(table).is_cleared = true;
     }
@@ -65,7 +64,7 @@ impl Changes {
         self.bucket(table).pairs.insert(key.to_vec(), None);
     }
 
-    fn bucket(&mut self, table: Table) -> &mut BucketChanges {
+    fn bucket(&mut self, table: Table) -> &mut BucketEdits {
         self.buckets.entry(Bytes::from_static(table.name().as_bytes())).or_default()
     }
 }
@@ -75,10 +74,10 @@ impl Rewrite {
     ///
     /// # Errors
     /// The source is damaged.
-    pub(crate) fn measure(source: Database, changes: Changes) -> Result<Rewrite, Error> {
-        let layout = Layout::measure(|writer| fill(&source, &changes, writer));
-        let layout = layout.map_err(|fault| fault.name(source.path()))?;
-        Ok(Rewrite { source, changes, layout })
+    pub(crate) fn measure(source: Database, edits: Edits) -> Result<Rewrite, Error> {
+        let layout = Layout::measure(|writer| fill(&source, &edits, writer));
+        let layout = layout.map_err(|error| error.with_path(source.path()))?;
+        Ok(Rewrite { source, edits, layout })
     }
 
     pub(crate) fn source(&self) -> &Database {
@@ -93,33 +92,33 @@ impl Rewrite {
     /// Writes the new file, which is open and empty, and syncs it.
     ///
     /// # Errors
-    /// The source can no longer be read, or the disk refuses the new file.
+    /// The source cannot be read, or the new file cannot be written.
     pub(crate) fn write(&self, path: &Path, file: File) -> Result<(), Error> {
         let mut sink = BufWriter::with_capacity(WRITE_BUFFER_BYTES, file);
         let written =
-            self.layout.write(&mut sink, |writer| fill(&self.source, &self.changes, writer));
-        written.map_err(|fault| fault.name(path))?;
+            self.layout.write(&mut sink, |writer| fill(&self.source, &self.edits, writer));
+        written.map_err(|error| error.with_path(path))?;
         sink.flush().and_then(|()| sink.get_ref().sync_all()).map_err(Error::io(path))
     }
 }
 
-impl Fault {
-    fn name(self, target: &Path) -> Error {
+impl CopyError {
+    fn with_path(self, target: &Path) -> Error {
         match self {
-            Fault::Source(error) => error,
-            Fault::Target(error) => Error::bolt(target)(error),
+            CopyError::Source(error) => error,
+            CopyError::Target(error) => Error::bolt(target)(error),
         }
     }
 }
 
-fn fill(source: &Database, changes: &Changes, writer: &mut BoltWriter<'_>) -> Result<(), Fault> {
-    let unchanged = BucketChanges::default();
-    let names: BTreeSet<&Bytes> = source.buckets().keys().chain(changes.buckets.keys()).collect();
+fn fill(source: &Database, edits: &Edits, writer: &mut BoltWriter<'_>) -> Result<(), CopyError> {
+    let unchanged = BucketEdits::default();
+    let names: BTreeSet<&Bytes> = source.buckets().keys().chain(edits.buckets.keys()).collect();
     for name in names {
         writer.bucket(name)?;
-        let changes = changes.buckets.get(name).unwrap_or(&unchanged);
-        let bucket = source.buckets().get(name).filter(|_| !changes.is_cleared);
-        fill_bucket(source, bucket, changes, writer)?;
+        let edits = edits.buckets.get(name).unwrap_or(&unchanged);
+        let bucket = source.buckets().get(name).filter(|_| !edits.is_cleared);
+        fill_bucket(source, bucket, edits, writer)?;
     }
     Ok(())
 }
@@ -128,12 +127,12 @@ fn fill(source: &Database, changes: &Changes, writer: &mut BoltWriter<'_>) -> Re
 fn fill_bucket(
     source: &Database,
     bucket: Option<&Bucket>,
-    changes: &BucketChanges,
+    edits: &BucketEdits,
     writer: &mut BoltWriter<'_>,
-) -> Result<(), Fault> {
-    let mut changed = changes.pairs.iter().peekable();
+) -> Result<(), CopyError> {
+    let mut changed = edits.pairs.iter().peekable();
     for pair in bucket.into_iter().flat_map(|bucket| source.pairs(bucket)) {
-        let (key, value) = pair.map_err(Fault::Source)?;
+        let (key, value) = pair.map_err(CopyError::Source)?;
         while let Some((before, value)) = changed.next_if(|(changed, _)| ***changed < *key) {
             put(writer, before, value.as_ref())?;
         }

@@ -1,4 +1,4 @@
-//! The digest that etcd puts behind a snapshot that a client has asked for.
+//! Checks the SHA-256 digest that etcd appends to a snapshot for a client.
 
 use std::fs::File;
 use std::io::{self, Read, Seek as _, SeekFrom};
@@ -12,27 +12,26 @@ use crate::Error;
 const DIGEST_BYTES: usize = 32;
 /// The size of a database is a multiple of this.
 const SECTOR_BYTES: u64 = 512;
-/// Bytes that are read at once.
 const READ_BUFFER_BYTES: usize = 1 << 20;
 
-/// Whether a snapshot is what it was when it was made.
+/// The result of checking the digest of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SnapshotDigest {
-    /// It is.
-    Right,
-    /// It is damaged or cut off.
-    Wrong {
+    /// The digest matches.
+    Valid,
+    /// The snapshot is corrupt or truncated.
+    Mismatch {
         /// The SHA-256 that the file ends with.
         expected: [u8; DIGEST_BYTES],
-        /// That of what stands before it.
+        /// The SHA-256 of the contents.
         found: [u8; DIGEST_BYTES],
     },
-    /// Nobody knows: the file was copied from a data directory, or is cut off.
+    /// The file has no digest: it was copied from a data directory, or is truncated.
     Missing,
 }
 
 impl SnapshotDigest {
-    /// Reads a whole snapshot and compares.
+    /// Hashes a snapshot, and compares the result with its digest.
     ///
     /// # Errors
     /// The file cannot be read.
@@ -63,8 +62,8 @@ fn check(path: &Path) -> io::Result<SnapshotDigest> {
     file.seek(SeekFrom::Start(size - DIGEST_BYTES as u64))?;
     file.read_exact(&mut expected)?;
     Ok(if found == expected {
-        SnapshotDigest::Right
+        SnapshotDigest::Valid
     } else {
-        SnapshotDigest::Wrong { expected, found }
+        SnapshotDigest::Mismatch { expected, found }
     })
 }

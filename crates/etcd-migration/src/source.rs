@@ -1,4 +1,4 @@
-//! What the commands of `etcdutl` read: a file of etcd's, or the data of a member of either server.
+//! Opens the input of an `etcdutl` command: a database file, or a data directory of either server.
 
 use std::fs;
 use std::io::{BufWriter, Write as _};
@@ -9,40 +9,40 @@ use std::time::Duration;
 use etcd_apply::{Applier, Views};
 use etcd_storage::{Storage, StorageOptions};
 
-use crate::database::{Database, Lock, await_lock};
+use crate::database::{Database, Lock, wait_for_lock};
 use crate::{DataPaths, Error};
 
-/// Where keys, and all else that an etcd keeps, are read from.
+/// An etcd database, or this server's state.
 pub(crate) enum Source {
     Etcd(Database),
     State(State),
 }
 
-/// This server's state as it was when its member stopped: what only its log holds is not in it.
+/// The state of a stopped member of this server. It lacks changes that are only in the log.
 pub(crate) struct State {
     pub(crate) views: Views,
     pub(crate) storage: Storage,
     // Dropped last, when the files are closed.
-    owner: FileOwner,
+    owner: OwnerGuard,
 }
 
-/// Gives the files in a folder the folder's owner when it is dropped.
+/// A guard that gives all files in a directory the directory's owner when it is dropped.
 ///
-/// Whoever opens a state makes files in it, and may be another than who runs the member: without this
-/// the member could not open what root has looked at.
-struct FileOwner {
-    folder: PathBuf,
+/// Opening a state creates files in it. Without this guard, a member that runs as another user
+/// could not open its state after root has inspected it.
+struct OwnerGuard {
+    directory: PathBuf,
 }
 
 impl Source {
-    /// Opens a snapshot, an etcd's database, or the data directory of a member that does not run.
+    /// Opens a snapshot, an etcd database, or the data directory of a stopped member.
     ///
     /// # Errors
-    /// The path is none of these, it is damaged, or a member runs on it after `lock_timeout`.
+    /// The path is none of these, is corrupt, or is still locked after `lock_timeout`.
     pub(crate) fn open(path: &Path, lock_timeout: Option<Duration>) -> Result<Source, Error> {
         let metadata = fs::metadata(path).map_err(Error::io(path))?;
         if !metadata.is_dir() {
-            return Database::open_within(path, Lock::Shared, lock_timeout).map(Source::Etcd);
+            return Database::open_with_timeout(path, Lock::Shared, lock_timeout).map(Source::Etcd);
         }
         let paths = DataPaths { data_dir: path.to_owned(), wal_dir: None };
         if paths.state().is_dir() {
@@ -53,13 +53,13 @@ impl Source {
             let reason = "it is neither a snapshot nor the data directory of a member";
             return Err(Error::data(path, reason));
         }
-        Database::open_within(&database, Lock::Shared, lock_timeout).map(Source::Etcd)
+        Database::open_with_timeout(&database, Lock::Shared, lock_timeout).map(Source::Etcd)
     }
 
-    /// All of it as an etcd keeps it.
+    /// Returns the data as an etcd database. This server's state is converted.
     ///
     /// # Errors
-    /// The state cannot be read, or there is no room for a copy of it beside it.
+    /// The state cannot be read, or its disk has no space for a copy.
     pub(crate) fn into_database(self) -> Result<Database, Error> {
         match self {
             Source::Etcd(database) => Ok(database),
@@ -72,23 +72,22 @@ impl State {
     /// Opens this server's state as soon as no running member uses it.
     pub(crate) fn open(paths: &DataPaths, lock_timeout: Option<Duration>) -> Result<State, Error> {
         let path = paths.state();
-        let storage = await_lock(&path, lock_timeout, || {
+        let storage = wait_for_lock(&path, lock_timeout, || {
             match Storage::open(&path, StorageOptions::default()) {
                 Err(etcd_storage::Error::InUse { .. }) => Ok(None),
                 opened => Ok(Some(opened?)),
             }
         })?;
-        let owner = FileOwner { folder: path };
-        let (_, views) = Applier::open(storage.clone()).map_err(Error::state(&owner.folder))?;
+        let owner = OwnerGuard { directory: path };
+        let (_, views) = Applier::open(storage.clone()).map_err(Error::state(&owner.directory))?;
         Ok(State { views, storage, owner })
     }
 
-    /// The folder that it is in.
     pub(crate) fn path(&self) -> &Path {
-        &self.owner.folder
+        &self.owner.directory
     }
 
-    /// Writes it to a file without a name, on the disk that has room for the state itself.
+    /// Writes the state to an anonymous temporary file on the same disk.
     fn to_database(&self) -> Result<Database, Error> {
         let path = self.path();
         let file = tempfile::tempfile_in(path).map_err(Error::io(path))?;
@@ -102,24 +101,24 @@ impl State {
     }
 }
 
-impl Drop for FileOwner {
+impl Drop for OwnerGuard {
     fn drop(&mut self) {
-        if let Ok(folder) = fs::metadata(&self.folder) {
-            // Only root can, and only root has to.
-            let _ = give(&self.folder, (folder.uid(), folder.gid()));
+        if let Ok(directory) = fs::metadata(&self.directory) {
+            // Only root can change the owner, and only root needs to.
+            let _ = chown_all(&self.directory, (directory.uid(), directory.gid()));
         }
     }
 }
 
-fn give(folder: &Path, owner: (u32, u32)) -> std::io::Result<()> {
-    for entry in fs::read_dir(folder)? {
+fn chown_all(directory: &Path, owner: (u32, u32)) -> std::io::Result<()> {
+    for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let metadata = entry.metadata()?;
         if (metadata.uid(), metadata.gid()) != owner {
             lchown(entry.path(), Some(owner.0), Some(owner.1))?;
         }
         if metadata.is_dir() {
-            give(&entry.path(), owner)?;
+            chown_all(&entry.path(), owner)?;
         }
     }
     Ok(())

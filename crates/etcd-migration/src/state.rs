@@ -14,13 +14,11 @@ use crate::Error;
 use crate::cluster::Cluster;
 use crate::database::Database;
 
-/// Bytes that are written together.
 const BATCH_BYTES: usize = 4 << 20;
-/// How often the log says how far it is.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 /// Batches that wait to be written.
 const QUEUED_BATCHES: usize = 2;
-/// The tables that are the same in both.
+/// The tables that have the same format in etcd and in this server.
 const COPIED: [Table; 8] = [
     Table::Key,
     Table::Lease,
@@ -31,20 +29,20 @@ const COPIED: [Table; 8] = [
     Table::Meta,
     Table::Cluster,
 ];
-/// What of the table `meta` speaks of keys. The rest is raft's, which this server keeps elsewhere.
+/// The keys of `meta` that are copied. The rest is raft metadata, which is stored elsewhere here.
 const COMPACTIONS: [&[u8]; 2] = [b"scheduledCompactRev", b"finishedCompactRev"];
-/// The version that the members agreed on.
+/// The key of the cluster version in the table `cluster`.
 pub(crate) const CLUSTER_VERSION: &[u8] = b"clusterVersion";
 
-/// Makes a state in an empty folder: the database's tables, with the members and the version that the
-/// cluster had at the applied position.
+/// Makes a state in an empty directory: the database's tables, with the members and the version
+/// that the cluster had at the applied position.
 pub(crate) fn create(
-    folder: &Path,
+    directory: &Path,
     database: &Database,
     cluster: &Cluster,
     applied: &Applied,
 ) -> Result<(), Error> {
-    let storage = Storage::open(folder, StorageOptions::default())?;
+    let storage = Storage::open(directory, StorageOptions::default())?;
     let mut progress = Progress::of(database);
     // One thread reads while the other one writes: each takes half of the time.
     thread::scope(|scope| {
@@ -74,7 +72,7 @@ pub(crate) fn create(
     Ok(storage.flush()?)
 }
 
-/// Sends all rows that are copied, until nobody takes them or one cannot be read.
+/// Sends the rows to copy in batches. Stops at a read error, or when the receiver is dropped.
 fn read(database: &Database, batches: &SyncSender<Result<Batch, Error>>) {
     let mut batch = Batch::with_capacity(BATCH_BYTES);
     for table in COPIED {
@@ -83,7 +81,7 @@ fn read(database: &Database, batches: &SyncSender<Result<Batch, Error>>) {
                 Ok((key, _)) if table == Table::Meta && !COMPACTIONS.contains(&&*key) => {}
                 Ok((key, value)) => batch.put(table, &key, &value),
                 Err(error) => {
-                    // Who does not take it has an error of his own.
+                    // If the receiver is gone, it has already failed with its own error.
                     let _ = batches.send(Err(error));
                     return;
                 }
@@ -99,22 +97,22 @@ fn read(database: &Database, batches: &SyncSender<Result<Batch, Error>>) {
     let _ = batches.send(Ok(batch));
 }
 
-/// Tells the log how much is copied.
+/// Logs the progress of the copy periodically.
 struct Progress {
     total_bytes: u64,
     copied_bytes: u64,
-    told: Instant,
+    last_logged: Instant,
 }
 
 impl Progress {
     fn of(database: &Database) -> Progress {
-        Progress { total_bytes: database.byte_size(), copied_bytes: 0, told: Instant::now() }
+        Progress { total_bytes: database.byte_size(), copied_bytes: 0, last_logged: Instant::now() }
     }
 
     fn add(&mut self, bytes: usize) {
         self.copied_bytes += bytes as u64;
-        if self.told.elapsed() >= PROGRESS_INTERVAL {
-            self.told = Instant::now();
+        if self.last_logged.elapsed() >= PROGRESS_INTERVAL {
+            self.last_logged = Instant::now();
             let (copied_mib, database_mib) = (self.copied_bytes >> 20, self.total_bytes >> 20);
             tracing::info!(copied_mib, database_mib, "importing the keys of an etcd");
         }

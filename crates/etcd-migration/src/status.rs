@@ -1,4 +1,4 @@
-//! What a snapshot holds, in a few numbers.
+//! Computes the hash, revision, key count and size for `etcdutl snapshot status`.
 
 use std::collections::HashSet;
 use std::path::Path;
@@ -11,7 +11,7 @@ use crate::Error;
 use crate::history::Change;
 use crate::source::Source;
 
-/// What a snapshot holds.
+/// The summary of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SnapshotStatus {
     /// The CRC-32C over the names of all buckets with their keys and values.
@@ -20,18 +20,18 @@ pub struct SnapshotStatus {
     pub revision: i64,
     /// How many keys exist at that revision.
     pub keys: usize,
-    /// Without the digest that may follow.
+    /// The size of the database, without the digest.
     pub byte_size: u64,
-    /// The version of etcd that the storage is of, which etcd keeps since 3.6: "3.7.0".
+    /// The storage version, such as "3.7.0", which etcd stores since 3.6.
     pub version: Option<String>,
 }
 
 impl SnapshotStatus {
-    /// Reads all of a snapshot, of an etcd's database, or of the data directory of a member of either
-    /// server. If a member runs on it, its end is awaited for `lock_timeout`; without one, forever.
+    /// Scans a snapshot, an etcd database, or a data directory of etcd or of this server. Waits up
+    /// to `lock_timeout` for a running member to release its lock, or forever with `None`.
     ///
     /// # Errors
-    /// There is no such data, they are damaged, or a member still runs on them.
+    /// The data are missing, corrupt, or still locked.
     pub fn read(path: &Path, lock_timeout: Option<Duration>) -> Result<SnapshotStatus, Error> {
         let database = Source::open(path, lock_timeout)?.into_database()?;
         let (mut hash, mut revision, mut live) = (0, 0, HashSet::<Box<[u8]>>::new());

@@ -1,4 +1,4 @@
-//! The version of etcd that a storage is of, and the way from one to another.
+//! Reads and migrates the storage version of an etcd database.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,12 +9,12 @@ use etcd_wal::Wal;
 
 use crate::database::{Database, Lock, STORAGE_VERSION};
 use crate::replace::replace;
-use crate::rewrite::{Changes, Rewrite};
+use crate::rewrite::{Edits, Rewrite};
 use crate::{DataPaths, Error};
 
-/// The last version whose storage does not say which version it is of.
-const UNNAMED: Version = Version { major: 3, minor: 5 };
-/// The versions that changed something about the storage, or could have.
+/// The last version of etcd that does not store a storage version.
+const LAST_UNVERSIONED: Version = Version { major: 3, minor: 5 };
+/// The versions that have a migration step, even an empty one.
 const KNOWN: [Version; 2] = [Version { major: 3, minor: 6 }, Version { major: 3, minor: 7 }];
 
 /// An etcd's database whose storage version can be changed.
@@ -22,57 +22,57 @@ const KNOWN: [Version; 2] = [Version { major: 3, minor: 6 }, Version { major: 3,
 pub struct VersionedStorage {
     database: Database,
     wal: PathBuf,
-    /// The version that it is of now; none in a database of 3.4 and older.
+    /// The current storage version; `None` for a database of 3.4 or older.
     pub version: Option<Version>,
 }
 
 impl VersionedStorage {
-    /// Opens the data directory of an etcd that does not run. If it does, its end is awaited for
-    /// `lock_timeout`; without one, forever.
+    /// Opens the data directory of a stopped etcd. Waits up to `lock_timeout` for a running member
+    /// to release its lock, or forever with `None`.
     ///
     /// # Errors
-    /// There is no such data, they are damaged, or the etcd still runs.
+    /// The data are missing, corrupt, or still locked.
     pub fn open(
         paths: &DataPaths,
         lock_timeout: Option<Duration>,
     ) -> Result<VersionedStorage, Error> {
         let path = paths.etcd_snap().join("db");
-        let database = Database::open_within(&path, Lock::Exclusive, lock_timeout)?;
+        let database = Database::open_with_timeout(&path, Lock::Exclusive, lock_timeout)?;
         let stored = database.storage_version()?;
         let stored = stored.and_then(|version| Version::parse(&version));
         let has_term = database.term()?.is_some_and(|term| term > 0);
-        let version = stored.or(has_term.then_some(UNNAMED));
+        let version = stored.or(has_term.then_some(LAST_UNVERSIONED));
         Ok(VersionedStorage { database, wal: paths.etcd_wal(), version })
     }
 
-    /// Checks that the log can be read: what it holds must fit the version.
+    /// Checks that the WAL is readable, since its entries must be compatible with the version.
     ///
     /// # Errors
-    /// It is missing or damaged.
+    /// The WAL is missing or corrupt.
     pub fn check_log(&self) -> Result<(), Error> {
         Wal::open(&self.wal)?;
         Ok(())
     }
 
-    /// Makes the storage one of `version`.
+    /// Sets the storage version.
     ///
     /// # Errors
-    /// The disk refuses it. The storage is as it was then.
+    /// An I/O error occurs. The storage is then unchanged.
     pub fn write(self, version: Version) -> Result<(), Error> {
-        let mut changes = Changes::default();
-        if version > UNNAMED {
-            changes.put(Table::Meta, STORAGE_VERSION, version.to_string().into_bytes());
+        let mut edits = Edits::default();
+        if version > LAST_UNVERSIONED {
+            edits.put(Table::Meta, STORAGE_VERSION, version.to_string().into_bytes());
         } else {
-            changes.remove(Table::Meta, STORAGE_VERSION);
+            edits.remove(Table::Meta, STORAGE_VERSION);
         }
-        replace(Rewrite::measure(self.database, changes)?)
+        replace(Rewrite::measure(self.database, edits)?)
     }
 }
 
-/// The versions that a storage passes through on its way from one to another, the last included.
+/// Returns the version after each step of a migration, including `to`.
 ///
 /// # Errors
-/// There is no such way: etcd's reason.
+/// The migration is not supported. The error is etcd's text.
 pub fn storage_versions_between(from: Version, to: Version) -> Result<Vec<Version>, String> {
     if from.major != to.major {
         return Err("changing major storage version is not supported".to_owned());
@@ -82,7 +82,7 @@ pub fn storage_versions_between(from: Version, to: Version) -> Result<Vec<Versio
     while at != to {
         let next = if at < to { at.minor + 1 } else { at.minor - 1 };
         let next = Version { minor: next, ..at };
-        // What a version changed is done on the way up to it, and undone on the way down from it.
+        // A version's changes are applied on an upgrade to it, and reverted on a downgrade from it.
         let changed = at.max(next);
         if !KNOWN.contains(&changed) {
             return Err(format!("version \"{changed}\" is not supported"));

@@ -1,24 +1,25 @@
-//! The members as the store of etcd's v2 API has them: what `.snap` files are about.
+//! Encodes members as the v2 store of a `.snap` file.
 
 use etcd_membership::{Member, Members};
 use serde_json::{Map, Value, json};
 
-/// When an entry of the store ends that never does.
+/// The expiry time of a node that never expires.
 const NEVER: &str = "0001-01-01T00:00:00Z";
 /// The version of the store's format.
 const STORE_VERSION: u64 = 2;
 
 /// The JSON of a store that holds these members, none of which has started yet.
 pub(crate) fn encode(members: &Members) -> Vec<u8> {
-    let mut folders = Map::new();
+    let mut directories = Map::new();
     for (index, member) in (1..).zip(members.iter()) {
         let path = format!("/0/members/{}", member.id);
         let attributes = leaf(&format!("{path}/raftAttributes"), index, raft_attributes(member));
-        let folder = folder(&path, index, json!({ "raftAttributes": attributes }));
-        folders.insert(member.id.to_string(), folder);
+        let directory = directory(&path, index, json!({ "raftAttributes": attributes }));
+        directories.insert(member.id.to_string(), directory);
     }
-    let cluster = folder("/0", 0, json!({ "members": folder("/0/members", 1, folders.into()) }));
-    let root = folder("/", 0, json!({ "0": cluster, "1": folder("/1", 0, json!({})) }));
+    let cluster =
+        directory("/0", 0, json!({ "members": directory("/0/members", 1, directories.into()) }));
+    let root = directory("/", 0, json!({ "0": cluster, "1": directory("/1", 0, json!({})) }));
     let store = json!({
         "Root": root,
         "CurrentIndex": members.len(),
@@ -35,7 +36,7 @@ fn raft_attributes(member: &Member) -> String {
     attributes.to_string()
 }
 
-fn folder(path: &str, index: u64, children: Value) -> Value {
+fn directory(path: &str, index: u64, children: Value) -> Value {
     node(path, index, String::new(), children)
 }
 

@@ -1,14 +1,14 @@
-//! The store of etcd's v2 API: up to 3.5 it has the members, and every `.snap` file has one.
+//! Decodes the v2 store, which is in every `.snap` file and holds the membership up to etcd 3.5.
 
 use std::collections::BTreeMap;
 
 use etcd_membership::{Member, MemberId, Members};
 use serde::Deserialize;
 
-/// The folder of the keys of the v2 API's users.
+/// The prefix of the keys that clients of the v2 API have written.
 const USER_KEYS: &str = "/1/";
 
-/// What a v2 store says of the cluster.
+/// The members and the cluster version in a v2 store.
 #[derive(Debug, Default)]
 pub(crate) struct V2Store {
     pub(crate) members: Members,
@@ -29,7 +29,7 @@ struct Node {
     path: String,
     #[serde(rename = "Value", default)]
     value: String,
-    /// `None` for a value, an object for a folder.
+    /// `None` for a value, an object for a directory.
     #[serde(rename = "Children", default)]
     children: Option<BTreeMap<String, Node>>,
 }
@@ -67,7 +67,8 @@ impl V2Store {
                     let id: MemberId = id.parse().map_err(|error| format!("{path}: {error}"))?;
                     let member = members.entry(id);
                     let member = member.or_insert_with(|| Member::unstarted(id, Vec::new()));
-                    describe(member, kind, value).map_err(|error| format!("{path}: {error}"))?;
+                    set_attributes(member, kind, value)
+                        .map_err(|error| format!("{path}: {error}"))?;
                 }
                 ["0", "removed_members", id] => removed.push(id),
                 ["0", "version"] => found.version = Some(value.clone()),
@@ -96,7 +97,7 @@ fn flatten(node: Node, values: &mut BTreeMap<String, String>) {
     }
 }
 
-fn describe(member: &mut Member, kind: &str, value: &str) -> Result<(), serde_json::Error> {
+fn set_attributes(member: &mut Member, kind: &str, value: &str) -> Result<(), serde_json::Error> {
     match kind {
         "raftAttributes" => {
             let attributes: RaftAttributes = serde_json::from_str(value)?;
@@ -124,7 +125,7 @@ mod tests {
         )
     }
 
-    fn folder(path: &str, children: &[(&str, String)]) -> String {
+    fn directory(path: &str, children: &[(&str, String)]) -> String {
         let children: Vec<_> =
             children.iter().map(|(name, node)| format!("\"{name}\":{node}")).collect();
         format!(r#"{{"Path":"{path}","Value":"","Children":{{{}}}}}"#, children.join(","))
@@ -133,7 +134,7 @@ mod tests {
     fn store(nodes: &[(&str, String)]) -> String {
         format!(
             r#"{{"Root":{},"WatcherHub":{{}},"CurrentIndex":7,"CurrentVersion":2}}"#,
-            folder("/", nodes)
+            directory("/", nodes)
         )
     }
 
@@ -144,21 +145,24 @@ mod tests {
         let client = value("/0/members/a/attributes", client);
         let learner = r#"{"peerURLs":["http://b:1"],"isLearner":true}"#;
         let learner = value("/0/members/b/raftAttributes", learner);
-        let members = folder(
+        let members = directory(
             "/0/members",
             &[
-                ("a", folder("/0/members/a", &[("raftAttributes", peer), ("attributes", client)])),
-                ("b", folder("/0/members/b", &[("raftAttributes", learner)])),
+                (
+                    "a",
+                    directory("/0/members/a", &[("raftAttributes", peer), ("attributes", client)]),
+                ),
+                ("b", directory("/0/members/b", &[("raftAttributes", learner)])),
             ],
         );
-        let removed = folder("/0/removed_members", &[("c", value("/0/removed_members/c", ""))]);
+        let removed = directory("/0/removed_members", &[("c", value("/0/removed_members/c", ""))]);
         let version = value("/0/version", "3.5.0");
         let cluster = [("members", members), ("removed_members", removed), ("version", version)];
-        let json = store(&[("0", folder("/0", &cluster)), ("1", folder("/1", &[]))]);
+        let json = store(&[("0", directory("/0", &cluster)), ("1", directory("/1", &[]))]);
         let found = V2Store::decode(json.as_bytes()).expect("a store");
         assert_eq!((found.version.as_deref(), found.user_key), (Some("3.5.0"), None));
         assert_eq!(found.members.removed().collect::<Vec<_>>(), [MemberId(12)]);
-        let first = found.members.get(MemberId(10)).expect("it is there");
+        let first = found.members.get(MemberId(10)).expect("it exists");
         assert_eq!(
             first.encode(),
             br#"{"id":10,"peerURLs":["http://a:1"],"name":"m1","clientURLs":["http://a:2"]}"#
@@ -168,13 +172,13 @@ mod tests {
 
     #[test]
     fn keys_of_the_v2_api_are_noticed() {
-        let json = store(&[("1", folder("/1", &[("k", value("/1/k", "v"))]))]);
+        let json = store(&[("1", directory("/1", &[("k", value("/1/k", "v"))]))]);
         let found = V2Store::decode(json.as_bytes()).expect("a store");
         assert_eq!(found.user_key.as_deref(), Some("/1/k"));
     }
 
     #[test]
-    fn what_is_no_store_is_refused() {
+    fn an_invalid_store_is_rejected() {
         for wrong in ["", "{}", r#"{"Root":{"Path":7}}"#] {
             assert!(V2Store::decode(wrong.as_bytes()).is_err(), "{wrong:?}");
         }

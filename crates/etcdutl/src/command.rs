@@ -3,7 +3,7 @@
 use crate::flag::{Candidates, Flag};
 use crate::value::Kind;
 
-/// A command, which does something or has others below it.
+/// A command, which has either a task or subcommands.
 #[derive(Debug)]
 pub(crate) struct Command {
     pub(crate) name: &'static str,
@@ -31,7 +31,7 @@ pub(crate) enum Task {
     Version,
     Completion,
     Help,
-    /// Tells a shell what may follow a command line.
+    /// Prints completion candidates for a shell.
     Complete,
 }
 
@@ -41,11 +41,11 @@ pub(crate) enum Arguments {
     Any,
     One,
     OneOf(&'static [&'static str]),
-    /// All that follows is for the task, flags included.
+    /// All remaining arguments go to the task unparsed, including flags.
     Verbatim,
 }
 
-/// The forms in which results are printed.
+/// The output formats.
 const FORMATS: &[&str] = &["fields", "json", "protobuf", "simple", "table"];
 /// The shells that there are completions for.
 const SHELLS: &[&str] = &["bash", "zsh", "fish", "powershell"];
@@ -65,7 +65,7 @@ pub(crate) const GLOBAL_FLAGS: &[Flag] = &[
         "set the output format (fields, json, protobuf, simple, table)",
     )
     .shorthand('w')
-    .candidates(Candidates::Words(FORMATS)),
+    .candidates(Candidates::Values(FORMATS)),
 ];
 
 const LEAF: Command = Command {
@@ -79,7 +79,7 @@ const LEAF: Command = Command {
     subcommands: &[],
 };
 
-/// The program itself, with all commands below it.
+/// The root of the command tree.
 pub(crate) const ROOT: &Command = &Command {
     name: "etcdutl",
     synopsis: "etcdutl",
@@ -327,10 +327,11 @@ const RESTORE_FLAGS: &[Flag] = &[
 ];
 
 impl Command {
-    /// The command below this one with a name: the whole one, or the beginning of no other.
+    /// Finds a subcommand by its name, its alias, or an unambiguous prefix.
     pub(crate) fn subcommand(&self, name: &str) -> Option<&'static Command> {
         let is_called = |command: &Command| command.name == name || command.alias == Some(name);
-        let begins = |command: &&Command| command.names().any(|whole| whole.starts_with(name));
+        let begins =
+            |command: &&Command| command.names().any(|full_name| full_name.starts_with(name));
         let exact = self.subcommands.iter().find(|command| is_called(command));
         let mut similar = self.subcommands.iter().filter(begins);
         exact.or_else(|| similar.next().filter(|_| similar.next().is_none()))
@@ -338,7 +339,7 @@ impl Command {
 
     /// Whether the help and completions leave it out.
     pub(crate) fn is_hidden(&self) -> bool {
-        // etcd's program has neither `export` nor `follow`, and the lists are to be the same.
+        // etcd's program has neither `export` nor `follow`, and the lists of commands must match.
         matches!(self.task, Some(Task::Complete | Task::Export | Task::Follow))
     }
 

@@ -1,7 +1,7 @@
-//! Takes a command line apart: first the command, then its flags and arguments.
+//! Parses a command line: first the command, then its flags and arguments.
 //!
-//! Flags may stand anywhere, also in front of the command. So the command is found by passing over
-//! what looks like a flag, with the next word if the flag takes a value.
+//! Flags may appear anywhere, even before the command. So the command is found by skipping each
+//! argument that looks like a flag, and the next one if the flag takes a value.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,47 +10,47 @@ use crate::command::{Arguments, Command, GLOBAL_FLAGS, ROOT};
 use crate::flag::Flag;
 use crate::value::{Kind, Value};
 
-/// The flag that every command has once it is run.
+/// The `--help` flag, which every command accepts.
 pub(crate) const HELP: &Flag = &Flag::new("help", Kind::Bool, "false", "help for ").shorthand('h');
 
-/// A command and the words that are for it.
+/// A command with its unparsed arguments.
 #[derive(Debug)]
-pub(crate) struct Found {
-    /// From the program itself down to the command.
+pub(crate) struct Invocation {
+    /// The commands from the root down to the invoked one.
     pub(crate) path: Vec<&'static Command>,
     /// The command line without the names of the commands.
-    pub(crate) words: Vec<String>,
-    /// The command's name as it was typed, if it was typed in full.
+    pub(crate) args: Vec<String>,
+    /// The command's name as it was typed.
     pub(crate) called_as: Option<String>,
 }
 
-/// What a command was given.
+/// The parsed flags and positional arguments of a command.
 #[derive(Debug, Default)]
-pub(crate) struct Given {
+pub(crate) struct ParsedArgs {
     /// The flags by name.
     pub(crate) flags: BTreeMap<&'static str, Value>,
     pub(crate) arguments: Vec<String>,
-    /// The flags that could have been given.
+    /// All flags that the command accepts.
     known: Vec<&'static Flag>,
 }
 
-impl Found {
+impl Invocation {
     /// Finds the command that a command line is for.
-    pub(crate) fn of(words: &[String]) -> Found {
-        let mut found = Found { path: vec![ROOT], words: words.to_vec(), called_as: None };
-        while let Some(name) = found.names().first().map(|name| (*name).to_owned()) {
-            let Some(command) = found.command().subcommand(&name) else { break };
-            if let Some(at) = found.position(&name) {
-                found.words.remove(at);
+    pub(crate) fn of(args: &[String]) -> Invocation {
+        let mut invocation = Invocation { path: vec![ROOT], args: args.to_vec(), called_as: None };
+        while let Some(name) = invocation.names().first().map(|name| (*name).to_owned()) {
+            let Some(command) = invocation.command().subcommand(&name) else { break };
+            if let Some(at) = invocation.position(&name) {
+                invocation.args.remove(at);
             }
-            found.path.push(command);
-            found.called_as = Some(name);
+            invocation.path.push(command);
+            invocation.called_as = Some(name);
         }
-        found
+        invocation
     }
 
     pub(crate) fn command(&self) -> &'static Command {
-        self.path.last().expect("the program itself is always there")
+        self.path.last().expect("the path starts with the root")
     }
 
     /// The names from the program down to the command, as one types them.
@@ -58,75 +58,75 @@ impl Found {
         self.path.iter().map(|command| command.name).collect::<Vec<_>>().join(" ")
     }
 
-    /// The word that should have been a command's name: only the program itself insists on one.
+    /// The argument that is not a known command. Only the root command treats this as an error.
     pub(crate) fn unknown_command(&self) -> Option<&str> {
         if self.path.len() > 1 { None } else { self.names().first().copied() }
     }
 
     /// The flag with this name or shorthand.
-    pub(crate) fn flag(&self, is_meant: impl Fn(&Flag) -> bool) -> Option<&'static Flag> {
-        self.command().flags.iter().chain(GLOBAL_FLAGS).find(|flag| is_meant(flag))
+    pub(crate) fn flag(&self, is_match: impl Fn(&Flag) -> bool) -> Option<&'static Flag> {
+        self.command().flags.iter().chain(GLOBAL_FLAGS).find(|flag| is_match(flag))
     }
 
     /// Reads flags and arguments. The error is etcd's text.
-    pub(crate) fn parse(&self, words: &[String]) -> Result<Given, String> {
+    pub(crate) fn parse(&self, args: &[String]) -> Result<ParsedArgs, String> {
         let known = self.command().flags.iter().chain(GLOBAL_FLAGS).collect();
-        let mut given = Given { known, ..Given::default() };
+        let mut parsed = ParsedArgs { known, ..ParsedArgs::default() };
         if self.command().arguments == Arguments::Verbatim {
-            given.arguments = words.to_vec();
-            return Ok(given);
+            parsed.arguments = args.to_vec();
+            return Ok(parsed);
         }
-        let mut words = words.iter().map(String::as_str);
-        while let Some(word) = words.next() {
-            if word == "--" {
-                given.arguments.extend(words.map(str::to_owned));
+        let mut args = args.iter().map(String::as_str);
+        while let Some(arg) = args.next() {
+            if arg == "--" {
+                parsed.arguments.extend(args.map(str::to_owned));
                 break;
             }
-            if let Some(long) = word.strip_prefix("--") {
-                let (flag, value) = self.long(long, &mut words)?;
-                given.flags.insert(flag.name, flag.parse(value)?);
-            } else if word.starts_with('-') && word.len() > 1 {
-                self.short(&word[1..], &mut words, &mut given)?;
+            if let Some(long) = arg.strip_prefix("--") {
+                let (flag, value) = self.long(long, &mut args)?;
+                parsed.flags.insert(flag.name, flag.parse(value)?);
+            } else if arg.starts_with('-') && arg.len() > 1 {
+                self.short(&arg[1..], &mut args, &mut parsed)?;
             } else {
-                given.arguments.push(word.to_owned());
+                parsed.arguments.push(arg.to_owned());
             }
         }
-        Ok(given)
+        Ok(parsed)
     }
 
     fn long<'w>(
         &self,
-        word: &'w str,
+        arg: &'w str,
         next: &mut impl Iterator<Item = &'w str>,
     ) -> Result<(&'static Flag, &'w str), String> {
-        if word.starts_with(['-', '=']) {
-            return Err(format!("bad flag syntax: --{word}"));
+        if arg.starts_with(['-', '=']) {
+            return Err(format!("bad flag syntax: --{arg}"));
         }
-        let (name, value) = word.split_once('=').map_or((word, None), |(n, v)| (n, Some(v)));
+        let (name, value) = arg.split_once('=').map_or((arg, None), |(n, v)| (n, Some(v)));
         let flag = self.flag(|flag| flag.name == name).or((name == HELP.name).then_some(HELP));
         let flag = flag.ok_or_else(|| format!("unknown flag: --{name}"))?;
         let value = value.or_else(|| if flag.is_switch() { Some("true") } else { next.next() });
         value.map(|value| (flag, value)).ok_or_else(|| format!("flag needs an argument: --{name}"))
     }
 
-    /// Reads a word of flags with one letter each, of which the last may have its value behind it.
+    /// Parses a group of shorthand flags. The last one may be followed by its value.
     fn short<'w>(
         &self,
         mut letters: &'w str,
         next: &mut impl Iterator<Item = &'w str>,
-        given: &mut Given,
+        parsed: &mut ParsedArgs,
     ) -> Result<(), String> {
         while let Some(first) = letters.bytes().next() {
             let letter = char::from(first);
-            let is_meant = |flag: &Flag| flag.shorthand == Some(letter);
-            let flag = self.flag(is_meant).or(is_meant(HELP).then_some(HELP));
+            let is_match = |flag: &Flag| flag.shorthand == Some(letter);
+            let flag = self.flag(is_match).or(is_match(HELP).then_some(HELP));
             let flag =
                 flag.ok_or_else(|| format!("unknown shorthand flag: {letter:?} in -{letters}"))?;
             let rest = &letters[1..];
             let value = match rest.strip_prefix('=') {
                 Some(value) if !value.is_empty() => Some(value),
                 _ if flag.is_switch() => {
-                    given.flags.insert(flag.name, Value::Bool(true));
+                    parsed.flags.insert(flag.name, Value::Bool(true));
                     letters = rest;
                     continue;
                 }
@@ -135,26 +135,26 @@ impl Found {
             };
             let value =
                 value.ok_or_else(|| format!("flag needs an argument: {letter:?} in -{letters}"))?;
-            given.flags.insert(flag.name, flag.parse(value)?);
+            parsed.flags.insert(flag.name, flag.parse(value)?);
             return Ok(());
         }
         Ok(())
     }
 
-    /// The words that are neither flags nor the values of flags.
+    /// The arguments that are neither flags nor their values.
     fn names(&self) -> Vec<&str> {
         let mut names = Vec::new();
         let mut at = 0;
-        while let Some(word) = self.words.get(at).filter(|word| *word != "--") {
+        while let Some(arg) = self.args.get(at).filter(|arg| *arg != "--") {
             at += 1;
-            if self.takes_next(word) {
-                // What would be the last word is left to the flag, whether it takes it or not.
-                if at + 1 >= self.words.len() {
+            if self.takes_next(arg) {
+                // A final argument is treated as the flag's value, even if the flag is unknown.
+                if at + 1 >= self.args.len() {
                     break;
                 }
                 at += 1;
-            } else if !word.is_empty() && !word.starts_with('-') {
-                names.push(word.as_str());
+            } else if !arg.is_empty() && !arg.starts_with('-') {
+                names.push(arg.as_str());
             }
         }
         names
@@ -162,23 +162,23 @@ impl Found {
 
     fn position(&self, name: &str) -> Option<usize> {
         let mut at = 0;
-        while let Some(word) = self.words.get(at).filter(|word| *word != "--") {
-            if word == name {
+        while let Some(arg) = self.args.get(at).filter(|arg| *arg != "--") {
+            if arg == name {
                 return Some(at);
             }
-            at += if self.takes_next(word) { 2 } else { 1 };
+            at += if self.takes_next(arg) { 2 } else { 1 };
         }
         None
     }
 
-    /// Whether a word is a flag of which the next word is the value. Unknown flags are thought to
-    /// have one.
-    fn takes_next(&self, word: &str) -> bool {
-        let flag = match word.strip_prefix("--") {
-            _ if word.contains('=') => return false,
+    /// Whether `arg` is a flag whose value is the next argument. Unknown flags are assumed to take
+    /// a value.
+    fn takes_next(&self, arg: &str) -> bool {
+        let flag = match arg.strip_prefix("--") {
+            _ if arg.contains('=') => return false,
             Some(name) => self.flag(|flag| flag.name == name),
-            None if word.len() == 2 && word.starts_with('-') => {
-                self.flag(|flag| flag.shorthand == word.chars().nth(1))
+            None if arg.len() == 2 && arg.starts_with('-') => {
+                self.flag(|flag| flag.shorthand == arg.chars().nth(1))
             }
             None => return false,
         };
@@ -186,9 +186,9 @@ impl Found {
     }
 }
 
-impl Given {
-    /// Whether a switch was given and not taken back.
-    pub(crate) fn is_on(&self, name: &str) -> bool {
+impl ParsedArgs {
+    /// Whether a Boolean flag is set to true.
+    pub(crate) fn is_true(&self, name: &str) -> bool {
         self.flags.get(name) == Some(&Value::Bool(true))
     }
 
@@ -213,7 +213,7 @@ impl Given {
         }
     }
 
-    /// How long to wait for a member to let go of its data; without one, forever.
+    /// How long to wait for a member's file lock; `None` means forever.
     pub(crate) fn lock_timeout(&self) -> Option<Duration> {
         match self.value("timeout") {
             Value::Duration(timeout) => Some(timeout).filter(|timeout| !timeout.is_zero()),
@@ -221,7 +221,7 @@ impl Given {
         }
     }
 
-    /// What a flag of the command was given, or else its default.
+    /// The value of a flag, or its default.
     fn value(&self, name: &str) -> Value {
         self.flags.get(name).cloned().unwrap_or_else(|| {
             let flag = self.known.iter().find(|flag| flag.name == name);

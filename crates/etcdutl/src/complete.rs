@@ -1,15 +1,15 @@
-//! Tells a shell what may follow a command line: `etcdutl __complete WORD...`.
+//! Computes shell completions: `etcdutl __complete ARG...`.
 //!
-//! Completion scripts of other versions ask the same way, so the protocol is theirs: a line for each
-//! candidate, with a tab before what it means, and at last a colon with a directive.
+//! The protocol is that of Cobra, so that etcd's own completion scripts work too: one line for each
+//! candidate, with a tab before its description, and a last line with a colon and a directive.
 
 use crate::command::{Arguments, GLOBAL_FLAGS, Task};
-use crate::command_line::{Found, Given, HELP};
+use crate::command_line::{HELP, Invocation, ParsedArgs};
 use crate::failure::Failure;
 use crate::flag::{Candidates, Flag};
 use crate::usage::{describe, local_flags};
 
-/// What a shell shall do beside offering the candidates. The numbers are the protocol's.
+/// What the shell does besides offering the candidates. The protocol defines the numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Directive {
     /// Offer files if there are no candidates.
@@ -19,14 +19,14 @@ enum Directive {
     Directories = 16,
 }
 
-/// What may stand in the place of the last word, each with its meaning.
-type Words = Vec<(String, String)>;
+/// The candidates for the last argument, each with its description.
+type Completions = Vec<(String, String)>;
 
-/// The flag that a word is the value of, if it is one, and the words before that flag.
-struct Place<'w> {
+/// The argument being completed: the flag whose value it is, if any, and the arguments before that.
+struct Cursor<'w> {
     flag: Option<&'static Flag>,
     before: &'w [String],
-    /// What was typed of the word so far.
+    /// The part of the argument that is already typed.
     typed: &'w str,
 }
 
@@ -40,17 +40,17 @@ impl Directive {
     }
 }
 
-/// Answers a shell that asks about the last of `words`.
-pub(crate) fn complete(words: &[String], called_as: Option<&str>) -> Result<String, Failure> {
-    let (last, before) = words.split_last().expect("it was checked that there is a word");
+/// Returns the completions for the last of `args`.
+pub(crate) fn complete(args: &[String], called_as: Option<&str>) -> Result<String, Failure> {
+    let (last, before) = args.split_last().expect("the argument count was checked");
     let (candidates, directive) = candidates(before, last).unwrap_or_else(|error| {
         eprint(&format!("[Debug] [Error] {error}"));
-        (Words::new(), Directive::Default)
+        (Completions::new(), Directive::Default)
     });
-    let is_brief = called_as == Some("__completeNoDesc");
+    let omits_descriptions = called_as == Some("__completeNoDesc");
     let mut text = String::new();
-    for (word, meaning) in candidates {
-        let described = if is_brief { word } else { format!("{word}\t{meaning}") };
+    for (arg, description) in candidates {
+        let described = if omits_descriptions { arg } else { format!("{arg}\t{description}") };
         text.push_str(described.trim());
         text.push('\n');
     }
@@ -60,51 +60,52 @@ pub(crate) fn complete(words: &[String], called_as: Option<&str>) -> Result<Stri
 
 fn eprint(line: &str) {
     use std::io::Write as _;
-    // Shells throw it away.
+    // The completion scripts discard stderr.
     let _ = writeln!(std::io::stderr(), "{line}");
 }
 
-fn candidates(before: &[String], last: &str) -> Result<(Words, Directive), String> {
-    let found = Found::of(before);
-    if found.unknown_command().is_some() {
-        let words = before.join(" ");
-        return Err(format!("unable to find a command for arguments: [{words}]"));
+fn candidates(before: &[String], last: &str) -> Result<(Completions, Directive), String> {
+    let invocation = Invocation::of(before);
+    if invocation.unknown_command().is_some() {
+        let args = before.join(" ");
+        return Err(format!("unable to find a command for arguments: [{args}]"));
     }
-    let place = Place::find(&found, last);
-    let words = place.as_ref().map_or(&found.words[..], |place| place.before);
-    let given = found.parse(words).map_err(|error| {
-        format!("Error while parsing flags from args [{}]: {error}", words.join(" "))
+    let cursor = Cursor::find(&invocation, last);
+    let args = cursor.as_ref().map_or(&invocation.args[..], |cursor| cursor.before);
+    let parsed = invocation.parse(args).map_err(|error| {
+        format!("Error while parsing flags from args [{}]: {error}", args.join(" "))
     })?;
-    // Behind `--` there are no flags: another one counts as an argument there.
-    let with_dashes = [words, &["--".to_owned()]].concat();
-    let takes_flags =
-        found.parse(&with_dashes).is_ok_and(|more| more.arguments.len() == given.arguments.len());
-    let place = match place {
+    // No flags are accepted after `--`. In that case a second `--` parses as a positional argument.
+    let with_dashes = [args, &["--".to_owned()]].concat();
+    let takes_flags = invocation
+        .parse(&with_dashes)
+        .is_ok_and(|more| more.arguments.len() == parsed.arguments.len());
+    let cursor = match cursor {
         Err(error) if takes_flags => return Err(error),
-        Err(_) => Place { flag: None, before: &found.words, typed: last },
-        Ok(place) => place,
+        Err(_) => Cursor { flag: None, before: &invocation.args, typed: last },
+        Ok(cursor) => cursor,
     };
-    if given.flags.contains_key(HELP.name) {
-        return Ok((Words::new(), Directive::NoFiles));
+    if parsed.flags.contains_key(HELP.name) {
+        return Ok((Completions::new(), Directive::NoFiles));
     }
-    match place.flag.filter(|_| takes_flags).map(|flag| flag.candidates) {
-        Some(Candidates::Directories) => return Ok((Words::new(), Directive::Directories)),
-        Some(Candidates::Files) => return Ok((Words::new(), Directive::Default)),
-        Some(Candidates::Words(words)) => {
-            return Ok((words.iter().map(|word| plain(word)).collect(), Directive::Default));
+    match cursor.flag.filter(|_| takes_flags).map(|flag| flag.candidates) {
+        Some(Candidates::Directories) => return Ok((Completions::new(), Directive::Directories)),
+        Some(Candidates::Files) => return Ok((Completions::new(), Directive::Default)),
+        Some(Candidates::Values(values)) => {
+            return Ok((values.iter().map(|value| plain(value)).collect(), Directive::Default));
         }
         None => {}
     }
-    if takes_flags && place.typed.starts_with('-') && !place.typed.contains('=') {
-        return Ok((flags(&found, &given, place.typed), Directive::NoFiles));
+    if takes_flags && cursor.typed.starts_with('-') && !cursor.typed.contains('=') {
+        return Ok((flags(&invocation, &parsed, cursor.typed), Directive::NoFiles));
     }
-    Ok(arguments(&found, &given, place.typed))
+    Ok(arguments(&invocation, &parsed, cursor.typed))
 }
 
-impl<'w> Place<'w> {
-    fn find(found: &'w Found, last: &'w str) -> Result<Place<'w>, String> {
-        let before = &found.words[..];
-        let no_flag = Place { flag: None, before, typed: last };
+impl<'w> Cursor<'w> {
+    fn find(invocation: &'w Invocation, last: &'w str) -> Result<Cursor<'w>, String> {
+        let before = &invocation.args[..];
+        let no_flag = Cursor { flag: None, before, typed: last };
         let (name, before, typed) = match (last.strip_prefix('-'), last.split_once('=')) {
             (Some(_), Some((name, value))) => (name, before, value),
             (Some(_), None) => return Ok(no_flag),
@@ -116,56 +117,56 @@ impl<'w> Place<'w> {
             },
         };
         let flag = match name.strip_prefix("--") {
-            Some(name) => found.flag(|flag| flag.name == name).or(help(name == HELP.name)),
-            // Of several letters behind a dash it is the last that takes a value.
+            Some(name) => invocation.flag(|flag| flag.name == name).or(help(name == HELP.name)),
+            // In a group of shorthand flags, only the last takes a value.
             None => {
                 let letter = name.chars().last();
-                found.flag(|flag| flag.shorthand == letter).or(help(letter == HELP.shorthand))
+                invocation.flag(|flag| flag.shorthand == letter).or(help(letter == HELP.shorthand))
             }
         };
         let Some(flag) = flag else {
-            let (command, name) = (found.command().name, name.trim_start_matches('-'));
+            let (command, name) = (invocation.command().name, name.trim_start_matches('-'));
             return Err(format!("Subcommand '{command}' does not support flag '{name}'"));
         };
         if flag.is_switch() && !last.starts_with('-') {
             return Ok(no_flag);
         }
-        Ok(Place { flag: Some(flag), before, typed })
+        Ok(Cursor { flag: Some(flag), before, typed })
     }
 }
 
-fn help(is_meant: bool) -> Option<&'static Flag> {
-    is_meant.then_some(HELP)
+fn help(is_match: bool) -> Option<&'static Flag> {
+    is_match.then_some(HELP)
 }
 
-fn is_flag(word: &str) -> bool {
-    word.len() >= 2 && word.starts_with('-') && word != "--"
+fn is_flag(arg: &str) -> bool {
+    arg.len() >= 2 && arg.starts_with('-') && arg != "--"
 }
 
-fn plain(word: &str) -> (String, String) {
-    (word.to_owned(), String::new())
+fn plain(arg: &str) -> (String, String) {
+    (arg.to_owned(), String::new())
 }
 
-/// The flags that were not given yet: those that must be, or else all others.
-fn flags(found: &Found, given: &Given, typed: &str) -> Words {
-    let required = required_flags(found, given, typed);
-    if required.is_empty() { missing_flags(found, given, typed, |_| true) } else { required }
+/// The required flags that are still missing or, if there are none, all unused flags.
+fn flags(invocation: &Invocation, parsed: &ParsedArgs, typed: &str) -> Completions {
+    let required = required_flags(invocation, parsed, typed);
+    if required.is_empty() { missing_flags(invocation, parsed, typed, |_| true) } else { required }
 }
 
-fn required_flags(found: &Found, given: &Given, typed: &str) -> Words {
-    missing_flags(found, given, typed, |flag| flag.is_required)
+fn required_flags(invocation: &Invocation, parsed: &ParsedArgs, typed: &str) -> Completions {
+    missing_flags(invocation, parsed, typed, |flag| flag.is_required)
 }
 
 fn missing_flags(
-    found: &Found,
-    given: &Given,
+    invocation: &Invocation,
+    parsed: &ParsedArgs,
     typed: &str,
     is_wanted: impl Fn(&Flag) -> bool,
-) -> Words {
-    let command = found.command().name;
-    let global = if found.path.len() > 1 { GLOBAL_FLAGS } else { &[] };
-    let flags = global.iter().chain(local_flags(found, &[HELP]));
-    let flags = flags.filter(|flag| is_wanted(flag) && !given.flags.contains_key(flag.name));
+) -> Completions {
+    let command = invocation.command().name;
+    let global = if invocation.path.len() > 1 { GLOBAL_FLAGS } else { &[] };
+    let flags = global.iter().chain(local_flags(invocation, &[HELP]));
+    let flags = flags.filter(|flag| is_wanted(flag) && !parsed.flags.contains_key(flag.name));
     let spellings = flags.flat_map(|flag| {
         let short = flag.shorthand.map(|letter| format!("-{letter}"));
         let spellings = [format!("--{}", flag.name)].into_iter().chain(short);
@@ -174,34 +175,38 @@ fn missing_flags(
     spellings.filter(|(spelling, _)| spelling.starts_with(typed)).collect()
 }
 
-fn arguments(found: &Found, given: &Given, typed: &str) -> (Words, Directive) {
-    let command = found.command();
-    let mut words = Words::new();
+fn arguments(
+    invocation: &Invocation,
+    parsed: &ParsedArgs,
+    typed: &str,
+) -> (Completions, Directive) {
+    let command = invocation.command();
+    let mut completions = Completions::new();
     let mut directive = Directive::Default;
-    let is_first = given.arguments.is_empty();
-    let has_own_flag = command.flags.iter().any(|flag| given.flags.contains_key(flag.name));
+    let is_first = parsed.arguments.is_empty();
+    let has_own_flag = command.flags.iter().any(|flag| parsed.flags.contains_key(flag.name));
     if is_first && !has_own_flag && !command.subcommands.is_empty() {
-        words.extend(subcommands(found, typed));
+        completions.extend(subcommands(invocation, typed));
         directive = Directive::NoFiles;
     }
-    words.extend(required_flags(found, given, typed));
+    completions.extend(required_flags(invocation, parsed, typed));
     if let (Arguments::OneOf(names), true) = (command.arguments, is_first) {
         let names = names.iter().filter(|name| name.starts_with(typed));
-        words.extend(names.map(|name| plain(name)));
+        completions.extend(names.map(|name| plain(name)));
         directive = Directive::NoFiles;
     }
     if command.task == Some(Task::Help) {
-        let topic = Found::of(&given.arguments);
+        let topic = Invocation::of(&parsed.arguments);
         if topic.unknown_command().is_none() {
-            words.extend(subcommands(&topic, typed));
+            completions.extend(subcommands(&topic, typed));
         }
         directive = Directive::NoFiles;
     }
-    (words, directive)
+    (completions, directive)
 }
 
-fn subcommands(found: &Found, typed: &str) -> Words {
-    let commands = found.command().subcommands.iter().filter(|command| !command.is_hidden());
+fn subcommands(invocation: &Invocation, typed: &str) -> Completions {
+    let commands = invocation.command().subcommands.iter().filter(|command| !command.is_hidden());
     let commands = commands.filter(|command| command.name.starts_with(typed));
     commands.map(|command| (command.name.to_owned(), command.about.to_owned())).collect()
 }

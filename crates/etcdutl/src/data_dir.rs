@@ -1,4 +1,4 @@
-//! `defrag` and `migrate`, which change the data directory of a member that does not run.
+//! The commands `defrag` and `migrate`, which change the data directory of a stopped member.
 
 use std::fs;
 use std::time::Instant;
@@ -8,30 +8,30 @@ use etcd_migration::storage_versions_between;
 use etcd_migration::{DataPaths, DatabaseSize, Defragmentation, VersionedStorage};
 use serde_json::{Value, json};
 
-use crate::command_line::Given;
+use crate::command_line::ParsedArgs;
 use crate::failure::Failure;
 use crate::format::size;
 use crate::log;
 use crate::quote::quote;
 
-/// The first storage that can be migrated.
+/// The oldest storage version that can be migrated.
 const OLDEST: Version = Version { major: 3, minor: 5 };
 
-/// Writes a member's database anew, without what it no longer needs.
-pub(crate) fn defrag(given: &Given) -> Result<String, Failure> {
-    let data_dir = given.text("data-dir");
+/// Rewrites a member's database without its free space.
+pub(crate) fn defrag(parsed: &ParsedArgs) -> Result<String, Failure> {
+    let data_dir = parsed.text("data-dir");
     let failure = |Failure { status, message }| {
         let message = format!("Failed to defragment etcd data[{data_dir}] ({message})");
         Failure { status, message }
     };
-    defragment(given).map_err(failure)?;
+    defragment(parsed).map_err(failure)?;
     Ok(String::new())
 }
 
-fn defragment(given: &Given) -> Result<(), Failure> {
-    let begun = Instant::now();
-    let paths = paths(given)?;
-    let defragmentation = Defragmentation::open(&paths, given.lock_timeout())?;
+fn defragment(parsed: &ParsedArgs) -> Result<(), Failure> {
+    let started = Instant::now();
+    let paths = paths(parsed)?;
+    let defragmentation = Defragmentation::open(&paths, parsed.lock_timeout())?;
     let path = json!(defragmentation.path.display().to_string());
     let before = defragmentation.size;
     let [bytes, in_use] = sizes(before);
@@ -46,12 +46,12 @@ fn defragment(given: &Given) -> Result<(), Failure> {
     );
     let fields = [("path", path), ("current-db-size-bytes-diff", less)].into_iter().chain(bytes);
     let fields = fields.chain([("current-db-size-in-use-bytes-diff", less_in_use)]).chain(in_use);
-    let fields = fields.chain([("took", json!(format!("{:?}", begun.elapsed())))]);
+    let fields = fields.chain([("took", json!(format!("{:?}", started.elapsed())))]);
     log::info("finished defragmenting directory", &fields.collect::<Vec<_>>());
     Ok(())
 }
 
-/// The fields that tell how large a database is, and how much of it is in use.
+/// The log fields for the total size of a database, and for the size in use.
 fn sizes(database: DatabaseSize) -> [[(&'static str, Value); 2]; 2] {
     let DatabaseSize { bytes, bytes_in_use } = database;
     [
@@ -63,16 +63,16 @@ fn sizes(database: DatabaseSize) -> [[(&'static str, Value); 2]; 2] {
     ]
 }
 
-/// Makes a member's storage one of another version of etcd.
-pub(crate) fn migrate(given: &Given) -> Result<String, Failure> {
-    let target = target_version(&given.text("target-version")).map_err(Failure::bad_arguments)?;
-    let paths = paths(given)?;
+/// Changes the storage version of a member's database.
+pub(crate) fn migrate(parsed: &ParsedArgs) -> Result<String, Failure> {
+    let target = target_version(&parsed.text("target-version")).map_err(Failure::bad_arguments)?;
+    let paths = paths(parsed)?;
     if paths.state().is_dir() {
         let state = paths.state();
         let reason = "this server's data are of no version of etcd: there is nothing to migrate";
         return Err(Failure::error(format!("{}: {reason}", state.display())));
     }
-    let storage = VersionedStorage::open(&paths, given.lock_timeout())?;
+    let storage = VersionedStorage::open(&paths, parsed.lock_timeout())?;
     let Some(current) = storage.version else {
         log::error(
             "failed to detect storage version. Please make sure you are using data dir from etcd \
@@ -108,7 +108,7 @@ pub(crate) fn migrate(given: &Given) -> Result<String, Failure> {
                 log::error("Changing major storage version is not supported", &fields);
             }
             let error = format!("cannot create migration plan: {reason}");
-            if !given.is_on("force") {
+            if !parsed.is_true("force") {
                 return Err(Failure::error(error));
             }
             log::info("normal migrate failed, trying with force", &[("error", json!(error))]);
@@ -124,7 +124,7 @@ pub(crate) fn migrate(given: &Given) -> Result<String, Failure> {
     Ok(String::new())
 }
 
-/// The error is etcd's text.
+/// Parses `--target-version`. The error is etcd's text.
 fn target_version(text: &str) -> Result<Version, String> {
     let Some((major, minor)) = text.split_once('.').filter(|(_, minor)| !minor.contains('.'))
     else {
@@ -148,9 +148,9 @@ fn target_version(text: &str) -> Result<Version, String> {
     Ok(version)
 }
 
-/// The data directory, in which there is a database.
-fn paths(given: &Given) -> Result<DataPaths, Failure> {
-    let paths = DataPaths { data_dir: given.text("data-dir").into(), wal_dir: None };
+/// Returns the paths of `--data-dir`, which must contain a database.
+fn paths(parsed: &ParsedArgs) -> Result<DataPaths, Failure> {
+    let paths = DataPaths { data_dir: parsed.text("data-dir").into(), wal_dir: None };
     let database = paths.etcd_snap().join("db");
     match fs::metadata(&database) {
         Err(error) if !paths.state().is_dir() => Err(Failure::io("stat", &database, &error)),

@@ -1,20 +1,20 @@
-//! `export`.
+//! The command `export`.
 
 use std::path::{Path, PathBuf};
 
 use etcd_migration::DataPaths;
 
-use crate::command_line::Given;
+use crate::command_line::ParsedArgs;
 use crate::failure::Failure;
 
-/// Makes an etcd's data directory of this server's.
-pub(crate) fn export(given: &Given) -> Result<String, Failure> {
-    let text = |name: &str| Some(given.text(name)).filter(|text| !text.is_empty());
+/// Writes this server's data as an etcd data directory.
+pub(crate) fn export(parsed: &ParsedArgs) -> Result<String, Failure> {
+    let text = |name: &str| Some(parsed.text(name)).filter(|text| !text.is_empty());
     let paths = DataPaths {
-        data_dir: given.text("data-dir").into(),
+        data_dir: parsed.text("data-dir").into(),
         wal_dir: text("wal-dir").map(PathBuf::from),
     };
-    let target = given.text("to");
+    let target = parsed.text("to");
     let member = text("member");
     let done = etcd_migration::export(&paths, Path::new(&target), member.as_deref())?;
     let id = done.identity.member;

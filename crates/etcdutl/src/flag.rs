@@ -1,4 +1,4 @@
-//! Flags: what they are called, take and mean.
+//! The definition of a flag: its name, type, default and help text.
 
 use crate::quote::quote;
 use crate::value::{Kind, Value};
@@ -9,7 +9,7 @@ pub(crate) struct Flag {
     pub(crate) name: &'static str,
     pub(crate) shorthand: Option<char>,
     pub(crate) kind: Kind,
-    /// As it would be given on the command line.
+    /// The default value, in command-line syntax.
     pub(crate) default: &'static str,
     pub(crate) usage: &'static str,
     pub(crate) is_required: bool,
@@ -21,7 +21,7 @@ pub(crate) struct Flag {
 pub(crate) enum Candidates {
     Files,
     Directories,
-    Words(&'static [&'static str]),
+    Values(&'static [&'static str]),
 }
 
 impl Flag {
@@ -47,12 +47,12 @@ impl Flag {
         Flag { candidates, ..self }
     }
 
-    /// Whether it stands alone, without a value.
+    /// Whether the flag needs no value.
     pub(crate) fn is_switch(&self) -> bool {
         self.kind == Kind::Bool
     }
 
-    /// Reads a value given for it.
+    /// Parses a value of the flag.
     pub(crate) fn parse(&self, text: &str) -> Result<Value, String> {
         self.kind.parse(text).map_err(|reason| {
             let name = match self.shorthand {

@@ -1,37 +1,37 @@
-//! `follow`.
+//! The command `follow`.
 
 use std::path::PathBuf;
 
 use etcd_follow::{Credentials, NewCluster, Options, SourceOptions};
 
-use crate::command_line::Given;
+use crate::command_line::ParsedArgs;
 use crate::failure::Failure;
 
 /// Copies a running etcd and follows it, until a new cluster takes its place.
-pub(crate) fn follow(given: &Given) -> Result<String, Failure> {
-    let path = |name: &str| Some(given.text(name)).filter(|path| !path.is_empty());
+pub(crate) fn follow(parsed: &ParsedArgs) -> Result<String, Failure> {
+    let path = |name: &str| Some(parsed.text(name)).filter(|path| !path.is_empty());
     let path = |name: &str| path(name).map(PathBuf::from);
     let source = SourceOptions {
-        endpoints: given.text("from").split(',').map(str::to_owned).collect(),
+        endpoints: parsed.text("from").split(',').map(str::to_owned).collect(),
         cacert: path("cacert"),
         cert: path("cert"),
         key: path("key"),
-        insecure_skip_tls_verify: given.is_on("insecure-skip-tls-verify"),
-        credentials: credentials(given)?,
+        insecure_skip_tls_verify: parsed.is_true("insecure-skip-tls-verify"),
+        credentials: credentials(parsed)?,
     };
     let cluster = NewCluster {
-        name: given.text("name"),
-        initial_cluster: given.text("initial-cluster"),
-        initial_cluster_token: given.text("initial-cluster-token"),
-        initial_advertise_peer_urls: given.text("initial-advertise-peer-urls"),
+        name: parsed.text("name"),
+        initial_cluster: parsed.text("initial-cluster"),
+        initial_cluster_token: parsed.text("initial-cluster-token"),
+        initial_advertise_peer_urls: parsed.text("initial-advertise-peer-urls"),
     };
     let options = Options {
         source,
-        data_dir: given.text("data-dir").into(),
+        data_dir: parsed.text("data-dir").into(),
         cluster,
-        cut_over: given.is_on("cut-over"),
-        verify: given.is_on("verify"),
-        ignore_auth_changes: given.is_on("ignore-auth-changes"),
+        cut_over: parsed.is_true("cut-over"),
+        verify: parsed.is_true("verify"),
+        ignore_auth_changes: parsed.is_true("ignore-auth-changes"),
     };
     let done = etcd_follow::follow(&options).map_err(Failure::error)?;
     let (revision, leases) = (done.revision, done.leases);
@@ -42,9 +42,9 @@ pub(crate) fn follow(given: &Given) -> Result<String, Failure> {
     Ok(text)
 }
 
-/// `--user name:password`, or the two in flags of their own.
-fn credentials(given: &Given) -> Result<Option<Credentials>, Failure> {
-    let (user, password) = (given.text("user"), given.text("password"));
+/// Reads `--user name:password`, or `--user` and `--password`.
+fn credentials(parsed: &ParsedArgs) -> Result<Option<Credentials>, Failure> {
+    let (user, password) = (parsed.text("user"), parsed.text("password"));
     if user.is_empty() {
         return Ok(None);
     }

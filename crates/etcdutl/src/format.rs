@@ -1,4 +1,4 @@
-//! The forms in which results are printed.
+//! The output formats.
 
 use std::fmt::Write as _;
 
@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::failure::Failure;
 
-/// What `--write-out` names.
+/// A value of `--write-out`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Format {
     Simple,
@@ -16,9 +16,9 @@ pub(crate) enum Format {
     Table,
 }
 
-/// A result in all its forms.
+/// A result that can be printed in each format.
 pub(crate) trait Report: Serialize {
-    /// The names of the columns, and what stands below them.
+    /// The names of the columns with their values.
     fn columns(&self) -> Vec<(&'static str, String)>;
     /// The names of the fields with their values.
     fn fields(&self) -> Vec<(&'static str, String)>;
@@ -36,7 +36,7 @@ impl Format {
         })
     }
 
-    /// The text of a result, with the end of its last line.
+    /// Formats a result, with a trailing newline.
     pub(crate) fn print(self, report: &impl Report) -> Result<String, Failure> {
         Ok(match self {
             Format::Simple => {
@@ -58,7 +58,7 @@ impl Format {
     }
 }
 
-/// A box with one row below the names of the columns.
+/// Draws a table with a header and one row.
 fn table(columns: &[(&str, String)]) -> String {
     let widths = columns.iter().map(|(name, cell)| name.len().max(cell.len()));
     let widths = widths.collect::<Vec<_>>();
@@ -68,14 +68,15 @@ fn table(columns: &[(&str, String)]) -> String {
     };
     let (mut names, mut cells) = ("│".to_owned(), "│".to_owned());
     for ((name, cell), width) in columns.iter().zip(&widths) {
-        write!(names, " {:^width$} │", name.to_uppercase()).expect("a string takes all");
-        write!(cells, " {cell:>width$} │").expect("a string takes all");
+        write!(names, " {:^width$} │", name.to_uppercase())
+            .expect("writing to a string cannot fail");
+        write!(cells, " {cell:>width$} │").expect("writing to a string cannot fail");
     }
     let (top, middle, bottom) = (rule("┌", "┬", "┐"), rule("├", "┼", "┤"), rule("└", "┴", "┘"));
     format!("{top}{names}\n{middle}{cells}\n{bottom}")
 }
 
-/// A number of bytes with a unit of a thousand, a million and so on: `25 kB`, `1.2 MB`.
+/// Formats a size with a decimal unit: `25 kB`, `1.2 MB`.
 pub(crate) fn size(bytes: u64) -> String {
     const UNITS: [&str; 7] = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
     let (mut scaled, mut unit) = (bytes as f64, 0);

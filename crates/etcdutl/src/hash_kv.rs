@@ -1,4 +1,4 @@
-//! `hashkv`.
+//! The command `hashkv`.
 
 use std::fs;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::path::Path;
 use etcd_migration::KeyHistory;
 use serde::Serialize;
 
-use crate::command_line::Given;
+use crate::command_line::ParsedArgs;
 use crate::failure::Failure;
 use crate::format::{Format, Report};
 
@@ -37,19 +37,19 @@ impl Report for HashKv {
 }
 
 /// Hashes the changes of all keys up to a revision.
-pub(crate) fn hash_kv(given: &Given) -> Result<String, Failure> {
-    let format = Format::parse(&given.text("write-out"))?;
-    let path = Path::new(&given.arguments[0]);
+pub(crate) fn hash_kv(parsed: &ParsedArgs) -> Result<String, Failure> {
+    let format = Format::parse(&parsed.text("write-out"))?;
+    let path = Path::new(&parsed.arguments[0]);
     fs::metadata(path).map_err(|error| Failure::io("stat", path, &error))?;
-    let history = KeyHistory::open(path, given.lock_timeout())?;
-    let asked = given.int("rev");
-    if asked > 0 && asked < history.compact_revision {
+    let history = KeyHistory::open(path, parsed.lock_timeout())?;
+    let requested = parsed.int("rev");
+    if requested > 0 && requested < history.compact_revision {
         return Err(Failure::error("mvcc: required revision has been compacted"));
     }
-    if asked > history.revision {
+    if requested > history.revision {
         return Err(Failure::error("mvcc: required revision is a future revision"));
     }
-    let hash_revision = if asked == 0 { history.revision } else { asked };
+    let hash_revision = if requested == 0 { history.revision } else { requested };
     let hash = history.hash(hash_revision)?;
     format.print(&HashKv { hash, hash_revision, compact_revision: history.compact_revision })
 }

@@ -1,4 +1,4 @@
-//! What a command tells while it works: lines on the standard error output, in the form of etcd's.
+//! Writes log lines to stderr in etcd's format.
 
 use std::io::Write as _;
 use std::panic::Location;
@@ -31,12 +31,12 @@ fn write(level: &str, message: &str, fields: Fields<'_>) {
     let file = caller.file().rsplit('/').next().unwrap_or_default();
     let line = caller.line();
     let fields = if fields.is_empty() { String::new() } else { format!("\t{}", encode(fields)) };
-    // Nobody is left to be told that this fails.
+    // A failed write to stderr cannot be reported anywhere.
     let _ =
         writeln!(std::io::stderr(), "{time}\t{level}\tetcdutl/{file}:{line}\t{message}{fields}");
 }
 
-/// JSON with a space behind each comma and colon.
+/// Encodes fields as JSON with a space after each comma and colon.
 fn encode(fields: Fields<'_>) -> String {
     let fields = fields.iter().map(|(name, value)| format!("\"{name}\": {}", spaced(value)));
     format!("{{{}}}", fields.collect::<Vec<_>>().join(", "))

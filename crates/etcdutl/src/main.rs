@@ -1,6 +1,6 @@
 //! `etcdutl`: etcd's command line for data directories and snapshot files.
 //!
-//! It takes the words that etcd's own program takes, and prints what that prints.
+//! It has the same arguments and output as etcd's own program.
 
 mod quote;
 mod value;
@@ -26,12 +26,12 @@ use rustix::fs::Mode;
 use rustix::process::umask;
 
 use crate::command::{Arguments, Task};
-use crate::command_line::{Found, Given, HELP};
+use crate::command_line::{HELP, Invocation, ParsedArgs};
 use crate::failure::Failure;
 use crate::quote::{backquote, quote};
 use crate::usage::{usage, usage_without_help};
 
-/// The version of etcd whose program this one takes the place of.
+/// The version of etcd's program that this one replaces.
 const VERSION: &str = "3.7.4";
 const API_VERSION: &str = "3.7";
 
@@ -43,10 +43,10 @@ const POWERSHELL: &str = include_str!("completion/powershell.ps1");
 fn main() -> ExitCode {
     // Data directories and snapshots hold values, password hashes and tokens.
     umask(Mode::RWXG | Mode::RWXO);
-    let words = std::env::args_os().skip(1).map(std::ffi::OsString::into_string);
-    let outcome = match words.collect::<Result<Vec<_>, _>>() {
-        Ok(words) => run(&words),
-        Err(word) => Err(Failure::error(format!("{word:?} is no UTF-8"))),
+    let args = std::env::args_os().skip(1).map(std::ffi::OsString::into_string);
+    let outcome = match args.collect::<Result<Vec<_>, _>>() {
+        Ok(args) => run(&args),
+        Err(arg) => Err(Failure::error(format!("{arg:?} is no UTF-8"))),
     };
     let outcome = outcome.and_then(|text| {
         let written = std::io::stdout().write_all(text.as_bytes());
@@ -61,52 +61,53 @@ fn main() -> ExitCode {
     }
 }
 
-/// Does what the command line asks for, and returns what there is to print.
-fn run(words: &[String]) -> Result<String, Failure> {
-    let found = Found::of(words);
-    if let Some(name) = found.unknown_command() {
-        let suggestion = suggestion::suggest(found.command(), name);
+/// Runs the command, and returns its output.
+fn run(args: &[String]) -> Result<String, Failure> {
+    let invocation = Invocation::of(args);
+    if let Some(name) = invocation.unknown_command() {
+        let suggestion = suggestion::suggest(invocation.command(), name);
         let message = format!("unknown command {} for \"etcdutl\"{suggestion}", quote(name));
         print_error(&format!("Error: {message}\nRun 'etcdutl --help' for usage.\n"));
         return Err(Failure::error(message));
     }
-    let command = found.command();
-    let given = found.parse(&found.words).map_err(|message| misuse(&found, message))?;
-    let Some(task) = command.task.filter(|_| !given.is_on(HELP.name)) else {
-        return Ok(usage(&found));
+    let command = invocation.command();
+    let parsed =
+        invocation.parse(&invocation.args).map_err(|message| usage_error(&invocation, message))?;
+    let Some(task) = command.task.filter(|_| !parsed.is_true(HELP.name)) else {
+        return Ok(usage(&invocation));
     };
-    check_arguments(&found, &given).map_err(|message| misuse(&found, message))?;
+    check_arguments(&invocation, &parsed).map_err(|message| usage_error(&invocation, message))?;
     match task {
-        Task::SnapshotRestore => snapshot::restore(&given),
-        Task::SnapshotStatus => snapshot::status(&given),
-        Task::HashKv => hash_kv::hash_kv(&given),
-        Task::Defrag => data_dir::defrag(&given),
-        Task::Migrate => data_dir::migrate(&given),
-        Task::Export => export::export(&given),
-        Task::Follow => follow::follow(&given),
+        Task::SnapshotRestore => snapshot::restore(&parsed),
+        Task::SnapshotStatus => snapshot::status(&parsed),
+        Task::HashKv => hash_kv::hash_kv(&parsed),
+        Task::Defrag => data_dir::defrag(&parsed),
+        Task::Migrate => data_dir::migrate(&parsed),
+        Task::Export => export::export(&parsed),
+        Task::Follow => follow::follow(&parsed),
         Task::Version => Ok(format!("etcdutl version: {VERSION}\nAPI version: {API_VERSION}\n")),
-        Task::Completion => Ok(completion_script(&given.arguments[0]).to_owned()),
-        Task::Help => Ok(help(&given.arguments)),
-        Task::Complete => complete::complete(&given.arguments, found.called_as.as_deref()),
+        Task::Completion => Ok(completion_script(&parsed.arguments[0]).to_owned()),
+        Task::Help => Ok(help(&parsed.arguments)),
+        Task::Complete => complete::complete(&parsed.arguments, invocation.called_as.as_deref()),
     }
 }
 
-/// Shows the help on the command, since its flags or arguments are wrong.
-fn misuse(found: &Found, message: String) -> Failure {
-    print_error(&format!("Error: {message}\n{}\n", usage(found)));
+/// Prints an error about flags or arguments, followed by the command's usage.
+fn usage_error(invocation: &Invocation, message: String) -> Failure {
+    print_error(&format!("Error: {message}\n{}\n", usage(invocation)));
     Failure::error(message)
 }
 
-/// The error is etcd's text.
-fn check_arguments(found: &Found, given: &Given) -> Result<(), String> {
-    let command = found.command();
-    let count = given.arguments.len();
+/// Checks the positional arguments and the required flags. The error is etcd's text.
+fn check_arguments(invocation: &Invocation, parsed: &ParsedArgs) -> Result<(), String> {
+    let command = invocation.command();
+    let count = parsed.arguments.len();
     match command.arguments {
         Arguments::One | Arguments::OneOf(_) if count != 1 => {
             return Err(format!("accepts 1 arg(s), received {count}"));
         }
-        Arguments::OneOf(words) if !words.contains(&&*given.arguments[0]) => {
-            let (argument, name) = (quote(&given.arguments[0]), quote(&found.full_name()));
+        Arguments::OneOf(args) if !args.contains(&&*parsed.arguments[0]) => {
+            let (argument, name) = (quote(&parsed.arguments[0]), quote(&invocation.full_name()));
             return Err(format!("invalid argument {argument} for {name}"));
         }
         Arguments::Verbatim if count == 0 => {
@@ -115,7 +116,7 @@ fn check_arguments(found: &Found, given: &Given) -> Result<(), String> {
         _ => {}
     }
     let missing = command.flags.iter().filter(|flag| flag.is_required);
-    let missing = missing.filter(|flag| !given.flags.contains_key(flag.name));
+    let missing = missing.filter(|flag| !parsed.flags.contains_key(flag.name));
     let missing = missing.map(|flag| format!("\"{}\"", flag.name)).collect::<Vec<_>>();
     match &missing[..] {
         [] => Ok(()),
@@ -124,13 +125,13 @@ fn check_arguments(found: &Found, given: &Given) -> Result<(), String> {
 }
 
 fn help(topic: &[String]) -> String {
-    let found = Found::of(topic);
-    if found.unknown_command().is_none() && found.command().task != Some(Task::Complete) {
-        return usage(&found);
+    let invocation = Invocation::of(topic);
+    if invocation.unknown_command().is_none() && invocation.command().task != Some(Task::Complete) {
+        return usage(&invocation);
     }
-    let root = Found::of(&[]);
-    let words = topic.iter().map(|word| backquote(word)).collect::<Vec<_>>().join(" ");
-    print_error(&format!("Unknown help topic [{words}]\n{}", usage_without_help(&root)));
+    let root = Invocation::of(&[]);
+    let args = topic.iter().map(|arg| backquote(arg)).collect::<Vec<_>>().join(" ");
+    print_error(&format!("Unknown help topic [{args}]\n{}", usage_without_help(&root)));
     String::new()
 }
 
@@ -144,6 +145,6 @@ fn completion_script(shell: &str) -> &'static str {
 }
 
 fn print_error(text: &str) {
-    // Nobody is left to be told that this fails.
+    // A failed write to stderr cannot be reported anywhere.
     let _ = std::io::stderr().write_all(text.as_bytes());
 }

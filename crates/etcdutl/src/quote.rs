@@ -1,4 +1,4 @@
-//! Text between quotation marks, as etcd's messages have it.
+//! Quotes text as Go does, for etcd's error messages.
 
 use std::fmt::Write as _;
 
@@ -23,7 +23,7 @@ pub(crate) fn quote(text: &str) -> String {
                     code @ ..0x1_0000 => write!(quoted, "\\u{code:04x}"),
                     code => write!(quoted, "\\U{code:08x}"),
                 };
-                escaped.expect("a string takes all");
+                escaped.expect("writing to a string cannot fail");
             }
         }
     }
@@ -37,8 +37,8 @@ pub(crate) fn backquote(text: &str) -> String {
     if text.chars().all(fits) { format!("`{text}`") } else { quote(text) }
 }
 
-/// Whether a character can be seen. Behind a letter the standard library escapes only those that
-/// cannot, and quotation marks.
+/// Whether a character is printable. After a letter, `escape_debug` escapes only unprintable
+/// characters, quotes and backslashes.
 fn is_printable(char: char) -> bool {
     let pair = ['a', char].iter().collect::<String>();
     matches!(char, ' ' | '\'') || (!char.is_whitespace() && pair.escape_debug().eq(pair.chars()))
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_cannot_be_seen_is_escaped() {
+    fn unprintable_characters_are_escaped() {
         for (text, quoted) in [
             ("plain 'text'", r#""plain 'text'""#),
             ("\"\\", r#""\"\\""#),
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn backquotes_hold_all_but_themselves() {
+    fn text_with_a_backquote_gets_double_quotes() {
         assert_eq!(backquote("a \"b\""), "`a \"b\"`");
         assert_eq!(backquote("a`b"), "\"a`b\"");
     }

@@ -1,15 +1,15 @@
-//! `snapshot status` and `snapshot restore`.
+//! The commands `snapshot status` and `snapshot restore`.
 
 use std::fs;
 use std::net::ToSocketAddrs as _;
 use std::path::{Path, PathBuf};
 
 use etcd_membership::{InitialCluster, PeerUrls, cluster_id, member_id};
-use etcd_migration::{DataPaths, NewMember, Restoration, SnapshotDigest, SnapshotStatus};
+use etcd_migration::{DataPaths, NewMember, SnapshotDigest, SnapshotRestore, SnapshotStatus};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::command_line::Given;
+use crate::command_line::ParsedArgs;
 use crate::failure::Failure;
 use crate::format::{Format, Report, size};
 use crate::log;
@@ -46,15 +46,15 @@ impl Report for Status {
     }
 }
 
-/// Tells what a snapshot holds.
-pub(crate) fn status(given: &Given) -> Result<String, Failure> {
-    let [path] = &given.arguments[..] else {
+/// Reports the hash, revision, key count, size and version of a snapshot.
+pub(crate) fn status(parsed: &ParsedArgs) -> Result<String, Failure> {
+    let [path] = &parsed.arguments[..] else {
         return Err(Failure::bad_arguments("snapshot status requires exactly one argument"));
     };
     let path = Path::new(path);
     fs::metadata(path).map_err(|error| Failure::io("stat", path, &error))?;
-    let format = Format::parse(&given.text("write-out"))?;
-    let status = SnapshotStatus::read(path, given.lock_timeout())?;
+    let format = Format::parse(&parsed.text("write-out"))?;
+    let status = SnapshotStatus::read(path, parsed.lock_timeout())?;
     format.print(&Status {
         hash: status.hash,
         revision: status.revision,
@@ -65,35 +65,35 @@ pub(crate) fn status(given: &Given) -> Result<String, Failure> {
 }
 
 /// Makes a member's data directory from a snapshot.
-pub(crate) fn restore(given: &Given) -> Result<String, Failure> {
-    let [snapshot] = &given.arguments[..] else {
+pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
+    let [snapshot] = &parsed.arguments[..] else {
         return Err(Failure::bad_arguments("snapshot restore requires exactly one argument"));
     };
     let snapshot = Path::new(snapshot);
-    let bump = given.uint("bump-revision");
-    if (bump > 0) != given.is_on("mark-compacted") {
+    let bump = parsed.uint("bump-revision");
+    if (bump > 0) != parsed.is_true("mark-compacted") {
         let message = "--mark-compacted required if --revision-bump > 0";
         return Err(Failure::bad_arguments(message));
     }
-    let member = new_member(given)?;
-    let paths = output_paths(given)?;
+    let member = new_member(parsed)?;
+    let paths = output_paths(parsed)?;
     let wal_dir = paths.etcd_wal();
     let fields = [
         ("path", json!(snapshot.display().to_string())),
         ("wal-dir", json!(wal_dir.display().to_string())),
         ("data-dir", json!(paths.data_dir.display().to_string())),
         ("snap-dir", json!(paths.etcd_snap().display().to_string())),
-        ("initial-memory-map-size", json!(given.uint("initial-memory-map-size"))),
+        ("initial-memory-map-size", json!(parsed.uint("initial-memory-map-size"))),
     ];
     log::info("restoring snapshot", &fields);
     fs::File::open(snapshot).map_err(|error| Failure::io("open", snapshot, &error))?;
-    if !given.is_on("skip-hash-check") {
+    if !parsed.is_true("skip-hash-check") {
         check_digest(snapshot)?;
     }
-    let mut restoration = Restoration::open(snapshot, given.lock_timeout())?;
+    let mut restore = SnapshotRestore::open(snapshot, parsed.lock_timeout())?;
     log::info("Trimming membership information from the backend...", &[]);
     if bump > 0 {
-        let revision = restoration.bump_revision(bump)?;
+        let revision = restore.bump_revision(bump)?;
         let fields = [
             ("latest-revision", json!(revision.from)),
             ("bump-amount", json!(bump)),
@@ -112,17 +112,17 @@ pub(crate) fn restore(given: &Given) -> Result<String, Failure> {
         ];
         log::info("added member", &fields);
     }
-    restoration.write(&paths, &member)?;
+    restore.write(&paths, &member)?;
     log::info("restored snapshot", &fields);
     Ok(String::new())
 }
 
-/// Who the flags say that the data are for.
-fn new_member(given: &Given) -> Result<NewMember, Failure> {
-    let (name, token) = (given.text("name"), given.text("initial-cluster-token"));
-    let advertised = given.text("initial-advertise-peer-urls");
+/// Derives the restored member and its cluster from the flags.
+fn new_member(parsed: &ParsedArgs) -> Result<NewMember, Failure> {
+    let (name, token) = (parsed.text("name"), parsed.text("initial-cluster-token"));
+    let advertised = parsed.text("initial-advertise-peer-urls");
     let advertised = PeerUrls::parse(advertised.split(',')).map_err(Failure::error)?;
-    let cluster = InitialCluster::parse(&given.text("initial-cluster")).map_err(Failure::error)?;
+    let cluster = InitialCluster::parse(&parsed.text("initial-cluster")).map_err(Failure::error)?;
     let mut resolve = |address: &str| {
         let mut addresses = address.to_socket_addrs().map_err(|error| error.to_string())?;
         let first = addresses.next().map(|address| address.to_string());
@@ -138,13 +138,13 @@ fn new_member(given: &Given) -> Result<NewMember, Failure> {
     Ok(NewMember { id: member_id(urls, &token, None), cluster, members })
 }
 
-/// Where the data go. Nothing may be there.
-fn output_paths(given: &Given) -> Result<DataPaths, Failure> {
-    let filled = |name: &str| Some(given.text(name)).filter(|path| !path.is_empty());
-    let data_dir = filled("data-dir").unwrap_or_else(|| format!("{}.etcd", given.text("name")));
-    let wal_dir = filled("wal-dir").map(PathBuf::from);
+/// Returns the output paths, which must not hold any data.
+fn output_paths(parsed: &ParsedArgs) -> Result<DataPaths, Failure> {
+    let non_empty = |name: &str| Some(parsed.text(name)).filter(|path| !path.is_empty());
+    let data_dir = non_empty("data-dir").unwrap_or_else(|| format!("{}.etcd", parsed.text("name")));
+    let wal_dir = non_empty("wal-dir").map(PathBuf::from);
     let paths = DataPaths { data_dir: data_dir.clone().into(), wal_dir };
-    if !Restoration::has_room_in(&paths.data_dir) {
+    if !SnapshotRestore::can_write_to(&paths.data_dir) {
         let data_dir = crate::quote::quote(&data_dir);
         return Err(Failure::error(format!("data-dir {data_dir} not empty or could not be read")));
     }
@@ -159,11 +159,11 @@ fn output_paths(given: &Given) -> Result<DataPaths, Failure> {
 fn check_digest(snapshot: &Path) -> Result<(), Failure> {
     let list = |digest: &[u8]| digest.iter().map(u8::to_string).collect::<Vec<_>>().join(" ");
     match SnapshotDigest::check(snapshot)? {
-        SnapshotDigest::Right => Ok(()),
+        SnapshotDigest::Valid => Ok(()),
         SnapshotDigest::Missing => {
             Err(Failure::error("snapshot missing hash but --skip-hash-check=false"))
         }
-        SnapshotDigest::Wrong { expected, found } => Err(Failure::error(format!(
+        SnapshotDigest::Mismatch { expected, found } => Err(Failure::error(format!(
             "expected sha256 [{}], got [{}]: {} is damaged or cut off, take another snapshot",
             list(&expected),
             list(&found),

@@ -1,22 +1,22 @@
-//! Which command was perhaps meant.
+//! Suggests similar commands for a mistyped name.
 
 use crate::command::{Command, Task};
 
-/// So many letters may be wrong.
-const DISTANCE: usize = 2;
+/// The maximum edit distance of a suggestion.
+const MAX_DISTANCE: usize = 2;
 
-/// The end of a message about a name that no command has.
+/// Returns the "Did you mean this?" part of the error for an unknown command, if any.
 pub(crate) fn suggest(command: &Command, name: &str) -> String {
     let name = name.to_lowercase();
     let visible = |command: &&Command| !command.is_hidden() && command.task != Some(Task::Help);
     let names = command.subcommands.iter().filter(visible).map(|command| command.name);
     let similar =
-        names.filter(|known| known.starts_with(&name) || distance(known, &name) <= DISTANCE);
+        names.filter(|known| known.starts_with(&name) || distance(known, &name) <= MAX_DISTANCE);
     let lines = similar.map(|name| format!("\t{name}\n")).collect::<String>();
     if lines.is_empty() { lines } else { format!("\n\nDid you mean this?\n{lines}") }
 }
 
-/// How many letters must be added, removed or replaced to make one text of the other (Levenshtein).
+/// The Levenshtein distance.
 fn distance(from: &str, to: &str) -> usize {
     let mut row: Vec<usize> = (0..=to.len()).collect();
     for (line, letter) in from.bytes().enumerate() {

@@ -1,36 +1,36 @@
-//! The help: what a command takes, and which commands there are below it.
+//! Formats the help text of a command, with its flags and subcommands.
 
 use std::fmt::Write as _;
 
 use crate::command::{Command, GLOBAL_FLAGS};
-use crate::command_line::{Found, HELP};
+use crate::command_line::{HELP, Invocation};
 use crate::flag::Flag;
 
-/// Columns of a command's name, unless it is longer.
+/// The minimum width of the column of command names.
 const NAME_COLUMNS: usize = 11;
 
 /// The help on a command.
-pub(crate) fn usage(found: &Found) -> String {
-    write(found, &[HELP]).expect("a string takes all")
+pub(crate) fn usage(invocation: &Invocation) -> String {
+    write(invocation, &[HELP]).expect("writing to a string cannot fail")
 }
 
-/// The help on the program itself as it is shown when a command is not known: without `--help`.
-pub(crate) fn usage_without_help(found: &Found) -> String {
-    write(found, &[]).expect("a string takes all")
+/// The help text without the `--help` flag, as it is shown for an unknown help topic.
+pub(crate) fn usage_without_help(invocation: &Invocation) -> String {
+    write(invocation, &[]).expect("writing to a string cannot fail")
 }
 
-/// The names of a command's own flags, in the order of the help.
-pub(crate) fn local_flags<'f>(found: &Found, more: &[&'f Flag]) -> Vec<&'f Flag> {
-    let is_root = found.path.len() == 1;
-    let own = found.command().flags.iter().chain(if is_root { GLOBAL_FLAGS } else { &[] });
+/// A command's own flags, sorted as in the help.
+pub(crate) fn local_flags<'f>(invocation: &Invocation, more: &[&'f Flag]) -> Vec<&'f Flag> {
+    let is_root = invocation.path.len() == 1;
+    let own = invocation.command().flags.iter().chain(if is_root { GLOBAL_FLAGS } else { &[] });
     let mut flags: Vec<&Flag> = own.chain(more.iter().copied()).collect();
     flags.sort_by_key(|flag| flag.name);
     flags
 }
 
-fn write(found: &Found, more: &[&Flag]) -> Result<String, std::fmt::Error> {
-    let command = found.command();
-    let name = found.full_name();
+fn write(invocation: &Invocation, more: &[&Flag]) -> Result<String, std::fmt::Error> {
+    let command = invocation.command();
+    let name = invocation.full_name();
     let subcommands = || command.subcommands.iter().filter(|command| !command.is_hidden());
     let mut text = "Usage:".to_owned();
     if command.task.is_some() {
@@ -49,8 +49,8 @@ fn write(found: &Found, more: &[&Flag]) -> Result<String, std::fmt::Error> {
             write!(text, "\n  {name:NAME_COLUMNS$} {about}")?;
         }
     }
-    write!(text, "\n\nFlags:\n{}", table(&local_flags(found, more), command.name)?)?;
-    if found.path.len() > 1 {
+    write!(text, "\n\nFlags:\n{}", table(&local_flags(invocation, more), command.name)?)?;
+    if invocation.path.len() > 1 {
         let global: Vec<&Flag> = GLOBAL_FLAGS.iter().collect();
         write!(text, "\n\nGlobal Flags:\n{}", table(&global, command.name)?)?;
     }
@@ -61,7 +61,7 @@ fn write(found: &Found, more: &[&Flag]) -> Result<String, std::fmt::Error> {
     Ok(text)
 }
 
-/// A line for each flag, with what it means in a column of its own.
+/// Formats one line for each flag, with the descriptions aligned.
 fn table(flags: &[&Flag], command: &str) -> Result<String, std::fmt::Error> {
     let names: Vec<String> = flags.iter().map(|flag| name_and_kind(flag)).collect();
     let columns = names.iter().map(String::len).max().unwrap_or_default();
@@ -76,7 +76,7 @@ fn table(flags: &[&Flag], command: &str) -> Result<String, std::fmt::Error> {
     Ok(text.trim_end().to_owned())
 }
 
-/// What a flag of a command means.
+/// The description of a flag.
 pub(crate) fn describe(flag: &Flag, command: &str) -> String {
     let subject = if flag.name == HELP.name { command } else { "" };
     format!("{}{subject}", flag.usage)

@@ -1,4 +1,4 @@
-//! Values of flags, in the spellings that etcd's flags take.
+//! Parses flag values in the syntax that etcd accepts.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use etcd_config::number::{NumberFault, parse_bool, parse_int, parse_uint};
 
 use crate::quote::quote;
 
-/// What a flag takes.
+/// The type of a flag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     Bool,
@@ -17,7 +17,7 @@ pub(crate) enum Kind {
     Text,
 }
 
-/// What a flag was given.
+/// The value of a flag.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Value {
     Bool(bool),
@@ -28,7 +28,7 @@ pub(crate) enum Value {
 }
 
 impl Kind {
-    /// Its name in the help; a flag that needs no value has none.
+    /// The name of the type in the help; empty for a Boolean flag.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Kind::Bool => "",
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_that_is_none_is_told_from_one_that_is_too_large() {
+    fn syntax_errors_and_range_errors_are_distinguished() {
         for text in ["", "-1", "+1", "x", "1.5", "08", "_1", "1_", "1__0", "0x", " 1"] {
             let error = format!("strconv.ParseUint: parsing {text:?}: invalid syntax");
             assert_eq!(Kind::Uint.parse(text), Err(error));

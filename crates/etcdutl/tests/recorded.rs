@@ -1,12 +1,13 @@
-//! Command lines with what etcd 3.7.4 answers them, recorded from its own program.
+//! Compares the output of command lines with that recorded from the `etcdutl` of etcd 3.7.4.
 //!
-//! With `ETCDUTL` set to the path of that program, it is asked instead of this one, and with
-//! `UPDATE_EXPECT=1` its answers are recorded.
+//! If `ETCDUTL` is set to the path of that program, it runs instead of this one. `UPDATE_EXPECT=1`
+//! records its output.
 //!
-//! Of a log line only the level, the message and the fields count; lines of libraries and traces of
-//! calls do not. In JSON the size of a database does not count: the two write them differently.
+//! Only the level, message and fields of a log line are compared; lines of libraries and stack
+//! traces are ignored. So is the database size in JSON, because the two programs write databases
+//! differently.
 
-mod files;
+mod fixtures;
 
 use std::fmt::Write as _;
 use std::fs;
@@ -14,10 +15,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 #[test]
-fn every_recorded_command_is_answered_as_etcd_answers_it() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/scripts/etcdutl");
-    let scripts = fs::read_dir(folder).expect("there are scripts");
-    let scripts: Vec<PathBuf> = scripts.map(|script| script.expect("it is there").path()).collect();
+fn every_command_prints_the_output_recorded_from_etcd() {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/scripts/etcdutl");
+    let scripts = fs::read_dir(directory).expect("there are scripts");
+    let scripts: Vec<PathBuf> = scripts.map(|script| script.expect("it exists").path()).collect();
     assert!(!scripts.is_empty());
     std::thread::scope(|scope| {
         for path in &scripts {
@@ -28,37 +29,37 @@ fn every_recorded_command_is_answered_as_etcd_answers_it() {
 
 fn check(path: &Path) {
     let script = fs::read_to_string(path).expect("a script is text");
-    let answered = answer(&script);
+    let actual = run_script(&script);
     if std::env::var_os("UPDATE_EXPECT").is_some() {
-        fs::write(path, answered).expect("a script can be written");
+        fs::write(path, actual).expect("a script can be written");
     } else {
-        assert_eq!(answered, script, "{}", path.display());
+        assert_eq!(actual, script, "{}", path.display());
     }
 }
 
-/// Runs the commands of a script one after the other, and writes it anew with their answers.
-fn answer(script: &str) -> String {
-    let folder = tempfile::tempdir().expect("there is room for tests");
-    files::create(folder.path());
-    let mut answered = String::new();
+/// Runs the commands of a script in order, and returns the script with their actual output.
+fn run_script(script: &str) -> String {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    fixtures::create(directory.path());
+    let mut actual = String::new();
     let mut lines = script.lines().peekable();
     while let Some(line) = lines.next() {
-        let Some(words) = line.strip_prefix("$ etcdutl") else {
-            answered.push_str(line);
-            answered.push('\n');
+        let Some(args) = line.strip_prefix("$ etcdutl") else {
+            actual.push_str(line);
+            actual.push('\n');
             continue;
         };
         while lines.next_if(|line| !line.starts_with("$ ") && !line.starts_with("# ")).is_some() {}
-        let answer = run(folder.path(), &split(words));
-        writeln!(answered, "{line}\n----\n{answer}").expect("a string takes all");
+        let transcript = run(directory.path(), &split(args));
+        writeln!(actual, "{line}\n----\n{transcript}").expect("writing to a string cannot fail");
     }
-    answered.truncate(answered.trim_end().len());
-    answered + "\n"
+    actual.truncate(actual.trim_end().len());
+    actual + "\n"
 }
 
-/// Takes apart what a shell would; a word may stand between apostrophes.
-fn split(words: &str) -> Vec<String> {
-    let mut parts = words.split('\'');
+/// Splits a command line as a shell would. An argument may be in single quotes.
+fn split(args: &str) -> Vec<String> {
+    let mut parts = args.split('\'');
     let mut split = Vec::new();
     while let Some(plain) = parts.next() {
         split.extend(plain.split_whitespace().map(str::to_owned));
@@ -67,21 +68,21 @@ fn split(words: &str) -> Vec<String> {
     split
 }
 
-fn without_size(answer: &str) -> String {
-    let Some((before, after)) = answer.split_once("\"totalSize\":") else {
-        return answer.to_owned();
+fn without_size(transcript: &str) -> String {
+    let Some((before, after)) = transcript.split_once("\"totalSize\":") else {
+        return transcript.to_owned();
     };
     let after = after.trim_start_matches(|char: char| char.is_ascii_digit());
     format!("{before}\"totalSize\":*{after}")
 }
 
-fn run(folder: &Path, words: &[String]) -> String {
+fn run(directory: &Path, args: &[String]) -> String {
     let program = std::env::var_os("ETCDUTL");
     let program = program.unwrap_or_else(|| env!("CARGO_BIN_EXE_etcdutl").into());
-    let output = Command::new(program).args(words).current_dir(folder).output();
+    let output = Command::new(program).args(args).current_dir(directory).output();
     let output = output.expect("the program can be run");
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("it prints text");
-    let mut answer = without_size(&text(output.stdout));
+    let mut transcript = without_size(&text(output.stdout));
     let mut is_trace = false;
     for line in text(output.stderr).lines() {
         let shown = match line.split('\t').collect::<Vec<_>>()[..] {
@@ -96,12 +97,13 @@ fn run(folder: &Path, words: &[String]) -> String {
             _ if is_trace && !line.starts_with("Error") => continue,
             _ => line.to_owned(),
         };
-        writeln!(answer, "{}", format!("stderr: {shown}").trim_end()).expect("a string takes all");
+        writeln!(transcript, "{}", format!("stderr: {shown}").trim_end())
+            .expect("writing to a string cannot fail");
     }
     match output.status.code() {
         Some(0) => {}
-        Some(code) => writeln!(answer, "exit {code}").expect("a string takes all"),
-        None => answer.push_str("killed\n"),
+        Some(code) => writeln!(transcript, "exit {code}").expect("writing to a string cannot fail"),
+        None => transcript.push_str("killed\n"),
     }
-    answer
+    transcript
 }

@@ -1,4 +1,4 @@
-//! This server's data become an etcd's.
+//! Tests of the export to an etcd data directory.
 
 use std::fs;
 
@@ -7,13 +7,13 @@ use etcd_migration::{DataPaths, export};
 use etcd_proto::raftpb::ConfChangeType;
 use etcd_raft::Position;
 
-use crate::etcd::{CLUSTER, Etcd, MEMBER, TERM, import, keys, member, open};
+use crate::etcd_builder::{CLUSTER, EtcdBuilder, MEMBER, TERM, import, keys, member, open};
 
 const OTHER: u64 = 0x12;
 
 /// A member of a cluster of two, imported, with entries that it has not applied.
-fn imported() -> (Etcd, DataPaths) {
-    let mut etcd = Etcd::founded();
+fn imported() -> (EtcdBuilder, DataPaths) {
+    let mut etcd = EtcdBuilder::bootstrapped();
     etcd.change(ConfChangeType::ConfChangeAddNode, OTHER, &member(OTHER, "http://b:1"));
     etcd.applied(2);
     etcd.key(2, "a");
@@ -25,9 +25,9 @@ fn imported() -> (Etcd, DataPaths) {
 }
 
 #[test]
-fn what_the_log_holds_is_exported_too_and_the_data_stay_as_they_are() {
+fn export_includes_unapplied_entries_and_keeps_the_source() {
     let (_etcd, paths) = imported();
-    let target = tempfile::tempdir().expect("a temporary folder");
+    let target = tempfile::tempdir().expect("a temporary directory");
     let target = DataPaths { data_dir: target.path().join("etcd"), wal_dir: None };
     let exported = export(&paths, &target.data_dir, None).expect("exported");
     assert_eq!(exported.position, Position { term: TERM, index: 4 });
@@ -46,9 +46,9 @@ fn what_the_log_holds_is_exported_too_and_the_data_stay_as_they_are() {
 }
 
 #[test]
-fn the_data_of_one_member_make_those_of_another() {
+fn data_can_be_exported_for_another_member() {
     let (_etcd, paths) = imported();
-    let target = tempfile::tempdir().expect("a temporary folder");
+    let target = tempfile::tempdir().expect("a temporary directory");
     let target = DataPaths { data_dir: target.path().join("etcd"), wal_dir: None };
     let error = export(&paths, &target.data_dir, Some("nobody")).expect_err("not a member");
     assert!(error.to_string().contains("1111"), "{error}");
@@ -60,10 +60,12 @@ fn the_data_of_one_member_make_those_of_another() {
 }
 
 #[test]
-fn a_folder_with_something_in_it_is_left_alone() {
+fn a_non_empty_target_is_rejected() {
     let (_etcd, paths) = imported();
-    let target = tempfile::tempdir().expect("a temporary folder");
+    let target = tempfile::tempdir().expect("a temporary directory");
     fs::write(target.path().join("mine"), "").expect("written");
-    assert!(export(&paths, target.path(), None).expect_err("filled").to_string().contains("empty"));
+    assert!(
+        export(&paths, target.path(), None).expect_err("not empty").to_string().contains("empty")
+    );
     assert_eq!(fs::read_dir(target.path()).expect("readable").count(), 1);
 }

@@ -1,4 +1,4 @@
-//! An etcd's data become this server's.
+//! Tests of the import of an etcd data directory.
 
 use std::fs::{self, File, OpenOptions};
 
@@ -10,11 +10,13 @@ use etcd_raft::{HardState, Position};
 use etcd_storage::{Log, LogOptions};
 use prost::Message as _;
 
-use crate::etcd::{CLUSTER, Etcd, MEMBER, TERM, find, import, keys, member, open, segment};
+use crate::etcd_builder::{
+    CLUSTER, EtcdBuilder, MEMBER, TERM, find, import, keys, member, open, segment,
+};
 
 #[test]
 fn what_was_applied_comes_from_the_database_and_the_rest_from_the_log() {
-    let mut etcd = Etcd::founded();
+    let mut etcd = EtcdBuilder::bootstrapped();
     etcd.put("a");
     etcd.put("b");
     etcd.put("c");
@@ -29,9 +31,12 @@ fn what_was_applied_comes_from_the_database_and_the_rest_from_the_log() {
         assert_eq!(keys(&views), ["a=stored@2", "b=logged@3", "c=logged@4"]);
         assert_eq!(position, Position { term: TERM, index: 4 });
         assert_eq!((identity.member.0, identity.cluster.0), (MEMBER, CLUSTER));
-        assert_eq!(views.cluster().members.get(identity.member).expect("itself").name, "m1111");
+        assert_eq!(
+            views.cluster().members.get(identity.member).expect("the local member").name,
+            "m1111"
+        );
         drop(views);
-        assert!(find(&paths).expect("readable").is_none(), "it is this server's from now on");
+        assert!(find(&paths).expect("readable").is_none(), "the data are imported only once");
     }
     let retired = |name: &str| paths.member().join(name).exists();
     assert!(retired("snap.etcd") && retired("wal.etcd") && !retired("snap") && !retired("wal"));
@@ -39,7 +44,7 @@ fn what_was_applied_comes_from_the_database_and_the_rest_from_the_log() {
 
 #[test]
 fn members_of_an_etcd_before_3_6_come_from_its_log() {
-    let mut etcd = Etcd::founded();
+    let mut etcd = EtcdBuilder::bootstrapped();
     etcd.change(ConfChangeType::ConfChangeAddLearnerNode, 0x12, &member(0x12, "http://b:1"));
     let request = Request {
         method: "PUT".to_owned(),
@@ -51,7 +56,7 @@ fn members_of_an_etcd_before_3_6_come_from_its_log() {
     etcd.put("a");
     etcd.applied(4);
     etcd.key(2, "a");
-    // Somebody who left long ago, whom such a database may still have.
+    // A database before 3.6 may still list a member that was removed long ago.
     etcd.set("members", b"99", member(0x99, "http://gone:1").as_bytes());
     etcd.change(ConfChangeType::ConfChangeRemoveNode, 0x12, "");
     let paths = etcd.write(4);
@@ -62,13 +67,13 @@ fn members_of_an_etcd_before_3_6_come_from_its_log() {
     let (views, ..) = open(&paths);
     let members = &views.cluster().members;
     assert!(members.is_removed(MemberId(0x12)) && members.len() == 1);
-    let own = members.get(MemberId(MEMBER)).expect("itself");
+    let own = members.get(MemberId(MEMBER)).expect("the local member");
     assert_eq!((&own.name[..], &own.client_urls[..]), ("first", &["http://a:2".to_owned()][..]));
 }
 
 #[test]
-fn a_database_that_is_ahead_of_its_log_goes_on_from_where_it_is() {
-    let mut etcd = Etcd::founded();
+fn a_database_ahead_of_its_log_keeps_its_applied_position() {
+    let mut etcd = EtcdBuilder::bootstrapped();
     etcd.applied(9);
     etcd.key(2, "a");
     let paths = etcd.write(1);
@@ -78,36 +83,36 @@ fn a_database_that_is_ahead_of_its_log_goes_on_from_where_it_is() {
     assert_eq!(position, Position { term: TERM, index: 9 });
 }
 
-/// A follower that was far behind got a database, and was killed before it was in its place.
+/// A lagging follower received a database, and was killed before it installed it.
 #[test]
-fn a_database_that_a_leader_sent_counts_where_the_log_begins_behind_it() {
-    let mut etcd = Etcd::founded();
+fn a_received_database_is_used_if_the_log_starts_after_it() {
+    let mut etcd = EtcdBuilder::bootstrapped();
     etcd.set("meta", b"storageVersion", b"3.7.0");
     etcd.applied(1);
-    etcd.sent(10);
+    etcd.received_snapshot(10);
     etcd.put("b");
     let paths = etcd.write(11);
-    let sent = paths.etcd_snap().join("000000000000000a.snap.db");
+    let received_snapshot = paths.etcd_snap().join("000000000000000a.snap.db");
     let error = find(&paths).expect_err("the database ends too early").to_string();
     assert!(error.contains("db") && error.contains("entry 10"), "{error}");
     etcd.applied(9);
-    etcd.write_database(&sent);
-    let error = find(&paths).expect_err("this one does, too").to_string();
+    etcd.write_database(&received_snapshot);
+    let error = find(&paths).expect_err("the received one ends too early").to_string();
     assert!(error.contains("snap.db") && error.contains("entry 10"), "{error}");
     etcd.set("members", b"1111", member(MEMBER, "http://127.0.0.1:1").as_bytes());
     etcd.applied(10);
     etcd.key(7, "a");
-    etcd.write_database(&sent);
+    etcd.write_database(&received_snapshot);
     import(&paths);
     let (views, position, _) = open(&paths);
     assert_eq!(keys(&views), ["a=stored@7", "b=logged@8"]);
     assert_eq!(position, Position { term: TERM, index: 11 });
 }
 
-/// A follower writes the first entries of a term before the term itself.
+/// A follower writes the first entries of a term before the hard state with that term.
 #[test]
-fn nobody_gets_a_vote_in_a_term_that_only_the_entries_know() {
-    let mut etcd = Etcd::founded();
+fn the_vote_is_cleared_if_entries_have_a_newer_term_than_the_hard_state() {
+    let mut etcd = EtcdBuilder::bootstrapped();
     etcd.put("a");
     etcd.applied(1);
     let paths = etcd.write(2);
@@ -124,67 +129,67 @@ fn nobody_gets_a_vote_in_a_term_that_only_the_entries_know() {
 
 #[test]
 fn the_members_of_an_etcd_before_3_6_are_not_taken_from_a_damaged_snapshot_file() {
-    let mut etcd = Etcd::founded();
+    let mut etcd = EtcdBuilder::bootstrapped();
     etcd.applied(1);
-    etcd.sent(10);
+    etcd.received_snapshot(10);
     etcd.put("a");
     etcd.applied(10);
     let paths = etcd.write(11);
     let file = paths.etcd_snap().join("0000000000000002-000000000000000a.snap");
     fs::write(&file, "damaged").expect("written");
-    let error = find(&paths).expect_err("nobody else knows the members").to_string();
+    let error = find(&paths).expect_err("only this file has the members").to_string();
     assert!(error.contains(file.to_str().expect("a name")), "{error}");
 }
 
-/// It has made its database, and nothing else.
+/// etcd has created its database, but no WAL.
 #[test]
-fn an_etcd_that_was_killed_at_its_birth_is_in_nobodys_way() {
-    let etcd = Etcd::founded();
+fn an_empty_database_without_a_wal_is_ignored() {
+    let etcd = EtcdBuilder::bootstrapped();
     let paths = etcd.write(1);
     fs::remove_dir_all(paths.etcd_wal()).expect("removed");
     for _ in 0..2 {
         assert!(find(&paths).expect("readable").is_none());
-        // Another start, after this server has founded a cluster.
-        fs::create_dir_all(paths.state()).expect("a folder");
+        // The second round is a restart after this server has bootstrapped a cluster.
+        fs::create_dir_all(paths.state()).expect("a directory");
     }
 }
 
 #[test]
-fn data_that_cannot_be_used_are_refused_by_name_and_left_as_they_are() {
-    let mut etcd = Etcd::founded();
+fn unusable_data_are_rejected_with_their_path_and_left_unchanged() {
+    let mut etcd = EtcdBuilder::bootstrapped();
     etcd.put("a");
     etcd.applied(1);
     let paths = etcd.write(2);
     let database = paths.etcd_snap().join("db");
     for file in [&database, &segment(&paths)] {
-        let whole = fs::read(file).expect("readable");
-        let mut damaged = whole.clone();
+        let original = fs::read(file).expect("readable");
+        let mut damaged = original.clone();
         damaged[8..].fill(0xa5);
         fs::write(file, &damaged).expect("written");
         let error = find(&paths).expect_err("damaged").to_string();
         assert!(error.contains(file.to_str().expect("a name")), "{error}");
         assert_eq!(fs::read(file).expect("readable"), damaged);
-        fs::write(file, whole).expect("written");
+        fs::write(file, original).expect("written");
     }
     let lock = File::open(&database).expect("a file");
-    lock.lock().expect("nobody has it");
+    lock.lock().expect("the file is not locked");
     assert!(matches!(find(&paths), Err(Error::InUse { .. })));
     drop(lock);
-    fs::create_dir(paths.state()).expect("a folder");
+    fs::create_dir(paths.state()).expect("a directory");
     assert!(find(&paths).expect_err("both are there").to_string().contains("state"));
     fs::remove_dir(paths.state()).expect("removed");
     import(&paths);
 }
 
 #[test]
-fn what_an_interrupted_import_left_counts_for_nothing() {
-    let mut etcd = Etcd::founded();
+fn leftovers_of_an_interrupted_import_are_discarded() {
+    let mut etcd = EtcdBuilder::bootstrapped();
     etcd.put("a");
     etcd.applied(1);
     let paths = etcd.write(2);
     let log = paths.member().join("log");
     for left in [paths.member().join("import.tmp"), log.join("import"), log.join("import.tmp")] {
-        fs::create_dir_all(&left).expect("a folder");
+        fs::create_dir_all(&left).expect("a directory");
         fs::write(left.join("half"), "").expect("written");
     }
     import(&paths);

@@ -1,5 +1,5 @@
-//! Data directories of etcd, made record by record, become this server's, and the reverse.
+//! Tests of import and export, on etcd data directories that are built record by record.
 
-mod etcd;
+mod etcd_builder;
 mod export;
 mod import;

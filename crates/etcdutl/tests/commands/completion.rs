@@ -1,9 +1,10 @@
-//! The completions for bash, asked as bash asks them.
+//! Tests of the bash completion script.
 
 use std::process::Command;
 
-/// Tells what the function would have the shell do. Words come in the parts that bash makes of them.
-const ASK: &str = r#"
+/// Calls the completion function and prints its result. The arguments are split as bash splits
+/// them.
+const COMPLETE_SCRIPT: &str = r#"
 source <("$1" completion bash)
 compopt() { echo "compopt $*"; }
 COMP_WORDS=("$@") COMP_CWORD=$(($# - 1))
@@ -12,14 +13,16 @@ printf '%s\n' "${COMPREPLY[@]}"
 "#;
 
 #[test]
-fn bash_is_told_what_may_follow() {
-    let check = |words: &[&str], expected: &[&str]| {
+fn bash_completes_commands_flags_and_values() {
+    let check = |args: &[&str], expected: &[&str]| {
         let mut command = Command::new("bash");
-        command.args(["--norc", "-c", ASK, "bash", env!("CARGO_BIN_EXE_etcdutl")]).args(words);
+        command
+            .args(["--norc", "-c", COMPLETE_SCRIPT, "bash", env!("CARGO_BIN_EXE_etcdutl")])
+            .args(args);
         let output = command.output().expect("bash is installed");
-        assert!(output.stderr.is_empty(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(output.stderr.is_empty(), "{args:?}: {}", String::from_utf8_lossy(&output.stderr));
         let stdout = String::from_utf8(output.stdout).expect("it prints text");
-        assert_eq!(stdout.split_terminator('\n').collect::<Vec<_>>(), expected, "{words:?}");
+        assert_eq!(stdout.split_terminator('\n').collect::<Vec<_>>(), expected, "{args:?}");
     };
     let no_files = "compopt +o default";
     let directories = "compopt -o dirnames +o default";
@@ -30,6 +33,6 @@ fn bash_is_told_what_may_follow() {
     check(&["defrag", "--data-dir", "=", "var"], &[directories, ""]);
     check(&["snapshot", "restore", "back"], &[""]);
     let url = ["--initial-cluster", "a", "=", "http", ":", "//127.0.0.1", ":", "2380"];
-    let words = [&["snapshot", "restore"][..], &url, &["--data"]].concat();
-    check(&words, &[no_files, "--data-dir"]);
+    let args = [&["snapshot", "restore"][..], &url, &["--data"]].concat();
+    check(&args, &[no_files, "--data-dir"]);
 }

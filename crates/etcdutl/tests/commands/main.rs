@@ -1,10 +1,10 @@
-//! What the commands do to files, and what they leave alone.
+//! Tests of the effects of commands on files.
 
-#[path = "../files/mod.rs"]
-mod files;
+#[path = "../fixtures/mod.rs"]
+mod fixtures;
 mod program;
-mod restored;
-mod refused;
-mod defragmented;
-mod this_server;
+mod restore;
+mod invalid_files;
+mod defrag;
+mod server_data_dir;
 mod completion;

@@ -1,15 +1,19 @@
-//! Files that are damaged or in use are refused by name, and nothing comes of them.
+//! Tests that corrupt or locked files are rejected with their path, and that nothing is written.
 
 use std::fs::{self, File};
 
-use crate::program::{folder, refuse, restore_two};
+use crate::program::{assert_fails, fixture_dir, restore_two};
 
 #[test]
 fn a_damaged_snapshot_is_not_restored_and_leaves_nothing() {
-    let folder = folder();
-    let check = |words: &str, reason: &str| {
-        refuse(folder.path(), &format!("snapshot restore {words} --data-dir new/d"), reason);
-        assert!(!folder.path().join("new").exists(), "{words}");
+    let directory = fixture_dir();
+    let check = |args: &str, reason: &str| {
+        assert_fails(
+            directory.path(),
+            &format!("snapshot restore {args} --data-dir new/d"),
+            reason,
+        );
+        assert!(!directory.path().join("new").exists(), "{args}");
     };
     check("changed.db", "changed.db is damaged or cut off");
     check("cut.db", "snapshot missing hash but --skip-hash-check=false");
@@ -21,24 +25,28 @@ fn a_damaged_snapshot_is_not_restored_and_leaves_nothing() {
 }
 
 #[test]
-fn what_is_damaged_has_neither_a_status_nor_a_hash() {
-    let folder = folder();
+fn status_and_hashkv_reject_damaged_files() {
+    let directory = fixture_dir();
     for name in ["cut.db", "text.db", "empty.db", "."] {
         for command in ["snapshot status", "hashkv"] {
-            refuse(folder.path(), &format!("{command} {name}"), &format!("Error: {name}: "));
+            assert_fails(
+                directory.path(),
+                &format!("{command} {name}"),
+                &format!("Error: {name}: "),
+            );
         }
     }
 }
 
 #[test]
 fn a_database_that_a_member_uses_is_left_alone() {
-    let folder = folder();
-    restore_two(folder.path(), "");
-    let database = folder.path().join("d/member/snap/db");
-    let member = File::open(&database).expect("it is there");
-    member.lock().expect("nobody else uses it");
+    let directory = fixture_dir();
+    restore_two(directory.path(), "");
+    let database = directory.path().join("d/member/snap/db");
+    let member = File::open(&database).expect("it exists");
+    member.lock().expect("it is not locked");
     let before = fs::read(&database).expect("it can be read");
-    for words in [
+    for args in [
         "defrag --data-dir d",
         "migrate --data-dir d --target-version 3.6",
         "hashkv d/member/snap/db",
@@ -46,8 +54,8 @@ fn a_database_that_a_member_uses_is_left_alone() {
         "snapshot restore d/member/snap/db --skip-hash-check --data-dir new",
     ] {
         let reason = "d/member/snap/db is in use by a running etcd";
-        refuse(folder.path(), &format!("{words} --timeout 1ms"), reason);
+        assert_fails(directory.path(), &format!("{args} --timeout 1ms"), reason);
     }
     assert_eq!(fs::read(&database).expect("it can be read"), before);
-    assert!(!folder.path().join("new").exists());
+    assert!(!directory.path().join("new").exists());
 }

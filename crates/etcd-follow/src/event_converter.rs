@@ -1,4 +1,4 @@
-//! Makes rows of the events of a watch on all keys, as the source has them.
+//! Converts the events of a watch on all keys to the rows that the source stores.
 
 use etcd_mvcc::{Kind, Replica, Revision};
 use etcd_proto::etcdserverpb::WatchResponse;
@@ -7,31 +7,31 @@ use etcd_storage::{Batch, Storage};
 
 use crate::Error;
 
-/// The place that a copy has reached in the source's changes.
+/// Converts events to rows, and tracks the revision that the copy has reached.
 ///
-/// A watch sends the events of one transaction in their order, but only their main revision. Their place
-/// in the transaction is counted.
+/// A watch sends the events of a transaction in order, but only with their main revision. The sub
+/// revision is found by counting them.
 #[derive(Debug)]
-pub(crate) struct Rows {
+pub(crate) struct EventConverter {
     replica: Replica,
-    /// The last event of the present watch, which repeats some when it begins.
+    /// The revision of the current watch's last event. A new watch repeats some events.
     seen: Option<Revision>,
-    /// Whether the last transaction is there with all its changes.
-    is_whole: bool,
+    /// Whether all changes of the last transaction have arrived.
+    is_complete: bool,
 }
 
-impl Rows {
-    pub(crate) fn behind(replica: Replica) -> Rows {
-        Rows { replica, seen: None, is_whole: true }
+impl EventConverter {
+    pub(crate) fn new(replica: Replica) -> EventConverter {
+        EventConverter { replica, seen: None, is_complete: true }
     }
 
-    /// The last revision that is there with all its changes.
+    /// The last revision whose changes have all arrived.
     pub(crate) fn revision(&self) -> i64 {
-        self.replica.last.main - i64::from(!self.is_whole)
+        self.replica.last.main - i64::from(!self.is_complete)
     }
 
-    /// Where a watch must begin: at the last revision that is whole. If the source has lost changes
-    /// and made others of their numbers, what the watch repeats tells it.
+    /// The start revision of a new watch: the last complete one. The repeated events reveal whether
+    /// the source has lost changes and reused their revisions.
     pub(crate) fn watch_revision(&self) -> i64 {
         self.revision().max(1)
     }
@@ -40,16 +40,15 @@ impl Rows {
         self.replica.compact_revision
     }
 
-    /// Notes that the source was compacted.
+    /// Records the compact revision of the source.
     pub(crate) fn compact(&mut self, batch: &mut Batch, revision: i64) {
         self.replica.compact(batch, revision.min(self.revision()));
     }
 
-    /// Adds to `batch` the changes that a response tells and `storage` does not have, and returns how
-    /// many these are.
+    /// Adds the events that `storage` does not have yet to `batch`, and returns their number.
     ///
     /// # Errors
-    /// `Outdated` when changes are missing before them, or the source tells others than before.
+    /// `Outdated` if earlier changes are missing, or a repeated event differs from the stored one.
     pub(crate) fn add(
         &mut self,
         storage: &Storage,
@@ -71,7 +70,7 @@ impl Rows {
                 EventType::Delete => Kind::Tombstone,
             };
             if revision <= self.replica.last {
-                // The first change is enough to know a revision. A compaction may have removed it on
+                // The first change identifies a revision. A compaction may have removed it on
                 // either side.
                 let is_known = sub > 0
                     || main <= self.replica.compact_revision
@@ -82,8 +81,8 @@ impl Rows {
                 }
                 continue;
             }
-            // Every revision has a change, so that none is left out of a watch on all keys. But some
-            // versions of etcd forget a deletion that a compaction has just removed.
+            // Every revision has a change, so a watch on all keys skips no revision. But some
+            // versions of etcd omit a deletion that a compaction has just removed.
             if main > self.replica.last.main + 1 {
                 let last = self.replica.last.main;
                 let reason = format!("the source tells no changes between {last} and {main}");
@@ -93,7 +92,7 @@ impl Rows {
             added += 1;
         }
         if !response.events.is_empty() {
-            self.is_whole = !response.fragment;
+            self.is_complete = !response.fragment;
         }
         Ok(added)
     }
@@ -110,8 +109,8 @@ mod tests {
 
     use super::*;
 
-    fn open(home: &std::path::Path, name: &str) -> Storage {
-        Storage::open(&home.join(name), StorageOptions::default()).expect("a new state")
+    fn open(temp_dir: &std::path::Path, name: &str) -> Storage {
+        Storage::open(&temp_dir.join(name), StorageOptions::default()).expect("a new state")
     }
 
     /// Puts and deletes, several of them in one transaction.
@@ -159,34 +158,34 @@ mod tests {
     }
 
     #[test]
-    fn the_events_of_a_store_become_its_own_rows_wherever_the_watch_breaks() {
-        let home = tempfile::tempdir().expect("a temporary folder");
-        let source = open(home.path(), "source");
+    fn the_rows_equal_the_sources_wherever_the_watch_breaks() {
+        let temp_dir = tempfile::tempdir().expect("a temporary directory");
+        let source = open(temp_dir.path(), "source");
         let events = fill(&source);
-        for pieces in [1, 2, 3, 7, 1000] {
-            let copy = open(home.path(), &pieces.to_string());
-            let mut rows_of = Rows::behind(Replica::load(&copy).expect("an empty copy"));
-            while rows_of.revision() < Replica::load(&source).expect("readable").last.main {
+        for extra_events in [1, 2, 3, 7, 1000] {
+            let copy = open(temp_dir.path(), &extra_events.to_string());
+            let mut converter = EventConverter::new(Replica::load(&copy).expect("an empty copy"));
+            while converter.revision() < Replica::load(&source).expect("readable").last.main {
                 // Each watch breaks after two responses.
-                let from = rows_of.watch_revision();
+                let from = converter.watch_revision();
                 let mut batch = Batch::new();
                 let created = WatchResponse { created: true, ..WatchResponse::default() };
-                rows_of.add(&copy, &mut batch, &created).expect("no events");
+                converter.add(&copy, &mut batch, &created).expect("no events");
                 let missed =
                     |event: &&Event| event.kv.as_ref().is_some_and(|kv| kv.mod_revision >= from);
                 let missed: Vec<Event> = events.iter().filter(missed).cloned().collect();
                 let revision = |event: Option<&Event>| Some(event?.kv.as_ref()?.mod_revision);
-                // One of them has more than a transaction's last piece.
-                for (number, piece) in missed.chunks(pieces + 6).take(2).enumerate() {
-                    let next = missed.get((number + 1) * (pieces + 6));
-                    let fragment = revision(next) == revision(piece.last());
-                    let events = piece.to_vec();
+                // A response holds more than just the last fragment of a transaction.
+                for (number, chunk) in missed.chunks(extra_events + 6).take(2).enumerate() {
+                    let next = missed.get((number + 1) * (extra_events + 6));
+                    let fragment = revision(next) == revision(chunk.last());
+                    let events = chunk.to_vec();
                     let response = WatchResponse { events, fragment, ..WatchResponse::default() };
-                    rows_of.add(&copy, &mut batch, &response).expect("nothing is missing");
+                    converter.add(&copy, &mut batch, &response).expect("nothing is missing");
                 }
                 copy.commit(batch).expect("committed");
             }
-            assert_eq!(rows(&copy), rows(&source), "{pieces}");
+            assert_eq!(rows(&copy), rows(&source), "{extra_events}");
             let hash = |storage: &Storage| {
                 let (mvcc, _writer) = Mvcc::open(storage.clone()).expect("a store");
                 mvcc.hash_kv(0).expect("a hash")
@@ -196,22 +195,22 @@ mod tests {
     }
 
     #[test]
-    fn a_revision_without_changes_is_noticed() {
-        let home = tempfile::tempdir().expect("a temporary folder");
-        let copy = open(home.path(), "copy");
-        let mut rows = Rows::behind(Replica::load(&copy).expect("an empty copy"));
+    fn a_skipped_revision_is_detected() {
+        let temp_dir = tempfile::tempdir().expect("a temporary directory");
+        let copy = open(temp_dir.path(), "copy");
+        let mut converter = EventConverter::new(Replica::load(&copy).expect("an empty copy"));
         let kv = Some(KeyValue { mod_revision: 3, ..KeyValue::default() });
         let events = vec![Event { kv, ..Event::default() }];
         let response = WatchResponse { events, ..WatchResponse::default() };
-        let refused = rows.add(&copy, &mut Batch::new(), &response);
-        assert!(matches!(refused, Err(Error::Outdated(_))), "revision 2 is missing");
+        let rejected = converter.add(&copy, &mut Batch::new(), &response);
+        assert!(matches!(rejected, Err(Error::Outdated(_))), "revision 2 is missing");
     }
 
     #[test]
-    fn a_source_that_made_another_revision_of_the_last_one_is_noticed() {
-        let home = tempfile::tempdir().expect("a temporary folder");
-        let copy = open(home.path(), "copy");
-        let mut rows = Rows::behind(Replica::load(&copy).expect("an empty copy"));
+    fn a_reused_revision_is_detected() {
+        let temp_dir = tempfile::tempdir().expect("a temporary directory");
+        let copy = open(temp_dir.path(), "copy");
+        let mut converter = EventConverter::new(Replica::load(&copy).expect("an empty copy"));
         let mut watch = |created: bool, changes: &[(i64, &'static str)]| -> Result<u64, Error> {
             let event = |&(mod_revision, key): &(i64, &'static str)| {
                 let kv = Some(KeyValue { mod_revision, key: key.into(), ..KeyValue::default() });
@@ -220,13 +219,13 @@ mod tests {
             let events = changes.iter().map(event).collect();
             let response = WatchResponse { created, events, ..WatchResponse::default() };
             let mut batch = Batch::new();
-            let added = rows.add(&copy, &mut batch, &response)?;
+            let added = converter.add(&copy, &mut batch, &response)?;
             copy.commit(batch)?;
             Ok(added)
         };
         assert!(matches!(watch(true, &[(2, "a"), (2, "b"), (3, "c"), (3, "d")]), Ok(4)));
         assert!(matches!(watch(true, &[(3, "c"), (3, "d"), (4, "e")]), Ok(1)));
-        let refused = watch(true, &[(4, "f"), (5, "g")]);
-        assert!(matches!(refused, Err(Error::Outdated(_))), "revision 4 was another one");
+        let rejected = watch(true, &[(4, "f"), (5, "g")]);
+        assert!(matches!(rejected, Err(Error::Outdated(_))), "revision 4 has changed");
     }
 }

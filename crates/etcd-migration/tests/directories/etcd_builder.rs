@@ -1,4 +1,4 @@
-//! An etcd's data directory, made record by record, and what is read of it once it is imported.
+//! Builds etcd data directories record by record, and reads them after the import.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -23,20 +23,25 @@ pub(crate) const TERM: u64 = 2;
 /// The buckets of a database, by name.
 type Buckets = BTreeMap<&'static str, BTreeMap<Vec<u8>, Vec<u8>>>;
 
-/// An etcd's data directory that is being made.
-pub(crate) struct Etcd {
-    home: tempfile::TempDir,
+/// A builder of an etcd data directory.
+pub(crate) struct EtcdBuilder {
+    temp_dir: tempfile::TempDir,
     buckets: Buckets,
     entries: Vec<raftpb::Entry>,
-    /// The index of the last entry in a state that a leader sent.
-    sent: u64,
+    /// The index of a snapshot received from a leader; 0 if there is none.
+    received_snapshot: u64,
 }
 
-impl Etcd {
-    /// One that founded a cluster of one, and has applied nothing.
-    pub(crate) fn founded() -> Etcd {
-        let home = tempfile::tempdir().expect("a temporary folder");
-        let mut etcd = Etcd { home, buckets: Buckets::new(), entries: Vec::new(), sent: 0 };
+impl EtcdBuilder {
+    /// A member that has bootstrapped a single-member cluster and applied nothing.
+    pub(crate) fn bootstrapped() -> EtcdBuilder {
+        let temp_dir = tempfile::tempdir().expect("a temporary directory");
+        let mut etcd = EtcdBuilder {
+            temp_dir,
+            buckets: Buckets::new(),
+            entries: Vec::new(),
+            received_snapshot: 0,
+        };
         let member = member(MEMBER, "http://127.0.0.1:1");
         etcd.change(ConfChangeType::ConfChangeAddNode, MEMBER, &member);
         etcd
@@ -46,13 +51,13 @@ impl Etcd {
         self.buckets.entry(bucket).or_default().insert(key.to_vec(), value.to_vec());
     }
 
-    /// Has the database hold the effects of so many entries.
+    /// Sets the consistent index of the database.
     pub(crate) fn applied(&mut self, index: u64) {
         self.set("meta", b"consistent_index", &index.to_be_bytes());
         self.set("meta", b"term", &TERM.to_be_bytes());
     }
 
-    /// A key in the database, as a put at this revision leaves it.
+    /// Stores a key in the database, as a put at this revision would.
     pub(crate) fn key(&mut self, revision: u64, key: &'static str) {
         let row = [&revision.to_be_bytes()[..], b"_", &[0; 8]].concat();
         let revision = revision.cast_signed();
@@ -68,7 +73,8 @@ impl Etcd {
     }
 
     pub(crate) fn append(&mut self, kind: EntryType, data: Vec<u8>) {
-        let index = self.entries.last().map_or(0, |last| last.index).max(self.sent) + 1;
+        let index =
+            self.entries.last().map_or(0, |last| last.index).max(self.received_snapshot) + 1;
         let entry = raftpb::Entry { r#type: kind.into(), term: TERM, index, data: data.into() };
         self.entries.push(entry);
     }
@@ -85,9 +91,9 @@ impl Etcd {
         self.append(EntryType::EntryConfChange, change.encode_to_vec());
     }
 
-    /// Has a leader send the state up to this entry, as the log says.
-    pub(crate) fn sent(&mut self, index: u64) {
-        self.sent = index;
+    /// Records in the WAL that a leader sent a snapshot up to this index.
+    pub(crate) fn received_snapshot(&mut self, index: u64) {
+        self.received_snapshot = index;
     }
 
     /// Writes the database as it is now.
@@ -96,13 +102,13 @@ impl Etcd {
     }
 
     fn paths(&self) -> DataPaths {
-        DataPaths { data_dir: self.home.path().to_owned(), wal_dir: None }
+        DataPaths { data_dir: self.temp_dir.path().to_owned(), wal_dir: None }
     }
 
-    /// Writes it all to disk.
+    /// Writes the database and the WAL.
     pub(crate) fn write(&self, commit: u64) -> DataPaths {
         let paths = self.paths();
-        fs::create_dir_all(paths.etcd_snap()).expect("a folder");
+        fs::create_dir_all(paths.etcd_snap()).expect("a directory");
         self.write_database(&paths.etcd_snap().join("db"));
         let metadata = walpb::Metadata { node_id: MEMBER, cluster_id: CLUSTER };
         let mut log = WalWriter::create(&paths.etcd_wal(), metadata).expect("a log");
@@ -110,11 +116,11 @@ impl Etcd {
         // It voted for itself, and lost the election.
         log.hard_state(&HardState { term: TERM - 1, vote: MEMBER, commit: 0 }).expect("written");
         for entry in &self.entries {
-            if self.sent > 0 && entry.index == self.sent + 1 {
+            if self.received_snapshot > 0 && entry.index == self.received_snapshot + 1 {
                 let voters = raftpb::ConfState { voters: vec![MEMBER], ..Default::default() };
-                let (index, conf_state) = (self.sent, Some(voters));
-                let sent = walpb::Snapshot { index, term: TERM, conf_state };
-                log.snapshot(&sent).expect("written");
+                let (index, conf_state) = (self.received_snapshot, Some(voters));
+                let received_snapshot = walpb::Snapshot { index, term: TERM, conf_state };
+                log.snapshot(&received_snapshot).expect("written");
             }
             log.entry(entry).expect("written");
         }
@@ -124,7 +130,7 @@ impl Etcd {
     }
 }
 
-/// The only segment of its log.
+/// The path of the only WAL segment.
 pub(crate) fn segment(paths: &DataPaths) -> PathBuf {
     paths.etcd_wal().join("0000000000000000-0000000000000000.wal")
 }
@@ -158,7 +164,7 @@ pub(crate) fn open(paths: &DataPaths) -> (Views, Position, Identity) {
     let storage = Storage::open(&paths.state(), StorageOptions::default()).expect("a state");
     let (mut applier, views) = Applier::open(storage).expect("readable");
     let log = Log::open(&paths.log(), &LogOptions::default()).expect("a log");
-    let applied = replay(&log, &mut applier).expect("it leads on from the state");
+    let applied = replay(&log, &mut applier).expect("the log continues the state");
     let identity = Identity::load(&log).expect("readable").expect("it belongs to a member");
     (views, applied.position, identity)
 }

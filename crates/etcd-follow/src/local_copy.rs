@@ -1,0 +1,121 @@
+//! The copy of the source on disk.
+
+use std::path::Path;
+use std::time::Instant;
+
+use etcd_migration::Bootstrap;
+use etcd_mvcc::{Mvcc, Replica};
+use etcd_proto::etcdserverpb::{HashKvResponse, WatchResponse};
+use etcd_storage::{Batch, Storage, StorageOptions, Table};
+
+use crate::Error;
+use crate::event_converter::EventConverter;
+
+/// The key of the auth revision in the table `auth`.
+const AUTH_REVISION: &[u8] = b"authRevision";
+/// The directory name of the first generation of a storage.
+const FIRST_GENERATION: &str = "00000001";
+/// The auth revision of a state whose users and roles were never changed.
+const FIRST_AUTH_REVISION: u64 = 1;
+
+/// A state in this server's format: the snapshot, and the changes received since.
+#[derive(Debug)]
+pub(crate) struct LocalCopy {
+    bootstrap: Bootstrap,
+    converter: EventConverter,
+    /// The number of changes added since the snapshot.
+    pub(crate) changes: u64,
+    /// The time of the last added change, or of the creation of the copy.
+    pub(crate) last_change: Instant,
+    /// The auth revision of the snapshot. A watch does not report changes of users and roles.
+    pub(crate) auth_revision: u64,
+}
+
+impl LocalCopy {
+    /// Creates `directory`, and builds the copy in it from a snapshot.
+    pub(crate) fn create(directory: &Path, snapshot: &Path) -> Result<LocalCopy, Error> {
+        let bootstrap = Bootstrap::begin(directory, snapshot)?;
+        let converter = EventConverter::new(Replica::load(bootstrap.storage())?);
+        let auth_revision = bootstrap.storage().get(Table::Auth, AUTH_REVISION)?;
+        let auth_revision =
+            auth_revision.and_then(|bytes| Some(u64::from_be_bytes(bytes[..].try_into().ok()?)));
+        let auth_revision = auth_revision.unwrap_or(FIRST_AUTH_REVISION);
+        let last_change = Instant::now();
+        Ok(LocalCopy { bootstrap, converter, changes: 0, last_change, auth_revision })
+    }
+
+    /// The last revision whose changes have all arrived.
+    pub(crate) fn revision(&self) -> i64 {
+        self.converter.revision()
+    }
+
+    /// The start revision of the next watch.
+    pub(crate) fn watch_revision(&self) -> i64 {
+        self.converter.watch_revision()
+    }
+
+    pub(crate) fn compact_revision(&self) -> i64 {
+        self.converter.compact_revision()
+    }
+
+    /// Writes the events of a watch response. Blocks on the disk.
+    pub(crate) fn add(&mut self, response: &WatchResponse) -> Result<(), Error> {
+        let mut batch = Batch::new();
+        let added = self.converter.add(self.bootstrap.storage(), &mut batch, response)?;
+        if added > 0 {
+            self.changes += added;
+            self.last_change = Instant::now();
+        }
+        self.commit(batch)
+    }
+
+    /// Records the compact revision of the source.
+    pub(crate) fn compact(&mut self, revision: i64) -> Result<(), Error> {
+        let mut batch = Batch::new();
+        self.converter.compact(&mut batch, revision);
+        self.commit(batch)
+    }
+
+    fn commit(&self, batch: Batch) -> Result<(), Error> {
+        if !batch.is_empty() {
+            self.bootstrap.storage().commit(batch)?;
+        }
+        Ok(())
+    }
+
+    /// Compares the hash of the copy with the source's. Reads the entire copy, and needs memory for
+    /// an index of all keys.
+    pub(crate) fn verify(&mut self, source: &HashKvResponse, revision: i64) -> Result<(), Error> {
+        self.compact(source.compact_revision)?;
+        verify(self.bootstrap.storage(), source, revision)
+    }
+
+    /// Creates a checkpoint of hard links in `directory`, to verify the copy after the cut-over.
+    pub(crate) fn checkpoint(&self, directory: &Path) -> Result<(), Error> {
+        std::fs::create_dir(directory).map_err(Error::io(directory))?;
+        Ok(self.bootstrap.storage().checkpoint(&directory.join(FIRST_GENERATION))?)
+    }
+
+    pub(crate) fn into_bootstrap(self) -> Bootstrap {
+        self.bootstrap
+    }
+}
+
+/// Compares the hash of a [`LocalCopy::checkpoint`] with the source's.
+pub(crate) fn verify_checkpoint(
+    directory: &Path,
+    source: &HashKvResponse,
+    revision: i64,
+) -> Result<(), Error> {
+    let storage = Storage::open(directory, StorageOptions::default())?;
+    let mut batch = Batch::new();
+    Replica::load(&storage)?.compact(&mut batch, source.compact_revision.min(revision));
+    storage.commit(batch)?;
+    verify(&storage, source, revision)
+}
+
+fn verify(storage: &Storage, source: &HashKvResponse, revision: i64) -> Result<(), Error> {
+    let (mvcc, _writer) = Mvcc::open(storage.clone())?;
+    let (expected, found) = (source.hash, mvcc.hash_kv(revision)?.hash);
+    if found == expected { Ok(()) } else { Err(Error::HashMismatch { revision, expected, found }) }
+}

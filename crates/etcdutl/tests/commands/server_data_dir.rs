@@ -1,0 +1,30 @@
+//! Tests of the commands on a data directory of this project's server.
+
+use etcd_migration::{DataPaths, EtcdDirectory, KeyHistory};
+
+use crate::program::{assert_fails, fixture_dir, restore_two, succeed};
+
+#[test]
+fn this_servers_data_are_read_like_those_of_an_etcd() {
+    let directory = fixture_dir();
+    restore_two(directory.path(), "");
+    let stdout = |args: &str| succeed(directory.path(), args);
+    let hashes = || [stdout("hashkv d"), stdout("hashkv d --rev 4")];
+    let keys = || stdout("snapshot status d").split(", ").nth(2).map(str::to_owned);
+    let before = (hashes(), keys());
+
+    let data_dir = directory.path().join("d");
+    let paths = DataPaths { data_dir: data_dir.clone(), wal_dir: None };
+    let found = EtcdDirectory::find(&paths, 1).expect("the data are valid");
+    found.expect("there are data of an etcd").import().expect("the import succeeds");
+    assert_eq!((hashes(), keys()), before);
+    stdout("defrag --data-dir d");
+    assert_eq!((hashes(), keys()), before);
+
+    let args = "migrate --data-dir d --target-version 3.6";
+    assert_fails(directory.path(), args, "there is nothing to migrate");
+    let _member = KeyHistory::open(&data_dir, None).expect("the data are not locked");
+    for args in ["hashkv d --timeout 1ms", "defrag --data-dir d --timeout 1ms"] {
+        assert_fails(directory.path(), args, "d/member/state is in use by a running etcd");
+    }
+}
