@@ -1,17 +1,17 @@
-//! Several histograms below each other.
+//! Prints several histograms as text.
 
 use std::fmt;
 
 use crate::{Histogram, PercentileStats};
 
-/// A line for each of some histograms.
+/// A text summary with one line for each histogram.
 #[derive(Debug, Clone, Default)]
 pub struct AsciiChart {
     lines: Vec<(String, PercentileStats)>,
 }
 
 impl AsciiChart {
-    /// One without lines.
+    /// Creates an empty chart.
     #[must_use]
     pub fn new() -> AsciiChart {
         AsciiChart::default()

@@ -1,11 +1,11 @@
-//! Which values share a bucket: four buckets for each power of two.
+//! Maps values to buckets, with four buckets for each power of two.
 
-/// Buckets for one power of two, as a power of two itself.
+/// The base-2 logarithm of the number of buckets per power of two.
 const SPLIT_BITS: u32 = 2;
-/// Values below have a bucket each.
+/// Each value below this has its own bucket.
 const EXACT: u64 = 1 << SPLIT_BITS;
 
-/// The number of a value's bucket.
+/// The index of a value's bucket.
 pub(crate) fn of(value: u64) -> usize {
     if value < EXACT {
         return value as usize;
@@ -16,8 +16,7 @@ pub(crate) fn of(value: u64) -> usize {
     ((powers_before << SPLIT_BITS) | within) as usize
 }
 
-/// The least value of a bucket.
-pub(crate) fn least(bucket: usize) -> u64 {
+pub(crate) fn lower_bound(bucket: usize) -> u64 {
     let bucket = bucket as u64;
     if bucket < EXACT {
         return bucket;
@@ -38,14 +37,14 @@ mod tests {
         });
         for value in near_powers.chain([u64::MAX]) {
             let bucket = of(value);
-            assert!(least(bucket) <= value, "{value}");
-            assert!(bucket == of(u64::MAX) || least(bucket + 1) > value, "{value}");
+            assert!(lower_bound(bucket) <= value, "{value}");
+            assert!(bucket == of(u64::MAX) || lower_bound(bucket + 1) > value, "{value}");
         }
     }
 
     #[test]
     fn buckets_begin_in_ascending_order() {
-        let begins: Vec<u64> = (0..=of(u64::MAX)).map(least).collect();
+        let begins: Vec<u64> = (0..=of(u64::MAX)).map(lower_bound).collect();
         assert!(begins.is_sorted_by(|one, next| one < next));
     }
 }

@@ -1,20 +1,20 @@
-//! Counts of values.
+//! A histogram of integers.
 
 use std::marker::PhantomData;
 
 use crate::{PercentileStats, bucket};
 
-/// How often values were recorded. An empty one takes no memory of its own.
+/// Counts values in buckets. An empty histogram does not allocate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Histogram<T = ()> {
     counts: Vec<u64>,
     total: u64,
-    /// The original can attach something; openraft attaches nothing.
+    /// The original crate can attach data of type `T`, which openraft does not use.
     attached: PhantomData<T>,
 }
 
 impl<T> Histogram<T> {
-    /// One without values.
+    /// Creates an empty histogram.
     #[must_use]
     pub fn new() -> Histogram<T> {
         Histogram { counts: Vec::new(), total: 0, attached: PhantomData }
@@ -41,20 +41,20 @@ impl<T> Histogram<T> {
         self.total
     }
 
-    /// The least value of the bucket up to which the share `part`, from 0 to 1, of all values lies;
-    /// 0 without values.
+    /// The lower bound of the bucket that contains `quantile` (from 0 to 1); 0 if there are no
+    /// values.
     #[must_use]
-    pub fn percentile(&self, part: f64) -> u64 {
-        let wanted = (self.total as f64 * part).ceil().max(1.0) as u64;
+    pub fn percentile(&self, quantile: f64) -> u64 {
+        let wanted = (self.total as f64 * quantile).ceil().max(1.0) as u64;
         let mut counted = 0;
         let reaches = |count: &u64| {
             counted += count;
             counted >= wanted
         };
-        self.counts.iter().position(reaches).map_or(0, bucket::least)
+        self.counts.iter().position(reaches).map_or(0, bucket::lower_bound)
     }
 
-    /// The percentiles that are shown.
+    /// Computes a fixed set of percentiles.
     #[must_use]
     pub fn percentile_stats(&self) -> PercentileStats {
         PercentileStats {

@@ -1,10 +1,10 @@
-//! Histograms of whole numbers, for the statistics that openraft keeps of itself.
+//! Histograms of integers, for openraft's internal statistics.
 //!
 //! - [`Histogram`] counts values in buckets that are at most a quarter of their value wide.
-//! - [`PercentileStats`] are the percentiles that are shown; [`AsciiChart`] puts several
-//!   histograms' below each other.
+//! - [`PercentileStats`] has the percentiles of a histogram; [`AsciiChart`] prints those of
+//!   several.
 //!
-//! Never in this crate: tables made in advance, which are why it stands in for another.
+//! Never in this crate: precomputed tables, which are the reason for replacing the original crate.
 
 mod bucket;
 mod percentile_stats;

@@ -1,27 +1,27 @@
-//! The percentiles of a histogram that are shown.
+//! The percentiles of a histogram.
 
 use std::fmt;
 
-/// Some percentiles, and of how many values.
+/// A fixed set of percentiles, with the number of samples.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PercentileStats {
-    /// Values that were counted.
+    /// The number of recorded values.
     pub samples: u64,
-    /// Of one value in a thousand.
+    /// The 0.1th percentile.
     pub p0_1: u64,
-    /// Of one in a hundred.
+    /// The 1st percentile.
     pub p1: u64,
-    /// Of one in twenty.
+    /// The 5th percentile.
     pub p5: u64,
-    /// Of one in ten.
+    /// The 10th percentile.
     pub p10: u64,
     /// The median.
     pub p50: u64,
-    /// Of nine in ten.
+    /// The 90th percentile.
     pub p90: u64,
-    /// Of ninety-nine in a hundred.
+    /// The 99th percentile.
     pub p99: u64,
-    /// Of all but one in a thousand.
+    /// The 99.9th percentile.
     pub p99_9: u64,
 }
 

@@ -1,63 +1,63 @@
-//! Numbers that change by addition.
+//! Counters and gauges.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// How often something has happened.
+/// A counter, which only increases.
 #[derive(Debug, Default)]
 pub struct Count(AtomicU64);
 
-/// How much there is of something that comes and goes.
+/// A gauge, which goes up and down.
 #[derive(Debug, Default)]
 pub struct Level(AtomicU64);
 
-/// Something that is there until it is dropped.
+/// A guard that decrements a gauge when it is dropped.
 #[derive(Debug)]
 pub struct Held<'l>(&'l Level);
 
 impl Count {
-    /// Nothing so far.
+    /// Creates a counter at zero.
     pub const fn new() -> Count {
         Count(AtomicU64::new(0))
     }
 
-    /// Once more.
+    /// Increments the counter.
     pub fn raise(&self) {
         self.add(1);
     }
 
-    /// So often more.
-    pub fn add(&self, times: u64) {
-        self.0.fetch_add(times, Ordering::Relaxed);
+    /// Adds `amount` to the counter.
+    pub fn add(&self, amount: u64) {
+        self.0.fetch_add(amount, Ordering::Relaxed);
     }
 
-    /// How often so far.
+    /// The current value.
     pub fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }
 
 impl Level {
-    /// So much more is there.
-    pub fn add(&self, much: u64) {
-        self.0.fetch_add(much, Ordering::Relaxed);
+    /// Adds `amount` to the gauge.
+    pub fn add(&self, amount: u64) {
+        self.0.fetch_add(amount, Ordering::Relaxed);
     }
 
-    /// So much less is there.
-    pub fn take(&self, much: u64) {
-        self.0.fetch_sub(much, Ordering::Relaxed);
+    /// Subtracts `amount` from the gauge.
+    pub fn take(&self, amount: u64) {
+        self.0.fetch_sub(amount, Ordering::Relaxed);
     }
 
-    /// One more, until the answer is dropped.
+    /// Increments the gauge until the returned guard is dropped.
     pub fn hold(&self) -> Held<'_> {
         self.add(1);
         Held(self)
     }
 
-    /// How much is there. What is added on one thread and taken on another may show for a moment
-    /// as taken before it was added: that is nothing.
+    /// The current value. A subtraction on one thread may be visible before the matching addition
+    /// on another, so a negative value is returned as 0.
     pub fn get(&self) -> u64 {
-        let seen = self.0.load(Ordering::Relaxed);
-        if seen > u64::MAX / 2 { 0 } else { seen }
+        let value = self.0.load(Ordering::Relaxed);
+        if value > u64::MAX / 2 { 0 } else { value }
     }
 }
 
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_count_grows() {
+    fn a_counter_increases() {
         let count = Count::new();
         count.raise();
         count.add(3);
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn a_level_follows_what_comes_and_goes() {
+    fn a_gauge_goes_up_and_down_and_is_never_negative() {
         let level = Level::default();
         let held = level.hold();
         level.add(2);
@@ -89,7 +89,7 @@ mod tests {
         level.take(2);
         assert_eq!(level.get(), 0);
         level.take(1);
-        assert_eq!(level.get(), 0, "it was taken before it was added");
+        assert_eq!(level.get(), 0, "a negative value reads as 0");
         level.add(1);
         assert_eq!(level.get(), 0);
     }

@@ -1,4 +1,4 @@
-//! Times or numbers, sorted by their size.
+//! A histogram of durations or numbers with exponential buckets.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -6,105 +6,104 @@ use std::time::Duration;
 const NANOSECONDS_PER_SECOND: u64 = 1_000_000_000;
 const NANOSECONDS_PER_MILLISECOND: u64 = 1_000_000;
 
-/// How a histogram's places are cut: the first reaches up to `first`, each of the others twice as
-/// far as the one before; what is beyond the last counts as well.
+/// The buckets of a histogram. The first has the upper bound `first`, and each further bound is
+/// twice the previous one. Larger values are counted in an overflow bucket.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Scale {
-    /// The first place's end, in the unit that is shown.
+    /// The upper bound of the first bucket, in the exported unit.
     first: f64,
-    places: usize,
-    /// What is noted, nanoseconds or things, for one of what is shown.
+    buckets: usize,
+    /// The recorded units (nanoseconds, or 1 for plain numbers) per exported unit.
     per_unit: u64,
 }
 
 impl Scale {
-    /// For times that are shown in seconds.
-    pub const fn seconds(first: f64, places: usize) -> Scale {
-        Scale { first, places, per_unit: NANOSECONDS_PER_SECOND }
+    /// Buckets for durations that are exported in seconds.
+    pub const fn seconds(first: f64, buckets: usize) -> Scale {
+        Scale { first, buckets, per_unit: NANOSECONDS_PER_SECOND }
     }
 
-    /// For times that are shown in milliseconds.
-    pub const fn milliseconds(first: f64, places: usize) -> Scale {
-        Scale { first, places, per_unit: NANOSECONDS_PER_MILLISECOND }
+    /// Buckets for durations that are exported in milliseconds.
+    pub const fn milliseconds(first: f64, buckets: usize) -> Scale {
+        Scale { first, buckets, per_unit: NANOSECONDS_PER_MILLISECOND }
     }
 
-    /// For whole numbers.
-    pub const fn numbers(first: f64, places: usize) -> Scale {
-        Scale { first, places, per_unit: 1 }
+    /// Buckets for integers.
+    pub const fn numbers(first: f64, buckets: usize) -> Scale {
+        Scale { first, buckets, per_unit: 1 }
     }
 }
 
-/// Counts what is noted by its size. Cheap to note to: two relaxed additions.
+/// Counts samples in buckets. Recording a sample takes two relaxed atomic additions.
 #[derive(Debug)]
 pub struct Histogram {
     scale: Scale,
-    /// The first place's end as it is noted.
+    /// The upper bound of the first bucket, in the recorded unit.
     first: u64,
-    /// One more than the scale has, for what is beyond.
-    places: Box<[AtomicU64]>,
-    /// Of all that was noted.
+    /// The buckets of the scale, followed by the overflow bucket.
+    buckets: Box<[AtomicU64]>,
     sum: AtomicU64,
 }
 
-/// What a histogram holds at a moment.
+/// A snapshot of a histogram.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Distribution {
-    /// Each place's end in the unit that is shown, and how much was noted up to there.
+    /// The buckets: each upper bound in the exported unit, with its cumulative count.
     pub places: Vec<(f64, u64)>,
-    /// How much was noted.
+    /// The number of samples.
     pub count: u64,
-    /// The sum of it in the unit that is shown.
+    /// The sum of the samples in the exported unit.
     pub sum: f64,
 }
 
 impl Histogram {
-    /// Nothing is noted so far.
+    /// Creates an empty histogram.
     pub fn new(scale: Scale) -> Histogram {
-        // A first place of less than the unit that is noted is cut off to that.
+        // The first bound is at least one recorded unit.
         let first = ((scale.first * scale.per_unit as f64).round() as u64).max(1);
-        let places = (0..=scale.places).map(|_| AtomicU64::new(0)).collect();
-        Histogram { scale, first, places, sum: AtomicU64::new(0) }
+        let buckets = (0..=scale.buckets).map(|_| AtomicU64::new(0)).collect();
+        Histogram { scale, first, buckets, sum: AtomicU64::new(0) }
     }
 
-    /// Notes how long something took.
+    /// Records a duration.
     pub fn note_time(&self, took: Duration) {
         let seconds = took.as_secs().saturating_mul(NANOSECONDS_PER_SECOND);
         self.note(seconds.saturating_add(u64::from(took.subsec_nanos())));
     }
 
-    /// Notes a number, or a time in nanoseconds.
+    /// Records a number, or a duration in nanoseconds.
     pub fn note(&self, size: u64) {
-        self.note_often(size, 1);
+        self.record_n(size, 1);
     }
 
-    /// Notes that several things took so long together, about alike.
+    /// Records `times` equal samples whose total duration is `took`.
     pub fn note_together(&self, took: Duration, times: u64) {
         let nanoseconds = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
-        self.note_often(nanoseconds / times.max(1), times);
+        self.record_n(nanoseconds / times.max(1), times);
     }
 
-    fn note_often(&self, size: u64, times: u64) {
-        // Beyond the first place each is as long as all before: the next power of two tells.
-        let beyond = size.saturating_sub(1) / self.first;
-        let place = (u64::BITS - beyond.leading_zeros()) as usize;
-        self.places[place.min(self.scale.places)].fetch_add(times, Ordering::Relaxed);
+    fn record_n(&self, size: u64, times: u64) {
+        // The bounds double, so the bit length of the quotient is the index of the bucket.
+        let quotient = size.saturating_sub(1) / self.first;
+        let bucket = (u64::BITS - quotient.leading_zeros()) as usize;
+        self.buckets[bucket.min(self.scale.buckets)].fetch_add(times, Ordering::Relaxed);
         self.sum.fetch_add(size.saturating_mul(times), Ordering::Relaxed);
     }
 
-    /// What was noted so far.
+    /// Returns a snapshot of the histogram.
     pub fn distribution(&self) -> Distribution {
         let mut count = 0;
         let mut end = self.scale.first;
-        let mut places = Vec::with_capacity(self.scale.places);
-        for (index, place) in self.places.iter().enumerate() {
-            count += place.load(Ordering::Relaxed);
-            if index < self.scale.places {
-                places.push((end, count));
+        let mut buckets = Vec::with_capacity(self.scale.buckets);
+        for (index, bucket) in self.buckets.iter().enumerate() {
+            count += bucket.load(Ordering::Relaxed);
+            if index < self.scale.buckets {
+                buckets.push((end, count));
                 end *= 2.0;
             }
         }
         let sum = self.sum.load(Ordering::Relaxed) as f64 / self.scale.per_unit as f64;
-        Distribution { places, count, sum }
+        Distribution { places: buckets, count, sum }
     }
 }
 
@@ -112,32 +111,32 @@ impl Histogram {
 mod tests {
     use super::*;
 
-    /// How much was noted up to each place's end, each by itself.
-    fn alone(histogram: &Histogram) -> Vec<u64> {
-        let seen = histogram.distribution();
-        let before = std::iter::once(0).chain(seen.places.iter().map(|(_, count)| *count));
-        let until = seen.places.iter().map(|(_, count)| *count).chain([seen.count]);
+    /// The non-cumulative count of each bucket.
+    fn bucket_counts(histogram: &Histogram) -> Vec<u64> {
+        let snapshot = histogram.distribution();
+        let before = std::iter::once(0).chain(snapshot.places.iter().map(|(_, count)| *count));
+        let until = snapshot.places.iter().map(|(_, count)| *count).chain([snapshot.count]);
         before.zip(until).map(|(before, until)| until - before).collect()
     }
 
     #[test]
-    fn each_place_reaches_up_to_its_end_and_not_beyond() {
+    fn upper_bounds_are_inclusive() {
         let histogram = Histogram::new(Scale::numbers(3.0, 4));
-        for (size, place) in [(0, 0), (1, 0), (3, 0), (4, 1), (6, 1), (7, 2), (12, 2), (13, 3)] {
-            let before = alone(&histogram);
+        for (size, bucket) in [(0, 0), (1, 0), (3, 0), (4, 1), (6, 1), (7, 2), (12, 2), (13, 3)] {
+            let before = bucket_counts(&histogram);
             histogram.note(size);
-            let after = alone(&histogram);
+            let after = bucket_counts(&histogram);
             let grown: Vec<_> = (0..5).filter(|at| after[*at] > before[*at]).collect();
-            assert_eq!(grown, [place], "{size}");
+            assert_eq!(grown, [bucket], "{size}");
         }
         histogram.note(24);
         histogram.note(25);
         histogram.note(1 << 60);
-        assert_eq!(alone(&histogram), [3, 2, 2, 2, 2]);
-        let seen = histogram.distribution();
-        let ends: Vec<f64> = seen.places.iter().map(|(end, _)| *end).collect();
+        assert_eq!(bucket_counts(&histogram), [3, 2, 2, 2, 2]);
+        let snapshot = histogram.distribution();
+        let ends: Vec<f64> = snapshot.places.iter().map(|(end, _)| *end).collect();
         assert_eq!(ends, [3.0, 6.0, 12.0, 24.0]);
-        assert_eq!(seen.count, 11);
+        assert_eq!(snapshot.count, 11);
     }
 
     #[test]
@@ -145,18 +144,18 @@ mod tests {
         let seconds = Histogram::new(Scale::seconds(0.0001, 20));
         seconds.note_time(Duration::from_micros(100));
         seconds.note_time(Duration::from_micros(101));
-        let seen = seconds.distribution();
-        assert_eq!(seen.places[..2], [(0.0001, 1), (0.0002, 2)]);
-        assert_eq!((seen.places.len(), seen.sum), (20, 0.000_201));
+        let snapshot = seconds.distribution();
+        assert_eq!(snapshot.places[..2], [(0.0001, 1), (0.0002, 2)]);
+        assert_eq!((snapshot.places.len(), snapshot.sum), (20, 0.000_201));
         let milliseconds = Histogram::new(Scale::milliseconds(0.5, 14));
         milliseconds.note_time(Duration::from_secs(3));
-        let seen = milliseconds.distribution();
-        assert_eq!((seen.places[12], seen.places[13]), ((2048.0, 0), (4096.0, 1)));
-        assert_eq!((seen.count, seen.sum), (1, 3000.0));
+        let snapshot = milliseconds.distribution();
+        assert_eq!((snapshot.places[12], snapshot.places[13]), ((2048.0, 0), (4096.0, 1)));
+        assert_eq!((snapshot.count, snapshot.sum), (1, 3000.0));
         milliseconds.note_together(Duration::from_millis(6), 3);
         milliseconds.note_together(Duration::from_millis(6), 0);
-        let seen = milliseconds.distribution();
-        assert_eq!((seen.places[1], seen.places[2]), ((1.0, 0), (2.0, 3)));
-        assert_eq!((seen.count, seen.sum), (4, 3006.0));
+        let snapshot = milliseconds.distribution();
+        assert_eq!((snapshot.places[1], snapshot.places[2]), ((1.0, 0), (2.0, 3)));
+        assert_eq!((snapshot.count, snapshot.sum), (4, 3006.0));
     }
 }

@@ -1,34 +1,34 @@
-//! Histograms of one scale that are made when they are first needed.
+//! An array of lazily allocated histograms with the same buckets.
 
 use std::sync::OnceLock;
 
 use crate::{Distribution, Histogram, Scale};
 
-/// Places for histograms, each of which is empty until something is noted there.
+/// An array of histograms, each of which is allocated on first use.
 #[derive(Debug)]
 pub struct Histograms {
     scale: Scale,
-    places: Box<[OnceLock<Box<Histogram>>]>,
+    slots: Box<[OnceLock<Box<Histogram>>]>,
 }
 
 impl Histograms {
-    /// So many places.
-    pub fn new(scale: Scale, places: usize) -> Histograms {
-        Histograms { scale, places: (0..places).map(|_| OnceLock::new()).collect() }
+    /// Creates an array for `len` histograms.
+    pub fn new(scale: Scale, len: usize) -> Histograms {
+        Histograms { scale, slots: (0..len).map(|_| OnceLock::new()).collect() }
     }
 
-    /// The histogram at a place.
+    /// The histogram at `index`.
     ///
     /// # Panics
-    /// When there is no such place.
-    pub fn at(&self, place: usize) -> &Histogram {
-        self.places[place].get_or_init(|| Box::new(Histogram::new(self.scale)))
+    /// If `index` is out of bounds.
+    pub fn at(&self, index: usize) -> &Histogram {
+        self.slots[index].get_or_init(|| Box::new(Histogram::new(self.scale)))
     }
 
-    /// What there is, with its place.
+    /// Snapshots of the histograms that were used, each with its index.
     pub fn distributions(&self) -> impl Iterator<Item = (usize, Distribution)> + '_ {
-        let there = self.places.iter().enumerate();
-        there.filter_map(|(place, there)| Some((place, there.get()?.distribution())))
+        let slots = self.slots.iter().enumerate();
+        slots.filter_map(|(index, slot)| Some((index, slot.get()?.distribution())))
     }
 }
 
@@ -37,7 +37,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_places_that_were_used_are_shown() {
+    fn only_used_histograms_are_listed() {
         let histograms = Histograms::new(Scale::numbers(1.0, 3), 5);
         assert_eq!(histograms.distributions().count(), 0);
         histograms.at(3).note(2);

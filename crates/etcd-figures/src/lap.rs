@@ -1,30 +1,30 @@
-//! The time that work takes, one piece after the other.
+//! A stopwatch for consecutive steps of work.
 
 use std::time::{Duration, Instant};
 
-/// A clock that is read once between two pieces of work: the end of one is the beginning of the
-/// next. What it says is for figures alone, and decides nothing.
+/// A stopwatch that reads the clock once between two laps: the end of one is the start of the next.
+/// Its times are only for metrics, and never affect behaviour.
 #[derive(Debug, Clone, Copy)]
 pub struct Lap {
-    begun: Instant,
+    started: Instant,
 }
 
 impl Lap {
-    /// The first piece begins now.
+    /// Starts the first lap.
     pub fn begin() -> Lap {
-        Lap { begun: Instant::now() }
+        Lap { started: Instant::now() }
     }
 
-    /// How long the piece took that ends now. The next one begins.
+    /// Returns the duration of the current lap, and starts the next.
     pub fn end(&mut self) -> Duration {
         let now = Instant::now();
-        let took = now.saturating_duration_since(self.begun);
-        self.begun = now;
+        let took = now.saturating_duration_since(self.started);
+        self.started = now;
         took
     }
 
-    /// How long it has been since the piece began, which goes on.
+    /// The elapsed time of the current lap, which continues.
     pub fn so_far(&self) -> Duration {
-        self.begun.elapsed()
+        self.started.elapsed()
     }
 }

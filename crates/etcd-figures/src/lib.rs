@@ -1,8 +1,8 @@
-//! What a component counts and times of its own work, to be read when somebody asks.
+//! Counters, gauges and histograms for metrics.
 //!
-//! - [`Count`] only grows, [`Level`] goes up and down, [`Histogram`] sorts times or numbers;
-//!   [`Histograms`] are several of one scale.
-//! - [`Lap`] measures the time that work takes, and [`Held`] says that some is under way.
+//! - [`Count`] is a counter and [`Level`] is a gauge. [`Held`] counts work in progress in a gauge.
+//! - [`Histogram`] counts durations or numbers in buckets; [`Histograms`] is an array of them.
+//! - [`Lap`] is a stopwatch.
 //!
 //! Never in this crate: a metric's name or format, a lock.
 
@@ -16,7 +16,7 @@ pub use histogram::{Distribution, Histogram, Scale};
 pub use histograms::Histograms;
 pub use lap::Lap;
 
-/// The README's example, kept true.
+/// Runs the README's example as a doctest.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

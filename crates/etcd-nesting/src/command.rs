@@ -1,4 +1,4 @@
-//! Commands as the log holds them.
+//! Encodes and decodes the commands in the raft log.
 
 use bytes::{Buf as _, Bytes};
 use etcd_proto::etcdserverpb::{InternalRaftRequest, PutRequest, RequestHeader, TxnRequest};
@@ -9,14 +9,14 @@ use crate::decode::{inner, merge_txn};
 use crate::encode::{Backwards, Encode};
 use crate::{Deep, Malformed};
 
-/// The fields of a command that stand apart.
+/// The numbers of the fields that [`CommandParts`] holds separately.
 const HEADER: u32 = 100;
 const ID: u32 = 1;
 const PUT: u32 = 4;
 const TXN: u32 = 6;
 
 impl Encode for InternalRaftRequest {
-    /// A command has one request: with a txn there is nothing else but the header.
+    /// A command has only one request, so a command with a txn has only an id and a header besides.
     fn write(&self, target: &mut Backwards) {
         let InternalRaftRequest { id, ref header, .. } = *self;
         let header = header.clone();
@@ -27,19 +27,19 @@ impl Encode for InternalRaftRequest {
     }
 }
 
-/// A command in parts. There are many kinds of them, but nearly all commands are of two: those stand
-/// apart, so that whoever reads one touches no memory for all the others.
+/// A decoded command. Nearly all commands are puts or txns. They have their own fields, so that
+/// decoding them touches no memory for the many other kinds of request.
 #[derive(Debug, Default)]
 pub struct CommandParts {
-    /// Whose command it is.
+    /// The request header, which identifies the user.
     pub header: Option<RequestHeader>,
-    /// Its number.
+    /// The request id.
     pub id: u64,
-    /// The put, if it is one.
+    /// The request, if it is a put.
     pub put: Option<PutRequest>,
-    /// The txn, if it is one.
+    /// The request, if it is a txn.
     pub txn: Option<Deep<TxnRequest>>,
-    /// All its other fields, if it has any; in those above there is nothing here.
+    /// All other fields, if there are any. The fields above are unset in it.
     pub rest: Option<Box<InternalRaftRequest>>,
 }
 
@@ -51,19 +51,19 @@ impl From<CommandParts> for Deep<InternalRaftRequest> {
     }
 }
 
-/// Reads a command, whose fields share `bytes`. A txn that [`decode_txn`](crate::decode_txn) takes
-/// is taken here too.
+/// Decodes a command, whose fields share `bytes`. It accepts every txn that
+/// [`decode_txn`](crate::decode_txn) accepts.
 ///
 /// # Errors
-/// Where the bytes are no command.
+/// The bytes are not a valid command.
 pub fn decode_command(bytes: Bytes) -> Result<Deep<InternalRaftRequest>, Malformed> {
     decode_parts(bytes).map(Deep::from)
 }
 
-/// The same, in parts.
+/// Like [`decode_command`], but returns [`CommandParts`].
 ///
 /// # Errors
-/// Where the bytes are no command.
+/// The bytes are not a valid command.
 pub fn decode_parts(mut bytes: Bytes) -> Result<CommandParts, Malformed> {
     let mut parts = CommandParts::default();
     while bytes.has_remaining() {

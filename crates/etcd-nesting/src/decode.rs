@@ -1,4 +1,4 @@
-//! Reads a txn from the wire, level by level in a loop.
+//! Decodes a txn without recursion.
 
 use std::ops::RangeInclusive;
 
@@ -9,29 +9,29 @@ use prost::encoding::{DecodeContext, WireType, check_wire_type, decode_key, deco
 use prost::{DecodeError, Message as _};
 
 use crate::Deep;
-use crate::nested::dismantle;
+use crate::nested::drop_nested;
 
-/// How many messages may stand inside each other, as etcd's own decoder has it. A txn and the
-/// operation that holds it are two.
+/// The maximum nesting depth of messages, as in etcd's decoder. A txn and the operation that
+/// contains it count as two.
 pub const LIMIT: usize = 10_000;
 
 /// The field of a txn that holds conditions.
 const COMPARE: u32 = 1;
-/// Those that hold operations.
+/// The fields of a txn that hold operations.
 const SUCCESS: u32 = 2;
 const FAILURE: u32 = 3;
 /// The field of an operation that holds a txn.
 const TXN: u32 = 4;
-/// Those that hold something else.
+/// The fields of an operation that hold a range, a put or a delete.
 const LEAVES: RangeInclusive<u32> = 1..=3;
 
-/// Why bytes are no message.
+/// A decoding error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
-    /// More than [`LIMIT`] messages stand inside each other.
+    /// Messages are nested deeper than [`LIMIT`].
     #[error("messages are nested too deep")]
     TooDeep,
-    /// A message ends before it says so.
+    /// A message is shorter than its declared length.
     #[error("a message is cut off")]
     Truncated,
     /// The bytes break the rules of protobuf in another way.
@@ -39,29 +39,29 @@ pub enum Malformed {
     Wire(#[from] DecodeError),
 }
 
-/// Reads a txn, whose fields share `bytes`.
+/// Decodes a txn, whose fields share `bytes`.
 ///
 /// # Errors
-/// Where the bytes are no txn, or one that is too deep.
+/// The bytes are not a valid txn, or it is nested too deeply.
 pub fn decode_txn(bytes: Bytes) -> Result<Deep<TxnRequest>, Malformed> {
     merge_txn(TxnRequest::default(), bytes)
 }
 
-/// Reads on into `txn`: a message that comes in two pieces is one.
+/// Merges `bytes` into `txn`, as protobuf does when a message field occurs twice.
 pub(crate) fn merge_txn(txn: TxnRequest, bytes: Bytes) -> Result<Deep<TxnRequest>, Malformed> {
-    let mut reading = Reading { txns: vec![OpenTxn { txn, rest: bytes }], operations: Vec::new() };
+    let mut decoder = Decoder { txns: vec![OpenTxn { txn, rest: bytes }], operations: Vec::new() };
     loop {
-        let depth = reading.txns.len() + reading.operations.len();
-        if let Some(operation) = reading.operation() {
+        let depth = decoder.txns.len() + decoder.operations.len();
+        if let Some(operation) = decoder.operation() {
             match operation.read(depth)? {
-                Some(inner) => reading.txns.push(inner),
-                None => reading.close_operation(),
+                Some(inner) => decoder.txns.push(inner),
+                None => decoder.close_operation(),
             }
         } else {
-            match reading.txn().read(depth)? {
-                Some(operation) => reading.operations.push(operation),
+            match decoder.txn().read(depth)? {
+                Some(operation) => decoder.operations.push(operation),
                 None => {
-                    if let Some(txn) = reading.close_txn() {
+                    if let Some(txn) = decoder.close_txn() {
                         return Ok(Deep::new(txn));
                     }
                 }
@@ -70,21 +70,20 @@ pub(crate) fn merge_txn(txn: TxnRequest, bytes: Bytes) -> Result<Deep<TxnRequest
     }
 }
 
-/// Messages of which not all was read, each inside the one before: txns and operations take turns,
-/// a txn being the outermost.
-struct Reading {
-    /// Invariant: at least one, and as many as operations or one more.
+/// The stack of partly decoded messages. Txns and operations alternate, and a txn is outermost.
+struct Decoder {
+    /// Invariant: there is at least one txn, and as many txns as operations or one more.
     txns: Vec<OpenTxn>,
     operations: Vec<OpenOperation>,
 }
 
-/// A txn of which `rest` was not read yet.
+/// A partly decoded txn with its remaining bytes.
 struct OpenTxn {
     txn: TxnRequest,
     rest: Bytes,
 }
 
-/// An operation of which `rest` was not read yet.
+/// A partly decoded operation with its remaining bytes.
 struct OpenOperation {
     operation: RequestOp,
     rest: Bytes,
@@ -98,12 +97,12 @@ enum List {
     Failure,
 }
 
-impl Reading {
+impl Decoder {
     fn txn(&mut self) -> &mut OpenTxn {
         self.txns.last_mut().expect("the outermost is closed last")
     }
 
-    /// The operation that is read, unless a txn is.
+    /// The innermost open message, if it is an operation.
     fn operation(&mut self) -> Option<&mut OpenOperation> {
         let is_innermost = self.operations.len() == self.txns.len();
         self.operations.last_mut().filter(|_| is_innermost)
@@ -132,22 +131,22 @@ impl Reading {
     }
 }
 
-impl Drop for Reading {
-    /// What was read before the bytes turned out to be malformed may be deep.
+impl Drop for Decoder {
+    /// After an error, the partly decoded messages may be too deep to drop recursively.
     fn drop(&mut self) {
         for OpenTxn { txn, .. } in &mut self.txns {
-            dismantle(txn);
+            drop_nested(txn);
         }
         for OpenOperation { operation, .. } in &mut self.operations {
             if let Some(Request::RequestTxn(txn)) = &mut operation.request {
-                dismantle(txn);
+                drop_nested(txn);
             }
         }
     }
 }
 
 impl OpenTxn {
-    /// Reads up to the next operation, or to the end. This is message number `depth`.
+    /// Decodes up to the next operation, or to the end. `depth` is the depth of this txn.
     fn read(&mut self, depth: usize) -> Result<Option<OpenOperation>, Malformed> {
         while self.rest.has_remaining() {
             let (field, wire_type) = decode_key(&mut self.rest)?;
@@ -172,14 +171,15 @@ impl OpenTxn {
 }
 
 impl OpenOperation {
-    /// Reads up to the next txn, or to the end. This is message number `depth`.
+    /// Decodes up to the next txn, or to the end. `depth` is the depth of this operation.
     fn read(&mut self, depth: usize) -> Result<Option<OpenTxn>, Malformed> {
         while self.rest.has_remaining() {
             let (field, wire_type) = decode_key(&mut self.rest)?;
             if field == TXN {
                 let rest = inner(wire_type, &mut self.rest)?;
                 check_depth(depth + 1)?;
-                // A second piece of the same kind goes on, one of another kind gives way.
+                // As in any oneof, an earlier txn is merged, and another kind of request is
+                // replaced.
                 let txn = match self.operation.request.take() {
                     Some(Request::RequestTxn(txn)) => txn,
                     _ => TxnRequest::default(),
@@ -189,7 +189,7 @@ impl OpenOperation {
             if LEAVES.contains(&field) {
                 check_depth(depth + 1)?;
                 if let Some(Request::RequestTxn(txn)) = &mut self.operation.request {
-                    dismantle(txn);
+                    drop_nested(txn);
                 }
             }
             let context = DecodeContext::default();
@@ -203,7 +203,7 @@ fn check_depth(depth: usize) -> Result<(), Malformed> {
     if depth > LIMIT { Err(Malformed::TooDeep) } else { Ok(()) }
 }
 
-/// Takes the bytes of an inner message off the front.
+/// Splits a length-delimited message off the front of `rest`.
 pub(crate) fn inner(wire_type: WireType, rest: &mut Bytes) -> Result<Bytes, Malformed> {
     check_wire_type(WireType::LengthDelimited, wire_type)?;
     let length = usize::try_from(decode_varint(rest)?).unwrap_or(usize::MAX);

@@ -1,4 +1,4 @@
-//! Txns from bytes: how deep, in how many pieces, and what is no txn.
+//! Tests of decoding txns: the depth limit, merged fields, and malformed input.
 
 use super::*;
 use crate::encode;
@@ -19,20 +19,20 @@ fn put() -> Vec<u8> {
     field(2, &field(2, &field(1, b"k")))
 }
 
-/// `levels` txns inside each other around the fields of the innermost.
+/// Encodes `levels` nested txns, of which the innermost has the given fields.
 fn nested(levels: usize, innermost: &[u8]) -> Bytes {
-    // The heads of the messages, the innermost one's first, since each counts those inside it.
-    let mut heads = Vec::new();
+    // The headers are built from the inside out, since each length includes the inner messages.
+    let mut headers = Vec::new();
     let mut length = innermost.len();
     for _ in 1..levels {
         for number in [4, 2] {
-            let mut head = vec![number << 3 | 2];
-            prost::encoding::encode_varint(length as u64, &mut head);
-            length += head.len();
-            heads.push(head);
+            let mut header = vec![number << 3 | 2];
+            prost::encoding::encode_varint(length as u64, &mut header);
+            length += header.len();
+            headers.push(header);
         }
     }
-    heads.into_iter().rev().flatten().chain(innermost.iter().copied()).collect()
+    headers.into_iter().rev().flatten().chain(innermost.iter().copied()).collect()
 }
 
 fn check_error(bytes: impl Into<Bytes>, expected: &Malformed) {
@@ -40,13 +40,13 @@ fn check_error(bytes: impl Into<Bytes>, expected: &Malformed) {
 }
 
 #[test]
-fn as_many_levels_as_etcd_takes_are_read_and_one_more_is_not() {
+fn the_depth_limit_is_the_same_as_in_etcd() {
     let deepest = LIMIT / 2 - 1;
-    let txn = decode_txn(nested(deepest, &put())).expect("etcd takes it");
+    let txn = decode_txn(nested(deepest, &put())).expect("within the limit");
     assert_eq!(txn.levels(), deepest);
     check_error(nested(deepest + 1, &put()), &Malformed::TooDeep);
-    // The put makes the difference: the empty operation alone is number 10 000.
-    let txn = decode_txn(nested(deepest + 1, &field(2, b""))).expect("etcd takes it");
+    // Without the put it fits: the empty operation is at depth 10 000.
+    let txn = decode_txn(nested(deepest + 1, &field(2, b""))).expect("within the limit");
     assert_eq!(txn.levels(), deepest + 1);
     check_error(nested(deepest + 2, b""), &Malformed::TooDeep);
     check_error(nested(400_000, &put()), &Malformed::TooDeep);
@@ -67,7 +67,7 @@ fn what_was_read_of_a_deep_txn_before_an_error_is_dropped_on_a_small_stack() {
 }
 
 #[test]
-fn a_deep_txn_that_gives_way_to_another_operation_is_dropped_on_a_small_stack() {
+fn a_deep_txn_replaced_by_another_operation_is_dropped_on_a_small_stack() {
     let deep = field(4, &nested(LIMIT / 2 - 3, &put()));
     let range = field(1, &field(1, b"k"));
     let bytes = field(2, &[deep, range].concat());
@@ -94,10 +94,10 @@ fn an_inner_message_longer_than_its_parent_is_refused() {
     check_error(huge, &Malformed::Truncated);
 }
 
-/// Runs `work` on a thread that the recursion would end: the smallest that Rust's own start takes.
+/// Runs `work` on a thread with a minimal stack, which deep recursion would overflow.
 pub(crate) fn on_small_stack(work: impl FnOnce() + Send + 'static) {
     let thread = std::thread::Builder::new().stack_size(192 << 10).spawn(work);
-    thread.expect("a thread").join().expect("it has room");
+    thread.expect("a thread").join().expect("the thread does not panic");
 }
 
 fn operation() -> impl Strategy<Value = RequestOp> {
@@ -136,7 +136,7 @@ proptest! {
         prop_assert_eq!(&*read, &txn);
     }
 
-    /// prost's own decoder is right about everything that is not deep.
+    /// prost's decoder is the reference for shallow messages.
     #[test]
     fn any_bytes_are_read_as_prost_reads_them(
         success in proptest::collection::vec(operation(), 1..4),
@@ -144,9 +144,9 @@ proptest! {
         cut in any::<prop::sample::Index>(),
     ) {
         let mut bytes = TxnRequest { success, ..TxnRequest::default() }.encode_to_vec();
-        for (place, byte) in damage {
-            let place = place.index(bytes.len());
-            bytes[place] = byte;
+        for (offset, byte) in damage {
+            let offset = offset.index(bytes.len());
+            bytes[offset] = byte;
         }
         bytes.truncate(cut.index(bytes.len()) + 1);
         let ours = decode_txn(bytes.clone().into()).ok().map(Deep::into_inner);

@@ -1,24 +1,24 @@
-//! The owner of a message that may be deep.
+//! A wrapper that makes deeply nested messages safe to drop, clone, compare and print.
 
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 
 use crate::Nested;
-use crate::nested::{dismantle, levels};
+use crate::nested::{drop_nested, levels};
 use crate::stack::with_room;
 
-/// A message that may be deep. Dropping it takes no stack; to walk it by recursion, and that is
-/// also to encode, compare or print it, there is [`Deep::visit`].
+/// A message that may be deeply nested. It is dropped without recursion. Use [`Deep::visit`] for
+/// recursive code, which includes encoding, comparing and printing the inner message.
 #[derive(Default)]
 pub struct Deep<T: Nested>(T);
 
 impl<T: Nested> Deep<T> {
-    /// Takes charge of a message.
+    /// Wraps a message.
     pub fn new(message: T) -> Deep<T> {
         Deep(message)
     }
 
-    /// How many messages of the kind stand inside each other, this one included.
+    /// The nesting depth; 1 if the message contains no txn.
     pub fn levels(&self) -> usize {
         levels(&self.0)
     }
@@ -30,7 +30,7 @@ impl<T: Nested> Deep<T> {
 }
 
 impl<T: Nested + Default> Deep<T> {
-    /// The message, for those who know that it is not deep, or who care for its drop themselves.
+    /// Unwraps the message. The caller must know that it is shallow, or drop it safely.
     pub fn into_inner(mut self) -> T {
         std::mem::take(&mut self.0)
     }
@@ -38,7 +38,7 @@ impl<T: Nested + Default> Deep<T> {
 
 impl<T: Nested> Drop for Deep<T> {
     fn drop(&mut self) {
-        dismantle(&mut self.0);
+        drop_nested(&mut self.0);
     }
 }
 

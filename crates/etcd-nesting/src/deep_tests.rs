@@ -1,4 +1,4 @@
-//! The deepest messages there are, on stacks that are far too small for recursion.
+//! Tests of messages of the maximum depth, on stacks that are too small for recursion.
 
 use super::*;
 use crate::decode::tests::on_small_stack;
@@ -12,7 +12,7 @@ use etcd_proto::etcdserverpb::{
 };
 use prost::Message as _;
 
-/// More than any request that was read can have.
+/// No decoded request is deeper than this.
 const DEEPEST: usize = LIMIT / 2;
 
 fn txn(levels: usize) -> Deep<TxnRequest> {

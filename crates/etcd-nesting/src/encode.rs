@@ -1,6 +1,5 @@
-//! Writes txns from their last byte to their first. A message's length stands before it: written
-//! forwards, each level would have to ask all levels below it for theirs, and a deep txn would take
-//! time with the square of its depth.
+//! Encodes txns from the last byte to the first. A message's length precedes it, so a forward
+//! encoder computes the lengths of all inner levels at each level, which takes quadratic time.
 
 use bytes::Bytes;
 use etcd_proto::etcdserverpb::request_op::Request;
@@ -13,13 +12,13 @@ use crate::Nested;
 use crate::nested::levels;
 use crate::stack::with_room;
 
-/// A message that writes its fields.
+/// A message that can be encoded backwards.
 pub trait Encode: Nested + Message {
-    /// Writes them, the last one first.
+    /// Writes the fields in reverse order.
     fn write(&self, target: &mut Backwards);
 }
 
-/// Writes a message, however deep.
+/// Encodes a message of any depth.
 pub fn encode<T: Encode>(message: &T) -> Bytes {
     let levels = levels(message);
     if levels == 1 {
@@ -30,7 +29,7 @@ pub fn encode<T: Encode>(message: &T) -> Bytes {
     target.finish()
 }
 
-/// What was written so far, with the last byte first.
+/// An output buffer that holds the encoded bytes in reverse order.
 #[derive(Debug, Default)]
 pub struct Backwards {
     reversed: Vec<u8>,
@@ -38,7 +37,7 @@ pub struct Backwards {
 }
 
 impl Backwards {
-    /// The message, with its first byte first.
+    /// Returns the bytes in their normal order.
     pub(crate) fn finish(mut self) -> Bytes {
         self.reversed.reverse();
         self.reversed.into()
@@ -46,7 +45,7 @@ impl Backwards {
 
     /// Writes the fields of a message that is not deep.
     pub(crate) fn fields(&mut self, message: &impl Message) {
-        self.scratched(|scratch| message.encode_raw(scratch));
+        self.write_reversed(|scratch| message.encode_raw(scratch));
     }
 
     /// Writes a message that is not deep, as a field.
@@ -59,13 +58,13 @@ impl Backwards {
         let before = self.reversed.len();
         write(self);
         let length = self.reversed.len() - before;
-        self.scratched(|scratch| {
+        self.write_reversed(|scratch| {
             encode_key(field, WireType::LengthDelimited, scratch);
             encode_varint(length as u64, scratch);
         });
     }
 
-    fn scratched(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
+    fn write_reversed(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
         self.scratch.clear();
         write(&mut self.scratch);
         self.reversed.extend(self.scratch.iter().rev());

@@ -1,11 +1,11 @@
-//! Txns inside txns, however deep: read, walked, written and dropped on any stack.
+//! Decodes, visits, encodes and drops deeply nested txns without overflowing the stack.
 //!
-//! - [`decode_txn`] and [`decode_command`] read what a client or the log holds, in a loop;
-//!   [`decode_parts`] reads a command without making room for every kind of them.
-//! - [`Deep`] owns a message that may be deep: it drops it in a loop, and [`Deep::visit`] lets
-//!   code that recurses walk it on a stack with room for all its levels; [`with_room`] is for code
-//!   that consumes it.
-//! - [`encode`] writes one, in time that grows with its size alone.
+//! - [`decode_txn`] and [`decode_command`] decode requests and log entries without recursion.
+//!   [`decode_parts`] decodes a command without memory for every kind of request.
+//! - [`Deep`] owns a nested message, and drops it without recursion. [`Deep::visit`] runs recursive
+//!   code on a stack that is large enough; [`with_room`] does so for code that consumes the
+//!   message.
+//! - [`encode`] encodes a message in linear time.
 //!
 //! Never in this crate: what a txn means.
 
@@ -23,7 +23,7 @@ pub use encode::{Backwards, Encode, encode};
 pub use nested::Nested;
 pub use stack::with_room;
 
-/// The README's example, kept true.
+/// Runs the README's example as a doctest.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

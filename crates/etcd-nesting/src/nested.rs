@@ -1,4 +1,4 @@
-//! The messages that hold others of their own kind.
+//! Traverses nested messages without recursion.
 
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::response_op::Response;
@@ -6,13 +6,13 @@ use etcd_proto::etcdserverpb::{InternalRaftRequest, ResponseOp, TxnRequest, TxnR
 
 /// A message that may hold txns which hold txns.
 pub trait Nested {
-    /// What is nested in it, and nests on.
+    /// The type of the nested messages.
     type Inner: Nested<Inner = Self::Inner> + Default + 'static;
 
-    /// What is nested right in it.
+    /// Iterates over the directly nested messages.
     fn inner(&self) -> impl Iterator<Item = &Self::Inner>;
 
-    /// The same, to be taken out.
+    /// Iterates mutably over the directly nested messages.
     fn inner_mut(&mut self) -> impl Iterator<Item = &mut Self::Inner>;
 }
 
@@ -66,7 +66,7 @@ impl Nested for InternalRaftRequest {
     }
 }
 
-/// How many messages of the kind stand inside each other, `message` included.
+/// The nesting depth; 1 if `message` contains no txn.
 pub(crate) fn levels<T: Nested>(message: &T) -> usize {
     let mut deepest = 1;
     let mut open: Vec<(&T::Inner, usize)> = message.inner().map(|inner| (inner, 2)).collect();
@@ -78,7 +78,7 @@ pub(crate) fn levels<T: Nested>(message: &T) -> usize {
 }
 
 /// Drops what is nested in `message`, level by level.
-pub(crate) fn dismantle<T: Nested>(message: &mut T) {
+pub(crate) fn drop_nested<T: Nested>(message: &mut T) {
     let mut open: Vec<T::Inner> = message.inner_mut().map(std::mem::take).collect();
     while let Some(mut message) = open.pop() {
         open.extend(message.inner_mut().map(std::mem::take));

@@ -1,13 +1,13 @@
-//! Room on the stack.
+//! Grows the stack for deep recursion.
 
-/// What one level may take of the stack, in bytes: of all that recurses here the hungriest is an
-/// unoptimized build's execution of a txn, with about a quarter of it.
+/// The stack size reserved for each level. The largest user, executing a txn in an unoptimized
+/// build, needs about a quarter of it.
 pub(crate) const LEVEL_BYTES: usize = 16 << 10;
 
-/// Runs `work` where the stack has room for `levels` levels of recursion: here, or on another one
-/// that is there for this call only and whose pages cost nothing until they are used.
+/// Runs `work` with enough stack for `levels` levels of recursion. If the current stack is too
+/// small, it uses a temporary one, whose pages cost nothing until they are touched.
 pub fn with_room<T>(levels: usize, work: impl FnOnce() -> T) -> T {
-    // Whatever stack a caller runs on has room for one.
+    // Every caller's stack is large enough for one level.
     if levels <= 1 {
         return work();
     }

@@ -6,8 +6,8 @@ use std::time::SystemTime;
 
 use parking_lot::Mutex;
 
-/// Passes these times from the applier to the traces. It is cheap to clone. It has one entry for each
-/// [`Expected`] that exists.
+/// Passes these times from the applier to the traces. It is cheap to clone. It has one entry for
+/// each [`Expected`] that exists.
 #[derive(Debug, Clone, Default)]
 pub struct Applies(Arc<Mutex<HashMap<u64, Option<Applied>>>>);
 
@@ -21,15 +21,16 @@ impl Applies {
         Expected { applies: self.clone(), id }
     }
 
-    /// Records that commands with these ids were applied together. Ids that were not requested are ignored.
-    pub fn note(&self, ids: impl Iterator<Item = u64>, begun: SystemTime, ended: SystemTime) {
+    /// Records that commands with these ids were applied together. Ids that were not requested are
+    /// ignored.
+    pub fn note(&self, ids: impl Iterator<Item = u64>, started: SystemTime, ended: SystemTime) {
         let mut applies = self.0.lock();
         if applies.is_empty() {
             return;
         }
         for id in ids {
             if let Some(applied) = applies.get_mut(&id) {
-                *applied = Some((begun, ended));
+                *applied = Some((started, ended));
             }
         }
     }
@@ -64,12 +65,12 @@ mod tests {
     #[test]
     fn only_requested_times_are_kept_until_they_are_dropped() {
         let applies = Applies::default();
-        let begun = SystemTime::UNIX_EPOCH;
-        let ended = begun + Duration::from_secs(1);
+        let started = SystemTime::UNIX_EPOCH;
+        let ended = started + Duration::from_secs(1);
         let expected = applies.expect(2);
         assert_eq!(expected.applied(), None);
-        applies.note([1, 2, 3].into_iter(), begun, ended);
-        assert_eq!(expected.applied(), Some((begun, ended)));
+        applies.note([1, 2, 3].into_iter(), started, ended);
+        assert_eq!(expected.applied(), Some((started, ended)));
         assert_eq!(applies.0.lock().len(), 1);
         drop(expected);
         assert!(applies.0.lock().is_empty());

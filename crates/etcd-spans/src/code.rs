@@ -2,9 +2,9 @@
 
 use tonic::Code;
 
-/// Whether a code is an error of the server. By OpenTelemetry's conventions, only these set the status of a
-/// server span.
-pub(crate) fn is_fault(code: Code) -> bool {
+/// Whether a code is an error of the server. By OpenTelemetry's conventions, only these set the
+/// status of a server span.
+pub(crate) fn is_server_error(code: Code) -> bool {
     matches!(
         code,
         Code::Unknown

@@ -18,12 +18,11 @@ use opentelemetry_sdk::trace::{
 use tonic::Code;
 
 use crate::Incoming;
-use crate::code::{is_fault, name};
+use crate::code::{is_server_error, name};
 
 /// The instrumentation scope of all spans.
 const SCOPE: &str = "etcd";
-/// The timeout of an export.
-const EXPORT_LIMIT: Duration = Duration::from_secs(10);
+const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Sampling rates are given per million.
 const MILLION: f64 = 1_000_000.0;
 
@@ -36,8 +35,8 @@ pub struct Export {
     pub service_name: String,
     /// The id of this instance of the service, if it has one.
     pub instance_id: Option<String>,
-    /// How many of a million requests are sampled if the caller does not decide it. With 0, only requests that
-    /// the caller samples are exported.
+    /// How many of a million requests are sampled if the caller does not decide it. With 0, only
+    /// requests that the caller samples are exported.
     pub samples_per_million: u32,
 }
 
@@ -54,24 +53,25 @@ impl std::fmt::Display for Error {
 impl std::error::Error for Error {}
 
 /// The running exporter.
-pub(crate) struct Exporting {
+pub(crate) struct Exporter {
     provider: SdkTracerProvider,
     tracer: SdkTracer,
-    /// Whether only requests are sampled for which the caller requests it.
+    /// Whether a request is sampled only if its caller has sampled it.
     only_with_parent: bool,
 }
 
-impl Exporting {
+impl Exporter {
     /// Starts the exporter. It connects to the collector when there is something to export.
-    pub(crate) fn start(options: &Export) -> Result<Exporting, Error> {
+    pub(crate) fn start(options: &Export) -> Result<Exporter, Error> {
         let exporter = OtlpExporter::builder()
             .with_tonic()
             .with_endpoint(format!("http://{}", options.address))
-            .with_timeout(EXPORT_LIMIT)
+            .with_timeout(EXPORT_TIMEOUT)
             .build()
             .map_err(|error| Error(error.to_string()))?;
         let exporter = LoggingExporter { exporter, fails: AtomicBool::new(false) };
-        // By default at most 2048 spans are buffered, for at most 5 s. Environment variables can change this.
+        // By default at most 2048 spans are buffered, for at most 5 s. Environment variables can
+        // change this.
         let processor = BatchSpanProcessor::builder(exporter).build();
         let provider = SdkTracerProvider::builder()
             .with_span_processor(processor)
@@ -80,7 +80,7 @@ impl Exporting {
             .build();
         let tracer = provider.tracer(SCOPE);
         let only_with_parent = options.samples_per_million == 0;
-        Ok(Exporting { provider, tracer, only_with_parent })
+        Ok(Exporter { provider, tracer, only_with_parent })
     }
 
     /// The span of a call, if it is sampled.
@@ -132,9 +132,9 @@ fn sampler(samples_per_million: u32) -> Sampler {
 }
 
 /// Sets the status of a call's span.
-pub(crate) fn set_end(span: &mut Span, code: Code, message: &str) {
+pub(crate) fn set_status(span: &mut Span, code: Code, message: &str) {
     span.set_attribute(KeyValue::new("rpc.response.status_code", name(code)));
-    if is_fault(code) {
+    if is_server_error(code) {
         span.set_status(Status::error(message.to_owned()));
     }
 }

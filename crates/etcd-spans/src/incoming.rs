@@ -83,8 +83,8 @@ mod tests {
 
     fn check(path: &str, listener: Option<&str>, expected: &str) {
         let call = Incoming { path, headers: &HeaderMap::new(), listener };
-        let told: Vec<_> = call.attributes().iter().map(Attribute::to_string).collect();
-        assert_eq!(told.join(" "), expected);
+        let attributes: Vec<_> = call.attributes().iter().map(Attribute::to_string).collect();
+        assert_eq!(attributes.join(" "), expected);
     }
 
     #[test]

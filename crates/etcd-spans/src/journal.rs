@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::Note;
 
 /// How many events are kept.
-const KEPT: usize = 100;
+const MAX_EVENTS: usize = 100;
 
 /// The last events. It is cheap to clone.
 #[derive(Clone)]
@@ -18,7 +18,7 @@ pub struct Journal(Arc<Mutex<Lines>>);
 
 struct Lines {
     at: SystemTime,
-    begun: Instant,
+    started: Instant,
     lines: VecDeque<Note>,
     left_off: usize,
     last_error: Option<Instant>,
@@ -52,8 +52,8 @@ impl Default for Journal {
     fn default() -> Journal {
         Journal(Arc::new(Mutex::new(Lines {
             at: SystemTime::now(),
-            begun: Instant::now(),
-            lines: VecDeque::with_capacity(KEPT),
+            started: Instant::now(),
+            lines: VecDeque::with_capacity(MAX_EVENTS),
             left_off: 0,
             last_error: None,
         })))
@@ -87,11 +87,11 @@ impl Journal {
 
 impl Lines {
     fn push(&mut self, text: String) {
-        if self.lines.len() == KEPT {
+        if self.lines.len() == MAX_EVENTS {
             self.lines.pop_front();
             self.left_off += 1;
         }
-        self.lines.push_back(Note { after: self.begun.elapsed(), text });
+        self.lines.push_back(Note { after: self.started.elapsed(), text });
     }
 }
 
@@ -125,25 +125,25 @@ mod tests {
     async fn conditions_compare_the_age_of_the_last_error() {
         let journal = Journal::default();
         journal.note("it serves");
-        let places = |journal: &Journal| {
+        let conditions = |journal: &Journal| {
             let facts = journal.facts();
             ErrorAge::ALL.map(|age| u8::from(age.has(&facts)))
         };
-        assert_eq!(places(&journal), [1, 0, 0, 0, 0, 0, 0]);
+        assert_eq!(conditions(&journal), [1, 0, 0, 0, 0, 0, 0]);
         journal.fail("a call broke");
-        assert_eq!(places(&journal), [1; 7]);
+        assert_eq!(conditions(&journal), [1; 7]);
         tokio::time::advance(Duration::from_secs(61)).await;
-        assert_eq!(places(&journal), [1, 0, 0, 1, 1, 1, 1]);
+        assert_eq!(conditions(&journal), [1, 0, 0, 1, 1, 1, 1]);
     }
 
     #[test]
     fn old_events_are_dropped() {
         let journal = Journal::default();
-        for number in 0..KEPT + 5 {
+        for number in 0..MAX_EVENTS + 5 {
             journal.note(number.to_string());
         }
         let facts = journal.facts();
-        assert_eq!((facts.lines.len(), facts.left_off), (KEPT, 5));
+        assert_eq!((facts.lines.len(), facts.left_off), (MAX_EVENTS, 5));
         assert_eq!(facts.lines[0].text, "5");
     }
 }

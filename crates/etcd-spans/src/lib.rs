@@ -1,4 +1,5 @@
-//! Traces requests: exports them as OpenTelemetry spans, and keeps recent ones in memory for debug pages.
+//! Traces requests: exports them as OpenTelemetry spans, and keeps recent ones in memory for debug
+//! pages.
 //!
 //! - [`Spans`] creates traces. It has an [`Export`], a [`Recent`], or both.
 //! - [`Request`] is the trace of one call: its steps, events and result.
@@ -28,7 +29,7 @@ pub use request::{LongStep, Request, Step};
 pub use spans::Spans;
 pub use trace::{Note, TraceFacts};
 
-/// The README's example, kept true.
+/// Runs the README's example as a doctest.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

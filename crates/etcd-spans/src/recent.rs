@@ -11,9 +11,9 @@ use crate::trace::Trace;
 use crate::{Incoming, Journal, TraceFacts};
 
 /// How many requests each list of a family keeps.
-const KEPT: usize = 10;
+const MAX_PER_LIST: usize = 10;
 /// How many pending requests are shown.
-const SHOWN: usize = 100;
+const MAX_ACTIVE_SHOWN: usize = 100;
 /// The maximum number of families. Further services share one.
 const MAX_FAMILIES: usize = 64;
 /// The prefix of the families' names, as in etcd.
@@ -21,7 +21,7 @@ const FAMILY: &str = "grpc.Recv.";
 /// The family of services beyond the maximum.
 const OTHERS: &str = "others";
 /// There is a list of requests that took at least this long, for each of these.
-const LIMITS: [Duration; 8] = [
+const THRESHOLDS: [Duration; 8] = [
     Duration::ZERO,
     Duration::from_millis(50),
     Duration::from_millis(100),
@@ -31,7 +31,7 @@ const LIMITS: [Duration; 8] = [
     Duration::from_secs(10),
     Duration::from_secs(100),
 ];
-const PLACES: usize = LIMITS.len() + 1;
+const LISTS: usize = THRESHOLDS.len() + 1;
 /// The buckets of the distribution of durations.
 const SCALE: Scale = Scale::seconds(0.0001, 24);
 
@@ -70,39 +70,39 @@ pub struct FamilyFacts {
 struct Family {
     next: u64,
     active: BTreeMap<u64, Arc<Trace>>,
-    over: [VecDeque<Arc<Trace>>; PLACES],
+    over: [VecDeque<Arc<Trace>>; LISTS],
     times: Histogram,
 }
 
 impl Place {
     /// All lists of requests that have ended.
-    pub const ALL_OVER: [Place; PLACES] = {
-        let mut places = [Place::Failed; PLACES];
+    pub const ALL_OVER: [Place; LISTS] = {
+        let mut lists = [Place::Failed; LISTS];
         let mut number = 0;
-        while number < LIMITS.len() {
-            places[number] = Place::Slow(LIMITS[number]);
+        while number < THRESHOLDS.len() {
+            lists[number] = Place::Slow(THRESHOLDS[number]);
             number += 1;
         }
-        places
+        lists
     };
 }
 
 impl Recent {
     /// Adds a pending request to the family of its service.
-    pub(crate) fn begin(&self, call: &Incoming<'_>) -> Remembered {
+    pub(crate) fn begin(&self, call: &Incoming<'_>) -> ActiveTrace {
         self.begin_in(&format!("{FAMILY}{}", call.service()), call.path)
     }
 
-    fn begin_in(&self, family: &str, title: &str) -> Remembered {
+    fn begin_in(&self, family: &str, title: &str) -> ActiveTrace {
         let trace = Arc::new(Trace::begin(title));
         let mut families = self.families.lock();
-        let is_room = families.len() < MAX_FAMILIES || families.contains_key(family);
-        let name = if is_room { family } else { OTHERS };
+        let has_capacity = families.len() < MAX_FAMILIES || families.contains_key(family);
+        let name = if has_capacity { family } else { OTHERS };
         let family = families.entry(name.to_owned()).or_insert_with(Family::new);
         let number = family.next;
         family.next += 1;
         family.active.insert(number, trace.clone());
-        Remembered { recent: self.clone(), family: name.to_owned(), number, trace }
+        ActiveTrace { recent: self.clone(), family: name.to_owned(), number, trace }
     }
 
     /// All families, ordered by name.
@@ -118,13 +118,13 @@ impl Recent {
     }
 
     /// The requests in a list of a family, newest first.
-    pub fn requests(&self, family: &str, place: Place) -> Vec<TraceFacts> {
+    pub fn requests(&self, family: &str, list: Place) -> Vec<TraceFacts> {
         let families = self.families.lock();
         let Some(family) = families.get(family) else { return Vec::new() };
-        let traces: Vec<Arc<Trace>> = match place {
-            Place::Active => family.active.values().rev().take(SHOWN).cloned().collect(),
+        let traces: Vec<Arc<Trace>> = match list {
+            Place::Active => family.active.values().rev().take(MAX_ACTIVE_SHOWN).cloned().collect(),
             over => {
-                let number = Place::ALL_OVER.iter().position(|place| *place == over);
+                let number = Place::ALL_OVER.iter().position(|list| *list == over);
                 let traces = number.map(|number| family.over[number].iter().rev().cloned());
                 traces.into_iter().flatten().collect()
             }
@@ -139,21 +139,21 @@ impl Family {
         Family {
             next: 0,
             active: BTreeMap::new(),
-            over: std::array::from_fn(|_| VecDeque::with_capacity(KEPT)),
+            over: std::array::from_fn(|_| VecDeque::with_capacity(MAX_PER_LIST)),
             times: Histogram::new(SCALE),
         }
     }
 
     fn keep(&mut self, trace: &Arc<Trace>, took: Duration, has_failed: Failing) {
         self.times.note_time(took);
-        for (place, kept) in Place::ALL_OVER.into_iter().zip(&mut self.over) {
-            let belongs = match place {
+        for (list, kept) in Place::ALL_OVER.into_iter().zip(&mut self.over) {
+            let belongs = match list {
                 Place::Slow(limit) => took >= limit,
                 Place::Failed => has_failed == Failing::Yes,
                 Place::Active => false,
             };
             if belongs {
-                if kept.len() == KEPT {
+                if kept.len() == MAX_PER_LIST {
                     kept.pop_front();
                 }
                 kept.push_back(trace.clone());
@@ -169,16 +169,16 @@ enum Failing {
 }
 
 /// A pending request.
-pub(crate) struct Remembered {
+pub(crate) struct ActiveTrace {
     recent: Recent,
     family: String,
     number: u64,
     pub(crate) trace: Arc<Trace>,
 }
 
-impl Remembered {
+impl ActiveTrace {
     /// Adds an error of the server to the journal.
-    pub(crate) fn blame(&self, error: &str) {
+    pub(crate) fn log_server_error(&self, error: &str) {
         self.recent.journal.fail(format!("{}: {error}", self.trace.title()));
     }
 
@@ -224,12 +224,12 @@ mod tests {
         for number in 0..MAX_FAMILIES * 2 {
             recent.begin_in(&format!("{number:03}"), "/s/M").end(None);
         }
-        for _ in 0..KEPT * 2 {
+        for _ in 0..MAX_PER_LIST * 2 {
             recent.begin_in("000", "/s/M").end(None);
         }
         let families = recent.families();
         assert_eq!(families.len(), MAX_FAMILIES + 1);
-        assert_eq!(families[0].over[0], KEPT);
+        assert_eq!(families[0].over[0], MAX_PER_LIST);
         assert!(families.iter().any(|family| family.name == OTHERS));
     }
 }

@@ -9,13 +9,13 @@ use opentelemetry_sdk::trace::Span;
 use parking_lot::Mutex;
 use tonic::Code;
 
-use crate::code::is_fault;
-use crate::export::set_end;
-use crate::recent::Remembered;
+use crate::code::is_server_error;
+use crate::export::set_status;
+use crate::recent::ActiveTrace;
 use crate::{Attribute, Expected, Incoming, Spans};
 
-/// The trace of a call. It is cheap to clone, and all clones are the same trace. If the last clone is dropped
-/// before [`Request::end`], the call was cancelled.
+/// The trace of a call. It is cheap to clone, and all clones are the same trace. If the last clone
+/// is dropped before [`Request::end`], the call was cancelled.
 #[derive(Clone)]
 pub struct Request(Arc<Shared>);
 
@@ -25,22 +25,22 @@ struct Shared {
 }
 
 struct State {
-    /// The spans of the call and of its open steps, innermost last. Empty if the call is not exported or has
-    /// ended.
+    /// The spans of the call and of its open steps, innermost last. Empty if the call is not
+    /// exported or has ended.
     open: Vec<Span>,
     /// `None` if the call is not kept in memory or has ended.
-    remembered: Option<Remembered>,
+    active_trace: Option<ActiveTrace>,
 }
 
 impl Spans {
     /// Starts the trace of a call. `None` if the call is neither exported nor kept in memory.
     pub fn begin(&self, call: &Incoming<'_>) -> Option<Request> {
-        let span = self.exporting().and_then(|exporting| exporting.begin(call));
-        let remembered = self.recent().map(|recent| recent.begin(call));
-        if span.is_none() && remembered.is_none() {
+        let span = self.exporter().and_then(|exporter| exporter.begin(call));
+        let active_trace = self.recent().map(|recent| recent.begin(call));
+        if span.is_none() && active_trace.is_none() {
             return None;
         }
-        let state = Mutex::new(State { open: span.into_iter().collect(), remembered });
+        let state = Mutex::new(State { open: span.into_iter().collect(), active_trace });
         Some(Request(Arc::new(Shared { spans: self.clone(), state })))
     }
 }
@@ -54,10 +54,10 @@ impl Request {
             format!("{name}{}", attributes.collect::<String>())
         });
         let depth = state.open.len();
-        if let (Some(exporting), Some(parent)) = (self.0.spans.exporting(), state.open.last()) {
+        if let (Some(exporter), Some(parent)) = (self.0.spans.exporter(), state.open.last()) {
             let attributes = attributes.into_iter().map(KeyValue::from);
             let builder = SpanBuilder::from_name(name).with_attributes(attributes);
-            let span = exporting.step(builder, parent.span_context());
+            let span = exporter.step(builder, parent.span_context());
             state.open.push(span);
         }
         drop(state);
@@ -69,11 +69,11 @@ impl Request {
         let state = self.0.state.lock();
         let remarks = attributes.iter().map(|attribute| format!(" {attribute}"));
         let title = format!("{name}{}", remarks.collect::<String>());
-        let span = match (self.0.spans.exporting(), state.open.first()) {
-            (Some(exporting), Some(call)) => {
+        let span = match (self.0.spans.exporter(), state.open.first()) {
+            (Some(exporter), Some(call)) => {
                 let attributes = attributes.into_iter().map(KeyValue::from);
                 let builder = SpanBuilder::from_name(name).with_attributes(attributes);
-                Some(exporting.step(builder, call.span_context()))
+                Some(exporter.step(builder, call.span_context()))
             }
             _ => None,
         };
@@ -82,15 +82,15 @@ impl Request {
     }
 
     /// Adds a step that has ended already.
-    pub fn past_step(&self, name: &'static str, begun: SystemTime, ended: SystemTime) {
+    pub fn past_step(&self, name: &'static str, started: SystemTime, ended: SystemTime) {
         let state = self.0.state.lock();
         state.note(|| {
-            let took = ended.duration_since(begun).unwrap_or_default();
+            let took = ended.duration_since(started).unwrap_or_default();
             format!("{name}: took {took:?}")
         });
-        if let (Some(exporting), Some(parent)) = (self.0.spans.exporting(), state.open.last()) {
-            let builder = SpanBuilder::from_name(name).with_start_time(begun);
-            exporting.step(builder, parent.span_context()).end_with_timestamp(ended);
+        if let (Some(exporter), Some(parent)) = (self.0.spans.exporter(), state.open.last()) {
+            let builder = SpanBuilder::from_name(name).with_start_time(started);
+            exporter.step(builder, parent.span_context()).end_with_timestamp(ended);
         }
     }
 
@@ -137,16 +137,16 @@ impl Shared {
             state.open.pop();
         }
         if let Some(mut span) = state.open.pop() {
-            set_end(&mut span, code, message);
+            set_status(&mut span, code, message);
         }
-        let remembered = state.remembered.take();
+        let active_trace = state.active_trace.take();
         drop(state);
-        if let Some(remembered) = remembered {
+        if let Some(active_trace) = active_trace {
             let error = (code != Code::Ok).then(|| format!("{code:?}: {message}"));
-            if is_fault(code) {
-                remembered.blame(error.as_deref().unwrap_or_default());
+            if is_server_error(code) {
+                active_trace.log_server_error(error.as_deref().unwrap_or_default());
             }
-            remembered.end(error);
+            active_trace.end(error);
         }
     }
 }
@@ -160,8 +160,8 @@ impl Drop for Shared {
 impl State {
     /// Adds an event to the trace in memory, if there is one.
     fn note(&self, text: impl FnOnce() -> String) {
-        if let Some(remembered) = &self.remembered {
-            remembered.trace.note(text());
+        if let Some(active_trace) = &self.active_trace {
+            active_trace.trace.note(text());
         }
     }
 }

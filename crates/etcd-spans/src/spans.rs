@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::export::Exporting;
+use crate::export::Exporter;
 use crate::{Applies, Error, Export, Recent};
 
 /// Creates traces. It is cheap to clone.
@@ -11,14 +11,14 @@ use crate::{Applies, Error, Export, Recent};
 pub struct Spans(Arc<Parts>);
 
 struct Parts {
-    exporting: Option<Exporting>,
+    exporter: Option<Exporter>,
     recent: Option<Recent>,
     applies: Applies,
 }
 
 impl Spans {
-    /// Starts tracing. Returns `None` if neither `export` nor `recent` is given, so that requests have no
-    /// overhead then.
+    /// Starts tracing. Returns `None` if neither `export` nor `recent` is given, so that requests
+    /// have no overhead then.
     ///
     /// # Errors
     /// The address of the collector is invalid. It is no error if the collector does not respond.
@@ -29,8 +29,8 @@ impl Spans {
         if export.is_none() && recent.is_none() {
             return Ok(None);
         }
-        let exporting = export.map(Exporting::start).transpose()?;
-        Ok(Some(Spans(Arc::new(Parts { exporting, recent, applies: Applies::default() }))))
+        let exporter = export.map(Exporter::start).transpose()?;
+        Ok(Some(Spans(Arc::new(Parts { exporter, recent, applies: Applies::default() }))))
     }
 
     /// Receives the times at which commands are applied.
@@ -40,13 +40,13 @@ impl Spans {
 
     /// Exports the pending spans and stops. Blocks for at most `limit`.
     pub fn stop(&self, limit: Duration) {
-        if let Some(exporting) = &self.0.exporting {
-            exporting.stop(limit);
+        if let Some(exporter) = &self.0.exporter {
+            exporter.stop(limit);
         }
     }
 
-    pub(crate) fn exporting(&self) -> Option<&Exporting> {
-        self.0.exporting.as_ref()
+    pub(crate) fn exporter(&self) -> Option<&Exporter> {
+        self.0.exporter.as_ref()
     }
 
     pub(crate) fn recent(&self) -> Option<&Recent> {

@@ -14,7 +14,7 @@ const MAX_NOTES: usize = 64;
 pub(crate) struct Trace {
     title: String,
     at: SystemTime,
-    begun: Instant,
+    started: Instant,
     events: Mutex<Events>,
 }
 
@@ -65,7 +65,7 @@ impl Trace {
         Trace {
             title: title.to_owned(),
             at: SystemTime::now(),
-            begun: Instant::now(),
+            started: Instant::now(),
             events: Mutex::default(),
         }
     }
@@ -75,7 +75,7 @@ impl Trace {
     }
 
     pub(crate) fn note(&self, text: impl fmt::Display) {
-        let after = self.begun.elapsed();
+        let after = self.started.elapsed();
         let mut events = self.events.lock();
         if events.notes.len() < MAX_NOTES {
             events.notes.push(Note { after, text: text.to_string() });
@@ -86,7 +86,7 @@ impl Trace {
 
     /// Ends the trace, and returns its duration.
     pub(crate) fn end(&self, error: Option<String>) -> Duration {
-        let after = self.begun.elapsed();
+        let after = self.started.elapsed();
         self.events.lock().ended = Some(End { after, error });
         after
     }
@@ -95,7 +95,7 @@ impl Trace {
         let events = self.events.lock();
         let End { after, error } = match &events.ended {
             Some(end) => end.clone(),
-            None => End { after: self.begun.elapsed(), error: None },
+            None => End { after: self.started.elapsed(), error: None },
         };
         TraceFacts {
             title: self.title.clone(),

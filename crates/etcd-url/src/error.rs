@@ -31,16 +31,16 @@ pub enum SyntaxError {
     /// The text begins with a colon.
     #[error("missing protocol scheme")]
     MissingScheme,
-    /// What stands before the first colon cannot be a scheme, as in `127.0.0.1:2380`.
+    /// The text before the first colon is not a valid scheme, as in `127.0.0.1:2380`.
     #[error("first path segment in URL cannot contain colon")]
     ColonInPath,
-    /// The host contains a character that no host has.
+    /// The host contains an invalid character.
     #[error("invalid character {0:?} in host name")]
     HostCharacter(String),
     /// An IPv6 address has no closing bracket.
     #[error("missing ']' in host")]
     MissingBracket,
-    /// The port, which the text has with its colon, is not a number.
+    /// The port is not a number. The string includes the colon.
     #[error("invalid port {0:?} after host")]
     Port(String),
 }

@@ -31,8 +31,8 @@ pub struct Url<'t> {
     pub scheme: Scheme,
     /// The user, host and port as written; empty for a URL without `//`.
     pub authority: &'t str,
-    /// The text after the authority, from its `/`, `?` or `#`. For a URL without `//` the text after the
-    /// scheme's colon.
+    /// The text after the authority, from its `/`, `?` or `#`. For a URL without `//` the text
+    /// after the scheme's colon.
     pub rest: &'t str,
     has_authority: bool,
 }
@@ -96,8 +96,8 @@ impl<'t> Url<'t> {
         Ok(url)
     }
 
-    /// The host, an IPv6 address without its brackets, and the port, which may be empty. `None` if the
-    /// authority does not have this form, which only that of a Unix socket may lack.
+    /// The host (an IPv6 address without its brackets) and the port, which may be empty. `None` if
+    /// the authority has another form, which is possible only for a Unix socket.
     pub fn host_and_port(&self) -> Option<(&'t str, &'t str)> {
         let (host, port) = self.host_text().rsplit_once(':')?;
         let bare = match host.strip_prefix('[') {
@@ -108,8 +108,8 @@ impl<'t> Url<'t> {
         (!bare.contains(['[', ']']) && !port.contains(['[', ']'])).then_some((bare, port))
     }
 
-    /// The path of the file, for the URL of a Unix socket. `unix://host:1` is the file `host:1` in the
-    /// working directory.
+    /// The path of the file, for the URL of a Unix socket. `unix://host:1` is the file `host:1` in
+    /// the working directory.
     pub fn socket_path(&self) -> PathBuf {
         let path = self.rest.split(['?', '#']).next().unwrap_or_default();
         PathBuf::from([self.authority, path].concat())

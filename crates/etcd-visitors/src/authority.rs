@@ -14,36 +14,37 @@ use crate::{Flaw, Identity};
 /// A certificate authority with its files in one directory.
 #[derive(Debug)]
 pub struct Authority {
-    folder: PathBuf,
+    directory: PathBuf,
     name: String,
     pub(crate) issuer: Issuer<'static, KeyPair>,
-    /// The certificates between this authority and the root, in PEM. They are added to all that it issues.
+    /// The certificates between this authority and the root, in PEM. They are added to all that it
+    /// issues.
     chain: String,
 }
 
 impl Authority {
-    /// Creates a root authority with the certificate `name.pem` in `folder`.
+    /// Creates a root authority with the certificate `name.pem` in `directory`.
     ///
     /// # Panics
     /// If the certificate cannot be created or written, as in all other methods.
-    pub fn new(folder: &Path, name: &str) -> Authority {
-        Authority::self_signed(folder, name, authority_params(name, &[]))
+    pub fn new(directory: &Path, name: &str) -> Authority {
+        Authority::self_signed(directory, name, authority_params(name, &[]))
     }
 
-    /// Creates an authority with a flawed certificate. It is also valid for 127.0.0.1, so that a server can
-    /// use it.
-    pub fn flawed(folder: &Path, name: &str, flaw: Flaw) -> Authority {
+    /// Creates an authority with a flawed certificate. It is also valid for 127.0.0.1, so that a
+    /// server can use it.
+    pub fn flawed(directory: &Path, name: &str, flaw: Flaw) -> Authority {
         let mut params = authority_params(name, &["127.0.0.1"]);
         flaw.add_to(&mut params);
-        Authority::self_signed(folder, name, params)
+        Authority::self_signed(directory, name, params)
     }
 
-    fn self_signed(folder: &Path, name: &str, params: CertificateParams) -> Authority {
+    fn self_signed(directory: &Path, name: &str, params: CertificateParams) -> Authority {
         let key = KeyPair::generate().expect("a key");
         let certificate = params.self_signed(&key).expect("a certificate");
-        Identity::write(folder, name, &certificate.pem(), &key.serialize_pem());
-        let (folder, name) = (folder.to_owned(), name.to_owned());
-        Authority { folder, name, issuer: Issuer::new(params, key), chain: String::new() }
+        Identity::write(directory, name, &certificate.pem(), &key.serialize_pem());
+        let (directory, name) = (directory.to_owned(), name.to_owned());
+        Authority { directory, name, issuer: Issuer::new(params, key), chain: String::new() }
     }
 
     /// Creates an intermediate authority, which this one has signed.
@@ -52,28 +53,28 @@ impl Authority {
         let key = KeyPair::generate().expect("a key");
         let certificate = params.signed_by(&key, &self.issuer).expect("a certificate");
         let chain = certificate.pem() + &self.chain;
-        Identity::write(&self.folder, name, &chain, &key.serialize_pem());
-        let (folder, name) = (self.folder.clone(), name.to_owned());
-        Authority { folder, name, issuer: Issuer::new(params, key), chain }
+        Identity::write(&self.directory, name, &chain, &key.serialize_pem());
+        let (directory, name) = (self.directory.clone(), name.to_owned());
+        Authority { directory, name, issuer: Issuer::new(params, key), chain }
     }
 
     /// Creates a valid certificate for the same name and key in the file `stem.pem`.
     pub fn renewed(&self, stem: &str) -> PathBuf {
         let certificate = authority_params(&self.name, &[]).self_signed(self.issuer.key());
-        let file = self.folder.join(format!("{stem}.pem"));
+        let file = self.directory.join(format!("{stem}.pem"));
         fs::write(&file, certificate.expect("a certificate").pem()).expect("written");
         file
     }
 
     /// The authority's own certificate and key, to use them for a connection.
     pub fn itself(&self) -> Identity {
-        let key = self.folder.join(format!("{}-key.pem", self.name));
+        let key = self.directory.join(format!("{}-key.pem", self.name));
         Identity { certificate: self.file(), key }
     }
 
     /// The file of the authority's certificate.
     pub fn file(&self) -> PathBuf {
-        self.folder.join(format!("{}.pem", self.name))
+        self.directory.join(format!("{}.pem", self.name))
     }
 
     /// Issues a certificate for servers and clients, with a common name and alternative names.
@@ -110,7 +111,7 @@ impl Authority {
     fn sign(&self, params: &CertificateParams, key: &KeyPair, stem: &str) -> Identity {
         let certificate = params.signed_by(key, &self.issuer).expect("a certificate");
         let chain = certificate.pem() + &self.chain;
-        Identity::write(&self.folder, stem, &chain, &key.serialize_pem())
+        Identity::write(&self.directory, stem, &chain, &key.serialize_pem())
     }
 
     /// A revocation list in DER that revokes one serial number.
@@ -142,17 +143,17 @@ pub enum Side {
     Server,
 }
 
-/// Creates a self-signed certificate that is also an authority, like `openssl req -x509`, in the files
-/// `own.pem` and `own-key.pem`.
+/// Creates a self-signed certificate that is also an authority, like `openssl req -x509`, in the
+/// files `own.pem` and `own-key.pem`.
 ///
 /// # Panics
 /// If it cannot be created or written.
-pub fn own_authority(folder: &Path, names: &[&str]) -> Identity {
+pub fn own_authority(directory: &Path, names: &[&str]) -> Identity {
     let mut params = CertificateParams::new(owned(names)).expect("good names");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let key = KeyPair::generate().expect("a key");
     let certificate = params.self_signed(&key).expect("a certificate");
-    Identity::write(folder, "own", &certificate.pem(), &key.serialize_pem())
+    Identity::write(directory, "own", &certificate.pem(), &key.serialize_pem())
 }
 
 fn authority_params(name: &str, names: &[&str]) -> CertificateParams {

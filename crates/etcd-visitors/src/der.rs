@@ -3,7 +3,8 @@
 /// The first tag of the context-specific class that occurs in certificates.
 const CONTEXT: u8 = 0xa0;
 
-/// The parts of a certificate without the signature: the fields of its body, and the signature algorithm.
+/// The parts of a certificate without the signature: the fields of its body, and the signature
+/// algorithm.
 pub(crate) struct Parts<'d> {
     pub(crate) body: Vec<&'d [u8]>,
     pub(crate) algorithm: &'d [u8],

@@ -13,11 +13,11 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Writes the files `stem.pem` and `stem-key.pem` in `folder`.
-    pub(crate) fn write(folder: &Path, stem: &str, certificate: &str, key: &str) -> Identity {
+    /// Writes the files `stem.pem` and `stem-key.pem` in `directory`.
+    pub(crate) fn write(directory: &Path, stem: &str, certificate: &str, key: &str) -> Identity {
         let identity = Identity {
-            certificate: folder.join(format!("{stem}.pem")),
-            key: folder.join(format!("{stem}-key.pem")),
+            certificate: directory.join(format!("{stem}.pem")),
+            key: directory.join(format!("{stem}-key.pem")),
         };
         fs::write(&identity.certificate, certificate).expect("written");
         fs::write(&identity.key, key).expect("written");

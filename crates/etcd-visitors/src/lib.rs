@@ -1,7 +1,8 @@
 //! Certificates and limits for tests of listeners.
 //!
 //! - [`Authority`] issues certificates of every kind. Each is an [`Identity`]: two PEM files.
-//! - [`Flaw`] is an error in the certificate of an authority, for which clients and servers must refuse it.
+//! - [`Flaw`] is an error in the certificate of an authority, for which clients and servers must
+//!   refuse it.
 //! - [`own_authority`] creates a self-signed certificate.
 //! - [`allows_files`] raises the limit of open files, for tests with many connections.
 //!
@@ -12,14 +13,14 @@ mod identity;
 mod flaw;
 mod authority;
 mod x509_v1;
-mod crowd;
+mod limits;
 
 pub use authority::{Authority, Side, own_authority};
-pub use crowd::{BEGUN_HANDSHAKE, allows_files};
 pub use flaw::Flaw;
 pub use identity::{Identity, rename_over};
+pub use limits::{BEGUN_HANDSHAKE, allows_files};
 
-/// The README's example, kept true.
+/// Runs the README's example as a doctest.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

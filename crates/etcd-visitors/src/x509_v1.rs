@@ -9,8 +9,8 @@ use crate::der::{self, Parts};
 use crate::{Authority, Identity};
 
 impl Identity {
-    /// Converts the certificate to X.509 version 1, which has no version field and no extensions. `signer` signs
-    /// it again.
+    /// Converts the certificate to X.509 version 1, which has no version field and no extensions.
+    /// `signer` signs it again.
     ///
     /// # Panics
     /// If the file is not a certificate.

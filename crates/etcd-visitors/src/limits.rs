@@ -5,8 +5,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// The header of a TLS record with a handshake of 512 bytes.
 pub const BEGUN_HANDSHAKE: [u8; 5] = [0x16, 3, 1, 2, 0];
 
-/// Raises the limit of open files of this process and its children to the maximum. Returns whether at least
-/// `needed` files are allowed.
+/// Raises the limit of open files of this process and its children to the maximum. Returns whether
+/// at least `needed` files are allowed.
 ///
 /// # Panics
 /// If the limit cannot be raised.
