@@ -1,4 +1,4 @@
-//! A certificate authority, a server's certificate and a client's, made anew for each test.
+//! A CA with a server certificate and a client certificate, generated for each test.
 
 use etcd_visitors::{Authority, Side};
 use std::fs;
@@ -12,25 +12,25 @@ pub struct Certificates {
     pub ca: PathBuf,
     /// A certificate for all members, as server and as client.
     pub server: PathBuf,
-    /// Its key.
+    /// The private key of the server certificate.
     pub server_key: PathBuf,
     /// A certificate for clients only.
     pub client: PathBuf,
-    /// Its key.
+    /// The private key of the client certificate.
     pub client_key: PathBuf,
 }
 
 impl Certificates {
-    /// Makes an authority in a folder, whose server certificate names these addresses.
+    /// Creates a CA in a directory. The server certificate is valid for `addresses`.
     ///
     /// # Panics
     ///
     /// When a certificate cannot be made or written.
-    pub fn new(folder: &Path, addresses: &[IpAddr]) -> Certificates {
-        fs::create_dir_all(folder).expect("a folder for certificates");
+    pub fn new(directory: &Path, addresses: &[IpAddr]) -> Certificates {
+        fs::create_dir_all(directory).expect("a directory for certificates");
         let addresses: Vec<String> = addresses.iter().map(ToString::to_string).collect();
         let addresses: Vec<&str> = addresses.iter().map(String::as_str).collect();
-        let authority = Authority::new(folder, "ca");
+        let authority = Authority::new(directory, "ca");
         let server = authority.issue_to("server", "etcd member", Side::Server, &addresses);
         let client = authority.issue_to("client", "etcd client", Side::Client, &[]);
         Certificates {

@@ -1,38 +1,36 @@
-//! Chance that a person can repeat.
+//! Reproducible randomness: the seed and the number of rounds of a random test.
 
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-/// Names the seed of random tests.
-const SEED: &str = "ETCD_TEST_SEED";
-/// Says how often a random test is repeated.
-const ROUNDS: &str = "ETCD_TEST_ROUNDS";
+const SEED_VARIABLE: &str = "ETCD_TEST_SEED";
+const ROUNDS_VARIABLE: &str = "ETCD_TEST_ROUNDS";
 
-/// How many rounds a random test has: the usual number, unless `ETCD_TEST_ROUNDS` gives another.
+/// Returns the number of rounds of a random test: `ETCD_TEST_ROUNDS`, or else `default`.
 ///
 /// # Panics
-/// It is no number.
-pub fn rounds(usual: usize) -> usize {
-    match std::env::var(ROUNDS) {
+/// When the variable is not a number.
+pub fn rounds(default: usize) -> usize {
+    match std::env::var(ROUNDS_VARIABLE) {
         Ok(text) => text.parse().expect("ETCD_TEST_ROUNDS is a number"),
-        Err(_) => usual,
+        Err(_) => default,
     }
 }
 
-/// The seed that `ETCD_TEST_SEED` gives.
+/// Returns the seed in `ETCD_TEST_SEED`, if it is set.
 ///
 /// # Panics
-/// It is no number.
+/// When the variable is not a number.
 pub fn given_seed() -> Option<u64> {
-    let text = std::env::var(SEED).ok()?;
+    let text = std::env::var(SEED_VARIABLE).ok()?;
     Some(text.parse().expect("ETCD_TEST_SEED is a number"))
 }
 
-/// Random numbers, others each time; the seed is printed when the test fails, and
-/// [`given_seed`] repeats them.
+/// Returns a generator with the [`given_seed`], or else a random one. Prints the seed, so that a
+/// failed test can be reproduced.
 #[expect(clippy::print_stderr, reason = "the seed of a failed test is for a person")]
 pub fn random() -> StdRng {
     let seed = given_seed().unwrap_or_else(rand::random);
-    eprintln!("{SEED}={seed}");
+    eprintln!("{SEED_VARIABLE}={seed}");
     StdRng::seed_from_u64(seed)
 }

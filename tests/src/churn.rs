@@ -1,4 +1,4 @@
-//! A client that changes keys and leases in every way, beside writers whose keys nobody touches.
+//! A background workload of random puts, deletes, transactions, lease grants and revocations.
 
 use crate::{Client, Failure};
 use etcd_proto::etcdserverpb as pb;
@@ -12,14 +12,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// All its keys begin so.
+/// The prefix of all keys of the workload.
 pub const PREFIX: &str = "churn/";
 
-/// So many keys are changed over and over.
+/// The number of distinct keys.
 const KEYS: usize = 40;
 
-/// More leases than these are not kept.
-const LEASES: usize = 20;
+/// The maximum number of live leases.
+const MAX_LEASES: usize = 20;
 
 /// The first lease's id; the others count up.
 const FIRST_LEASE: i64 = 1000;
@@ -27,24 +27,23 @@ const FIRST_LEASE: i64 = 1000;
 /// Longer than any test runs.
 const TTL_SECONDS: i64 = 3600;
 
-/// A client that waits longer asks another member.
+/// After this timeout the client tries the next member.
 const DEADLINE: Duration = Duration::from_secs(3);
 
-/// Before another member is asked after a failure.
-const AFTER_FAILURE: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// One client at work on a thread of its own.
+/// The running workload: one client on its own thread.
 pub struct Churn {
     is_stopped: Arc<AtomicBool>,
     thread: JoinHandle<Trace>,
 }
 
-/// What the client's answers prove.
+/// What the client knows from its responses.
 #[derive(Debug, Default)]
 pub struct Trace {
-    /// The newest revision that an answer named: it is committed, with all before it.
+    /// The highest revision in any response. All revisions up to it are committed.
     pub revision: i64,
-    /// The leases of which a request had no answer: they may live or not.
+    /// The leases whose grant or revocation failed: they may or may not exist.
     pub uncertain_leases: BTreeSet<i64>,
     /// The leases that were granted and not revoked, the oldest first.
     leases: VecDeque<i64>,
@@ -52,7 +51,7 @@ pub struct Trace {
 }
 
 impl Churn {
-    /// Starts a client of the members at these URLs, whose requests follow from the seed.
+    /// Starts the workload against the members at `urls`. The seed determines the requests.
     pub fn start(urls: &[String], seed: u64) -> Churn {
         let is_stopped = Arc::new(AtomicBool::new(false));
         let stopped = Arc::clone(&is_stopped);
@@ -62,13 +61,13 @@ impl Churn {
                 urls.iter().map(|url| Client::new(url).with_deadline(DEADLINE)).collect();
             let mut random = StdRng::seed_from_u64(seed);
             let mut trace = Trace::default();
-            let mut turn = 0;
+            let mut member_index = 0;
             while !stopped.load(Ordering::Relaxed) {
-                match trace.change(&clients[turn % clients.len()], &mut random) {
+                match trace.change(&clients[member_index % clients.len()], &mut random) {
                     Ok(revision) => trace.revision = trace.revision.max(revision),
                     Err(_) => {
-                        turn += 1;
-                        std::thread::sleep(AFTER_FAILURE);
+                        member_index += 1;
+                        std::thread::sleep(RETRY_DELAY);
                     }
                 }
             }
@@ -81,7 +80,7 @@ impl Churn {
     ///
     /// # Panics
     ///
-    /// When the client did.
+    /// When the client's thread panicked.
     pub fn finish(self) -> Trace {
         self.is_stopped.store(true, Ordering::Relaxed);
         self.thread.join().expect("the client does not panic")
@@ -89,7 +88,7 @@ impl Churn {
 }
 
 impl Trace {
-    /// Makes one change and returns the revision of the answer.
+    /// Makes one random change and returns the revision of the response, or 0 for a revocation.
     fn change(&mut self, client: &Client, random: &mut StdRng) -> Result<i64, Failure> {
         let key = key(random.random_range(0..KEYS));
         match random.random_range(0..20) {
@@ -100,11 +99,11 @@ impl Trace {
             }
             13..16 => {
                 let other = self::key(random.random_range(0..KEYS));
-                // Both may be one key, which only one operation may change.
+                // A transaction may change a key only once.
                 let second = if other == key { get(&key) } else { delete(&other, "") };
                 transact(client, Some(&other), vec![put(&key, &value(random)), second])
             }
-            16..19 if self.leases.len() < LEASES => self.grant(client, &key, random),
+            16..19 if self.leases.len() < MAX_LEASES => self.grant(client, &key, random),
             _ => self.revoke(client),
         }
     }
@@ -139,7 +138,7 @@ fn key(number: usize) -> String {
     format!("{PREFIX}{number:02}")
 }
 
-/// Executes operations; if a key is given, only when it exists, and else only the first.
+/// Runs `operations` in a transaction. If the key `existing` is missing, only the first one runs.
 fn transact(
     client: &Client,
     existing: Option<&str>,

@@ -16,7 +16,7 @@ use tokio::runtime::{Builder, Runtime};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Response, Status};
 
-/// Longer than the seven seconds after which a server gives up by itself.
+/// Longer than the server's own request timeout of seven seconds.
 const DEADLINE: Duration = Duration::from_secs(12);
 
 /// A connection to one member. Its calls run on the calling thread, and so in the network
@@ -27,14 +27,14 @@ pub struct Client {
     deadline: Duration,
 }
 
-/// Why a call brought no answer.
+/// The error of a failed call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     /// gRPC's code.
     pub code: Code,
-    /// The server's words, or the transport's.
+    /// The error message of the server or the transport.
     pub message: String,
-    /// Whether the words are not the server's: nothing listens there, or the connection broke.
+    /// Whether the transport failed: the connection was refused or broke.
     pub is_transport: bool,
 }
 
@@ -44,21 +44,21 @@ impl fmt::Display for Failure {
     }
 }
 
-/// Which reads are asked for.
+/// The consistency level of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Consistency {
-    /// Never older than what was acknowledged before.
+    /// The read sees every write that was acknowledged before it.
     Linearizable,
-    /// What the member has.
+    /// The read sees the member's local state, which may be stale.
     Serializable,
 }
 
 impl Client {
-    /// A client of the member at `url`; it connects at the first call.
+    /// Creates a client of the member at `url`. It connects on the first call.
     ///
     /// # Panics
     ///
-    /// When `url` is none.
+    /// When `url` is invalid.
     pub fn new(url: &str) -> Client {
         let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
         let endpoint = Endpoint::from_shared(url.to_owned()).expect("a URL");
@@ -69,7 +69,7 @@ impl Client {
         Client { runtime, channel, deadline: DEADLINE }
     }
 
-    /// The same client, which gives up a call after `deadline`.
+    /// Sets the timeout of each call.
     #[must_use]
     pub fn with_deadline(self, deadline: Duration) -> Client {
         Client { deadline, ..self }
@@ -79,7 +79,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// [`Failure`]; the put may have happened all the same.
+    /// [`Failure`]; the put may still have taken effect.
     pub fn put(&self, key: &str, value: &str) -> Result<i64, Failure> {
         let request = pb::PutRequest {
             key: Bytes::copy_from_slice(key.as_bytes()),
@@ -105,7 +105,7 @@ impl Client {
         Ok(self.range(request)?.kvs.into_iter().next())
     }
 
-    /// Reads every key with a prefix from what the member itself has.
+    /// Reads every key with a prefix from the member's local state.
     ///
     /// # Errors
     ///
@@ -135,7 +135,7 @@ impl Client {
         Ok(self.call(client.delete_range(request))?.deleted)
     }
 
-    /// Reads whatever is asked for.
+    /// Sends a range request.
     ///
     /// # Errors
     ///
@@ -149,33 +149,33 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// [`Failure`]; it may have happened all the same.
+    /// [`Failure`]; it may still have taken effect.
     pub fn txn(&self, request: pb::TxnRequest) -> Result<pb::TxnResponse, Failure> {
         let mut client = KvClient::new(self.channel.clone());
         self.call(client.txn(request))
     }
 
-    /// Compacts up to a revision; physically, the answer waits until all of it is removed.
+    /// Compacts up to a revision. A physical compaction returns once the old data is removed.
     ///
     /// # Errors
     ///
-    /// [`Failure`]; it may have happened all the same.
+    /// [`Failure`]; it may still have taken effect.
     pub fn compact(&self, request: pb::CompactionRequest) -> Result<(), Failure> {
         let mut client = KvClient::new(self.channel.clone());
         self.call(client.compact(request)).map(|_| ())
     }
 
-    /// Has the member write its files anew, without what was deleted.
+    /// Defragments the member's storage.
     ///
     /// # Errors
     ///
-    /// [`Failure`]; it may have happened all the same.
+    /// [`Failure`]; it may still have taken effect.
     pub fn defragment(&self) -> Result<(), Failure> {
         let mut client = MaintenanceClient::new(self.channel.clone());
         self.call(client.defragment(pb::DefragmentRequest {})).map(|_| ())
     }
 
-    /// What the member says of itself.
+    /// Returns the member's status.
     ///
     /// # Errors
     ///
@@ -215,7 +215,7 @@ impl Client {
         self.call(client.alarm(request))
     }
 
-    /// The members that this member knows, without asking the leader.
+    /// Lists the members from this member's local state.
     ///
     /// # Errors
     ///
@@ -244,7 +244,7 @@ impl Client {
 
 impl From<&Status> for Failure {
     fn from(status: &Status) -> Failure {
-        // A status that a server sent has no source; one that tonic made of an error has.
+        // Only a status that tonic created from a transport error has a source.
         let source = std::error::Error::source(status);
         Failure {
             code: status.code(),

@@ -1,4 +1,4 @@
-//! A cluster of members, alone on the machine while it runs.
+//! A cluster of server processes. A test process runs only one cluster at a time.
 
 use crate::member::{Member, Place};
 use crate::{Certificates, Network, ports};
@@ -7,31 +7,30 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// Within this time a healthy cluster has a leader.
-const LEADER: Duration = Duration::from_secs(15);
+/// A healthy cluster elects a leader within this time.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// How often something is asked that cannot be awaited.
-const PROBE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The members' addresses in a network of their own: those of the seed's three.
+/// The members' addresses in network namespaces, as in the configuration of `tests/seed.rs`.
 pub const ADDRESSES: [Ipv4Addr; 3] =
     [Ipv4Addr::new(10, 0, 52, 13), Ipv4Addr::new(10, 0, 52, 14), Ipv4Addr::new(10, 0, 52, 6)];
 
-/// The right to run servers: only one test of a process has it at a time, since the machine is
-/// small and clusters are measured against the clock.
+/// A process-wide lock on running servers. Tests take turns, because they check timing and the
+/// machine may be small.
 pub struct Turn {
     _guard: MutexGuard<'static, ()>,
 }
 
 impl Turn {
-    /// Waits for it.
+    /// Waits for the lock.
     pub fn take() -> Turn {
         static TURN: Mutex<()> = Mutex::new(());
         Turn { _guard: TURN.lock().unwrap_or_else(PoisonError::into_inner) }
     }
 }
 
-/// What a cluster is to be like.
+/// The configuration of a cluster.
 #[derive(Debug, Clone)]
 pub struct Plan {
     size: usize,
@@ -49,10 +48,10 @@ enum Layout {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Security {
     Plain,
-    /// Clients must show certificates; peers speak without TLS.
+    /// Clients use mutual TLS; peers use no TLS.
     Clients,
-    /// Everyone must.
-    Everyone,
+    /// Clients and peers use mutual TLS.
+    ClientsAndPeers,
 }
 
 impl Plan {
@@ -66,46 +65,46 @@ impl Plan {
         Plan { layout: Layout::Namespaces, ..Plan::loopback(ADDRESSES.len()) }
     }
 
-    /// The same, with one more flag for every member.
+    /// Adds a flag to every member.
     #[must_use]
     pub fn flag(mut self, flag: &str) -> Plan {
         self.flags.push(flag.to_owned());
         self
     }
 
-    /// The same with TLS among peers and for clients, who must show certificates; on loopback
-    /// members serve clients without TLS as well.
+    /// Enables mutual TLS for peers and clients. Members also serve clients without TLS on
+    /// loopback.
     #[must_use]
     pub fn tls(self) -> Plan {
-        Plan { security: Security::Everyone, ..self }
+        Plan { security: Security::ClientsAndPeers, ..self }
     }
 
-    /// The same with TLS for clients only: peer URLs stay as they are, and with them all ids.
+    /// Enables mutual TLS for clients only. The peer URLs, and therefore all ids, stay the same.
     #[must_use]
     pub fn client_tls(self) -> Plan {
         Plan { security: Security::Clients, ..self }
     }
 }
 
-/// A running cluster. Dropping it ends everything; its files stay when the test fails.
+/// A running cluster. Dropping it kills the members. Its files are kept if the test fails.
 pub struct Cluster {
     /// The members.
     pub members: Vec<Member>,
-    /// The network, when they have namespaces.
+    /// The network, if the members run in namespaces.
     pub network: Option<Network>,
-    /// The certificates, when they have TLS.
+    /// The certificates, if the members use TLS.
     pub certificates: Option<Certificates>,
-    /// A folder for the test's files.
+    /// A directory for the test's files.
     pub home: TempDir,
     _turn: Turn,
 }
 
 impl Cluster {
-    /// A cluster whose members all serve.
+    /// Starts a cluster and waits until all members are ready.
     ///
     /// # Panics
     ///
-    /// When one of them does not.
+    /// When a member does not become ready.
     #[track_caller]
     pub fn start(plan: &Plan) -> Cluster {
         let mut cluster = Cluster::prepare(plan);
@@ -113,21 +112,21 @@ impl Cluster {
         cluster
     }
 
-    /// A cluster of which nothing runs yet.
+    /// Configures a cluster without starting its members.
     ///
     /// # Panics
     ///
     /// When its files or its network cannot be made.
     pub fn prepare(plan: &Plan) -> Cluster {
         let turn = Turn::take();
-        let home = TempDir::with_prefix("etcd-test-").expect("a temporary folder");
+        let home = TempDir::with_prefix("etcd-test-").expect("a temporary directory");
         let network = match plan.layout {
             Layout::Loopback => None,
             Layout::Namespaces => Some(Network::new(&ADDRESSES)),
         };
         let certificates = match plan.security {
             Security::Plain => None,
-            Security::Clients | Security::Everyone => {
+            Security::Clients | Security::ClientsAndPeers => {
                 let mut names = vec![IpAddr::from(Ipv4Addr::LOCALHOST)];
                 names.extend(ADDRESSES.map(IpAddr::from));
                 Some(Certificates::new(&home.path().join("certificates"), &names))
@@ -151,7 +150,7 @@ impl Cluster {
         let (peer_scheme, scheme) = match security {
             Security::Plain => ("http", "http"),
             Security::Clients => ("http", "https"),
-            Security::Everyone => ("https", "https"),
+            Security::ClientsAndPeers => ("https", "https"),
         };
         for (number, member) in self.members.iter_mut().enumerate() {
             if self.network.is_some() {
@@ -178,13 +177,13 @@ impl Cluster {
         let mut flags = plan.flags.clone();
         if let Some(certificates) = &self.certificates {
             flags.extend(client_tls_flags(certificates));
-            if plan.security == Security::Everyone {
+            if plan.security == Security::ClientsAndPeers {
                 flags.extend(peer_tls_flags(certificates));
             }
         }
         for member in &mut self.members {
             let mut listen = vec![member.advertised_url.clone()];
-            // A thread that stands in a member's namespace finds the member on loopback.
+            // A thread that has entered a member's namespace reaches the member on loopback.
             let on_loopback = if self.network.is_some() {
                 "http://127.0.0.1:2379".to_owned()
             } else {
@@ -207,17 +206,17 @@ impl Cluster {
         }
     }
 
-    /// `--initial-cluster` of the members.
+    /// The value of `--initial-cluster`.
     pub fn initial_cluster(&self) -> String {
         let entries = self.members.iter().map(|m| format!("{}={}", m.name, m.peer_url));
         entries.collect::<Vec<_>>().join(",")
     }
 
-    /// Starts every member that does not run and waits until they serve.
+    /// Starts every stopped member and waits until all of them are ready.
     ///
     /// # Panics
     ///
-    /// When one of them does not.
+    /// When a member does not become ready.
     #[track_caller]
     pub fn start_all(&mut self) {
         let stopped: Vec<usize> =
@@ -230,26 +229,26 @@ impl Cluster {
         }
     }
 
-    /// The place in `members` of the one that leads, as soon as one says so.
+    /// Waits until a member reports itself as leader, and returns its index in `members`.
     ///
     /// # Panics
     ///
     /// When none does in time.
     #[track_caller]
     pub fn leader(&self) -> usize {
-        eventually(LEADER, "a leader", || {
+        eventually(LEADER_TIMEOUT, "a leader", || {
             self.members
                 .iter()
                 .position(|member| member.is_started() && matches!(member.role(), Ok((_, true))))
         })
     }
 
-    /// Layout clients reach the members without TLS.
+    /// The members' client URLs without TLS.
     pub fn client_urls(&self) -> Vec<String> {
         self.members.iter().map(|member| member.client_url.clone()).collect()
     }
 
-    /// Layout clients reach the members as they advertise it.
+    /// The members' advertised client URLs.
     pub fn advertised_urls(&self) -> Vec<String> {
         self.members.iter().map(|member| member.advertised_url.clone()).collect()
     }
@@ -258,7 +257,7 @@ impl Cluster {
     ///
     /// # Panics
     ///
-    /// When they do not meet.
+    /// When the revisions do not converge within 30 seconds.
     #[track_caller]
     pub fn wait_until_level(&self) -> i64 {
         let clients: Vec<_> = self.members.iter().map(Member::client).collect();
@@ -285,38 +284,38 @@ impl Drop for Cluster {
     }
 }
 
-/// Flags that demand certificates of clients.
+/// Flags that enable mutual TLS for clients.
 pub fn client_tls_flags(certificates: &Certificates) -> [String; 4] {
     flags_with(certificates, "--", "--client-cert-auth=true")
 }
 
-/// Flags that demand certificates of peers.
+/// Flags that enable mutual TLS for peers.
 pub fn peer_tls_flags(certificates: &Certificates) -> [String; 4] {
     flags_with(certificates, "--peer-", "--peer-client-cert-auth=true")
 }
 
-fn flags_with(certificates: &Certificates, prefix: &str, demand: &str) -> [String; 4] {
+fn flags_with(certificates: &Certificates, prefix: &str, cert_auth: &str) -> [String; 4] {
     [
-        demand.to_owned(),
+        cert_auth.to_owned(),
         format!("{prefix}cert-file={}", certificates.server.display()),
         format!("{prefix}key-file={}", certificates.server_key.display()),
         format!("{prefix}trusted-ca-file={}", certificates.ca.display()),
     ]
 }
 
-/// Asks again and again until there is an answer, for what cannot be awaited.
+/// Polls `probe` until it returns a value.
 ///
 /// # Panics
 ///
-/// When there is none in time.
+/// When it returns none within `limit`.
 #[track_caller]
 pub fn eventually<T>(limit: Duration, what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + limit;
     loop {
-        if let Some(answer) = probe() {
-            return answer;
+        if let Some(value) = probe() {
+            return value;
         }
         assert!(Instant::now() < deadline, "{what}: not within {limit:?}");
-        std::thread::sleep(PROBE);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }

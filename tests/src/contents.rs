@@ -1,4 +1,4 @@
-//! All that clients can read of a cluster.
+//! The state of a cluster that clients can read, for comparing members and clusters.
 
 use crate::cluster::eventually;
 use crate::{Client, Cluster};
@@ -8,20 +8,20 @@ use etcd_proto::mvccpb::KeyValue;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// Within this time a member that was started has applied its log.
-const APPLIED: Duration = Duration::from_secs(30);
+/// A started member applies its log within this time.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// So many hashes of different revisions are taken.
+/// The number of revisions at which HashKV is compared.
 const HASHES: i64 = 4;
 
-/// What a cluster holds at one revision. Two clusters with the same past have the same.
+/// The state of a cluster at one revision. It is equal for clusters with the same history.
 #[derive(Debug, Clone)]
 pub struct Contents {
-    /// The revision that the keys are of.
+    /// The revision at which the keys were read.
     pub revision: i64,
     keys: Vec<KeyValue>,
     hashes: Vec<Hash>,
-    /// The time to live that each was granted.
+    /// The granted TTL by lease id.
     leases: BTreeMap<i64, i64>,
     users: Vec<(String, Vec<String>)>,
     roles: Vec<(String, Vec<Permission>)>,
@@ -38,12 +38,12 @@ struct Hash {
 }
 
 impl Contents {
-    /// Reads everything from each member, as soon as it has this revision. Learners are only asked
-    /// for keys, since they refuse the rest.
+    /// Reads the state of each member once it has applied `revision`. From learners only the keys
+    /// are read, since they reject the other requests.
     ///
     /// # Panics
     ///
-    /// When a member does not get there, or two of them differ.
+    /// When a member does not reach the revision, or two members differ.
     #[track_caller]
     pub fn of(cluster: &Cluster, revision: i64) -> Contents {
         let mut first: Option<(&str, Contents)> = None;
@@ -51,7 +51,7 @@ impl Contents {
         for member in &cluster.members {
             let client = member.client();
             let what = format!("revision {revision} on {}", member.name);
-            let status = eventually(APPLIED, &what, || {
+            let status = eventually(APPLY_TIMEOUT, &what, || {
                 let status = client.status().ok()?;
                 (status.header.as_ref()?.revision >= revision).then_some(status)
             });
@@ -59,7 +59,7 @@ impl Contents {
                 learners.push(member);
                 continue;
             }
-            eventually(APPLIED, "names of all members", || all_named(&client).then_some(()));
+            eventually(APPLY_TIMEOUT, "names of all members", || all_named(&client).then_some(()));
             let contents = Contents::read(&client, revision);
             match &first {
                 Some((name, other)) => contents.assert_same(&member.name, other, name),
@@ -91,12 +91,12 @@ impl Contents {
         }
     }
 
-    /// Leaves out leases of which nobody knows whether they live.
+    /// Excludes leases from the comparison, for those that may or may not exist.
     pub fn forget_leases(&mut self, ids: &BTreeSet<i64>) {
         self.leases.retain(|id, _| !ids.contains(id));
     }
 
-    /// Holds these contents against others; the names are for whoever reads the failure.
+    /// Asserts that two states are equal. The names appear in the failure message.
     ///
     /// # Panics
     ///
@@ -115,7 +115,7 @@ impl Contents {
     }
 }
 
-/// Whether each member has told the others how it is called, which it does when it starts.
+/// Whether every member has published its name, which it does when it starts.
 fn all_named(client: &Client) -> bool {
     client.members().is_ok_and(|listed| listed.members.iter().all(|member| !member.name.is_empty()))
 }
@@ -131,11 +131,11 @@ fn keys(client: &Client, revision: i64) -> Vec<KeyValue> {
     client.range(everything).expect("all keys").kvs
 }
 
-/// Hashes of the revision and of older ones, down to what was compacted.
+/// Returns the hashes at `revision` and at a few older revisions since the last compaction.
 fn hashes(client: &Client, revision: i64) -> Vec<Hash> {
     let hash = |revision| {
-        let answer = client.hash_kv(revision).expect("a hash");
-        Hash { revision, compact_revision: answer.compact_revision, hash: answer.hash }
+        let response = client.hash_kv(revision).expect("a hash");
+        Hash { revision, compact_revision: response.compact_revision, hash: response.hash }
     };
     let newest = hash(revision);
     let oldest = newest.compact_revision.max(0) + 1;
@@ -145,11 +145,11 @@ fn hashes(client: &Client, revision: i64) -> Vec<Hash> {
     [vec![newest], older].concat()
 }
 
-/// The leader knows it, and a new one not at once.
+/// Retries, because only the leader knows the TTL and a new leader needs some time.
 fn granted_ttl(client: &Client, id: i64) -> i64 {
     let what = format!("the time to live of lease {id}");
-    let lease = eventually(APPLIED, &what, || client.time_to_live(id).ok());
-    assert!(lease.ttl > 0, "lease {id} is listed, and has ended: {lease:?}");
+    let lease = eventually(APPLY_TIMEOUT, &what, || client.time_to_live(id).ok());
+    assert!(lease.ttl > 0, "lease {id} is listed, but has expired: {lease:?}");
     lease.granted_ttl
 }
 

@@ -1,4 +1,4 @@
-//! Members far from each other: what one says to another takes its time.
+//! Simulated network latency between members.
 
 use std::collections::VecDeque;
 use std::io;
@@ -11,48 +11,52 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::{Cluster, peer_proxy};
 
-/// Bytes that are taken from a connection at a time.
+/// The size of one read from a connection.
 const CHUNK_BYTES: usize = 64 << 10;
-/// Chunks of a connection that are on their way.
-const CHUNKS_ON_THEIR_WAY: usize = 1000;
+/// The limit for each direction of a connection.
+const MAX_CHUNKS_IN_FLIGHT: usize = 1000;
 
-/// The ways between the members of a cluster, which end with this.
+/// Proxies that delay the traffic between members. They stop when this is dropped.
 pub struct Distance {
     _runtime: Runtime,
 }
 
 impl Distance {
-    /// Puts the members of a cluster that is not started yet so far apart that an answer takes a whole
-    /// `round_trip`. Clients are near.
+    /// Adds `round_trip` of latency between the members of a cluster that is not started yet.
+    /// Client traffic is not delayed.
     ///
     /// # Panics
     ///
-    /// The ways cannot be made.
+    /// When the proxies cannot be started.
     pub fn between(cluster: &mut Cluster, round_trip: Duration) -> Distance {
         let delay = round_trip / 2;
-        let runtime = peer_proxy::start(cluster, move |_, _, from, to| carry(from, to, delay));
+        let runtime =
+            peer_proxy::start(cluster, move |_, _, from, to| forward_delayed(from, to, delay));
         Distance { _runtime: runtime }
     }
 }
 
-/// Hands on what is said, so much later.
-async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, delay: Duration) -> io::Result<()> {
-    let mut on_their_way: VecDeque<(Instant, Vec<u8>)> = VecDeque::new();
+async fn forward_delayed(
+    mut from: OwnedReadHalf,
+    mut to: OwnedWriteHalf,
+    delay: Duration,
+) -> io::Result<()> {
+    let mut in_flight: VecDeque<(Instant, Vec<u8>)> = VecDeque::new();
     let mut is_open = true;
-    while is_open || !on_their_way.is_empty() {
+    while is_open || !in_flight.is_empty() {
         let mut chunk = Vec::with_capacity(CHUNK_BYTES);
-        let due = on_their_way.front().map(|(due, _)| *due);
+        let due = in_flight.front().map(|(due, _)| *due);
         tokio::select! {
             read = from.read_buf(&mut chunk),
-                if is_open && on_their_way.len() < CHUNKS_ON_THEIR_WAY =>
+                if is_open && in_flight.len() < MAX_CHUNKS_IN_FLIGHT =>
             {
                 is_open = read? > 0;
                 if is_open {
-                    on_their_way.push_back((Instant::now() + delay, chunk));
+                    in_flight.push_back((Instant::now() + delay, chunk));
                 }
             }
             () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
-                let (_, chunk) = on_their_way.pop_front().expect("it is due");
+                let (_, chunk) = in_flight.pop_front().expect("it is due");
                 to.write_all(&chunk).await?;
             }
         }

@@ -1,4 +1,4 @@
-//! etcd's own command line, in the two versions that the tests hold this project to.
+//! Runs etcdctl, in the two versions that the server is tested with.
 
 use crate::{Certificates, golang};
 use rustix::process::{Pid, Signal, kill_process};
@@ -8,21 +8,21 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::{OnceLock, mpsc};
 use std::time::Duration;
 
-/// Within this time a line is printed, on a slow machine too.
-const LINE_LIMIT: Duration = Duration::from_secs(20);
+/// The timeout for one line of output, long enough for a slow machine.
+const LINE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// One version of etcdctl, and how it reaches a cluster.
 #[derive(Debug, Clone)]
 pub struct Etcdctl {
     program: PathBuf,
-    /// Which version it is, like `3.7`.
+    /// The minor version, like `3.7`.
     pub version: &'static str,
     environment: Vec<(&'static str, String)>,
     namespace: Option<String>,
 }
 
 impl Etcdctl {
-    /// Debian's, 3.4.23.
+    /// Debian's etcdctl 3.4.23.
     ///
     /// # Panics
     ///
@@ -33,7 +33,7 @@ impl Etcdctl {
         Etcdctl::of(program, "3.4")
     }
 
-    /// The newest, 3.7.1, built once from Go modules.
+    /// etcdctl 3.7.1, built once from Go modules.
     ///
     /// # Panics
     ///
@@ -50,7 +50,7 @@ impl Etcdctl {
     }
 
     fn of(program: PathBuf, version: &'static str) -> Etcdctl {
-        // Commands that it runs can run it, too.
+        // Commands that etcdctl starts can run it again as `$SELF`.
         let itself = ("SELF", text(&program));
         Etcdctl {
             program,
@@ -60,7 +60,7 @@ impl Etcdctl {
         }
     }
 
-    /// The same, speaking to these endpoints.
+    /// Sets the endpoints.
     #[must_use]
     pub fn with_endpoints<T: AsRef<str>>(mut self, urls: &[T]) -> Etcdctl {
         let urls: Vec<&str> = urls.iter().map(AsRef::as_ref).collect();
@@ -68,14 +68,14 @@ impl Etcdctl {
         self
     }
 
-    /// The same, trusting an authority.
+    /// Trusts the CA of `certificates`.
     #[must_use]
     pub fn with_authority(mut self, certificates: &Certificates) -> Etcdctl {
         self.environment.push(("ETCDCTL_CACERT", text(&certificates.ca)));
         self
     }
 
-    /// The same, trusting an authority and showing its client certificate.
+    /// Trusts the CA of `certificates` and presents the client certificate.
     #[must_use]
     pub fn with_certificate(mut self, certificates: &Certificates) -> Etcdctl {
         self = self.with_authority(certificates);
@@ -84,14 +84,14 @@ impl Etcdctl {
         self
     }
 
-    /// The same, run inside a network namespace.
+    /// Makes etcdctl run inside a network namespace.
     #[must_use]
     pub fn inside(mut self, namespace: &str) -> Etcdctl {
         self.namespace = Some(namespace.to_owned());
         self
     }
 
-    /// Runs it with these arguments.
+    /// Runs etcdctl with `input` on its standard input, and waits for it to exit.
     ///
     /// # Panics
     ///
@@ -100,25 +100,25 @@ impl Etcdctl {
         self.start(arguments, input).wait_with_output().expect("a child can be waited for")
     }
 
-    /// Runs it with these arguments, and interrupts it once it has printed so many lines.
+    /// Runs etcdctl, and sends SIGINT once it has printed `lines` lines or a line times out.
     ///
     /// # Panics
     ///
-    /// When it cannot be started, or does not print them in time.
+    /// When it cannot be started.
     pub fn run_until(&self, lines: usize, arguments: &[&str], input: &str) -> Output {
         let mut child = self.start(arguments, input);
-        let stdout = child.stdout.take().expect("it was asked for");
+        let stdout = child.stdout.take().expect("the stream is piped");
         let (sender, printed) = mpsc::channel();
         std::thread::spawn(move || {
             for line in BufReader::new(stdout).split(b'\n') {
                 let line = line.expect("a pipe can be read");
-                // Nobody listens any more when the test has failed.
+                // The receiver is gone if the test has failed.
                 let _ = sender.send(line);
             }
         });
         let awaited: Vec<_> =
-            (0..lines).map_while(|_| printed.recv_timeout(LINE_LIMIT).ok()).collect();
-        // It may have ended by itself.
+            (0..lines).map_while(|_| printed.recv_timeout(LINE_TIMEOUT).ok()).collect();
+        // The process may have exited already.
         let _ = kill_process(Pid::from_child(&child), Signal::INT);
         let mut output = child.wait_with_output().expect("a child can be waited for");
         for line in awaited.into_iter().chain(printed) {
@@ -137,20 +137,19 @@ impl Etcdctl {
                 command
             }
         };
-        // Whoever runs the tests in the background of a shell has it ignore interrupts, and what it
-        // starts would, too.
+        // A background job of a shell ignores SIGINT, and its children would inherit that.
         command.arg("--default-signal=INT").arg(&self.program);
         command.args(arguments).envs(self.environment.iter().map(|(name, value)| (name, value)));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
-        let mut stdin = child.stdin.take().expect("it was asked for");
+        let mut stdin = child.stdin.take().expect("the stream is piped");
         // A command that reads no input may be gone before it is written.
         let _ = stdin.write_all(input.as_bytes());
         drop(stdin);
         child
     }
 
-    /// Runs it with these arguments and returns what it printed.
+    /// Runs etcdctl and returns its standard output.
     ///
     /// # Panics
     ///
@@ -168,7 +167,7 @@ impl Etcdctl {
         String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
-    /// Runs it with these arguments and returns what it complained of.
+    /// Runs etcdctl, expects it to fail, and returns its standard error.
     ///
     /// # Panics
     ///

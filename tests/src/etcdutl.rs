@@ -1,4 +1,4 @@
-//! etcd's own tool for data files, and etcd's server to start on them.
+//! Runs etcd's own etcdutl, and builds the etcd server of the same version.
 
 use crate::{Release, golang};
 use std::path::{Path, PathBuf};
@@ -11,21 +11,21 @@ pub struct Etcdutl {
     program: PathBuf,
 }
 
-/// What etcdutl says of a snapshot's file after it checked all of it.
+/// The output of `etcdutl snapshot status`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SnapshotStatus {
     /// The revision of the last record.
     pub revision: i64,
     /// The number of keys at that revision.
     pub total_keys: i64,
-    /// The file's bytes, as far as they are in use.
+    /// The bytes of the file that are in use.
     pub total_size: i64,
-    /// The version of etcd that it is of.
+    /// The snapshot's storage version.
     pub version: String,
 }
 
 impl Etcdutl {
-    /// The one of a release from 3.7 on.
+    /// The etcdutl of a release, which must be 3.7 or later.
     ///
     /// # Panics
     ///
@@ -45,7 +45,7 @@ impl Etcdutl {
         Etcdutl { program: PROGRAM.get_or_init(build).clone() }
     }
 
-    /// Runs it with these arguments and returns what it printed.
+    /// Runs etcdutl and returns its standard output.
     ///
     /// # Panics
     ///

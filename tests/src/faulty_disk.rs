@@ -1,4 +1,4 @@
-//! A disk of which one chosen call fails.
+//! A FUSE file system that injects a fault into one chosen call.
 
 mod faults;
 mod passthrough;
@@ -16,11 +16,11 @@ pub use faults::{Fault, FaultPlan};
 pub use fuser::Errno;
 use passthrough::Passthrough;
 
-/// Threads that answer: one call may wait while others go on.
+/// With several threads a delayed call does not block the others.
 const THREADS: usize = 4;
 
-/// A file system that passes everything on to a folder, and counts the calls that change anything. It
-/// syncs nothing: what it is for is errors, not power.
+/// A passthrough file system that counts mutating calls. It never syncs, because it simulates I/O
+/// errors and not power failures.
 pub struct FaultyDisk {
     path: PathBuf,
     faults: Arc<Faults>,
@@ -28,17 +28,17 @@ pub struct FaultyDisk {
 }
 
 impl FaultyDisk {
-    /// Mounts one in `home`.
+    /// Mounts the file system in `home`.
     ///
     /// # Panics
     ///
-    /// The system does not let this process mount it: only root may.
+    /// When mounting fails. It requires root.
     pub fn mount(home: &Path) -> FaultyDisk {
         let (path, files) = (home.join("disk"), home.join("disk.files"));
-        fs::create_dir_all(&path).expect("a folder to mount it on");
-        fs::create_dir_all(&files).expect("a folder for its files");
+        fs::create_dir_all(&path).expect("a directory to mount it on");
+        fs::create_dir_all(&files).expect("a directory for its files");
         let faults = Arc::<Faults>::default();
-        let passthrough = Passthrough::of(&files, faults.clone()).expect("the folder is there");
+        let passthrough = Passthrough::of(&files, faults.clone()).expect("the directory is there");
         let mut config = Config::default();
         config.mount_options = vec![MountOption::FSName("faulty".to_owned())];
         config.n_threads = Some(THREADS);
@@ -48,32 +48,32 @@ impl FaultyDisk {
         FaultyDisk { path, faults, session: Some(session) }
     }
 
-    /// Where it is mounted.
+    /// The mount point.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// How many calls it has answered that change anything.
+    /// The number of mutating calls so far.
     pub fn calls(&self) -> u64 {
         self.faults.calls()
     }
 
-    /// From now on it knows no calls of this name, and answers each with this error.
+    /// Makes every later call of this name fail with `error`.
     pub fn forbid(&self, call: &'static str, error: Errno) {
         self.faults.forbid(call, error);
     }
 
-    /// From now on each call of this name takes so much longer.
+    /// Delays every later call of this name by `time`.
     pub fn slow_down(&self, call: &'static str, time: Duration) {
         self.faults.slow_down(call, time);
     }
 
-    /// From now on the planned call fails, and no other.
+    /// Schedules a fault, replacing any earlier plan.
     pub fn plan(&self, plan: FaultPlan) {
         self.faults.plan(plan);
     }
 
-    /// Drops the plan, and returns the call that failed by it, if one did.
+    /// Cancels the plan. Returns a description of the fault if it was injected.
     pub fn heal(&self) -> Option<String> {
         self.faults.heal()
     }
@@ -81,7 +81,7 @@ impl FaultyDisk {
 
 impl Drop for FaultyDisk {
     fn drop(&mut self) {
-        // Lazily, since a killed process may still be letting go of it.
+        // Unmounts lazily, since a killed process may still have files open.
         let _ = Command::new("umount").arg("--lazy").arg(&self.path).status();
         drop(self.session.take());
     }

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::SystemTime;
 
-/// Builds a package as `target/etcdctl/NAME`, unless it is there. One of `tests/go` itself, whose
-/// path begins with `./`, is built again when its source is newer.
+/// Builds a package as `target/etcdctl/NAME`, unless that file exists. A local package of
+/// `tests/go`, whose path starts with `./`, is rebuilt when its source is newer.
 ///
 /// # Panics
 ///
@@ -14,20 +14,22 @@ pub fn build(package: &str, name: &str) -> PathBuf {
     build_in(".", package, name)
 }
 
-/// The same with the versions of the module in this folder of `tests/go`.
+/// Like [`build`], but uses the Go module in the directory `tests/go/MODULE`.
 ///
 /// # Panics
 ///
 /// When Go is not installed or cannot build it.
 pub fn build_in(module: &str, package: &str, name: &str) -> PathBuf {
-    let folder = target_folder().join("etcdctl");
-    let program = folder.join(name);
+    let directory = target_folder().join("etcdctl");
+    let program = directory.join(name);
     let module = Path::new(env!("CARGO_MANIFEST_DIR")).join("go").join(module);
     let source = module.join(package).join("main.go");
-    if changed(&program).is_some_and(|built| changed(&source).is_none_or(|time| time < built)) {
+    if modified_at(&program)
+        .is_some_and(|built| modified_at(&source).is_none_or(|time| time < built))
+    {
         return program;
     }
-    std::fs::create_dir_all(&folder).expect("the target folder can be written");
+    std::fs::create_dir_all(&directory).expect("the target directory can be written");
     let unfinished = program.with_extension(std::process::id().to_string());
     let output = Command::new("go")
         .current_dir(module)
@@ -37,15 +39,15 @@ pub fn build_in(module: &str, package: &str, name: &str) -> PathBuf {
         .arg(&unfinished)
         .arg(package)
         .output()
-        .unwrap_or_else(|error| panic!("Go is installed: it builds {name}: {error}"));
+        .unwrap_or_else(|error| panic!("cannot run Go to build {name}: {error}"));
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{name} cannot be built: {errors}");
-    // Two test processes may build at once: a rename leaves either one's whole.
-    std::fs::rename(&unfinished, &program).expect("both are in one folder");
+    // Two test processes may build at once. The rename ensures that the file is complete.
+    std::fs::rename(&unfinished, &program).expect("both are in one directory");
     program
 }
 
-fn changed(file: &Path) -> Option<SystemTime> {
+fn modified_at(file: &Path) -> Option<SystemTime> {
     file.metadata().ok()?.modified().ok()
 }
 
@@ -54,15 +56,15 @@ pub fn is_installed() -> bool {
     Command::new("go").arg("version").output().is_ok_and(|output| output.status.success())
 }
 
-/// Cargo's target folder: programs are two folders deep in it, test programs three.
+/// Cargo's target directory: programs are two directories deep in it, test programs three.
 ///
 /// # Panics
 ///
 /// When the running program is not below one.
 pub fn target_folder() -> PathBuf {
     let own = std::env::current_exe().expect("a running program has a path");
-    let profile = own.parent().expect("a program is in a folder");
+    let profile = own.parent().expect("a program is in a directory");
     let profile = if profile.ends_with("deps") { profile.parent() } else { Some(profile) };
     let target = profile.and_then(Path::parent);
-    target.expect("programs are two folders deep").to_path_buf()
+    target.expect("programs are two directories deep").to_path_buf()
 }

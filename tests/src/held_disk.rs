@@ -1,4 +1,4 @@
-//! A disk that lets nothing be synced for as long as a test wants.
+//! Blocks a member's `fdatasync` calls for as long as a test wants.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,9 +6,9 @@ use std::process::Command;
 
 use crate::Member;
 
-/// Stands before the C library's `fdatasync`: waits while the file that `HELD_BY` names is there, and
-/// says that it waits in a file beside it.
-const WAITING_SYNC: &str = r#"
+/// An `LD_PRELOAD` replacement for `fdatasync`. It blocks while the file `$HELD_BY` exists, and
+/// signals that by creating `$HELD_BY.waiting`.
+const BLOCKING_SYNC: &str = r#"
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,51 +29,51 @@ int fdatasync(int file) {
 
 /// The disk of one member.
 pub struct HeldDisk {
-    holder: PathBuf,
+    flag_file: PathBuf,
 }
 
 impl HeldDisk {
-    /// Puts it under a member that is not started yet. Programs that ask the system themselves, as
-    /// Go's do, go past it.
+    /// Preloads the library into a member that is not started yet. This has no effect on programs
+    /// that make system calls directly, as Go programs do.
     ///
     /// # Panics
     ///
-    /// There is no C compiler.
+    /// When there is no C compiler.
     pub fn under(member: &mut Member, home: &Path) -> HeldDisk {
         let (source, library) = (home.join("held_disk.c"), home.join("held_disk.so"));
         if !library.exists() {
-            fs::write(&source, WAITING_SYNC).expect("a folder for it");
+            fs::write(&source, BLOCKING_SYNC).expect("the directory is writable");
             let mut compiler = Command::new("cc");
             compiler.args(["-shared", "-fPIC", "-o"]).args([&library, &source]);
             let status = compiler.status().expect("cc is installed, which the build needs too");
-            assert!(status.success(), "it compiles");
+            assert!(status.success(), "the preload library does not compile");
         }
-        let holder = home.join(format!("{}.held", member.name));
+        let flag_file = home.join(format!("{}.held", member.name));
         let text = |path: &Path| path.to_str().expect("a path in UTF-8").to_owned();
         member.environment.push(("LD_PRELOAD".to_owned(), text(&library)));
-        member.environment.push(("HELD_BY".to_owned(), text(&holder)));
-        HeldDisk { holder }
+        member.environment.push(("HELD_BY".to_owned(), text(&flag_file)));
+        HeldDisk { flag_file }
     }
 
-    /// From now on nothing is synced.
+    /// Blocks all later syncs until [`HeldDisk::release`].
     pub fn hold(&self) {
-        fs::write(&self.holder, "").expect("a folder for it");
+        fs::write(&self.flag_file, "").expect("the directory is writable");
     }
 
-    /// Whether something waits to be synced.
+    /// Whether a sync has been blocked.
     pub fn is_waited_for(&self) -> bool {
-        self.holder.with_extension("held.waiting").exists()
+        self.flag_file.with_extension("held.waiting").exists()
     }
 
-    /// Lets go.
+    /// Unblocks the syncs.
     pub fn release(&self) {
-        fs::remove_file(&self.holder).expect("it was held");
+        fs::remove_file(&self.flag_file).expect("it was held");
     }
 }
 
 impl Drop for HeldDisk {
     fn drop(&mut self) {
         // It may be released already.
-        let _ = fs::remove_file(&self.holder);
+        let _ = fs::remove_file(&self.flag_file);
     }
 }

@@ -1,4 +1,4 @@
-//! Writers that remember what they tried and what was acknowledged.
+//! A workload of puts that records which were attempted and which were acknowledged.
 
 use crate::{Client, Failure};
 use etcd_proto::mvccpb::KeyValue;
@@ -8,17 +8,16 @@ use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// A writer that waits longer tries another member; the put may happen all the same.
+/// After this timeout a writer tries the next member. The put may still be applied.
 const PUT_DEADLINE: Duration = Duration::from_secs(3);
 
-/// Longer than the seven seconds after which a server answers that it could not.
-const PATIENT_DEADLINE: Duration = Duration::from_secs(15);
+/// Longer than the server's own request timeout of seven seconds.
+const LONG_DEADLINE: Duration = Duration::from_secs(15);
 
-/// A writer whose member is down tries the next one after this, so that the record does not fill
-/// with failures.
-const AFTER_FAILURE: Duration = Duration::from_millis(20);
+/// Keeps the record from filling with failures while a member is down.
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-/// Writers at work, each on a thread of its own. Every put is of a new key and is tried once.
+/// The running writers, each on its own thread. Every put has a new key and is never retried.
 pub struct History {
     shared: Arc<Shared>,
     writers: Vec<JoinHandle<()>>,
@@ -31,15 +30,15 @@ struct Shared {
     acknowledged_more: Condvar,
 }
 
-/// What was tried, and what came of it.
+/// The attempted puts and their results.
 #[derive(Debug, Default)]
 pub struct Record {
-    /// Every key that was tried; with the revision of the answer when there was one.
+    /// Every attempted key, with its revision if the put was acknowledged.
     pub tried: BTreeMap<String, Option<i64>>,
     /// How many puts were acknowledged.
     pub acknowledged: usize,
-    /// Answers count as none: see [`History::doubt`].
-    is_doubted: bool,
+    /// While set, acknowledgements are not recorded: see [`History::doubt`].
+    ignores_acks: bool,
     /// Every failure, and how long the put took to fail.
     pub failures: Vec<(Failure, Duration)>,
 }
@@ -50,9 +49,9 @@ impl History {
         History::with_deadline(urls, writers, prefix, PUT_DEADLINE)
     }
 
-    /// The same, with writers that wait until the server itself gives up.
+    /// Like [`History::start`], but the writers wait until the server itself times out.
     pub fn patient(urls: &[String], writers: usize, prefix: &str) -> History {
-        History::with_deadline(urls, writers, prefix, PATIENT_DEADLINE)
+        History::with_deadline(urls, writers, prefix, LONG_DEADLINE)
     }
 
     fn with_deadline(urls: &[String], writers: usize, prefix: &str, deadline: Duration) -> History {
@@ -75,11 +74,11 @@ impl History {
         self.shared.lock().acknowledged
     }
 
-    /// Waits until so many more puts are acknowledged than are by now.
+    /// Waits until `count` more puts are acknowledged.
     ///
     /// # Panics
     ///
-    /// When the time is up first: the cluster does not serve.
+    /// When that takes longer than `limit`.
     #[track_caller]
     pub fn wait_for_more(&self, count: usize, limit: Duration) {
         let deadline = Instant::now() + limit;
@@ -98,18 +97,18 @@ impl History {
         }
     }
 
-    /// Does what may take back what is acknowledged from here on, until it is done.
+    /// Runs `act` and ignores acknowledgements meanwhile, because `act` may undo those puts.
     pub fn doubt(&self, act: impl FnOnce()) {
-        self.shared.lock().is_doubted = true;
+        self.shared.lock().ignores_acks = true;
         act();
-        self.shared.lock().is_doubted = false;
+        self.shared.lock().ignores_acks = false;
     }
 
-    /// Stops the writers and returns what they remember.
+    /// Stops the writers and returns their record.
     ///
     /// # Panics
     ///
-    /// When a writer did.
+    /// When a writer panicked.
     pub fn finish(mut self) -> Record {
         self.shared.stopped.store(true, Ordering::Relaxed);
         for writer in self.writers.drain(..) {
@@ -130,21 +129,21 @@ impl Shared {
         self.record.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// One writer's life.
+    /// The loop of one writer.
     fn write(&self, clients: &[Client], number: usize, prefix: &str) {
-        let mut turn = number;
+        let mut member_index = number;
         for sequence in 0_u64.. {
             if self.stopped.load(Ordering::Relaxed) {
                 return;
             }
             let key = format!("{prefix}{sequence:08}");
-            // Before the put: a failed one may have happened.
+            // The key is recorded first, because a failed put may still be applied.
             self.lock().tried.insert(key.clone(), None);
-            let begun = Instant::now();
-            match clients[turn % clients.len()].put(&key, &value_of(&key)) {
+            let started = Instant::now();
+            match clients[member_index % clients.len()].put(&key, &value_of(&key)) {
                 Ok(revision) => {
                     let mut record = self.lock();
-                    if record.is_doubted {
+                    if record.ignores_acks {
                         continue;
                     }
                     record.tried.insert(key, Some(revision));
@@ -153,9 +152,9 @@ impl Shared {
                     self.acknowledged_more.notify_all();
                 }
                 Err(failure) => {
-                    self.lock().failures.push((failure, begun.elapsed()));
-                    turn += 1;
-                    std::thread::sleep(AFTER_FAILURE);
+                    self.lock().failures.push((failure, started.elapsed()));
+                    member_index += 1;
+                    std::thread::sleep(RETRY_DELAY);
                 }
             }
         }
@@ -163,16 +162,16 @@ impl Shared {
 }
 
 impl Record {
-    /// Holds what a member has against what was written: everything acknowledged is there, once,
-    /// at the revision of its answer; and nothing is there that was never tried.
+    /// Checks a member's keys against the record: every acknowledged put was applied exactly once,
+    /// at the revision of its response, and no key exists that was never attempted.
     ///
     /// # Panics
     ///
-    /// When that is not so.
+    /// When the check fails.
     #[track_caller]
-    pub fn check(&self, member: &str, there: &[KeyValue]) {
+    pub fn check(&self, member: &str, stored: &[KeyValue]) {
         let mut found: BTreeMap<String, &KeyValue> = BTreeMap::new();
-        for kv in there {
+        for kv in stored {
             let key = String::from_utf8_lossy(&kv.key).into_owned();
             assert!(self.tried.contains_key(&key), "{member} has {key}, never written");
             assert_eq!(kv.value, value_of(&key), "{member}: the value of {key}");
@@ -215,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_acknowledged_is_enough_and_what_was_tried_is_allowed() {
+    fn unacknowledged_puts_are_optional() {
         record().check("m", &[kv("k/1", 2)]);
         record().check("m", &[kv("k/1", 2), kv("k/2", 3)]);
     }
@@ -228,7 +227,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "m has k/3, never written")]
-    fn a_key_out_of_nowhere_is_noticed() {
+    fn a_key_that_was_never_written_is_noticed() {
         record().check("m", &[kv("k/1", 2), kv("k/3", 3)]);
     }
 
@@ -240,7 +239,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "the revision of k/1")]
-    fn a_put_at_another_revision_than_was_answered_is_noticed() {
+    fn a_put_at_the_wrong_revision_is_noticed() {
         record().check("m", &[kv("k/1", 3)]);
     }
 

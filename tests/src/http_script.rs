@@ -1,4 +1,4 @@
-//! Requests over HTTP and their expected answers in a text file.
+//! Runs scripts of HTTP requests and their expected responses.
 //!
 //! ```text
 //! % --a-flag=of-the-member
@@ -13,17 +13,17 @@
 //! {"header":{"cluster_id":"…"}}
 //! ```
 //!
-//! More may stand before the answer:
+//! A request may also have these lines:
 //!
 //! ```text
-//! <x ff00                     a body in hexadecimal, when it is no text
-//! ! 2                         two lines of the answer are awaited, and no more
-//! & /v3/kv/put {"key":"YQ"}   is posted when the next line has come
-//! = lease /ID                 what is there in the answer is `$lease` from now on
+//! <x ff00                     a body in hexadecimal, for binary data
+//! ! 2                         reads only two lines of the response
+//! & /v3/kv/put {"key":"YQ"}   is posted once the first line has arrived
+//! = lease /ID                 binds `$lease` to this JSON pointer's value in the response
 //! ```
 //!
-//! Answers are compared as JSON, since etcd varies the blanks in it; what differs from run to run
-//! is a star, by [`VARYING`].
+//! Responses are compared as JSON, since etcd varies the whitespace. The fields in [`VARYING`]
+//! differ between runs and are replaced by `*`.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -43,10 +43,10 @@ use tokio::time::timeout;
 use crate::transcript::Transcript;
 use crate::{Member, web};
 
-/// Longer than anything that is answered takes.
-const LIMIT: Duration = Duration::from_secs(10);
+/// Longer than any request takes that gets a response.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What no two runs have in common: the end of a path, and the name of a member of its answer.
+/// Fields that differ between runs, as a path suffix and a JSON field name.
 const VARYING: &[(&str, &str)] = &[
     ("", "raft_term"),
     ("/status", "raftTerm"),
@@ -60,18 +60,18 @@ const VARYING: &[(&str, &str)] = &[
     ("/timetolive", "TTL"),
 ];
 
-/// Lists that etcd makes in any order.
+/// Lists that etcd returns in random order.
 const UNORDERED: &[(&str, &str)] = &[("/timetolive", "keys")];
 
-/// What etcd says in one way or the other: by the build of Go's library, and by which end of its
-/// own connection sees first that the time is over.
-const SAME: &[(&str, &str)] = &[
+/// Equivalent texts. Which one etcd sends depends on the build of Go's protobuf library, and on
+/// which end of its internal connection notices a timeout first.
+const EQUIVALENT_TEXTS: &[(&str, &str)] = &[
     ("proto:\u{a0}", "proto: "),
     ("stream terminated by RST_STREAM with error code: CANCEL", "context deadline exceeded"),
 ];
 
-/// The headers that are shown, by how they begin.
-const SHOWN: &[&str] = &[
+/// The prefixes of the headers that are compared.
+const SHOWN_HEADERS: &[&str] = &[
     "allow",
     "content-type",
     "grpc-metadata-",
@@ -83,52 +83,52 @@ const SHOWN: &[&str] = &[
     "x-content-type-options",
 ];
 
-/// What a request is.
+/// A parsed request of a script.
 #[derive(Debug, Default)]
 struct Call {
     method: String,
     path: String,
     headers: Vec<(String, String)>,
     body: Vec<u8>,
-    /// How many lines are awaited.
+    /// The number of response lines to read.
     lines: Option<usize>,
-    /// What is posted meanwhile: paths and bodies.
-    others: Vec<(String, String)>,
-    /// Names, and where in the answer that is which they stand for.
-    names: Vec<(String, String)>,
+    /// The paths and bodies of requests to post while the response is streaming.
+    side_requests: Vec<(String, String)>,
+    /// The variables to bind, each with a JSON pointer into the response.
+    variables: Vec<(String, String)>,
 }
 
-/// A member to ask, and what has a name in its answers.
+/// The member under test, and the script's variables.
 struct Session {
     runtime: Runtime,
     url: String,
-    names: Vec<(String, String)>,
+    variables: Vec<(String, String)>,
 }
 
-/// Runs a script against a member of its own and holds the answers against it, or records them from
-/// a real etcd with `UPDATE_SCRIPTS` set.
+/// Runs a script against a new member and compares the responses with the recorded ones. With
+/// `UPDATE_SCRIPTS` set, records them from a real etcd instead.
 ///
 /// # Panics
 ///
-/// When an answer differs, or the file is no script.
+/// When a response differs, or the script is invalid.
 #[track_caller]
 pub fn check(file: &Path) {
     let mut transcript = Transcript::read(file);
-    let home = TempDir::with_prefix("etcd-test-").expect("a temporary folder");
+    let home = TempDir::with_prefix("etcd-test-").expect("a temporary directory");
     let member = start(home.path(), &transcript.flags);
     let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
     let mut session = Session {
         runtime: runtime.expect("a runtime"),
         url: member.client_url.clone(),
-        names: Vec::new(),
+        variables: Vec::new(),
     };
     transcript.compare(|head| session.run(&read_head(head)));
-    // Its log says nothing about a wrong answer.
+    // Dropping the member first keeps its log, which would not help, out of the failure output.
     drop(member);
-    transcript.settle();
+    transcript.finish();
 }
 
-/// A member whose ids are always the same, wherever it listens.
+/// Starts a member whose ids do not depend on the ports that it listens on.
 fn start(home: &Path, flags: &[String]) -> Member {
     let mut member = Member::alone(home);
     let peer_url = "http://127.0.0.1:2380";
@@ -140,32 +140,33 @@ fn start(home: &Path, flags: &[String]) -> Member {
     member.wait_until_ready();
     let version = format!("{}/version", member.client_url);
     crate::cluster::eventually(Duration::from_secs(15), "the storage's version", || {
-        let answer = web::ask("GET", &version, &[])?;
-        answer.body.contains("\"storage\":\"3.7.0\"").then_some(())
+        let response = web::ask("GET", &version, &[])?;
+        response.body.contains("\"storage\":\"3.7.0\"").then_some(())
     });
     member
 }
 
 impl Session {
-    /// Sends a request; the answer as a script writes it.
+    /// Sends a request and returns the response in script format.
     fn run(&mut self, call: &Call) -> String {
         let body = match std::str::from_utf8(&call.body) {
-            Ok(text) => self.write_in(text).into_bytes(),
+            Ok(text) => self.substitute(text).into_bytes(),
             Err(_) => call.body.clone(),
         };
         let mut request = Request::builder();
         request = request.method(&*call.method).uri(format!("{}{}", self.url, call.path));
         for (name, value) in &call.headers {
-            request = request.header(name, self.write_in(value));
+            request = request.header(name, self.substitute(value));
         }
         let request = request.body(Full::new(Bytes::from(body))).expect("a request");
-        let others: Vec<_> = call.others.iter().map(|(p, b)| (p, self.write_in(b))).collect();
-        let answered = self.runtime.block_on(async {
-            timeout(LIMIT, exchange(&self.url, request, call.lines, &others)).await
+        let side_requests: Vec<_> =
+            call.side_requests.iter().map(|(p, b)| (p, self.substitute(b))).collect();
+        let result = self.runtime.block_on(async {
+            timeout(TIMEOUT, exchange(&self.url, request, call.lines, &side_requests)).await
         });
-        let Ok(answered) = answered else { return "no answer\n".to_owned() };
-        let (status, headers, body) = match answered {
-            Ok(answer) => answer,
+        let Ok(result) = result else { return "no answer\n".to_owned() };
+        let (status, headers, body) = match result {
+            Ok(response) => response,
             Err(error) => return format!("no answer: {error}\n"),
         };
         let mut shown = format!("{status}\n");
@@ -183,55 +184,55 @@ impl Session {
 
     fn show(&mut self, call: &Call, line: &str) -> String {
         let Ok(mut json) = serde_json::from_str::<Value>(line) else { return line.to_owned() };
-        for (name, place) in &call.names {
-            if let Some(value) = json.pointer(place) {
+        for (name, pointer) in &call.variables {
+            if let Some(value) = json.pointer(pointer) {
                 let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-                self.names.push((name.clone(), value));
+                self.variables.push((name.clone(), value));
             }
         }
         mask(&call.path, &mut json);
         let mut text = json.to_string();
-        for (name, value) in &self.names {
+        for (name, value) in &self.variables {
             text = text.replace(&format!("\"{value}\""), &format!("\"${name}\""));
         }
-        SAME.iter().fold(text, |text, (one, other)| text.replace(one, other))
+        EQUIVALENT_TEXTS.iter().fold(text, |text, (one, other)| text.replace(one, other))
     }
 
-    /// What a script says with values for names.
-    fn write_in(&self, text: &str) -> String {
+    /// Replaces the variables in `text` by their values.
+    fn substitute(&self, text: &str) -> String {
         let write = |text: String, (name, value): &(String, String)| {
             text.replace(&format!("${name}"), value)
         };
-        self.names.iter().fold(text.to_owned(), write)
+        self.variables.iter().fold(text.to_owned(), write)
     }
 }
 
-/// The status, the headers and the body; of that no more than is awaited.
+/// Sends a request and returns the status, headers and body. Stops reading after `lines` lines.
 async fn exchange(
     url: &str,
     request: Request<Full<Bytes>>,
     lines: Option<usize>,
-    others: &[(&String, String)],
+    side_requests: &[(&String, String)],
 ) -> Result<(u16, HeaderMap, Vec<u8>), String> {
     let client = Client::builder(TokioExecutor::new()).build_http();
     let sent = client.request(request).await;
     let (head, mut body) = sent.map_err(|error| error.to_string())?.into_parts();
     let mut read = Vec::new();
-    let mut others = others.iter();
+    let mut side_requests = side_requests.iter();
     loop {
         let complete = read.iter().filter(|byte| **byte == b'\n').count();
         if lines.is_some_and(|lines| complete >= lines) {
             break;
         }
         if complete > 0
-            && let Some((path, body)) = others.next()
+            && let Some((path, body)) = side_requests.next()
         {
             let other = Full::new(Bytes::from(body.clone()));
             let other = Request::post(format!("{url}{path}")).body(other);
             let client = Client::builder(TokioExecutor::new()).build_http();
-            let answer = client.request(other.expect("a request")).await;
-            let answer: http::Response<Incoming> = answer.map_err(|error| error.to_string())?;
-            assert!(answer.status().is_success(), "{path} {body}");
+            let response = client.request(other.expect("a request")).await;
+            let response: http::Response<Incoming> = response.map_err(|error| error.to_string())?;
+            assert!(response.status().is_success(), "{path} {body}");
             continue;
         }
         match body.frame().await {
@@ -246,10 +247,11 @@ async fn exchange(
 }
 
 fn is_shown(name: &http::HeaderName) -> bool {
-    SHOWN.iter().any(|shown| name.as_str().starts_with(shown))
+    SHOWN_HEADERS.iter().any(|shown| name.as_str().starts_with(shown))
 }
 
-/// Puts stars for what varies, and in order what has none. What is negative says something.
+/// Replaces varying fields by `*` and sorts unordered lists. Negative values, such as a TTL of -1,
+/// are meaningful and are kept.
 fn mask(path: &str, json: &mut Value) {
     match json {
         Value::Object(members) => {
@@ -298,12 +300,12 @@ fn read_head(head: &[String]) -> Call {
             }
             "<x" => call.body.extend(unhex(rest)),
             "!" => call.lines = Some(rest.parse().expect("a number of lines")),
-            "&" => call.others.push(pair()),
-            "=" => call.names.push(pair()),
-            _ => panic!("what is this: {line}"),
+            "&" => call.side_requests.push(pair()),
+            "=" => call.variables.push(pair()),
+            _ => panic!("unknown script line: {line}"),
         }
     }
-    assert!(call.path.starts_with('/'), "no request before an answer: {head:?}");
+    assert!(call.path.starts_with('/'), "the block has no request: {head:?}");
     call
 }
 
@@ -321,21 +323,21 @@ mod tests {
     }
 
     #[test]
-    fn a_request_may_have_much_before_its_answer() {
+    fn every_kind_of_request_line_is_parsed() {
         let call = read("# why\n$ POST /v3/x\n: a: b\n< {}\n! 2\n= id /ID");
         assert_eq!((&*call.method, &*call.path, call.lines), ("POST", "/v3/x", Some(2)));
         assert_eq!(
             (call.headers, call.body),
             (vec![("a".to_owned(), "b".to_owned())], b"{}".into())
         );
-        assert_eq!(call.names, [("id".to_owned(), "/ID".to_owned())]);
+        assert_eq!(call.variables, [("id".to_owned(), "/ID".to_owned())]);
         let call = read("$ GET /v3/y\n<x ff00\n& /v3/z {\"a\": 1}");
         assert_eq!(call.body, [0xff, 0]);
-        assert_eq!(call.others, [("/v3/z".to_owned(), "{\"a\": 1}".to_owned())]);
+        assert_eq!(call.side_requests, [("/v3/z".to_owned(), "{\"a\": 1}".to_owned())]);
     }
 
     #[test]
-    fn what_varies_is_a_star() {
+    fn varying_fields_are_masked() {
         let masked = |path, json: &str| {
             let mut json = serde_json::from_str(json).expect("JSON");
             mask(path, &mut json);

@@ -1,24 +1,24 @@
-//! How long calls took, for people.
+//! Collects latencies and prints their percentiles.
 
 use std::fmt;
 use std::time::Duration;
 
-/// The times of many calls.
+/// Latency samples.
 #[derive(Debug, Default)]
 pub struct Latencies(Vec<Duration>);
 
 impl Latencies {
-    /// Adds a call.
+    /// Adds a sample.
     pub fn add(&mut self, took: Duration) {
         self.0.push(took);
     }
 
-    /// Takes the calls of another client as well.
+    /// Adds all samples of `other`.
     pub fn append(&mut self, mut other: Latencies) {
         self.0.append(&mut other.0);
     }
 
-    /// How many there were.
+    /// The number of samples.
     pub fn count(&self) -> usize {
         self.0.len()
     }

@@ -1,33 +1,32 @@
-//! Whole clusters of real processes, for the tests in `tests/`.
+//! The test harness: it runs clusters of real processes for the tests in `tests/`.
 //!
-//! - [`Process`]: one server with its log; [`Member`]: a process with its place in a cluster.
-//! - [`Scene`]: a folder for members that a test makes by itself.
-//! - [`Raw`]: a client that says anything, with [`wire`] to write it.
-//! - [`Cluster`]: members on loopback or each in a network namespace of its own ([`Network`]).
-//! - [`Client`]: a blocking client over etcd-proto's stubs; [`Etcdctl`], [`Etcdutl`]: etcd's own
-//!   tools.
-//! - [`chance`]: random numbers of a seed that is printed.
-//! - [`HeldDisk`]: a disk that lets nothing be synced; [`VolatileDisk`]: one whose power fails;
-//!   [`FaultyDisk`](faulty_disk::FaultyDisk): one of which a chosen call fails.
-//! - [`Distance`](distance::Distance): puts members far from each other;
-//!   [`PeerProxies`](peer_proxies::PeerProxies): disturb the connections to one of them.
-//! - [`History`]: writers that remember what was acknowledged; [`Churn`]: a client that changes keys
-//!   and leases in every way.
-//! - [`Witness`]: a watch that outlives its members; [`lifetime`]: how long leases may live;
-//!   [`MachineClock`]: the moments that other programs tell.
-//! - [`silent_streams`]: clients that read nothing; [`Latencies`]: how long calls took.
-//! - [`Release`]: the versions of etcd whose data directories this project takes over.
-//! - [`Contents`]: all that clients can read of a cluster, to hold one against another.
-//! - [`web`] asks over plain HTTP, [`http_script`] runs requests and their expected answers.
-//! - [`script`]: commands and their expected output in a text file; [`behaviour`]: the same with
-//!   gRPC's requests.
-//! - [`parity`]: random operations to a real etcd and to this server, and the smallest difference.
+//! - [`Process`] is a server process with its log; [`Member`] adds its flags and URLs.
+//! - [`Scene`] is a temporary directory for members that a test configures itself.
+//! - [`Raw`] sends arbitrary gRPC calls; [`wire`] encodes their messages.
+//! - [`Cluster`] runs members on loopback, or each in its own network namespace ([`Network`]).
+//! - [`Client`] is a blocking gRPC client; [`Etcdctl`] and [`Etcdutl`] run etcd's own tools.
+//! - [`chance`] provides random numbers from a printed seed.
+//! - [`HeldDisk`] blocks syncs, [`VolatileDisk`] simulates a power failure, and
+//!   [`FaultyDisk`](faulty_disk::FaultyDisk) fails one chosen call.
+//! - [`Distance`](distance::Distance) adds latency between members;
+//!   [`PeerProxies`](peer_proxies::PeerProxies) stall or drop the traffic to one member.
+//! - [`History`] runs writers and records which puts were acknowledged; [`Churn`] changes keys and
+//!   leases at random.
+//! - [`Witness`] records watch events across member failures; [`lifetime`] bounds the expiry of a
+//!   lease; [`MachineClock`] converts the timestamps of other processes.
+//! - [`silent_streams`] opens streams and never reads them; [`Latencies`] prints percentiles.
+//! - [`Release`] lists the versions of etcd whose data directories this project takes over.
+//! - [`Contents`] is the state that clients can read, for comparing two clusters.
+//! - [`web`] is a plain HTTP client.
+//! - [`script`], [`http_script`] and [`behaviour`] run text files of commands, HTTP requests and
+//!   gRPC requests, and compare the output with the recorded one.
+//! - [`parity`] sends random operations to etcd and to this server, and shrinks any difference.
 //!
-//! The server is whatever program `ETCD_SERVER` names, else this project's own beside the test
-//! binary: the same tests pass against a real etcd, which proves that they test its behaviour.
+//! The server under test is the program that `ETCD_SERVER` names, by default this project's server
+//! beside the test binary. The same tests pass against a real etcd, which proves that they test
+//! etcd's behaviour.
 //!
-//! Never in it: anything that looks into the server other than through its flags, its ports, its
-//! log and its exit.
+//! Never in it: access to the server other than through its flags, ports, log and exit status.
 
 pub mod chance;
 pub mod ports;

@@ -1,35 +1,35 @@
-//! How long a lease may live that nobody renews any more.
+//! The latest time at which a lease must expire once it is no longer renewed.
 
 use std::time::{Duration, Instant};
 
-/// A new leader lets all leases live for their whole time again, and for so much longer: its
-/// election timeout, in which nobody could renew them.
+/// A new leader resets every lease to its full TTL plus this extension: the election timeout,
+/// during which no client could renew.
 pub const EXTENSION: Duration = Duration::from_secs(1);
 
-/// The time of one leader, as far as it was seen.
+/// The observed period of one leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Leadership {
-    /// When it was there for sure; it began before.
+    /// When the leader was first observed. It was elected earlier.
     pub first_seen: Instant,
-    /// When it was still there for sure.
+    /// When the leader was last observed.
     pub last_seen: Instant,
 }
 
-/// When a lease must be gone that was not renewed after a moment, if nothing but these leaderships
-/// happened: its time begins anew with each leader that comes before it is over. A leader finds it
-/// within `round` of its end.
+/// Returns the time by which a lease must be gone that was last renewed at `renewed`, given all
+/// `leaderships`. Each leader change before the expiry restarts the TTL. A leader detects an
+/// expired lease within `check_interval`.
 pub fn last_moment(
-    touched: Instant,
+    renewed: Instant,
     ttl: Duration,
-    round: Duration,
+    check_interval: Duration,
     leaderships: &[Leadership],
 ) -> Instant {
-    let mut end = touched + ttl + round;
+    let mut end = renewed + ttl + check_interval;
     for change in leaderships.windows(2) {
         if change[0].last_seen > end {
             break;
         }
-        end = end.max(change[1].first_seen + EXTENSION + ttl + round);
+        end = end.max(change[1].first_seen + EXTENSION + ttl + check_interval);
     }
     end
 }

@@ -1,13 +1,12 @@
-//! The clock that all processes of a machine share, for what other programs tell.
+//! The machine's monotonic clock, for comparing timestamps across processes.
 
 use rustix::time::{ClockId, clock_gettime};
 use std::time::{Duration, Instant};
 
-/// How exactly the two ways to read the clock are held against each other: much less than an answer of
-/// a server takes.
-const EXACT: Duration = Duration::from_micros(20);
+/// The maximum calibration error. It is much less than the latency of a request.
+const MAX_ERROR: Duration = Duration::from_micros(20);
 
-/// Turns readings of `CLOCK_MONOTONIC` into moments of this process.
+/// Converts readings of `CLOCK_MONOTONIC` to [`Instant`]s.
 #[derive(Debug, Clone, Copy)]
 pub struct MachineClock {
     reading: Duration,
@@ -15,18 +14,18 @@ pub struct MachineClock {
 }
 
 impl MachineClock {
-    /// Holds the clock's two faces against each other until nothing came between.
+    /// Calibrates by reading the clock in both ways. Retries if the thread was interrupted.
     #[expect(clippy::new_without_default, reason = "it reads the clock")]
     pub fn new() -> MachineClock {
         loop {
             let (reading, moment) = (read(), Instant::now());
-            if read() - reading < EXACT {
+            if read() - reading < MAX_ERROR {
                 return MachineClock { reading, moment };
             }
         }
     }
 
-    /// The moment of a reading in nanoseconds; `None` if it is from before the machine's start.
+    /// Converts a reading in nanoseconds. Returns `None` if an [`Instant`] cannot represent it.
     pub fn moment(&self, nanoseconds: u64) -> Option<Instant> {
         let reading = Duration::from_nanos(nanoseconds);
         match reading.checked_sub(self.reading) {
@@ -46,13 +45,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_reading_is_a_moment_between_those_around_it() {
+    fn a_reading_converts_to_the_instant_at_which_it_was_taken() {
         let clock = MachineClock::new();
         let before = Instant::now();
-        let reading = u64::try_from(read().as_nanos()).expect("centuries");
+        let reading = u64::try_from(read().as_nanos()).expect("the uptime fits in 64 bits");
         let after = Instant::now();
-        let moment = clock.moment(reading).expect("now");
-        assert!(before <= moment + EXACT && moment <= after + EXACT);
+        let moment = clock.moment(reading).expect("the reading is in range");
+        assert!(before <= moment + MAX_ERROR && moment <= after + MAX_ERROR);
         assert!(clock.moment(reading - 1_000_000_000).is_some_and(|earlier| earlier < before));
     }
 }

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-/// Within this time a member must serve, on a slow machine too.
-const READY: Duration = Duration::from_secs(30);
+/// Long enough for a slow machine.
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The line that says so. It comes after the member has published itself through raft.
+/// A member logs this line after it has published itself through raft.
 const READY_LINE: &str = "ready to serve client requests";
 
 /// Where a member's process runs.
@@ -26,19 +26,19 @@ pub enum Place {
 pub struct Member {
     /// `--name`.
     pub name: String,
-    /// Where it serves clients without TLS.
+    /// The client URL without TLS.
     pub client_url: String,
-    /// Where it serves clients: the same, or with TLS.
+    /// The advertised client URL. It differs from `client_url` if the member uses TLS.
     pub advertised_url: String,
-    /// Where it serves its peers.
+    /// The peer URL.
     pub peer_url: String,
-    /// Where it keeps everything.
+    /// The data directory.
     pub data_dir: PathBuf,
-    /// The program, if it is another than the server under test.
+    /// The program to run instead of the server under test.
     pub program: Option<PathBuf>,
     /// The command line, without the program.
     pub arguments: Vec<String>,
-    /// The environment beside the inherited one, of which no `ETCD_…` is left.
+    /// Additional environment variables. No `ETCD_…` variable is inherited.
     pub environment: Vec<(String, String)>,
     place: Place,
     log_file: PathBuf,
@@ -63,7 +63,7 @@ impl Member {
         }
     }
 
-    /// The one member of a cluster of its own on loopback, with its arguments.
+    /// Configures a single-member cluster on loopback.
     pub fn alone(home: &Path) -> Member {
         let url = |port: u16| format!("http://127.0.0.1:{port}");
         let mut member = Member::new("alone", home, Place::Here);
@@ -82,20 +82,19 @@ impl Member {
         member
     }
 
-    /// Gives a flag of the form `--flag=value` another value; adds it when it is not there.
+    /// Sets `--flag=value`, replacing any earlier value.
     pub fn set_flag(&mut self, flag: &str, value: &str) {
         let prefix = format!("{flag}=");
         self.arguments.retain(|argument| !argument.starts_with(&prefix));
         self.arguments.push(format!("{prefix}{value}"));
     }
 
-    /// Has it keep its data in this folder, from its next start on.
-    pub fn set_data_dir(&mut self, folder: PathBuf) {
-        self.set_flag("--data-dir", &folder.display().to_string());
-        self.data_dir = folder;
+    /// Sets the data directory for the next start.
+    pub fn set_data_dir(&mut self, directory: PathBuf) {
+        self.set_flag("--data-dir", &directory.display().to_string());
+        self.data_dir = directory;
     }
 
-    /// The command that starts it.
     fn command(&self) -> Command {
         let program = self.program.clone().unwrap_or_else(server_program);
         let mut command = match &self.place {
@@ -111,11 +110,11 @@ impl Member {
         command
     }
 
-    /// Starts its process, which must not run already.
+    /// Starts the member's process.
     ///
     /// # Panics
     ///
-    /// When it runs, or cannot be started.
+    /// When it is already running, or cannot be started.
     #[track_caller]
     pub fn start(&mut self) {
         assert!(self.process.is_none(), "{} runs already", self.name);
@@ -124,17 +123,17 @@ impl Member {
         self.process = Some(Process::start(&self.name, &self.command(), file));
     }
 
-    /// Waits until it serves clients.
+    /// Waits until the member serves clients.
     ///
     /// # Panics
     ///
-    /// When it does not in time.
+    /// When the process exits or the wait times out.
     #[track_caller]
     pub fn wait_until_ready(&self) {
-        self.process().wait_for_line(READY_LINE, READY);
+        self.process().wait_for_line(READY_LINE, READY_TIMEOUT);
     }
 
-    /// Starts it, and returns a client of it once it serves.
+    /// Starts the member, waits until it is ready, and returns a client.
     ///
     /// # Panics
     ///
@@ -146,56 +145,56 @@ impl Member {
         self.client()
     }
 
-    /// Whether it has not served clients, and does not begin to within this time.
+    /// Whether the member does not become ready within `limit`.
     pub fn stays_unready(&self, limit: Duration) -> bool {
         self.process().find_line(READY_LINE, limit).is_none()
     }
 
-    /// Ends its process with a signal.
+    /// Stops the process with a signal and waits for it to exit.
     ///
     /// # Panics
     ///
-    /// When it does not run, or does not end by the signal.
+    /// When it is not running, or exits for another reason.
     #[track_caller]
     pub fn end(&mut self, signal: Signal) {
-        self.process.take().expect("it runs").end(signal);
+        self.process.take().expect("the member was started").end(signal);
     }
 
-    /// Takes its process away, for a caller that waits for its end.
+    /// Takes the process out of the member, so that the caller can wait for its exit.
     ///
     /// # Panics
     ///
     /// When it was not started.
     #[track_caller]
     pub fn take_process(&mut self) -> Process {
-        self.process.take().expect("it was started")
+        self.process.take().expect("the member was started")
     }
 
-    /// Its process.
+    /// The member's process.
     ///
     /// # Panics
     ///
     /// When it was not started.
     #[track_caller]
     pub fn process(&self) -> &Process {
-        self.process.as_ref().expect("it was started")
+        self.process.as_ref().expect("the member was started")
     }
 
-    /// Whether it was started and not ended by the test.
+    /// Whether the test has started the member and not stopped it.
     pub fn is_started(&self) -> bool {
         self.process.is_some()
     }
 
-    /// A client of it, without TLS.
+    /// Creates a client of the member, without TLS.
     pub fn client(&self) -> Client {
         Client::new(&self.client_url)
     }
 
-    /// Its id and whether it says that it leads.
+    /// Returns the member's id, and whether it reports itself as leader.
     ///
     /// # Errors
     ///
-    /// [`Failure`], when it does not answer within a second.
+    /// [`Failure`], when it does not respond within a second.
     pub fn role(&self) -> Result<(u64, bool), Failure> {
         let client = self.client().with_deadline(Duration::from_secs(1));
         let status = client.status()?;
@@ -203,12 +202,12 @@ impl Member {
         Ok((id, status.leader == id))
     }
 
-    /// Deletes its data; it begins anew.
+    /// Deletes the data directory.
     ///
     /// # Panics
     ///
     /// When it cannot be deleted.
     pub fn forget(&self) {
-        fs::remove_dir_all(&self.data_dir).expect("its data directory");
+        fs::remove_dir_all(&self.data_dir).expect("the data directory can be deleted");
     }
 }

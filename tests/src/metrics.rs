@@ -1,18 +1,18 @@
-//! What a member shows at `/metrics`, read as Prometheus reads it.
+//! Scrapes and parses a member's `/metrics`.
 
 use crate::web;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// All that a member showed at one moment.
+/// The metrics of one scrape.
 #[derive(Debug, Clone)]
 pub struct Scrape {
-    /// Each series as it stands in the text, its labels in the order of their names.
+    /// The value of each series. The labels in a key are sorted by name.
     series: BTreeMap<String, f64>,
     /// Each family's type.
     types: BTreeMap<String, String>,
 }
 
-/// A family as it can be compared with another server's: its type, its labels, its buckets.
+/// The schema of a metric family, for comparison with another server's.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Family {
     /// `counter`, `gauge` or `histogram`.
@@ -37,41 +37,41 @@ impl std::fmt::Display for Family {
 }
 
 impl Scrape {
-    /// Asks the member at `url`.
+    /// Scrapes the member at `url`.
     ///
     /// # Panics
     ///
-    /// When it does not answer with metrics.
+    /// When it does not respond with metrics.
     pub fn of(url: &str) -> Scrape {
-        let answer = web::ask("GET", &format!("{url}/metrics"), &[]).expect("an answer");
-        assert_eq!(answer.status, 200, "{}", answer.body);
-        Scrape::read(&answer.body)
+        let response = web::ask("GET", &format!("{url}/metrics"), &[]).expect("a response");
+        assert_eq!(response.status, 200, "{}", response.body);
+        Scrape::read(&response.body)
     }
 
-    /// Reads the text.
+    /// Parses Prometheus' text format.
     ///
     /// # Panics
     ///
-    /// When it is none of Prometheus' format.
+    /// When the text is malformed.
     pub fn read(text: &str) -> Scrape {
         let mut scrape = Scrape { series: BTreeMap::new(), types: BTreeMap::new() };
         for line in text.lines() {
             if let Some(declared) = line.strip_prefix("# TYPE ") {
                 let (name, kind) = declared.split_once(' ').expect("a name and a type");
                 let known = scrape.types.insert(name.to_owned(), kind.to_owned());
-                assert_eq!(known, None, "{name} has one type");
+                assert_eq!(known, None, "{name} has several types");
             } else if !line.starts_with('#') {
                 let (series, value) = line.rsplit_once(' ').expect("a series and a value");
                 let value = value.parse().unwrap_or_else(|_| panic!("{line}"));
                 let known = scrape.series.insert(sorted(series), value);
-                assert_eq!(known, None, "{series} is there once");
+                assert_eq!(known, None, "{series} occurs twice");
             }
         }
         scrape
     }
 
-    /// The value of one series, written with its labels in the order of their names; zero when it
-    /// is not there, as it is before the first of what it counts.
+    /// Returns the value of a series, whose labels must be sorted by name. A missing series is
+    /// zero, since a counter may appear only with its first increment.
     pub fn value(&self, series: &str) -> f64 {
         self.series.get(series).copied().unwrap_or_default()
     }
@@ -81,9 +81,9 @@ impl Scrape {
         self.series.contains_key(series)
     }
 
-    /// The series that begin so.
-    pub fn beginning<'s>(&'s self, with: &'s str) -> impl Iterator<Item = (&'s str, f64)> + 's {
-        let all = self.series.iter().filter(move |(series, _)| series.starts_with(with));
+    /// Returns the series that start with `prefix`.
+    pub fn beginning<'s>(&'s self, prefix: &'s str) -> impl Iterator<Item = (&'s str, f64)> + 's {
+        let all = self.series.iter().filter(move |(series, _)| series.starts_with(prefix));
         all.map(|(series, value)| (&**series, *value))
     }
 
@@ -119,8 +119,8 @@ impl Scrape {
     }
 
     fn family_of<'n>(&'n self, name: &'n str) -> (&'n str, &'n str) {
-        for ending in ["", "_bucket", "_sum", "_count"] {
-            if let Some(base) = name.strip_suffix(ending)
+        for suffix in ["", "_bucket", "_sum", "_count"] {
+            if let Some(base) = name.strip_suffix(suffix)
                 && let Some(kind) = self.types.get(base)
             {
                 return (base, kind);
@@ -135,16 +135,16 @@ fn parts(series: &str) -> (&str, Vec<(String, String)>) {
     let Some((name, labels)) = series.split_once('{') else { return (series, Vec::new()) };
     let mut rest = labels.strip_suffix('}').expect("the labels end");
     let mut pairs = Vec::new();
-    while let Some((label, behind)) = rest.split_once("=\"") {
+    while let Some((label, after)) = rest.split_once("=\"") {
         let mut escaped = false;
-        let end = behind.find(|letter| {
+        let end = after.find(|letter| {
             let ends = letter == '"' && !escaped;
             escaped = letter == '\\' && !escaped;
             ends
         });
         let end = end.expect("a label's value ends");
-        pairs.push((label.to_owned(), behind[..end].to_owned()));
-        rest = behind[end + 1..].trim_start_matches(',');
+        pairs.push((label.to_owned(), after[..end].to_owned()));
+        rest = after[end + 1..].trim_start_matches(',');
     }
     (name, pairs)
 }

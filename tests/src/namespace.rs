@@ -1,4 +1,4 @@
-//! A network of its own on one machine: a bridge in one namespace, a member in each other.
+//! An isolated network on one machine: a namespace for each member, and one for a bridge.
 
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use std::fs::{self, File};
@@ -7,17 +7,16 @@ use std::os::fd::AsFd;
 use std::path::Path;
 use std::process::Command;
 
-/// Namespaces of this project's tests are called so, with the process id and a name behind.
+/// A namespace's name is this prefix, the process id and its role.
 const PREFIX: &str = "etcd-test-";
 
-/// The host number of the bridge, from where the tests themselves speak to the members.
+/// The host number of the bridge, from which the tests connect to the members.
 const BRIDGE_HOST: u8 = 1;
 
-/// A hardware address that nobody has.
-const NOBODY: &str = "02:00:00:00:00:01";
+const UNUSED_MAC_ADDRESS: &str = "02:00:00:00:00:01";
 
-/// A bridge and the members' namespaces. The thread that makes it is moved into the bridge's
-/// namespace, with all that it starts, until the network is dropped; then everything is gone.
+/// A bridge and the members' namespaces. The creating thread, and everything that it starts, runs
+/// in the bridge's namespace. Dropping the network moves it back and deletes the namespaces.
 pub struct Network {
     bridge: String,
     members: Vec<String>,
@@ -68,21 +67,21 @@ impl Network {
         &self.members[member]
     }
 
-    /// Cuts a member off from all others; its own loopback stays.
+    /// Partitions a member from all others. Its loopback interface stays up.
     pub fn cut(&self, member: usize) {
         self.on_bridge(&["link", "set", &port(member), "down"]);
     }
 
-    /// Lets a member that was cut off reach the others again.
+    /// Heals the partition of a member.
     pub fn mend(&self, member: usize) {
         self.on_bridge(&["link", "set", &port(member), "up"]);
     }
 
-    /// Lets nothing of the other members reach this one from now on; what it says reaches them.
+    /// Creates a one-way partition: drops the packets from the other members to this one.
     pub fn deafen(&self, member: usize) {
         let address = self.addresses[member].to_string();
         for (_, other) in self.members.iter().enumerate().filter(|(other, _)| *other != member) {
-            let wrong = ["neigh", "replace", &address, "lladdr", NOBODY, "dev", "eth0"];
+            let wrong = ["neigh", "replace", &address, "lladdr", UNUSED_MAC_ADDRESS, "dev", "eth0"];
             ip(&[&["-n", other], &wrong[..], &["nud", "permanent"]].concat());
         }
     }
@@ -127,7 +126,7 @@ impl Drop for Network {
     }
 }
 
-/// The bridge's end of a member's cable.
+/// The name of the bridge's end of a member's veth pair.
 fn port(member: usize) -> String {
     format!("port{member}")
 }
@@ -137,7 +136,7 @@ fn move_to(namespace: &File) {
         .expect("root may change a thread's namespace");
 }
 
-/// Deletes the namespaces of test processes that are no more.
+/// Deletes the namespaces of test processes that have exited.
 fn remove_leftovers() {
     let Ok(entries) = fs::read_dir("/run/netns") else { return };
     for entry in entries.flatten() {
@@ -150,7 +149,7 @@ fn remove_leftovers() {
     }
 }
 
-/// Deletes a namespace; one that is gone already is no failure.
+/// Deletes a namespace, if it exists.
 fn delete(namespace: &str) {
     let _ = Command::new("ip").args(["netns", "delete", namespace]).output();
 }

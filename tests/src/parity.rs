@@ -1,40 +1,44 @@
-//! The server held against a real etcd: both get the same random operations, one after the other,
-//! and must answer alike, field by field.
+//! Differential testing: a real etcd (the reference) and the server under test (the subject) get
+//! the same random operations, one at a time, and their responses must match field by field.
 //!
-//! - [`Generator`] makes sequences of [`Operation`]s from a seed.
-//! - [`run`] puts them to pairs of a real etcd and this project's server, on one member or more, and
-//!   makes what differs as small as it gets: a behaviour script.
+//! - [`Generator`] generates sequences of [`Operation`]s from a seed.
+//! - [`run`] sends them to pairs of servers, and shrinks each difference to a behaviour script.
 //!
-//! What etcd leaves open is said where it is heeded: the order of responses on a watch stream in
-//! `compare`, how equal keys are sorted in `ties`, what depends on clocks in `clock` and the pair's
-//! `expiry`, what each server picks itself in `names`, who waits for whom in the pair's `recipes`,
-//! what other versions do in `known`, what ends a real etcd in `generate` and `events`.
-//! Nothing waits for time to pass: what must come is known and awaited.
+//! These modules handle what cannot be compared directly:
 //!
-//! Half of the [`Operation`]s' sequences are asked with authentication on, each step in the name of
-//! a [`Caller`].
+//! - `watch_compare`: the order of responses on a watch stream
+//! - `sort_ties`: the order of keys with equal sort values
+//! - `ttl_tolerance`, `pair::expiry`: results that depend on clocks
+//! - `id_map`: ids and tokens that each server picks itself
+//! - `pair::concurrency`: locks and campaigns that block
+//! - `version_quirks`: the behaviour of older etcd versions
+//! - `generate`, `event_history`: requests that crash a real etcd
+//!
+//! The harness never sleeps: it computes which responses must arrive, and waits for them.
+//!
+//! Half of the sequences run with authentication enabled. Each step is sent as a [`Caller`].
 
-pub mod moment;
+pub mod relative_revision;
 pub mod caller;
 pub mod call;
-pub mod marks;
+pub mod placeholders;
 pub mod operation;
 mod print;
-mod refusal;
+mod rpc_error;
 mod service_response;
-mod answer;
-mod names;
+mod call_result;
+mod id_map;
 mod difference;
-mod stream;
-mod log;
-mod compare;
-mod events;
-mod watching;
+mod watch_stream;
+mod watch_log;
+mod watch_compare;
+mod event_history;
+mod watch_pair;
 mod side;
 mod recorder;
-mod known;
-mod ties;
-mod clock;
+mod version_quirks;
+mod sort_ties;
+mod ttl_tolerance;
 mod counts;
 mod tokens;
 mod reference;
@@ -44,23 +48,23 @@ pub mod generate;
 mod shrink;
 mod run;
 
-pub use answer::Answer;
 pub use call::Call;
+pub use call_result::CallResult;
 pub use caller::Caller;
 pub use counts::Counts;
 pub use difference::Difference;
 pub use generate::{Generator, SEQUENCES_PER_STORE};
 pub use operation::{Operation, Step};
-pub use pair::Found;
+pub use pair::Counterexample;
 pub use reference::Program;
-pub use refusal::Refusal;
+pub use rpc_error::RpcError;
 pub use run::{Case, Options, Outcome, Progress, run};
 pub use servers::Subject;
 pub use service_response::ServiceResponse;
 
-/// What the servers take in one request: little, so that requests are now and then too large, and
-/// that streams and fragments of watch responses, whose sizes depend on it, come in several parts.
+/// The servers' request size limit. It is small, so that some requests exceed it, and so that range
+/// streams and watch responses, whose message sizes depend on it, are split.
 pub const MAX_REQUEST_BYTES: usize = 64 << 10;
 
-/// From how many bytes on a watch response comes in fragments, when its watcher wants that.
+/// The size at which a watch response is fragmented, if the watcher allows that.
 const MAX_RESPONSE_BYTES: usize = MAX_REQUEST_BYTES + (512 << 10);

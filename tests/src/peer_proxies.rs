@@ -16,9 +16,9 @@ use crate::peer_proxy::{self, Direction};
 pub enum Traffic {
     /// It forwards them.
     Forwarded,
-    /// It keeps them until they are forwarded again, in both directions. New connections get no answer.
+    /// It holds them back in both directions. New connections get no response.
     Held,
-    /// It drops those to the member.
+    /// It drops the bytes that are sent to the member.
     Dropped,
 }
 

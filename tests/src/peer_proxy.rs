@@ -1,4 +1,4 @@
-//! Proxies between members. Each stands at the peer URL that its member advertises.
+//! TCP proxies between members. Each listens at the peer URL that its member advertises.
 
 use std::io;
 use std::net::SocketAddr;
@@ -16,8 +16,8 @@ pub(crate) enum Direction {
     FromMember,
 }
 
-/// Starts a proxy for each member of a cluster that is not started yet. They end with the runtime. `forward` carries the
-/// bytes of a connection to the member with this index in one direction.
+/// Starts a proxy for each member of a cluster that is not started yet. The proxies stop when the
+/// runtime is dropped. `forward` gets a member's index and copies one direction of a connection.
 pub(crate) fn start<F, W>(cluster: &mut Cluster, forward: F) -> Runtime
 where
     F: Fn(usize, Direction, OwnedReadHalf, OwnedWriteHalf) -> W + Clone + Send + 'static,

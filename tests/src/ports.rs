@@ -1,10 +1,10 @@
-//! Ports that nobody uses.
+//! Allocates free TCP ports.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::atomic::{AtomicU16, Ordering};
 
-/// Below the range from which the kernel takes the ports of outgoing connections: a member that is
-/// down must find its port free when it comes back.
+/// The ports are below the kernel's ephemeral range, so that a stopped member's port is still free
+/// when it restarts.
 const FIRST: u16 = 20_000;
 const COUNT: u16 = 12_000;
 
@@ -16,7 +16,7 @@ static NEXT: AtomicU16 = AtomicU16::new(0);
 ///
 /// When none is free.
 pub fn free() -> u16 {
-    // Test processes that run at the same time begin in different places.
+    // Concurrent test processes start at different offsets.
     let start = (std::process::id().wrapping_mul(97) % u32::from(COUNT)) as u16;
     for _ in 0..COUNT {
         let step = NEXT.fetch_add(1, Ordering::Relaxed) % COUNT;

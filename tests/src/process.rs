@@ -1,4 +1,4 @@
-//! One server process, its log, and its end.
+//! A server process: starts it, captures its log, and stops it.
 
 use rustix::process::Pid;
 use std::ffi::OsStr;
@@ -15,11 +15,11 @@ pub use rustix::process::Signal;
 /// How many of a log's last lines are shown when a test fails.
 const SHOWN_LINES: usize = 40;
 
-/// The server under test: what `ETCD_SERVER` names, else this project's, beside the test binary.
+/// The server under test: `ETCD_SERVER`, or else this project's server beside the test binary.
 ///
 /// # Panics
 ///
-/// When it is not there.
+/// When the file does not exist.
 pub fn server_program() -> PathBuf {
     let Some(program) = std::env::var_os("ETCD_SERVER").map(PathBuf::from) else {
         return built_program("etcd-server");
@@ -28,16 +28,16 @@ pub fn server_program() -> PathBuf {
     program
 }
 
-/// A program of this project: `target/PROFILE/NAME`. The one that asks is in `target/PROFILE` or, a
-/// test, in its `deps`.
+/// Returns the path of a program of this project, `target/PROFILE/NAME`. The calling program must
+/// be in `target/PROFILE` or its `deps` directory.
 ///
 /// # Panics
 ///
-/// When it is not there.
+/// When the file does not exist.
 pub fn built_program(name: &str) -> PathBuf {
     let own = std::env::current_exe().expect("a running program has a path");
-    let mut folders = own.ancestors().skip(1).filter(|folder| !folder.ends_with("deps"));
-    let program = folders.next().expect("programs are in a folder").join(name);
+    let mut directories = own.ancestors().skip(1).filter(|directory| !directory.ends_with("deps"));
+    let program = directories.next().expect("programs are in a directory").join(name);
     assert!(program.is_file(), "{} is not there: `cargo build -p {name}`", program.display());
     program
 }
@@ -70,7 +70,7 @@ struct LogState {
 }
 
 impl Process {
-    /// Starts a command, its log also going to a file. It dies with the calling thread.
+    /// Starts a command and copies its log to a file. The process dies with the calling thread.
     ///
     /// # Panics
     ///
@@ -82,7 +82,7 @@ impl Process {
             .stderr(Stdio::piped())
             .spawn()
             .unwrap_or_else(|error| panic!("{command:?}: {error}"));
-        let stderr = child.stderr.take().expect("it was asked for");
+        let stderr = child.stderr.take().expect("the stream is piped");
         let log = Arc::new(Log::default());
         let ours = Arc::clone(&log);
         std::thread::spawn(move || ours.read(BufReader::new(stderr), log_file));
@@ -94,27 +94,27 @@ impl Process {
         self.child.id()
     }
 
-    /// How many connections and listeners it has.
+    /// The number of open sockets.
     ///
     /// # Panics
     ///
-    /// When it has ended.
+    /// When the process has exited.
     pub fn sockets(&self) -> usize {
-        let folder = format!("/proc/{}/fd", self.id());
-        let files = std::fs::read_dir(folder).expect("the process runs").flatten();
-        // One may be closed meanwhile.
+        let directory = format!("/proc/{}/fd", self.id());
+        let files = std::fs::read_dir(directory).expect("the process runs").flatten();
+        // A descriptor may have been closed meanwhile.
         let targets = files.filter_map(|file| std::fs::read_link(file.path()).ok());
         targets.filter(|target| target.to_string_lossy().starts_with("socket:")).count()
     }
 
-    /// How many threads it has.
+    /// The number of threads.
     ///
     /// # Panics
     ///
-    /// When it has ended.
+    /// When the process has exited.
     pub fn threads(&self) -> usize {
-        let folder = format!("/proc/{}/task", self.id());
-        std::fs::read_dir(folder).expect("the process runs").count()
+        let directory = format!("/proc/{}/task", self.id());
+        std::fs::read_dir(directory).expect("the process runs").count()
     }
 
     /// What the process has logged so far.
@@ -122,13 +122,13 @@ impl Process {
         self.log.lock().lines.clone()
     }
 
-    /// The same without the first ones, so many of them.
+    /// The log without its first `count` lines.
     pub fn lines_after(&self, count: usize) -> Vec<String> {
         self.log.lock().lines[count..].to_vec()
     }
 
-    /// Waits for a line of the log that contains `part`, and returns it; `None` when the process
-    /// ended or the time was up first.
+    /// Waits for a log line that contains `part`, ignoring case. Returns `None` if the process
+    /// exits or the wait times out.
     pub fn find_line(&self, part: &str, limit: Duration) -> Option<String> {
         let deadline = Instant::now() + limit;
         let mut seen = 0;
@@ -152,11 +152,11 @@ impl Process {
         }
     }
 
-    /// Waits for a line of the log that contains `part`, whatever the case of its letters.
+    /// Waits for a log line that contains `part`, ignoring case.
     ///
     /// # Panics
     ///
-    /// When the process ends or the time is up first.
+    /// When the process exits or the wait times out.
     #[track_caller]
     pub fn wait_for_line(&self, part: &str, limit: Duration) -> String {
         let Some(line) = self.find_line(part, limit) else {
@@ -177,11 +177,11 @@ impl Process {
             .unwrap_or_else(|error| panic!("{}: signal {signal:?}: {error}", self.name));
     }
 
-    /// Waits until the process ends by itself or by a signal sent before.
+    /// Waits until the process exits.
     ///
     /// # Panics
     ///
-    /// When the time is up first.
+    /// When the wait times out.
     #[track_caller]
     pub fn wait_for_exit(&mut self, limit: Duration) -> ExitStatus {
         let deadline = Instant::now() + limit;
@@ -204,11 +204,11 @@ impl Process {
         self.child.wait().expect("a child can be waited for")
     }
 
-    /// Ends the process with this signal and waits for it.
+    /// Sends a signal and waits until the process exits.
     ///
     /// # Panics
     ///
-    /// When it ends otherwise than by the signal.
+    /// When the process is not terminated by that signal.
     #[track_caller]
     pub fn end(&mut self, signal: Signal) {
         self.signal(signal);
@@ -219,7 +219,7 @@ impl Process {
         }
     }
 
-    /// Prints the end of the log, for a person who reads a failed test.
+    /// Prints the last lines of the log, to explain a failed test.
     #[expect(clippy::print_stderr, reason = "the log of a failed test is for a person")]
     pub fn show_log(&self) {
         let state = self.log.lock();
@@ -240,7 +240,7 @@ impl Drop for Process {
         if std::thread::panicking() {
             self.show_log();
         }
-        // It may be gone already; a process that nobody waited for still has its id.
+        // The process may have exited. Its id is not reused before it is reaped.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -255,7 +255,7 @@ impl Log {
         for line in stderr.split(b'\n') {
             let Ok(line) = line else { break };
             let line = String::from_utf8_lossy(&line).into_owned();
-            // The copy on disk is for people; the test goes on without it.
+            // The file is only for debugging, so errors are ignored.
             let _ = writeln!(file, "{line}");
             self.lock().lines.push(line);
             self.changed.notify_all();
@@ -269,7 +269,7 @@ fn contains(line: &str, part: &str) -> bool {
     line.to_ascii_lowercase().contains(&part.to_ascii_lowercase())
 }
 
-/// A command with the inherited environment, of which no `ETCD_…` is left.
+/// Creates a command that inherits no `ETCD_…` environment variable.
 pub fn unconfigured(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
     for (name, _) in std::env::vars_os() {
@@ -280,8 +280,8 @@ pub fn unconfigured(program: impl AsRef<OsStr>) -> Command {
     command
 }
 
-/// The same command, killed by the kernel when the thread that starts it ends: a test that is
-/// itself killed leaves no server behind.
+/// Wraps a command so that the kernel kills it when the starting thread exits. A test that is
+/// killed then leaves no server behind.
 pub fn dying_with_us(command: &Command) -> Command {
     let mut wrapped = Command::new("setpriv");
     wrapped.args(["--pdeathsig", "KILL", "--"]);

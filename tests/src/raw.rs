@@ -1,4 +1,4 @@
-//! A gRPC client that says anything: bytes for messages, and half of what makes a call.
+//! A low-level gRPC client that can send arbitrary bytes and malformed or incomplete calls.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode};
@@ -19,47 +19,47 @@ use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinHandle;
 use tonic::Code;
 
-/// Longer than a server takes for any answer.
+/// Longer than a server takes for any response.
 const DEADLINE: Duration = Duration::from_secs(20);
 
-/// A connection of HTTP/2 to one member.
+/// An HTTP/2 connection to one member.
 pub struct Raw {
     runtime: Runtime,
-    sender: SendRequest<Script>,
+    sender: SendRequest<RequestBody>,
     address: String,
 }
 
-/// One call, as odd as it may be.
+/// A builder for a call, which may be malformed.
 #[derive(Debug, Clone)]
 pub struct Call {
     method: Method,
     path: String,
     headers: HeaderMap,
-    pieces: VecDeque<Bytes>,
+    chunks: VecDeque<Bytes>,
     ending: Ending,
 }
 
-/// What comes after the last piece.
+/// What follows the last chunk of a request body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Ending {
-    /// The end of the request.
+    /// The client half-closes the stream.
     Finished,
-    /// Nothing, ever.
-    Silent,
+    /// The stream stays open forever.
+    LeftOpen,
 }
 
-/// What became of a call.
+/// The result of a call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
-    /// Status OK, with the messages of the answer.
+    /// Status OK, with the response messages.
     Answered(Vec<Bytes>),
-    /// Another status.
+    /// An error status.
     Refused(Code, String),
-    /// No gRPC at all: HTTP's own status.
+    /// An HTTP error without a gRPC status.
     Http(StatusCode),
     /// The stream or the connection ended without a status.
     Broken,
-    /// Nothing within the time.
+    /// The call timed out.
     Silence,
 }
 
@@ -77,7 +77,7 @@ impl fmt::Display for Outcome {
 }
 
 impl Call {
-    /// A call of a method such as `KV/Range`, of which no message was sent yet.
+    /// Creates a call without messages for a method such as `KV/Range`.
     pub fn new(method: &str) -> Call {
         let prefix = if method.starts_with('/') { "" } else { "/etcdserverpb." };
         let mut headers = HeaderMap::new();
@@ -87,41 +87,41 @@ impl Call {
             method: Method::POST,
             path: format!("{prefix}{method}"),
             headers,
-            pieces: VecDeque::new(),
+            chunks: VecDeque::new(),
             ending: Ending::Finished,
         }
     }
 
-    /// With a message, in a frame as gRPC has it.
+    /// Appends a message in a valid gRPC frame.
     #[must_use]
     pub fn message(self, message: &[u8]) -> Call {
         let length = u32::try_from(message.len()).expect("a message is small");
         self.frame(0, length, message)
     }
 
-    /// With a frame whose flag and length may lie.
+    /// Appends a frame whose flag and length may be wrong.
     #[must_use]
     pub fn frame(mut self, flag: u8, length: u32, content: &[u8]) -> Call {
         let mut frame = BytesMut::with_capacity(5 + content.len());
         frame.put_u8(flag);
         frame.put_u32(length);
         frame.put_slice(content);
-        self.pieces.push_back(frame.freeze());
+        self.chunks.push_back(frame.freeze());
         self
     }
 
-    /// With bytes that may be no frame.
+    /// Appends bytes without framing.
     #[must_use]
     pub fn bytes(mut self, bytes: &[u8]) -> Call {
-        self.pieces.push_back(Bytes::copy_from_slice(bytes));
+        self.chunks.push_back(Bytes::copy_from_slice(bytes));
         self
     }
 
-    /// With a header, in the place of one of its name.
+    /// Sets a header, replacing any earlier value.
     ///
     /// # Panics
     ///
-    /// When HTTP does not allow it.
+    /// When the name or the value is invalid in HTTP.
     #[must_use]
     pub fn header(mut self, name: &'static str, value: &[u8]) -> Call {
         let value = HeaderValue::from_bytes(value).expect("a header value");
@@ -129,40 +129,40 @@ impl Call {
         self
     }
 
-    /// Without this header.
+    /// Removes a header.
     #[must_use]
     pub fn without(mut self, name: &str) -> Call {
         self.headers.remove(name);
         self
     }
 
-    /// With another method of HTTP than POST.
+    /// Sets the HTTP method. The default is POST.
     #[must_use]
     pub fn method(self, method: Method) -> Call {
         Call { method, ..self }
     }
 
-    /// Never to be finished.
+    /// Leaves the request stream open forever.
     #[must_use]
     pub fn unfinished(self) -> Call {
-        Call { ending: Ending::Silent, ..self }
+        Call { ending: Ending::LeftOpen, ..self }
     }
 }
 
-/// A call that was sent and not answered yet. Dropping it resets its stream if the request is finished.
+/// A call in flight. Dropping it resets its stream if the request is finished.
 pub struct Open {
     task: JoinHandle<Outcome>,
     runtime: Handle,
 }
 
 impl Open {
-    /// Waits for what becomes of it.
+    /// Waits for the outcome.
     pub fn wait(mut self) -> Outcome {
         let ended = self.runtime.block_on(&mut self.task);
         ended.expect("a call does not panic and is only dropped by its owner")
     }
 
-    /// Whether there is no answer yet.
+    /// Whether the call is still pending.
     pub fn is_unanswered(&self) -> bool {
         !self.task.is_finished()
     }
@@ -179,17 +179,17 @@ impl Raw {
     ///
     /// # Panics
     ///
-    /// When nobody listens there.
+    /// When the connection fails.
     pub fn connect(url: &str) -> Raw {
         Raw::connect_by(url, |socket| socket.set_nodelay(true))
     }
 
-    /// Connects to the member at `url` such that dropping it resets the connection, as when the
-    /// client's machine forgets it.
+    /// Connects to the member at `url`. Dropping the client sends a TCP reset, as when the client's
+    /// machine has lost the connection's state.
     ///
     /// # Panics
     ///
-    /// When nobody listens there.
+    /// When the connection fails.
     pub fn connect_to_be_reset(url: &str) -> Raw {
         Raw::connect_by(url, TcpStream::set_zero_linger)
     }
@@ -211,28 +211,28 @@ impl Raw {
         Raw { runtime, sender, address }
     }
 
-    /// Reads and writes nothing more until the answer is dropped, as a client whose process is stopped.
+    /// Suspends all I/O until the returned sender is dropped, like a client that got SIGSTOP.
     #[must_use]
     pub fn freeze(&self) -> Sender<()> {
         let (thaw, thawed) = mpsc::channel();
-        // It takes the only thread.
+        // The task blocks the runtime's only worker thread.
         self.runtime.spawn(async move {
             let _ = thawed.recv();
         });
         thaw
     }
 
-    /// Sends one message and waits for what becomes of it.
+    /// Sends one message and waits for the outcome.
     pub fn call(&self, method: &str, message: &[u8]) -> Outcome {
         self.send(Call::new(method).message(message))
     }
 
-    /// Sends a call and waits for what becomes of it.
+    /// Sends a call and waits for the outcome.
     pub fn send(&self, call: Call) -> Outcome {
         self.runtime.block_on(self.outcome(call))
     }
 
-    /// Sends a call and waits for nothing.
+    /// Sends a call without waiting.
     pub fn open(&self, call: Call) -> Open {
         Open {
             task: self.runtime.spawn(self.outcome(call)),
@@ -243,16 +243,16 @@ impl Raw {
     fn outcome(&self, call: Call) -> impl Future<Output = Outcome> + Send + 'static {
         let mut sender = self.sender.clone();
         let uri = format!("http://{}{}", self.address, call.path);
-        let body = Script { pieces: call.pieces, ending: call.ending };
+        let body = RequestBody { chunks: call.chunks, ending: call.ending };
         let request = Request::builder().method(call.method).uri(uri).body(body);
         let mut request = request.expect("a request");
         *request.headers_mut() = call.headers;
         async move {
-            let answer = async {
+            let response = async {
                 sender.ready().await.ok()?;
                 read(sender.send_request(request).await.ok()?).await
             };
-            match tokio::time::timeout(DEADLINE, answer).await {
+            match tokio::time::timeout(DEADLINE, response).await {
                 Ok(outcome) => outcome.unwrap_or(Outcome::Broken),
                 Err(_) => Outcome::Silence,
             }
@@ -260,7 +260,7 @@ impl Raw {
     }
 }
 
-/// `None` when the stream breaks.
+/// Reads a response. Returns `None` if the stream breaks.
 async fn read(response: http::Response<hyper::body::Incoming>) -> Option<Outcome> {
     let (head, body) = response.into_parts();
     if let Some(outcome) = status(&head.headers) {
@@ -294,13 +294,12 @@ fn status(headers: &HeaderMap) -> Option<Outcome> {
     })
 }
 
-/// The body of a request, piece by piece.
-struct Script {
-    pieces: VecDeque<Bytes>,
+struct RequestBody {
+    chunks: VecDeque<Bytes>,
     ending: Ending,
 }
 
-impl Body for Script {
+impl Body for RequestBody {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -308,10 +307,10 @@ impl Body for Script {
         mut self: Pin<&mut Self>,
         _: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        match (self.pieces.pop_front(), self.ending) {
-            (Some(piece), _) => Poll::Ready(Some(Ok(Frame::data(piece)))),
+        match (self.chunks.pop_front(), self.ending) {
+            (Some(chunk), _) => Poll::Ready(Some(Ok(Frame::data(chunk)))),
             (None, Ending::Finished) => Poll::Ready(None),
-            (None, Ending::Silent) => Poll::Pending,
+            (None, Ending::LeftOpen) => Poll::Pending,
         }
     }
 }

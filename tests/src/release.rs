@@ -3,7 +3,7 @@
 use crate::golang;
 use std::path::PathBuf;
 
-/// A minor version, in the newest patch that the tests can have.
+/// A minor version of etcd, at the newest patch release that is available to the tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Release {
     /// Debian's 3.4.23.
@@ -17,11 +17,11 @@ pub enum Release {
 }
 
 impl Release {
-    /// Its server: Debian's, or built once from Go modules.
+    /// Returns the path of the release's server: Debian's package, or built once from Go modules.
     ///
     /// # Panics
     ///
-    /// When Debian's is not installed, or Go is not or cannot build it.
+    /// When the package or Go is not installed, or the build fails.
     pub fn server(self) -> PathBuf {
         if self != Release::V3_4 {
             return self.build("server");

@@ -1,4 +1,4 @@
-//! Commands and their expected output in a text file.
+//! Runs scripts of commands and their expected output.
 //!
 //! ```text
 //! # What comes next is explained here.
@@ -6,19 +6,19 @@
 //! < a line of input
 //! ----
 //! output
-//! stderr: complaint
+//! stderr: error message
 //! exit 1
 //! ```
 //!
-//! Two more lines may stand after the command:
+//! Two more lines may follow the command:
 //!
 //! ```text
-//! ! 2        it is interrupted once it has printed two lines
-//! > lease    the lease in its answer is `$lease` in later commands and input of the file
+//! ! 2        interrupts the command once it has printed two lines
+//! > lease    binds `$lease` to the lease id in the output, for later commands and input
 //! ```
 //!
-//! In answers, too, `$lease` stands for the lease's id as etcdctl prints it, in hexadecimal, and
-//! `$lease#` for the same in decimal. Members that are added are named likewise.
+//! In the output, too, `$lease` stands for the lease's id in hexadecimal, as etcdctl prints it, and
+//! `$lease#` for the id in decimal. The ids of added members can be bound in the same way.
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -26,7 +26,7 @@ use std::process::Output;
 
 use crate::transcript::Transcript;
 
-/// How many hexadecimal digits an id has that a member has made: the first of them are the member's.
+/// The minimum number of hex digits in a generated id, which starts with bits of the member's id.
 const LEASE_DIGITS: usize = 14;
 
 /// One command.
@@ -34,29 +34,29 @@ const LEASE_DIGITS: usize = 14;
 struct Request {
     words: Vec<String>,
     input: String,
-    /// After how many lines it is interrupted.
+    /// The number of output lines after which the command is interrupted.
     lines: Option<usize>,
-    /// The name of the lease in its answer.
-    names: Option<String>,
+    /// The variable to bind to the lease id in the output.
+    variable: Option<String>,
 }
 
-/// What a script runs.
+/// A command to run, with its variables substituted.
 #[derive(Debug)]
 pub struct Call<'a> {
     /// The command line, without the program.
     pub arguments: Vec<&'a str>,
-    /// What it reads.
+    /// The standard input.
     pub input: &'a str,
-    /// After how many lines it is interrupted, if it does not end by itself.
+    /// The number of output lines after which to interrupt a command that does not exit by itself.
     pub lines: Option<usize>,
 }
 
-/// Runs a script's commands and holds the answers against it, or records them from a real etcd with
-/// `UPDATE_SCRIPTS` set.
+/// Runs a script's commands and compares their output with the recorded one. With `UPDATE_SCRIPTS`
+/// set, records it from a real etcd instead.
 ///
 /// # Panics
 ///
-/// When an answer differs, or the file is no script.
+/// When the output differs, or the script is invalid.
 #[track_caller]
 pub fn check(
     file: &Path,
@@ -64,20 +64,20 @@ pub fn check(
     normalise: impl Fn(&str) -> String,
 ) {
     let mut transcript = Transcript::read(file);
-    assert!(transcript.flags.is_empty(), "{}: there is no member to start", file.display());
+    assert!(transcript.flags.is_empty(), "{}: command scripts take no flags", file.display());
     let mut leases = Leases::default();
     transcript.compare(|head| {
         let request = read_head(head);
-        let words: Vec<String> = request.words.iter().map(|word| leases.write_in(word)).collect();
+        let words: Vec<String> = request.words.iter().map(|word| leases.substitute(word)).collect();
         let arguments = words[1..].iter().map(String::as_str).collect();
-        let input = leases.write_in(&request.input);
-        let answer = show(&run(Call { arguments, input: &input, lines: request.lines }));
-        if let Some(name) = &request.names {
-            leases.add(name, &answer);
+        let input = leases.substitute(&request.input);
+        let output = show(&run(Call { arguments, input: &input, lines: request.lines }));
+        if let Some(name) = &request.variable {
+            leases.add(name, &output);
         }
-        normalise(&leases.take_out(&answer))
+        normalise(&leases.mask_ids(&output))
     });
-    transcript.settle();
+    transcript.finish();
 }
 
 /// Leases by the names that a script gives them.
@@ -87,51 +87,51 @@ struct Leases {
 }
 
 impl Leases {
-    /// Finds the lease in an answer.
-    fn add(&mut self, name: &str, answer: &str) {
+    /// Binds `name` to the lease id in `output`.
+    fn add(&mut self, name: &str, output: &str) {
         let decimal = ["\"ID\":", "\"ID\" : "].iter().find_map(|before| {
-            let (_, rest) = answer.split_once(before)?;
+            let (_, rest) = output.split_once(before)?;
             let end = rest.find(|char: char| !char.is_ascii_digit()).unwrap_or(rest.len());
             rest[..end].parse().ok()
         });
         let hexadecimal = || {
-            let words = answer.split(|char: char| !char.is_ascii_hexdigit());
+            let words = output.split(|char: char| !char.is_ascii_hexdigit());
             let mut ids = words.filter(|word| word.len() >= LEASE_DIGITS);
             ids.find_map(|word| u64::from_str_radix(word, 16).ok())
         };
         let id = decimal.or_else(hexadecimal);
-        let id = id.unwrap_or_else(|| panic!("no lease for {name} in: {answer}"));
+        let id = id.unwrap_or_else(|| panic!("no lease for {name} in: {output}"));
         self.by_name.push((name.to_owned(), id));
     }
 
-    /// What a script says with ids for names.
-    fn write_in(&self, word: &str) -> String {
+    /// Replaces variables by their ids.
+    fn substitute(&self, word: &str) -> String {
         self.by_name.iter().fold(word.to_owned(), |word, (name, id)| {
             word.replace(&format!("${name}#"), &id.to_string())
                 .replace(&format!("${name}"), &format!("{id:016x}"))
         })
     }
 
-    /// An answer with names for ids.
-    fn take_out(&self, answer: &str) -> String {
-        self.by_name.iter().fold(answer.to_owned(), |answer, (name, id)| {
-            answer
+    /// Replaces ids by their variables.
+    fn mask_ids(&self, output: &str) -> String {
+        self.by_name.iter().fold(output.to_owned(), |output, (name, id)| {
+            output
                 .replace(&id.to_string(), &format!("${name}#"))
                 .replace(&format!("{id:016x}"), &format!("${name}"))
-                // Ids of members are printed without zeros before them.
+                // Member ids are printed without leading zeros.
                 .replace(&format!("{id:x}"), &format!("${name}"))
         })
     }
 }
 
-/// What a command printed, as a script writes it.
+/// Formats a command's output and exit status as in a script.
 fn show(output: &Output) -> String {
     let mut text = String::from_utf8_lossy(&output.stdout).into_owned();
     if !text.is_empty() && !text.ends_with('\n') {
         text.push_str("(no newline)\n");
     }
     for line in String::from_utf8_lossy(&output.stderr).lines() {
-        // The client library's own log: times and addresses.
+        // Skips the client library's log, whose times and addresses vary.
         if !line.starts_with("{\"level\"") {
             let _ = writeln!(text, "stderr: {line}");
         }
@@ -158,16 +158,16 @@ fn read_head(head: &[String]) -> Request {
         } else if let Some(lines) = line.strip_prefix("! ") {
             request.lines = Some(lines.parse().expect("a number of lines"));
         } else if let Some(name) = line.strip_prefix("> ") {
-            request.names = Some(name.to_owned());
+            request.variable = Some(name.to_owned());
         } else {
-            assert!(line.starts_with('#'), "neither remark nor command nor input: {line}");
+            assert!(line.starts_with('#'), "unknown script line: {line}");
         }
     }
-    assert!(request.words.len() > 1, "no command before an answer: {head:?}");
+    assert!(request.words.len() > 1, "the block has no command: {head:?}");
     request
 }
 
-/// Splits at spaces; quotes of either kind hold words together, and nothing escapes them.
+/// Splits at spaces outside single or double quotes. There are no escapes.
 fn split(command: &str) -> Vec<String> {
     let mut words = Vec::new();
     let mut word: Option<String> = None;
@@ -205,12 +205,12 @@ mod tests {
     #[test]
     fn leases_have_names_instead_of_ids() {
         let request = read("$ etcdctl lease grant 9\n> one\n! 2");
-        assert_eq!((request.names.as_deref(), request.lines), (Some("one"), Some(2)));
+        assert_eq!((request.variable.as_deref(), request.lines), (Some("one"), Some(2)));
         let mut leases = Leases::default();
         leases.add("one", "lease 32695410dcc0ca06 granted with TTL(9s)\n");
         leases.add("two", "{\"cluster_id\":11416414895367559896,\"ID\":1234567890123456789}");
-        assert_eq!(leases.write_in("a/$one"), "a/32695410dcc0ca06");
-        assert_eq!(leases.take_out("a/32695410dcc0ca06 1234567890123456789"), "a/$one $two#");
-        assert_eq!(leases.write_in("$two#"), "1234567890123456789");
+        assert_eq!(leases.substitute("a/$one"), "a/32695410dcc0ca06");
+        assert_eq!(leases.mask_ids("a/32695410dcc0ca06 1234567890123456789"), "a/$one $two#");
+        assert_eq!(leases.substitute("$two#"), "1234567890123456789");
     }
 }

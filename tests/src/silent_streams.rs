@@ -1,4 +1,4 @@
-//! Clients that open a stream of every kind and read nothing of it.
+//! Stalled clients, which open a stream of every kind and never read from it.
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::v3electionpb::LeaderRequest;
@@ -12,17 +12,17 @@ use std::any::Any;
 use tokio_stream::StreamExt as _;
 use tonic::transport::{Channel, Endpoint};
 
-/// The keys of which streams tell begin so. Their values should be larger than a client's windows.
+/// The prefix of the keys that are streamed. Their values should exceed the flow control windows.
 pub const PREFIX: &str = "large";
 
-/// What a client in Go takes unread of a connection, and of each of its streams.
+/// The flow control window of a Go client, for the connection and for each stream.
 const WINDOW: u32 = 65_535;
 
 /// The open streams of one client.
 pub type Streams = Vec<Box<dyn Any + Send>>;
 
-/// A connection with the windows of a client in Go.
-#[expect(clippy::missing_panics_doc, reason = "tests end there")]
+/// Connects with the flow control windows of a Go client.
+#[expect(clippy::missing_panics_doc, reason = "a panic fails the test")]
 pub async fn connect(url: &str) -> Channel {
     let endpoint = Endpoint::from_shared(url.to_owned()).expect("a URL");
     let endpoint =
@@ -30,8 +30,9 @@ pub async fn connect(url: &str) -> Channel {
     endpoint.connect().await.expect("a connection")
 }
 
-/// So many clients, each with a connection of its own. They read nothing but that their streams began.
-#[expect(clippy::missing_panics_doc, reason = "tests end there")]
+/// Opens the streams of `clients` clients, each on its own connection. Only the response headers
+/// are read.
+#[expect(clippy::missing_panics_doc, reason = "a panic fails the test")]
 pub async fn open(url: &str, clients: usize) -> Vec<Streams> {
     let end = format!("{PREFIX}~");
     let mut opened = Vec::new();

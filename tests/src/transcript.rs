@@ -1,4 +1,4 @@
-//! Requests and their answers in a text file.
+//! The file format of command and HTTP scripts: requests and their expected output.
 //!
 //! ```text
 //! % --a-flag=of-the-member
@@ -7,10 +7,10 @@
 //! $ a request
 //! more of it
 //! ----
-//! its answer
+//! its output
 //! ```
 //!
-//! An answer ends with an empty line before the next `$` or `#`.
+//! The output ends with an empty line before the next `$` or `#`.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 
 use crate::process;
 
-/// A file that was read, and what differs from it so far.
+/// A parsed file, and the differences found so far.
 #[derive(Debug)]
 pub(crate) struct Transcript {
     file: PathBuf,
@@ -28,19 +28,19 @@ pub(crate) struct Transcript {
     differences: String,
 }
 
-/// A request with its answer.
+/// A request with its expected output.
 #[derive(Debug)]
 struct Block {
-    /// The lines before the answer: remarks, and the request.
+    /// The lines before `----`: comments and the request.
     head: Vec<String>,
-    answer: String,
+    output: String,
 }
 
 impl Transcript {
     /// Reads a file.
     ///
     /// # Panics
-    /// When it is no transcript.
+    /// When the file cannot be read or parsed.
     #[track_caller]
     pub(crate) fn read(file: &Path) -> Transcript {
         let text = fs::read_to_string(file);
@@ -54,54 +54,54 @@ impl Transcript {
         let mut flags = Vec::new();
         let mut blocks: Vec<Block> = Vec::new();
         let mut head: Vec<String> = Vec::new();
-        let mut in_answer = false;
+        let mut in_output = false;
         for line in text.lines() {
             if line.starts_with("# ") || line.starts_with("$ ") {
-                in_answer = false;
+                in_output = false;
             }
-            if in_answer {
-                let block = blocks.last_mut().expect("an answer has its request");
-                block.answer.push_str(line);
-                block.answer.push('\n');
+            if in_output {
+                let block = blocks.last_mut().expect("output follows a request");
+                block.output.push_str(line);
+                block.output.push('\n');
             } else if line == "----" {
-                blocks.push(Block { head: std::mem::take(&mut head), answer: String::new() });
-                in_answer = true;
+                blocks.push(Block { head: std::mem::take(&mut head), output: String::new() });
+                in_output = true;
             } else if let Some(flag) = line.strip_prefix("% ") {
                 flags.push(flag.to_owned());
             } else if !line.is_empty() {
                 head.push(line.to_owned());
             }
         }
-        assert!(head.is_empty(), "a request without answer at the end: {head:?}");
+        assert!(head.is_empty(), "the last request has no `----`: {head:?}");
         for block in &mut blocks {
-            trim_end(&mut block.answer);
+            trim_end(&mut block.output);
         }
         Transcript { file: file.to_owned(), flags, blocks, differences: String::new() }
     }
 
-    /// Has each request answered, by the lines before its answer, and notes what differs.
-    pub(crate) fn compare(&mut self, mut answer: impl FnMut(&[String]) -> String) {
+    /// Calls `run` with the head of each block, and records where the output differs.
+    pub(crate) fn compare(&mut self, mut run: impl FnMut(&[String]) -> String) {
         for block in &mut self.blocks {
-            let mut answer = answer(&block.head);
-            trim_end(&mut answer);
-            if answer != block.answer {
-                let (head, expected) = (block.head.join("\n"), &block.answer);
-                let difference = format!("\n{head}\n-- expected\n{expected}-- got\n{answer}");
+            let mut output = run(&block.head);
+            trim_end(&mut output);
+            if output != block.output {
+                let (head, expected) = (block.head.join("\n"), &block.output);
+                let difference = format!("\n{head}\n-- expected\n{expected}-- got\n{output}");
                 self.differences.push_str(&difference);
-                block.answer = answer;
+                block.output = output;
             }
         }
     }
 
-    /// Expects that nothing differs. With `UPDATE_SCRIPTS` set, writes the answers into the file
-    /// instead; that is for a real etcd, never for the server made here.
+    /// Asserts that nothing differs. With `UPDATE_SCRIPTS` set, writes the actual output into the
+    /// file instead, which is only allowed with a real etcd.
     ///
     /// # Panics
     /// When something differs.
     #[track_caller]
-    pub(crate) fn settle(self) {
+    pub(crate) fn finish(self) {
         if std::env::var_os("UPDATE_SCRIPTS").is_some() {
-            assert!(!process::server_is_ours(), "answers are recorded from a real etcd only");
+            assert!(!process::server_is_ours(), "scripts are recorded from a real etcd only");
             fs::write(&self.file, self.print()).expect("the script can be written");
         } else {
             let (file, differences) = (self.file.display(), &self.differences);
@@ -118,16 +118,16 @@ impl Transcript {
             if !text.is_empty() {
                 text.push('\n');
             }
-            let _ = write!(text, "{}\n----\n{}", block.head.join("\n"), block.answer);
+            let _ = write!(text, "{}\n----\n{}", block.head.join("\n"), block.output);
         }
         text
     }
 }
 
-/// Takes empty lines off the end: between blocks they cannot be told from an answer's own.
-fn trim_end(answer: &mut String) {
-    while answer.ends_with("\n\n") || answer == "\n" {
-        answer.pop();
+/// Removes trailing empty lines, which cannot be distinguished from the separator of blocks.
+fn trim_end(output: &mut String) {
+    while output.ends_with("\n\n") || output == "\n" {
+        output.pop();
     }
 }
 
@@ -142,13 +142,13 @@ mod tests {
             let read = Transcript::parse(Path::new("file"), &text);
             assert_eq!(read.print(), text);
             assert_eq!(read.blocks[0].head, ["# why", "$ one", "< in"]);
-            assert_eq!(read.blocks[0].answer, "out\n\nout\n");
-            assert_eq!(read.blocks[1].answer, "");
+            assert_eq!(read.blocks[0].output, "out\n\nout\n");
+            assert_eq!(read.blocks[1].output, "");
         }
     }
 
     #[test]
-    fn what_differs_is_noted() {
+    fn differences_are_recorded() {
         let mut read = Transcript::parse(Path::new("file"), "$ one\n----\n1\n\n$ two\n----\n2\n");
         read.compare(|head| if head == ["$ one"] { "1\n\n".to_owned() } else { "3\n".to_owned() });
         assert_eq!(read.differences, "\n$ two\n-- expected\n2\n-- got\n3\n");

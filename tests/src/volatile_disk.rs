@@ -1,4 +1,4 @@
-//! A disk that forgets what was not synced when its power fails.
+//! A disk that loses unsynced writes in a simulated power failure.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -6,7 +6,8 @@ use std::process::Command;
 
 use crate::Member;
 
-/// Shuts a file system down at once, without its journal: what xfs and ext4 offer to test this.
+/// A program that shuts a file system down without flushing its journal. xfs and ext4 offer this
+/// ioctl for tests.
 const POWER_CUT: &str = r#"
 #include <fcntl.h>
 #include <linux/types.h>
@@ -25,21 +26,21 @@ int main(int count, char **arguments) {
 }
 "#;
 
-/// How much it holds. The file behind it takes only what is written.
+/// The capacity of the disk. The image file is sparse.
 const BYTES: u64 = 4 << 30;
 
-/// A file system of its own, gone when dropped.
+/// An ext4 file system on a loop device, unmounted on drop.
 pub struct VolatileDisk {
     image: PathBuf,
-    /// What is unmounted below it is so in every namespace, also in those of other tests' members,
-    /// where it would stay without power.
+    /// A shared mount, so that an unmount below it propagates to every mount namespace. Otherwise
+    /// the members of other tests would keep the shut-down file system mounted.
     shared: PathBuf,
     path: PathBuf,
     power_cut: PathBuf,
 }
 
 impl VolatileDisk {
-    /// Puts it under a member that is not started yet.
+    /// Creates a disk for the data directory of a member that is not started yet.
     ///
     /// # Panics
     ///
@@ -48,9 +49,11 @@ impl VolatileDisk {
         let power_cut = compile(home);
         let shared = home.join(format!("{}.disk", member.name));
         let (image, path) = (shared.with_extension("image"), shared.join("mounted"));
-        File::create(&image).and_then(|file| file.set_len(BYTES)).expect("a folder for it");
+        File::create(&image)
+            .and_then(|file| file.set_len(BYTES))
+            .expect("the directory is writable");
         run(Command::new("mkfs.ext4").args(["-q", "-F"]).arg(&image));
-        fs::create_dir_all(&path).expect("a folder to mount it on");
+        fs::create_dir_all(&path).expect("a directory to mount it on");
         let disk = VolatileDisk { image, shared, path, power_cut };
         run(Command::new("mount").arg("--bind").args([&disk.shared, &disk.shared]));
         run(Command::new("mount").arg("--make-shared").arg(&disk.shared));
@@ -59,20 +62,20 @@ impl VolatileDisk {
         disk
     }
 
-    /// From this moment on nothing reaches it, and whoever writes or syncs gets an error.
+    /// Cuts the power: every later write or sync fails.
     ///
     /// # Panics
     ///
-    /// When that is not possible.
+    /// When the file system cannot be shut down.
     pub fn cut_power(&self) {
         run(Command::new(&self.power_cut).arg(&self.path));
     }
 
-    /// Is as it was when the power failed, without what was never synced. Nobody may use it any more.
+    /// Remounts the disk, which discards unsynced writes.
     ///
     /// # Panics
     ///
-    /// When somebody uses it, or it does not recover.
+    /// When the disk is still in use, or does not recover.
     pub fn restore_power(&self) {
         run(Command::new("umount").arg(&self.path));
         self.mount();
@@ -87,7 +90,7 @@ impl VolatileDisk {
 
 impl Drop for VolatileDisk {
     fn drop(&mut self) {
-        // Lazily, since a killed process may still be letting go of it.
+        // Unmounts lazily, since a killed process may still have files open.
         let _ = Command::new("umount").arg("--lazy").arg(&self.path).status();
         let _ = Command::new("umount").arg("--lazy").arg(&self.shared).status();
     }
@@ -96,7 +99,7 @@ impl Drop for VolatileDisk {
 fn compile(home: &Path) -> PathBuf {
     let (source, program) = (home.join("power_cut.c"), home.join("power_cut"));
     if !program.exists() {
-        fs::write(&source, POWER_CUT).expect("a folder for it");
+        fs::write(&source, POWER_CUT).expect("the directory is writable");
         run(Command::new("cc").arg("-o").args([&program, &source]));
     }
     program
@@ -104,7 +107,7 @@ fn compile(home: &Path) -> PathBuf {
 
 /// # Panics
 ///
-/// When it fails. Its own words say why.
+/// When the command fails. Its standard error gives the reason.
 fn run(command: &mut Command) {
     let status = command.status();
     assert!(
@@ -119,7 +122,7 @@ mod tests {
     use crate::Scene;
 
     #[test]
-    fn what_was_synced_is_there_and_nothing_else() {
+    fn only_synced_writes_survive_a_power_cut() {
         let scene = Scene::new();
         let disk = VolatileDisk::under(&mut scene.member(&[]), scene.home());
         let (synced, half, written) =

@@ -1,4 +1,4 @@
-//! Asks a member over plain HTTP.
+//! A blocking HTTP client without TLS.
 
 use bytes::Bytes;
 use http::{HeaderMap, Request};
@@ -8,15 +8,15 @@ use hyper_util::rt::TokioExecutor;
 use std::time::Duration;
 use tokio::runtime::Builder;
 
-/// Longer than a member waits for the others before it says that they do not answer.
-const LIMIT: Duration = Duration::from_secs(30);
+/// Longer than a member's own timeout for requests to its peers.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What a member answered.
+/// An HTTP response.
 #[derive(Debug)]
 pub struct Answer {
-    /// HTTP's status.
+    /// The status code.
     pub status: u16,
-    /// Its headers.
+    /// The response headers.
     pub headers: HeaderMap,
     /// The whole body.
     pub body: String,
@@ -38,11 +38,11 @@ pub fn ask(method: &str, url: &str, headers: &[(&str, &str)]) -> Option<Answer> 
     send(method, url, headers, b"")
 }
 
-/// Sends a request over a connection of its own; nothing if none can be made, or it breaks.
+/// Sends a request on a new connection. Returns `None` if the connection fails.
 ///
 /// # Panics
 ///
-/// When there is no answer in time, or its body is no text.
+/// When the request times out, or the body is not UTF-8.
 pub fn send(method: &str, url: &str, headers: &[(&str, &str)], body: &[u8]) -> Option<Answer> {
     let mut request = Request::builder().method(method).uri(url);
     for (name, value) in headers {
@@ -53,7 +53,9 @@ pub fn send(method: &str, url: &str, headers: &[(&str, &str)], body: &[u8]) -> O
     let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(async {
         let client = Client::builder(TokioExecutor::new()).build_http();
-        let response = tokio::time::timeout(LIMIT, client.request(request)).await.expect("in time");
+        let response = tokio::time::timeout(TIMEOUT, client.request(request))
+            .await
+            .expect("a response in time");
         let (head, body) = response.ok()?.into_parts();
         let body = body.collect().await.ok()?.to_bytes();
         let body = String::from_utf8(body.to_vec()).expect("text");

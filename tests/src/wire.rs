@@ -1,9 +1,9 @@
-//! Protobuf by hand, for messages that no library would write.
+//! Low-level protobuf encoding, for messages that no library would write.
 
 /// Bytes of a message or of a part of one.
 pub type Wire = Vec<u8>;
 
-/// A number as protobuf writes it, seven bits a byte.
+/// Encodes a varint.
 pub fn varint(mut number: u64) -> Wire {
     let mut bytes = Vec::new();
     while number > 0x7f {
@@ -14,34 +14,35 @@ pub fn varint(mut number: u64) -> Wire {
     bytes
 }
 
-/// The head of a field: its number and how its content is written.
+/// Encodes a field's tag: its number and wire type.
 pub fn key(field: u64, wire_type: u64) -> Wire {
     varint(field << 3 | wire_type)
 }
 
-/// A field with bytes: text, a message or just bytes.
+/// Encodes a length-delimited field.
 pub fn bytes(field: u64, content: &[u8]) -> Wire {
     [&key(field, 2), &varint(content.len() as u64), content].concat()
 }
 
-/// A field with a number. Negative ones are ten bytes long.
+/// Encodes a varint field. A negative number takes ten bytes.
 pub fn number(field: u64, number: i64) -> Wire {
     [key(field, 0), varint(number.cast_unsigned())].concat()
 }
 
-/// Parts in a row.
+/// Concatenates the parts.
 pub fn all<const N: usize>(parts: [&[u8]; N]) -> Wire {
     parts.concat()
 }
 
-/// Groups inside each other, all closed, as fields with this number.
+/// Encodes `depth` nested groups with this field number, all of them closed.
 pub fn groups(field: u64, depth: usize) -> Wire {
     [key(field, 3).repeat(depth), key(field, 4).repeat(depth)].concat()
 }
 
-/// Txns inside each other's first list; the innermost has these fields.
+/// Encodes `depth` transactions, each nested in the `success` list of its parent. `innermost` holds
+/// the fields of the deepest one.
 pub fn txns(depth: usize, innermost: &[u8]) -> Wire {
-    // The heads of the messages from the inside out, each counting the bytes inside it.
+    // Builds the tags and lengths from the inside out, since each length includes the inner ones.
     let mut heads = Vec::new();
     let mut length = innermost.len();
     for _ in 1..depth {
@@ -61,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn txns_are_nested_as_the_messages_say() {
+    fn nested_txns_match_the_manual_encoding() {
         let by_hand = bytes(2, &bytes(4, &bytes(2, &bytes(4, b"..."))));
         assert_eq!(txns(3, b"..."), by_hand);
         assert_eq!(txns(1, b"..."), b"...");

@@ -1,4 +1,4 @@
-//! One watch over all keys from before the first to after the last, whoever dies meanwhile.
+//! Records all watch events of a prefix, resuming on another member when one fails.
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::event::EventType;
@@ -9,14 +9,13 @@ use std::time::{Duration, Instant};
 use tokio_stream::StreamExt as _;
 use tonic::transport::Endpoint;
 
-/// Who cannot reach a member within this time tries another.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// After this timeout the watch moves to the next member.
+const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How often a member that says nothing is asked whether it is there; a server wants no client to ask
-/// more often than every five seconds.
-const PING: Duration = Duration::from_secs(6);
+/// The HTTP/2 keep-alive interval. The server allows at most one ping every five seconds.
+const PING_INTERVAL: Duration = Duration::from_secs(6);
 
-/// What was seen so far. Cheap to clone.
+/// The recorded events. Clones share them.
 #[derive(Clone, Default)]
 pub struct Witness {
     events: Arc<Mutex<Vec<Seen>>>,
@@ -27,30 +26,30 @@ pub struct Witness {
 pub struct Seen {
     /// The key.
     pub key: String,
-    /// Whether it was deleted, and not put.
+    /// Whether the event is a delete.
     pub is_end: bool,
-    /// The lease that it was put with; zero is none.
+    /// The lease of a put, or zero.
     pub lease: i64,
-    /// When it happened.
+    /// The revision of the event.
     pub revision: i64,
-    /// When the witness was told.
+    /// When the event was received.
     pub at: Instant,
 }
 
 impl Witness {
-    /// Watches the keys of a prefix, at one member after the other. Ends with its runtime, or with the
-    /// first word of a server against it, which it answers.
+    /// Watches a prefix, cycling through the members. Runs until its runtime stops or a server
+    /// cancels the watch, in which case it returns the reason.
     pub async fn watch(self, urls: Vec<String>, prefix: &'static str) -> String {
         for url in urls.iter().cycle() {
-            // The stream breaks with its member, and another goes on behind the last event.
+            // When a member fails, the next one resumes after the last event.
             if let Some(error) = self.watch_one_member(url, prefix).await {
                 return error;
             }
         }
-        "there is nobody to ask".to_owned()
+        "no member URLs were given".to_owned()
     }
 
-    /// Everything that was seen.
+    /// All events so far.
     pub fn events(&self) -> Vec<Seen> {
         self.lock().clone()
     }
@@ -60,7 +59,7 @@ impl Witness {
         self.lock().last().map_or(0, |event| event.revision)
     }
 
-    /// How many keys have ended.
+    /// The number of delete events.
     pub fn ends(&self) -> usize {
         self.lock().iter().filter(|event| event.is_end).count()
     }
@@ -69,32 +68,33 @@ impl Witness {
         self.events.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Watches until the stream breaks. A word of the server against it is an error.
+    /// Watches until the stream breaks. Returns an error message if the server cancels the watch.
     async fn watch_one_member(&self, url: &str, prefix: &'static str) -> Option<String> {
         let endpoint = Endpoint::from_shared(url.to_owned()).expect("a URL");
-        let endpoint = endpoint.http2_keep_alive_interval(PING).keep_alive_timeout(PATIENCE);
-        let channel = tokio::time::timeout(PATIENCE, endpoint.connect()).await.ok()?.ok()?;
+        let endpoint =
+            endpoint.http2_keep_alive_interval(PING_INTERVAL).keep_alive_timeout(TIMEOUT);
+        let channel = tokio::time::timeout(TIMEOUT, endpoint.connect()).await.ok()?.ok()?;
         let mut client = WatchClient::new(channel).max_decoding_message_size(usize::MAX);
         let create = pb::WatchCreateRequest {
             key: prefix.into(),
-            range_end: end_of(prefix).into(),
+            range_end: prefix_end(prefix).into(),
             start_revision: self.revision() + 1,
             ..pb::WatchCreateRequest::default()
         };
         let request = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         let requests = tokio_stream::once(request).chain(tokio_stream::pending());
-        let answers = tokio::time::timeout(PATIENCE, client.watch(requests)).await.ok()?;
-        let mut answers = answers.ok()?.into_inner();
-        while let Ok(Some(answer)) = answers.message().await {
-            if answer.canceled {
-                return Some(format!("the watch was cancelled: {}", answer.cancel_reason));
+        let responses = tokio::time::timeout(TIMEOUT, client.watch(requests)).await.ok()?;
+        let mut responses = responses.ok()?.into_inner();
+        while let Ok(Some(response)) = responses.message().await {
+            if response.canceled {
+                return Some(format!("the watch was cancelled: {}", response.cancel_reason));
             }
-            self.note(answer.events);
+            self.record(response.events);
         }
         None
     }
 
-    fn note(&self, events: Vec<etcd_proto::mvccpb::Event>) {
+    fn record(&self, events: Vec<etcd_proto::mvccpb::Event>) {
         let at = Instant::now();
         let mut seen = self.lock();
         for event in events {
@@ -107,7 +107,7 @@ impl Witness {
 }
 
 /// The end of the range of all keys with an ASCII prefix; of all keys if there is none.
-fn end_of(prefix: &str) -> Vec<u8> {
+fn prefix_end(prefix: &str) -> Vec<u8> {
     let mut end = prefix.as_bytes().to_vec();
     match end.last_mut() {
         Some(last) => *last += 1,

@@ -1,18 +1,18 @@
-//! The server answers every request of the scripts in `scripts/grpc` as a real etcd does.
+//! The server responds to every request of the scripts in `scripts/grpc` as a real etcd does.
 
 use etcd_tests::behaviour;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 
-fn folder() -> PathBuf {
+fn directory() -> PathBuf {
     [env!("CARGO_MANIFEST_DIR"), "scripts", "grpc"].iter().collect()
 }
 
 /// A test for each script: `put_flags` is `put-flags.txt`.
 macro_rules! scripts {
     ($($name:ident)*) => {
-        mod the_server_answers_as_etcd_does {
+        mod the_server_matches_etcd {
             $(
                 #[test]
                 fn $name() {
@@ -26,7 +26,7 @@ macro_rules! scripts {
 }
 
 fn check(name: &str) {
-    behaviour::check(&folder().join(name.replace('_', "-")).with_extension("txt"));
+    behaviour::check(&directory().join(name.replace('_', "-")).with_extension("txt"));
 }
 
 scripts! {
@@ -87,7 +87,7 @@ scripts! {
 
 #[test]
 fn every_script_has_its_test() {
-    let entries = fs::read_dir(folder()).expect("the scripts are there");
+    let entries = fs::read_dir(directory()).expect("the scripts are there");
     let files = entries.map(|entry| entry.expect("an entry").path());
     let files: BTreeSet<String> = files
         .map(|file| {

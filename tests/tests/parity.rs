@@ -1,4 +1,4 @@
-//! The server answers random operations as a real etcd does, alone and as a cluster of three.
+//! The server responds to random operations as etcd does, alone and as a cluster of three.
 //!
 //! `cargo xtask parity` runs more of them. `ETCD_TEST_SEED` chooses others.
 
@@ -20,7 +20,7 @@ impl Progress for Silent {
 }
 
 fn run(subject: Subject, sequences: u64) -> Outcome {
-    // Servers are not measured here, but whoever measures wants the machine for itself.
+    // This test does not check timing, but must not disturb tests that do.
     let _turn = Turn::take();
     let options = Options {
         seed: given_seed().unwrap_or(1),
@@ -29,53 +29,56 @@ fn run(subject: Subject, sequences: u64) -> Outcome {
         operations: OPERATIONS,
         subject,
         program: Program::find(),
-        // Most of the time goes by while leases end.
+        // Most of the time is spent waiting for leases to expire.
         lanes: 4,
         shrink_limit: Duration::from_secs(240),
-        most_differences: 1,
+        max_differences: 1,
     };
     parity::run(&options, &Silent)
 }
 
 #[track_caller]
 fn assert_equal(outcome: &Outcome, sequences: u64) {
-    let found: Vec<String> = outcome
+    let counterexample: Vec<String> = outcome
         .cases
         .iter()
         .map(|case| {
-            format!("sequence {}: {}\n{}", case.sequence, case.found.difference, case.found.script)
+            format!(
+                "sequence {}: {}\n{}",
+                case.sequence, case.counterexample.difference, case.counterexample.script
+            )
         })
         .collect();
-    assert!(found.is_empty(), "{}", found.join("\n"));
+    assert!(counterexample.is_empty(), "{}", counterexample.join("\n"));
     assert_eq!(outcome.operations, sequences * OPERATIONS as u64);
-    // The operations must not drift to where nearly all of them are refused.
+    // Guards against a generator whose operations are nearly all rejected.
     for kind in ["put", "range", "txn", "delete-range", "hash-kv"] {
-        let (succeeded, refused) = (outcome.counts.succeeded(kind), outcome.counts.refused(kind));
-        // Half of the sequences are in the names of users who may not do everything.
-        assert!(2 * succeeded > refused, "{kind}: {succeeded} succeeded, {refused} did not");
+        let (succeeded, rejected) = (outcome.counts.succeeded(kind), outcome.counts.rejected(kind));
+        // Half of the sequences run as users with limited permissions.
+        assert!(2 * succeeded > rejected, "{kind}: {succeeded} succeeded, {rejected} did not");
     }
     let happened = ["compact", "auth_enable", "authenticate", "role_grant_permission"];
     let others = ["lease_grant", "lease_revoke", "lock", "campaign"];
     for kind in happened.into_iter().chain(others) {
         assert!(outcome.counts.succeeded(kind) > 0, "no {kind}");
     }
-    assert!(outcome.counts.responses as u64 > 10 * sequences, "watchers were told nothing");
+    assert!(outcome.counts.responses as u64 > 10 * sequences, "too few watch responses");
 }
 
 #[test]
-fn one_member_answers_as_etcd_does() {
+fn one_member_matches_etcd() {
     let sequences = 40;
     assert_equal(&run(Subject::Members(1), sequences), sequences);
 }
 
 #[test]
-fn each_of_three_members_answers_as_etcd_does() {
+fn each_of_three_members_matches_etcd() {
     let sequences = 20;
     assert_equal(&run(Subject::Members(3), sequences), sequences);
 }
 
 #[test]
-fn data_that_move_to_and_fro_are_answered_as_those_of_an_etcd() {
+fn data_migrated_back_and_forth_matches_etcd() {
     if !server_is_ours() {
         return;
     }
@@ -83,9 +86,9 @@ fn data_that_move_to_and_fro_are_answered_as_those_of_an_etcd() {
     assert_equal(&run(Subject::Migrated, sequences), sequences);
 }
 
-/// What is heeded of all that etcd leaves open is enough, and not more than the truth.
+/// Tests the harness: it must tolerate all nondeterminism of etcd, and expect only what etcd does.
 #[test]
-fn etcd_answers_as_etcd_does() {
+fn etcd_matches_itself() {
     let sequences = 20;
     assert_equal(&run(Subject::Reference, sequences), sequences);
 }

@@ -1,4 +1,4 @@
-//! Calls whose messages are bytes, so that a script can send what no stub would.
+//! A gRPC connection for raw messages, so that a script can send bytes that no stub would.
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use std::time::Duration;
@@ -9,10 +9,10 @@ use tonic::metadata::{AsciiMetadataKey, MetadataMap, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status, Streaming};
 
-/// Longer than any server takes for an answer, on a slow machine too.
+/// Longer than any response takes, even on a slow machine.
 const DEADLINE: Duration = Duration::from_secs(20);
 
-/// What stands beside the messages of a call.
+/// The gRPC metadata of a call.
 pub type Metadata = Vec<(String, Bytes)>;
 
 /// A connection to one member.
@@ -22,17 +22,17 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// A connection that is made at the first call, inside a runtime.
+    /// Creates a connection that connects on the first call. Must be called inside a runtime.
     ///
     /// # Panics
     ///
-    /// When `url` is none.
+    /// When `url` is invalid.
     pub fn new(url: &str) -> Connection {
         let endpoint = Endpoint::from_shared(url.to_owned()).expect("a URL");
         Connection { channel: endpoint.connect_lazy() }
     }
 
-    /// Sends one message, and returns all that come back and how the call failed, if it did.
+    /// Sends one message. Returns all response messages, and the status if the call failed.
     pub async fn call(
         &self,
         method: &str,
@@ -54,11 +54,11 @@ impl Connection {
         (messages, failure)
     }
 
-    /// Begins a call, whose messages come as they are ready.
+    /// Starts a streaming call.
     ///
     /// # Errors
     ///
-    /// How it failed, when it did at once.
+    /// The status, if the call fails before the response stream starts.
     pub async fn open(
         &self,
         method: &str,
@@ -74,40 +74,40 @@ impl Connection {
         let path = path.map_err(|error| Status::unknown(format!("{method}: {error}")))?;
         let mut request = Request::new(messages);
         add(request.metadata_mut(), metadata)?;
-        Ok(client.streaming(request, path, Raw).await?.into_inner())
+        Ok(client.streaming(request, path, BytesCodec).await?.into_inner())
     }
 }
 
 fn add(map: &mut MetadataMap, metadata: &Metadata) -> Result<(), Status> {
     for (name, value) in metadata {
         let key: AsciiMetadataKey =
-            name.parse().map_err(|_| Status::unknown(format!("no name of metadata: {name}")))?;
+            name.parse().map_err(|_| Status::unknown(format!("invalid metadata name: {name}")))?;
         let value = MetadataValue::try_from(value.as_ref())
-            .map_err(|_| Status::unknown(format!("no value of metadata: {value:?}")))?;
+            .map_err(|_| Status::unknown(format!("invalid metadata value: {value:?}")))?;
         map.append(key, value);
     }
     Ok(())
 }
 
-/// Messages as they are on the wire.
-struct Raw;
+/// A codec that passes bytes through unchanged.
+struct BytesCodec;
 
-impl Codec for Raw {
+impl Codec for BytesCodec {
     type Encode = Bytes;
     type Decode = Bytes;
-    type Encoder = Raw;
-    type Decoder = Raw;
+    type Encoder = BytesCodec;
+    type Decoder = BytesCodec;
 
-    fn encoder(&mut self) -> Raw {
-        Raw
+    fn encoder(&mut self) -> BytesCodec {
+        BytesCodec
     }
 
-    fn decoder(&mut self) -> Raw {
-        Raw
+    fn decoder(&mut self) -> BytesCodec {
+        BytesCodec
     }
 }
 
-impl Encoder for Raw {
+impl Encoder for BytesCodec {
     type Item = Bytes;
     type Error = Status;
 
@@ -117,7 +117,7 @@ impl Encoder for Raw {
     }
 }
 
-impl Decoder for Raw {
+impl Decoder for BytesCodec {
     type Item = Bytes;
     type Error = Status;
 

@@ -1,16 +1,15 @@
-//! Lines that stand for many: `put k{01..12} v{01..12}`.
+//! Brace expansion of script lines: `put k{01..12} v{01..12}`.
 
 use anyhow::{Context, Result, ensure};
 
-/// No line stands for more.
-const MOST: usize = 5000;
+const MAX_LINES: usize = 5000;
 
-/// The lines that a line stands for: itself, when there is no `{A..B}` outside quotes. Several of
-/// them count together. Numbers are as wide as the first when that begins with a zero.
+/// Expands each `{A..B}` outside quotes. Several ranges in one line advance together. If `A` starts
+/// with a zero, the numbers are padded to its width.
 ///
 /// # Errors
 ///
-/// When one of them is malformed, or they are not equally long.
+/// When a range is malformed or too long, or the ranges differ in length.
 pub(super) fn expand(line: &str) -> Result<Vec<String>> {
     let mut pieces: Vec<Vec<String>> = Vec::new();
     let mut rest = line;
@@ -24,12 +23,12 @@ pub(super) fn expand(line: &str) -> Result<Vec<String>> {
     }
     pieces.push(vec![rest.to_owned()]);
     let most = pieces.iter().map(Vec::len).max().unwrap_or(1);
-    ensure!(most <= MOST, "more than {MOST} lines: {line}");
+    ensure!(most <= MAX_LINES, "more than {MAX_LINES} lines: {line}");
     for piece in &mut pieces {
         if piece.len() == 1 && most > 1 {
             *piece = vec![piece[0].clone(); most];
         }
-        ensure!(piece.len() == most, "not equally long: {line}");
+        ensure!(piece.len() == most, "the ranges differ in length: {line}");
     }
     Ok((0..most).map(|at| pieces.iter().map(|piece| piece[at].as_str()).collect()).collect())
 }
@@ -46,7 +45,7 @@ fn find_open(text: &str) -> Option<usize> {
 }
 
 fn count(text: &str) -> Result<Vec<String>> {
-    let (first, last) = text.split_once("..").context("no two dots")?;
+    let (first, last) = text.split_once("..").context("`..` is missing")?;
     let width = if first.starts_with('0') { first.len() } else { 1 };
     let (first, last): (usize, usize) = (first.parse()?, last.parse()?);
     ensure!(first < last, "{first} is not before {last}");
@@ -58,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_stands_for_many() {
+    fn braces_are_expanded() {
         assert_eq!(expand("put a b").expect("itself"), ["put a b"]);
         assert_eq!(expand("put k{09..10} v{9..10}").expect("two"), ["put k09 v9", "put k10 v10"]);
         assert_eq!(expand(r#"put "{1..2}" \"#).expect("itself"), [r#"put "{1..2}" \"#]);

@@ -1,37 +1,38 @@
-//! Bytes, ranges of keys and numbers of enumerations as words of a script.
+//! Prints and parses the literals of a script: bytes, key ranges and enum values.
 //!
-//! Bytes are bare when they are letters, digits, `_`, `/` or `-` (not in front), else quoted with
-//! `\0`, `\n`, `\"`, `\\` and `\x7f`; many times the same is `x*2000000`. A range is `a..b`.
+//! Bytes need no quotes if they are letters, digits, `_`, `/` or a `-` that is not first. Quoted
+//! bytes have the escapes `\0`, `\n`, `\"`, `\\` and `\x7f`. A repetition is `x*2000000`, and a
+//! range is `a..b`.
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use std::fmt::Write as _;
 
-/// As many equal bytes and more are written as `x*N`.
-const MANY: usize = 32;
+/// A value of at least this many equal bytes is printed as `x*N`.
+const MIN_REPEAT: usize = 32;
 
-/// `none`, `ascend`, `descend`.
+/// The names of `SortOrder`.
 pub const ORDERS: &[&str] = &["none", "ascend", "descend"];
-/// What a range can be sorted by.
+/// The names of `SortTarget`.
 pub const SORT_TARGETS: &[&str] = &["key", "version", "create", "mod", "value"];
-/// What a compare can look at.
+/// The names of `CompareTarget`.
 pub const COMPARE_TARGETS: &[&str] = &["version", "create", "mod", "value", "lease"];
-/// How a compare can compare.
+/// The names of `CompareResult`.
 pub const COMPARE_RESULTS: &[&str] = &["=", ">", "<", "!="];
-/// Events that a watcher can do without.
+/// The names of a watch's `FilterType`.
 pub const FILTERS: &[&str] = &["noput", "nodelete"];
-/// What can be done with alarms.
+/// The names of `AlarmAction`.
 pub const ALARM_ACTIONS: &[&str] = &["get", "activate", "deactivate"];
-/// The alarms.
+/// The names of `AlarmType`.
 pub const ALARMS: &[&str] = &["none", "nospace", "corrupt"];
 
-/// The name of a number of an enumeration; `?9` when it has none.
+/// Formats an enum value as its name, or like `?9` if it has none.
 pub fn name_of(names: &[&str], number: i32) -> String {
     let name = usize::try_from(number).ok().and_then(|at| names.get(at));
     name.map_or_else(|| format!("?{number}"), |&name| name.to_owned())
 }
 
-/// The number of a name of an enumeration, or of `?9`.
+/// Parses an enum value: a name, or a number like `?9`.
 ///
 /// # Errors
 ///
@@ -45,10 +46,12 @@ pub fn number_of(names: &[&str], word: &str) -> Result<i32> {
     Ok(i32::try_from(at)?)
 }
 
-/// Bytes as a word.
+/// Formats a bytes literal.
 pub fn show_bytes(bytes: &[u8]) -> String {
     match bytes {
-        [first, rest @ ..] if bytes.len() >= MANY && rest.iter().all(|byte| byte == first) => {
+        [first, rest @ ..]
+            if bytes.len() >= MIN_REPEAT && rest.iter().all(|byte| byte == first) =>
+        {
             format!("{}*{}", show_bytes(&[*first]), bytes.len())
         }
         [first, ..] if *first != b'-' && bytes.iter().all(|&byte| is_bare(byte)) => {
@@ -58,7 +61,7 @@ pub fn show_bytes(bytes: &[u8]) -> String {
     }
 }
 
-/// A range of keys as a word: `a`, or `a..b`.
+/// Formats a key range: `a`, or `a..b`.
 pub fn show_range(key: &[u8], range_end: &[u8]) -> String {
     let mut text = show_bytes(key);
     if !range_end.is_empty() {
@@ -67,22 +70,22 @@ pub fn show_range(key: &[u8], range_end: &[u8]) -> String {
     text
 }
 
-/// Bytes from a word.
+/// Parses a bytes literal.
 ///
 /// # Errors
 ///
-/// When the word is something else.
+/// When the literal is malformed.
 pub fn read_bytes(word: &str) -> Result<Bytes> {
     let (bytes, rest) = take_bytes(word)?;
     ensure!(rest.is_empty(), "{word}: {rest} is left over; quote what is not bare");
     Ok(bytes)
 }
 
-/// The key and the end of a range from a word.
+/// Parses a key range into its key and range end.
 ///
 /// # Errors
 ///
-/// When the word is something else.
+/// When the literal is malformed.
 pub fn read_range(word: &str) -> Result<(Bytes, Bytes)> {
     let (key, rest) = take_bytes(word)?;
     if rest.is_empty() {
@@ -129,7 +132,7 @@ fn quote(bytes: &[u8]) -> String {
     text
 }
 
-/// Bytes from the front of a word, and what comes after them.
+/// Parses a bytes literal at the start of `word`, and also returns the rest.
 fn take_bytes(word: &str) -> Result<(Bytes, &str)> {
     let (bytes, rest) = match word.strip_prefix('"') {
         Some(quoted) => take_quoted(quoted).with_context(|| format!("in {word}"))?,
@@ -202,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_neither_bare_nor_quoted_is_refused() {
+    fn malformed_literals_are_rejected() {
         for word in ["-a", "a=b", "a.b", "\"a", "\"\\y\"", "a*b", "", "\"\\x4\""] {
             assert!(read_bytes(word).is_err(), "{word}");
         }
@@ -214,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_of_no_name_have_a_question_mark() {
+    fn unknown_enum_values_have_a_question_mark() {
         assert_eq!(name_of(ORDERS, 1), "ascend");
         assert_eq!(name_of(ORDERS, -3), "?-3");
         assert_eq!(number_of(ORDERS, "?-3").expect("a number"), -3);

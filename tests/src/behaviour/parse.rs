@@ -1,4 +1,4 @@
-//! Requests from the lines of a script.
+//! Parses the requests of a script.
 
 use super::literal::{
     ALARM_ACTIONS, ALARMS, COMPARE_RESULTS, COMPARE_TARGETS, ORDERS, SORT_TARGETS, number_of,
@@ -19,7 +19,7 @@ impl FromStr for Request {
     }
 }
 
-/// A request; only a transaction has more than one line.
+/// Parses a request. Only a transaction has more than one line.
 fn request(text: &str) -> Result<Request> {
     let mut lines = text.lines();
     let first = lines.next().context("no request")?;
@@ -62,7 +62,7 @@ fn single(words: &mut Words<'_>) -> Result<Request> {
     })
 }
 
-/// The words of a line that were not understood yet: first those with a place, then the others.
+/// The unparsed words of a line. Positional arguments must be taken before named ones.
 pub(super) struct Words<'a> {
     left: Vec<&'a str>,
 }
@@ -82,7 +82,7 @@ impl<'a> Words<'a> {
         word.parse().ok().with_context(|| format!("not a number: {word}"))
     }
 
-    /// The word of `name=word`, wherever it stands.
+    /// Takes the argument `name=value` from any position, and returns the value.
     pub(super) fn named(&mut self, name: &str) -> Option<&'a str> {
         let value = |word: &&'a str| word.strip_prefix(name)?.strip_prefix('=');
         let at = self.left.iter().position(|word| value(word).is_some())?;
@@ -102,7 +102,7 @@ impl<'a> Words<'a> {
     }
 
     pub(super) fn end(&self) -> Result<()> {
-        ensure!(self.left.is_empty(), "not understood: {}", self.left.join(" "));
+        ensure!(self.left.is_empty(), "unexpected arguments: {}", self.left.join(" "));
         Ok(())
     }
 }
@@ -148,8 +148,8 @@ fn indent(line: &str) -> usize {
 
 type Lines<'a> = &'a [(usize, &'a str)];
 
-/// The compares and operations of a transaction, whose own line is indented by `depth`, and the
-/// lines after it.
+/// Parses the body of a transaction whose `txn` line is indented by `depth`. Also returns the
+/// remaining lines.
 fn txn(lines: Lines<'_>, depth: usize) -> Result<(pb::TxnRequest, Lines<'_>)> {
     let mut txn = pb::TxnRequest::default();
     let mut rest = lines;
@@ -157,7 +157,7 @@ fn txn(lines: Lines<'_>, depth: usize) -> Result<(pb::TxnRequest, Lines<'_>)> {
         if *at <= depth {
             break;
         }
-        ensure!(*at == depth + 2, "two spaces deeper than its txn, please: {line}");
+        ensure!(*at == depth + 2, "must be indented two spaces more than its txn: {line}");
         rest = after;
         match *line {
             "then" => (txn.success, rest) = operations(rest, depth + 4)?,
@@ -175,7 +175,7 @@ fn operations(lines: Lines<'_>, depth: usize) -> Result<(Vec<pb::RequestOp>, Lin
         if *at < depth {
             break;
         }
-        ensure!(*at == depth, "not as deep as its neighbours: {line}");
+        ensure!(*at == depth, "inconsistent indentation: {line}");
         rest = after;
         let request = if *line == "txn" {
             let nested;
@@ -204,7 +204,7 @@ fn operation(words: &mut Words<'_>) -> Result<Option<Operation>> {
 
 fn compare(line: &str) -> Result<pb::Compare> {
     let mut words = Words::of(line);
-    ensure!(words.next()? == "if", "neither if nor then nor else");
+    ensure!(words.next()? == "if", "expected `if`, `then` or `else`");
     let target = number_of(COMPARE_TARGETS, words.next()?)?;
     let (key, range_end) = read_range(words.next()?)?;
     let result = number_of(COMPARE_RESULTS, words.next()?)?;
@@ -213,7 +213,7 @@ fn compare(line: &str) -> Result<pb::Compare> {
     Ok(pb::Compare { result, target, key, range_end, target_union })
 }
 
-/// `-`, a value of the compare's own target, or `other:` and one of another.
+/// Parses a compare's value: `-` for none, a value of its own target, or `target:value`.
 fn target_union(target: i32, word: &str) -> Result<Option<TargetUnion>> {
     if word == "-" {
         return Ok(None);
@@ -223,7 +223,8 @@ fn target_union(target: i32, word: &str) -> Result<Option<TargetUnion>> {
         .zip(0..)
         .find_map(|(name, number)| Some((number, word.strip_prefix(name)?.strip_prefix(':')?)));
     let (target, word) = named.unwrap_or((target, word));
-    let target = CompareTarget::try_from(target).context("a value of which target?")?;
+    let target =
+        CompareTarget::try_from(target).context("an unknown target needs `target:value`")?;
     let number = || word.parse().with_context(|| format!("not a number: {word}"));
     Ok(Some(match target {
         CompareTarget::Version => TargetUnion::Version(number()?),

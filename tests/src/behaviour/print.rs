@@ -1,4 +1,4 @@
-//! Requests as a script writes them.
+//! Prints requests in script format.
 
 use super::literal::{
     ALARM_ACTIONS, ALARMS, COMPARE_RESULTS, COMPARE_TARGETS, ORDERS, SORT_TARGETS, name_of,
@@ -16,7 +16,7 @@ impl fmt::Display for Request {
     }
 }
 
-/// A request, without the end of its last line.
+/// Formats a request without a trailing newline.
 fn request(request: &Request) -> String {
     match request {
         Request::Range(request) => range("range", request),
@@ -48,7 +48,7 @@ fn request(request: &Request) -> String {
     }
 }
 
-/// A line that grows by words.
+/// A builder for a line of words.
 struct Words {
     line: String,
 }
@@ -63,7 +63,7 @@ impl Words {
         self
     }
 
-    /// A field that is not written when it is zero.
+    /// Appends `name=value`, unless the value is zero.
     fn field<T: Display + Default + PartialEq>(self, name: &str, value: T) -> Words {
         if value == T::default() { self } else { self.word(format!("{name}={value}")) }
     }

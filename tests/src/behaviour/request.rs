@@ -1,4 +1,4 @@
-//! Requests of one message, which a script writes in a line or, a transaction, in a few.
+//! The single-message requests of a script. Each takes one line, except for transactions.
 //!
 //! ```text
 //! range a..z limit=3 rev=7 order=descend target=mod serializable keys_only count_only
@@ -14,7 +14,7 @@
 //! status
 //! txn
 //!   if version a > 0                 target, key or range, result, value
-//!   if ?9 a ?7 value:x               of another target than the compare's
+//!   if ?9 a ?7 value:x               a value that does not match the target
 //!   if mod a = -                     no value at all
 //!   then
 //!     put a 1                        range, put, delete, txn
@@ -63,7 +63,7 @@ impl Request {
         }
     }
 
-    /// The message's bytes.
+    /// Encodes the request as protobuf.
     pub fn encode(&self) -> Vec<u8> {
         match self {
             Request::Range(range) | Request::RangeStream(range) => range.encode_to_vec(),

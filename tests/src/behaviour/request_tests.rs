@@ -1,8 +1,8 @@
-//! What a request prints parses to the same request.
+//! Round-trip tests for parsing and printing requests.
 
 use super::*;
 
-/// The text is what its request prints.
+/// Parses `text` and asserts that the request prints as `text` again.
 fn check(text: &str) -> Request {
     let request: Request = text.parse().expect(text);
     assert_eq!(request.to_string(), text);
@@ -59,7 +59,7 @@ txn
 }
 
 #[test]
-fn what_is_not_understood_is_refused() {
+fn malformed_requests_are_rejected() {
     for text in [
         "",
         "fetch a",

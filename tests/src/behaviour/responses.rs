@@ -1,11 +1,11 @@
-//! Responses as a script writes them: every field that is not zero, and nothing else.
+//! Prints responses in script format. Fields that are zero are omitted.
 //!
-//! A whole header is `rev=5`: it has ids and a term, which differ from run to run. Any other
-//! header is written out, `header{rev=5}` being one with a revision alone. Keys are
-//! `a=value create=2 mod=3 version=2 lease=5`.
+//! A complete header is printed as `rev=5`, since its ids and term differ between runs. Any other
+//! header lists its fields: `header{rev=5}` has only a revision. A key is printed as `a=value
+//! create=2 mod=3 version=2 lease=5`.
 
-use super::answer::{Answer, Show, show_status};
 use super::literal::{ALARMS, name_of, show_bytes};
+use super::output::{Output, Show, show_status};
 use anyhow::Result;
 use bytes::Bytes;
 use etcd_proto::etcdserverpb as pb;
@@ -15,48 +15,48 @@ use pb::response_op::Response;
 use prost::Message;
 use tonic::Status;
 
-/// What a call brought: its messages, and why it ended when it failed.
+/// Formats the response messages of a call, and its status if it failed.
 ///
 /// # Errors
 ///
 /// When a message is not of the method's type.
 pub fn show_call(method: &str, messages: &[Bytes], failure: Option<&Status>) -> Result<String> {
-    let mut answer = Answer::default();
+    let mut output = Output::default();
     for message in messages {
-        show_message(method, message, &mut answer)?;
+        show_message(method, message, &mut output)?;
     }
     if let Some(status) = failure {
-        answer.line(show_status(status));
+        output.line(show_status(status));
     }
-    Ok(answer.text())
+    Ok(output.text())
 }
 
-fn show_message(method: &str, message: &Bytes, answer: &mut Answer) -> Result<()> {
-    fn decoded<T: Message + Default + Show>(message: &Bytes, answer: &mut Answer) -> Result<()> {
-        T::decode(message.clone())?.show(answer);
+fn show_message(method: &str, message: &Bytes, output: &mut Output) -> Result<()> {
+    fn decoded<T: Message + Default + Show>(message: &Bytes, output: &mut Output) -> Result<()> {
+        T::decode(message.clone())?.show(output);
         Ok(())
     }
     match method {
-        "KV/Range" => decoded::<pb::RangeResponse>(message, answer),
-        "KV/RangeStream" => decoded::<pb::RangeStreamResponse>(message, answer),
-        "KV/Put" => decoded::<pb::PutResponse>(message, answer),
-        "KV/DeleteRange" => decoded::<pb::DeleteRangeResponse>(message, answer),
-        "KV/Txn" => decoded::<pb::TxnResponse>(message, answer),
-        "KV/Compact" => decoded::<pb::CompactionResponse>(message, answer),
-        "Maintenance/HashKV" => decoded::<pb::HashKvResponse>(message, answer),
-        "Maintenance/Alarm" => decoded::<pb::AlarmResponse>(message, answer),
-        "Maintenance/Status" => decoded::<pb::StatusResponse>(message, answer),
-        "Lease/LeaseGrant" => decoded::<pb::LeaseGrantResponse>(message, answer),
-        "Lease/LeaseRevoke" => decoded::<pb::LeaseRevokeResponse>(message, answer),
-        "Watch/Watch" => decoded::<pb::WatchResponse>(message, answer),
+        "KV/Range" => decoded::<pb::RangeResponse>(message, output),
+        "KV/RangeStream" => decoded::<pb::RangeStreamResponse>(message, output),
+        "KV/Put" => decoded::<pb::PutResponse>(message, output),
+        "KV/DeleteRange" => decoded::<pb::DeleteRangeResponse>(message, output),
+        "KV/Txn" => decoded::<pb::TxnResponse>(message, output),
+        "KV/Compact" => decoded::<pb::CompactionResponse>(message, output),
+        "Maintenance/HashKV" => decoded::<pb::HashKvResponse>(message, output),
+        "Maintenance/Alarm" => decoded::<pb::AlarmResponse>(message, output),
+        "Maintenance/Status" => decoded::<pb::StatusResponse>(message, output),
+        "Lease/LeaseGrant" => decoded::<pb::LeaseGrantResponse>(message, output),
+        "Lease/LeaseRevoke" => decoded::<pb::LeaseRevokeResponse>(message, output),
+        "Watch/Watch" => decoded::<pb::WatchResponse>(message, output),
         _ => {
-            answer.line(show_bytes(message));
+            output.line(show_bytes(message));
             Ok(())
         }
     }
 }
 
-/// Words of a line, without those of zero.
+/// A builder for a line that omits zero fields.
 #[derive(Default)]
 struct Line(Vec<String>);
 
@@ -78,8 +78,8 @@ impl Line {
         if is_set { self.word(name) } else { self }
     }
 
-    fn end(self, answer: &mut Answer) {
-        answer.line(self.0.join(" "));
+    fn end(self, output: &mut Output) {
+        output.line(self.0.join(" "));
     }
 }
 
@@ -95,158 +95,158 @@ fn show_header(header: Option<&pb::ResponseHeader>) -> String {
 }
 
 impl Show for KeyValue {
-    fn show(&self, answer: &mut Answer) {
+    fn show(&self, output: &mut Output) {
         Line::default()
             .word(format!("{}={}", show_bytes(&self.key), show_bytes(&self.value)))
             .number("create", self.create_revision)
             .number("mod", self.mod_revision)
             .number("version", self.version)
             .number("lease", self.lease)
-            .end(answer);
+            .end(output);
     }
 }
 
-/// A key after a word.
-fn show_pair(word: &str, pair: &KeyValue, answer: &mut Answer) {
-    pair.show(answer);
-    answer.begin_line(answer.len() - 1, word);
+/// Prints a key-value pair with `word` before it.
+fn show_pair(word: &str, pair: &KeyValue, output: &mut Output) {
+    pair.show(output);
+    output.prefix_line(output.len() - 1, word);
 }
 
 impl Show for pb::RangeResponse {
-    fn show(&self, answer: &mut Answer) {
+    fn show(&self, output: &mut Output) {
         Line::with(self.header.as_ref())
             .number("count", self.count)
             .flag("more", self.more)
-            .end(answer);
-        answer.list(&self.kvs, Show::show);
+            .end(output);
+        output.list(&self.kvs, Show::show);
     }
 }
 
 impl Show for pb::RangeStreamResponse {
-    fn show(&self, answer: &mut Answer) {
+    fn show(&self, output: &mut Output) {
         match &self.range_response {
-            Some(part) => part.show(answer),
-            None => answer.line("nothing"),
+            Some(part) => part.show(output),
+            None => output.line("nothing"),
         }
     }
 }
 
 impl Show for pb::PutResponse {
-    fn show(&self, answer: &mut Answer) {
-        Line::with(self.header.as_ref()).end(answer);
-        answer.within(|answer| {
-            self.prev_kv.iter().for_each(|pair| show_pair("prev", pair, answer));
+    fn show(&self, output: &mut Output) {
+        Line::with(self.header.as_ref()).end(output);
+        output.indented(|output| {
+            self.prev_kv.iter().for_each(|pair| show_pair("prev", pair, output));
         });
     }
 }
 
 impl Show for pb::DeleteRangeResponse {
-    fn show(&self, answer: &mut Answer) {
+    fn show(&self, output: &mut Output) {
         let header = Line::with(self.header.as_ref());
-        header.word(format!("deleted={}", self.deleted)).end(answer);
-        answer.list(&self.prev_kvs, |pair, answer| show_pair("prev", pair, answer));
+        header.word(format!("deleted={}", self.deleted)).end(output);
+        output.list(&self.prev_kvs, |pair, output| show_pair("prev", pair, output));
     }
 }
 
 impl Show for pb::TxnResponse {
-    fn show(&self, answer: &mut Answer) {
+    fn show(&self, output: &mut Output) {
         let outcome = if self.succeeded { "succeeded" } else { "failed" };
-        Line::with(self.header.as_ref()).word(outcome).end(answer);
-        answer.list(&self.responses, Show::show);
+        Line::with(self.header.as_ref()).word(outcome).end(output);
+        output.list(&self.responses, Show::show);
     }
 }
 
 impl Show for pb::ResponseOp {
-    fn show(&self, answer: &mut Answer) {
-        let start = answer.len();
+    fn show(&self, output: &mut Output) {
+        let start = output.len();
         let name = match &self.response {
-            None => return answer.line("nothing"),
+            None => return output.line("nothing"),
             Some(Response::ResponseRange(response)) => {
-                response.show(answer);
+                response.show(output);
                 "range"
             }
             Some(Response::ResponsePut(response)) => {
-                response.show(answer);
+                response.show(output);
                 "put"
             }
             Some(Response::ResponseDeleteRange(response)) => {
-                response.show(answer);
+                response.show(output);
                 "delete"
             }
             Some(Response::ResponseTxn(response)) => {
-                response.show(answer);
+                response.show(output);
                 "txn"
             }
         };
-        answer.begin_line(start, name);
+        output.prefix_line(start, name);
     }
 }
 
 impl Show for pb::CompactionResponse {
-    fn show(&self, answer: &mut Answer) {
-        Line::with(self.header.as_ref()).end(answer);
+    fn show(&self, output: &mut Output) {
+        Line::with(self.header.as_ref()).end(output);
     }
 }
 
 impl Show for pb::HashKvResponse {
-    fn show(&self, answer: &mut Answer) {
+    fn show(&self, output: &mut Output) {
         Line::with(self.header.as_ref())
             .word(format!("hash={}", self.hash))
             .number("compact_revision", self.compact_revision)
             .number("hash_revision", self.hash_revision)
-            .end(answer);
+            .end(output);
     }
 }
 
 impl Show for pb::LeaseGrantResponse {
-    fn show(&self, answer: &mut Answer) {
+    fn show(&self, output: &mut Output) {
         let line = Line::with(self.header.as_ref()).number("id", self.id).number("ttl", self.ttl);
         let line = if self.error.is_empty() { line } else { line.word(&self.error) };
-        line.end(answer);
+        line.end(output);
     }
 }
 
 impl Show for pb::LeaseRevokeResponse {
-    fn show(&self, answer: &mut Answer) {
-        Line::with(self.header.as_ref()).end(answer);
+    fn show(&self, output: &mut Output) {
+        Line::with(self.header.as_ref()).end(output);
     }
 }
 
 impl Show for pb::AlarmResponse {
-    fn show(&self, answer: &mut Answer) {
+    fn show(&self, output: &mut Output) {
         let own = self.header.as_ref().map_or(0, |header| header.member_id);
-        Line::with(self.header.as_ref()).end(answer);
-        answer.list(&self.alarms, |alarm, answer| {
+        Line::with(self.header.as_ref()).end(output);
+        output.list(&self.alarms, |alarm, output| {
             let member = if alarm.member_id == own {
                 "of the member that answers".to_owned()
             } else {
                 format!("of member {}", alarm.member_id)
             };
-            answer.line(format!("{} {member}", name_of(ALARMS, alarm.alarm)));
+            output.line(format!("{} {member}", name_of(ALARMS, alarm.alarm)));
         });
     }
 }
 
-/// Sizes, raft's numbers and the storage's version depend on the moment and are left out.
+/// Omits sizes, raft's indexes and term, and the storage version, which depend on timing.
 impl Show for pb::StatusResponse {
-    fn show(&self, answer: &mut Answer) {
+    fn show(&self, output: &mut Output) {
         let own = self.header.as_ref().map_or(0, |header| header.member_id);
         Line::with(self.header.as_ref())
             .word(format!("version={}", self.version))
             .flag("leader", self.leader == own)
             .flag("learner", self.is_learner)
             .number("db_size_quota", self.db_size_quota)
-            .end(answer);
-        answer.list(&self.errors, |error, answer| {
-            // Go puts one space or two between fields, lest anyone rely on it.
+            .end(output);
+        output.list(&self.errors, |error, output| {
+            // Go puts one or two spaces between fields, so that nobody relies on the text.
             let error = error.replace(&own.to_string(), "OWN").replace("  ", " ");
-            answer.line(format!("error {error}"));
+            output.line(format!("error {error}"));
         });
     }
 }
 
 impl Show for pb::WatchResponse {
-    fn show(&self, answer: &mut Answer) {
+    fn show(&self, output: &mut Output) {
         let line = Line::with(self.header.as_ref())
             .word(format!("id={}", self.watch_id))
             .flag("created", self.created)
@@ -257,24 +257,24 @@ impl Show for pb::WatchResponse {
             "" => line,
             reason => line.word(format!("reason: {reason}")),
         };
-        line.end(answer);
-        answer.list(&self.events, Show::show);
+        line.end(output);
+        output.list(&self.events, Show::show);
     }
 }
 
 impl Show for Event {
-    fn show(&self, answer: &mut Answer) {
+    fn show(&self, output: &mut Output) {
         let name = match EventType::try_from(self.r#type) {
             Ok(EventType::Put) => "put".to_owned(),
             Ok(EventType::Delete) => "delete".to_owned(),
             Err(_) => format!("?{}", self.r#type),
         };
         match &self.kv {
-            Some(pair) => show_pair(&name, pair, answer),
-            None => answer.line(name),
+            Some(pair) => show_pair(&name, pair, output),
+            None => output.line(name),
         }
-        answer.within(|answer| {
-            self.prev_kv.iter().for_each(|pair| show_pair("prev", pair, answer));
+        output.indented(|output| {
+            self.prev_kv.iter().for_each(|pair| show_pair("prev", pair, output));
         });
     }
 }

@@ -1,9 +1,9 @@
-//! What a script asks for, step by step, of one member.
+//! Runs the steps of a script against one member.
 //!
 //! ```text
 //! metadata hasleader=true            for the calls after it, in its block
-//! put k{1..20} v{1..20}              twenty puts; failures are shown, and the last answer
-//! alarm deactivate nospace member=$member    the id of the member that is asked
+//! put k{1..20} v{1..20}              twenty puts; failures are shown, and the last response
+//! alarm deactivate nospace member=$member    the id of the member under test
 //! raw KV/Range "\n\x01a"             a message of any bytes
 //! raw /v3lockpb.Lock/Lock "\n\x01l"  the same for a service of another package
 //! watch s create a..z start=5 progress_notify filter=noput prev_kv id=7 fragment
@@ -12,12 +12,12 @@
 //! watch s raw "…"
 //! watch s half-close
 //! watch s expect 3                   shows the next three responses
-//! watch s gather 3                   shows the next three events, whatever their responses
+//! watch s gather 3                   shows the next three events, however they are batched
 //! watch s end                        shows how the server ends the stream
-//! watch s drop                       the client goes away
+//! watch s drop                       closes the stream
 //! ```
 //!
-//! A stream opens at the first `watch` with its name. [`Request`] has the others.
+//! The first `watch` step with a new name opens a stream. [`Request`] lists the other steps.
 
 use super::connection::{Connection, Metadata};
 use super::expand::expand;
@@ -35,7 +35,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use tokio::runtime::{Builder, Runtime};
 
-/// Steps of one script against one member.
+/// The client state of one script run.
 pub struct Session {
     connection: Connection,
     metadata: Metadata,
@@ -49,7 +49,7 @@ impl Session {
     ///
     /// # Panics
     ///
-    /// When `url` is none, or there are no threads left.
+    /// When `url` is invalid, or the runtime cannot be started.
     pub fn new(url: &str) -> Session {
         let mut builder = Builder::new_multi_thread();
         let runtime = builder.worker_threads(1).enable_all().build().expect("a runtime");
@@ -59,17 +59,17 @@ impl Session {
         Session { connection, metadata: Vec::new(), streams: BTreeMap::new(), runtime }
     }
 
-    /// Begins a block: there is no metadata.
+    /// Starts a block, which clears the metadata.
     pub fn begin_block(&mut self) {
         self.metadata.clear();
     }
 
-    /// Takes a step and returns what it shows.
+    /// Runs a step and returns its output.
     ///
     /// # Errors
     ///
-    /// When it is not understood, or a stream does not do what is expected; what comes after it in
-    /// the script makes no sense then.
+    /// When the step is malformed, or a stream does not behave as expected. The script cannot
+    /// continue after that.
     pub fn step(&mut self, text: &str) -> Result<String> {
         let is_one_line = !text.trim_end().contains('\n');
         if is_one_line {
@@ -77,14 +77,14 @@ impl Session {
             if let [line] = &lines[..] {
                 return self.line(line);
             }
-            return self.many(&lines);
+            return self.run_expanded(&lines);
         }
         let lines: Vec<String> =
             text.lines().map(expand).collect::<Result<Vec<_>>>()?.into_iter().flatten().collect();
         self.request(&lines.join("\n").parse()?)
     }
 
-    /// The text with the member's id for `$member`.
+    /// Replaces `$member` by the member's id.
     fn with_member(&self, text: &str) -> Result<String> {
         if !text.contains("$member") {
             return Ok(text.to_owned());
@@ -115,13 +115,13 @@ impl Session {
         }
     }
 
-    /// The steps of one line that stands for many.
-    fn many(&mut self, lines: &[String]) -> Result<String> {
+    /// Runs the lines of a brace expansion. Prints the failures and the last response.
+    fn run_expanded(&mut self, lines: &[String]) -> Result<String> {
         let mut text = String::new();
         let mut last = String::new();
         for line in lines {
             last = self.line(line)?;
-            // Only answers that have a header begin so.
+            // Only responses with a header start with `rev=`.
             if !last.is_empty() && !last.starts_with("rev=") {
                 let _ = write!(text, "{line}: {last}");
             }
@@ -170,7 +170,7 @@ impl Session {
                 self.streams.remove(name);
                 return Ok(String::new());
             }
-            other => bail!("a stream knows nothing of {other}"),
+            other => bail!("unknown watch action: {other}"),
         };
         words.end()?;
         let request = pb::WatchRequest { request_union: Some(union) };

@@ -1,11 +1,10 @@
-//! A watch stream, whose requests are sent at once and whose responses wait until they are
-//! expected.
+//! A script's watch stream. Requests are sent at once; responses are read only on demand.
 //!
-//! Whoever does not expect them is a slow client: they stay in the flow control's window and in
-//! the server.
+//! A script that does not read them acts as a slow client: they stay in the flow control window and
+//! in the server.
 
-use super::answer::{Answer, Show as _, show_status};
 use super::connection::{Connection, Metadata};
+use super::output::{Output, Show as _, show_status};
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use etcd_proto::etcdserverpb as pb;
@@ -18,19 +17,19 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::Status;
 
-/// Within this time a response that is expected comes, on a slow machine too.
-const PATIENCE: Duration = Duration::from_secs(15);
+/// The timeout for an expected response, long enough for a slow machine.
+const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// One watch stream.
 pub(super) struct Stream {
-    /// None once the client has said that it sends no more.
+    /// `None` once the stream is half-closed.
     requests: Option<UnboundedSender<Bytes>>,
     responses: Receiver<Result<Bytes, Status>>,
     task: JoinHandle<()>,
 }
 
 impl Stream {
-    /// Opens one, inside a runtime.
+    /// Opens a stream. Must be called inside a runtime.
     pub(super) fn open(connection: &Connection, metadata: &Metadata) -> Stream {
         let (requests, sent) = unbounded_channel();
         let (received, responses) = channel(1);
@@ -58,68 +57,66 @@ impl Stream {
     ///
     /// # Errors
     ///
-    /// When the client has said that it sends no more.
+    /// When the stream is half-closed.
     pub(super) fn send(&self, request: impl Into<Bytes>) -> Result<()> {
         let requests = self.requests.as_ref().context("this stream is half-closed")?;
-        // When the stream is over, whoever expects a response is told.
+        // If the stream has ended, the next read reports that.
         let _ = requests.send(request.into());
         Ok(())
     }
 
-    /// Says that no request follows.
     pub(super) fn half_close(&mut self) {
         self.requests = None;
     }
 
-    /// Waits for exactly so many responses. Those of different watchers come in any order, and
-    /// are shown in that of the watchers' ids.
+    /// Reads exactly `count` responses. Prints them sorted by watch id, since the order between
+    /// watchers is unspecified.
     ///
     /// # Errors
     ///
-    /// When they do not come; the message has those that came.
+    /// When fewer arrive. The message lists those that did.
     pub(super) async fn expect(&mut self, count: usize) -> Result<String> {
         let mut responses = Vec::new();
         let outcome = self.receive(&mut responses, |responses| responses.len() >= count).await;
         responses.sort_by_key(|response| response.watch_id);
-        let mut answer = Answer::default();
-        responses.iter().for_each(|response| response.show(&mut answer));
-        outcome.with_context(|| format!("not {count} responses, but\n{}", answer.text()))?;
-        Ok(answer.text())
+        let mut output = Output::default();
+        responses.iter().for_each(|response| response.show(&mut output));
+        outcome.with_context(|| format!("not {count} responses, but\n{}", output.text()))?;
+        Ok(output.text())
     }
 
-    /// Waits for so many events, however they are spread over responses, which is left to the
-    /// moment when a client is slow, and shows nothing but them.
+    /// Reads `count` events and prints only the events, since their batching into responses depends
+    /// on timing when a client is slow.
     ///
     /// # Errors
     ///
-    /// When they do not come; the message has those that came.
+    /// When fewer or more arrive. The message lists those that did.
     pub(super) async fn gather(&mut self, count: usize) -> Result<String> {
         let events = |responses: &[pb::WatchResponse]| -> usize {
             responses.iter().map(|response| response.events.len()).sum()
         };
         let mut responses = Vec::new();
         let outcome = self.receive(&mut responses, |so_far| events(so_far) >= count).await;
-        let mut answer = Answer::default();
-        answer.line(format!("{} events", events(&responses)));
+        let mut output = Output::default();
+        output.line(format!("{} events", events(&responses)));
         let all: Vec<_> = responses.into_iter().flat_map(|response| response.events).collect();
-        answer.list(&all, Event::show);
-        outcome.with_context(|| format!("not {count}, but\n{}", answer.text()))?;
-        ensure!(all.len() == count, "more than {count}:\n{}", answer.text());
-        Ok(answer.text())
+        output.list(&all, Event::show);
+        outcome.with_context(|| format!("not {count}, but\n{}", output.text()))?;
+        ensure!(all.len() == count, "more than {count}:\n{}", output.text());
+        Ok(output.text())
     }
 
-    /// Receives responses until it is enough.
     async fn receive(
         &mut self,
         responses: &mut Vec<pb::WatchResponse>,
         is_enough: impl Fn(&[pb::WatchResponse]) -> bool,
     ) -> Result<()> {
         while !is_enough(responses) {
-            match timeout(PATIENCE, self.responses.recv()).await {
+            match timeout(TIMEOUT, self.responses.recv()).await {
                 Ok(Some(Ok(message))) => responses.push(pb::WatchResponse::decode(message)?),
                 Ok(Some(Err(status))) => bail!("the end: {}", show_status(&status)),
                 Ok(None) => bail!("the end: Ok"),
-                Err(_) => bail!("nothing more within {PATIENCE:?}"),
+                Err(_) => bail!("nothing more within {TIMEOUT:?}"),
             }
         }
         Ok(())
@@ -131,21 +128,21 @@ impl Stream {
     ///
     /// When it does not, or a response comes.
     pub(super) async fn end(&mut self) -> Result<String> {
-        match timeout(PATIENCE, self.responses.recv()).await {
+        match timeout(TIMEOUT, self.responses.recv()).await {
             Ok(None) => Ok("the end: Ok\n".to_owned()),
             Ok(Some(Err(status))) => Ok(format!("the end: {}\n", show_status(&status))),
             Ok(Some(Ok(message))) => {
-                let mut answer = Answer::default();
-                pb::WatchResponse::decode(message)?.show(&mut answer);
-                bail!("a response instead of the end:\n{}", answer.text())
+                let mut output = Output::default();
+                pb::WatchResponse::decode(message)?.show(&mut output);
+                bail!("a response instead of the end:\n{}", output.text())
             }
-            Err(_) => bail!("the stream did not end within {PATIENCE:?}"),
+            Err(_) => bail!("the stream did not end within {TIMEOUT:?}"),
         }
     }
 }
 
 impl Drop for Stream {
-    /// The server sees that the client has gone.
+    /// Closes the stream.
     fn drop(&mut self) {
         self.task.abort();
     }

@@ -1,4 +1,4 @@
-//! Holds the server against a real etcd by random operations: `cargo xtask parity` runs it.
+//! The program behind `cargo xtask parity`.
 
 use anyhow::{Result, bail};
 use clap::Parser;
@@ -8,41 +8,41 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// Holds the server against a real etcd by random operations.
+/// Compares the server with a real etcd on random operations.
 #[derive(Parser)]
 #[command(bin_name = "cargo xtask parity")]
 struct Arguments {
-    /// Decides all operations.
+    /// The seed that determines all operations.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// How many sequences of operations.
+    /// The number of sequences.
     #[arg(long, default_value_t = 200)]
     sequences: u64,
-    /// How many operations in each.
+    /// The number of operations in each sequence.
     #[arg(long, default_value_t = 100)]
     operations: usize,
     /// The number of the first sequence.
     #[arg(long, default_value_t = 0)]
     first: u64,
-    /// How many members of the server there are.
+    /// The cluster size of the server under test.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=7))]
     members: u8,
-    /// The real etcd, with its own flags; built from Go modules when none is named.
+    /// The etcd server to compare with; by default it is built from Go modules.
     #[arg(long, value_name = "PATH")]
     against: Option<PathBuf>,
-    /// Hold the real etcd against itself, which must show no difference.
+    /// Compare the real etcd with itself, which must show no difference.
     #[arg(long = "self", conflicts_with = "members")]
     itself: bool,
-    /// Move the data of the real etcd, which is a 3.7, to one member of the server and back.
+    /// Migrate the data of the real etcd, which must be 3.7, to one member of the server and back.
     #[arg(long, conflicts_with_all = ["members", "itself"])]
     migrate: bool,
-    /// How many pairs run at a time.
+    /// The number of server pairs that run in parallel.
     #[arg(long, default_value_t = 3)]
     lanes: usize,
-    /// For so many seconds a difference is made smaller.
+    /// The time limit for shrinking one difference.
     #[arg(long, value_name = "SECONDS", default_value_t = 240)]
     shrink: u64,
-    /// End after so many differences.
+    /// Stop after this many differences.
     #[arg(long, default_value_t = 5)]
     differences: usize,
 }
@@ -55,9 +55,9 @@ impl Progress for Bar {
     }
 
     fn difference(&self, sequence: u64) {
-        let words = format!("sequence {sequence} differs; looking for the smallest script");
+        let message = format!("sequence {sequence} differs; looking for the smallest script");
         self.0.suspend(|| {
-            let _ = writeln!(std::io::stderr(), "{words}");
+            let _ = writeln!(std::io::stderr(), "{message}");
         });
     }
 }
@@ -77,7 +77,7 @@ fn main() -> Result<()> {
         program: arguments.against.clone().map_or_else(Program::find, Program::Server),
         lanes: arguments.lanes,
         shrink_limit: Duration::from_secs(arguments.shrink),
-        most_differences: arguments.differences,
+        max_differences: arguments.differences,
     };
     let bar = ProgressBar::new(options.sequences * options.operations as u64);
     let style = "{bar:40} {human_pos}/{human_len} operations, {per_sec}, {eta} left";
@@ -114,24 +114,24 @@ fn report(arguments: &Arguments, outcome: &Outcome, time: Duration) -> Result<()
 
 fn show(arguments: &Arguments, case: &Case) -> String {
     let Arguments { seed, operations, .. } = arguments;
-    let who = match arguments {
+    let subject_flag = match arguments {
         Arguments { itself: true, .. } => "--self".to_owned(),
         Arguments { migrate: true, .. } => "--migrate".to_owned(),
         Arguments { members, .. } => format!("--members {members}"),
     };
-    // A store's first sequence comes with it: what one leaves behind matters for the next.
+    // The replay starts at the store's first sequence, since each builds on the earlier ones.
     let first = case.sequence / parity::SEQUENCES_PER_STORE * parity::SEQUENCES_PER_STORE;
     let count = case.sequence + 1 - first;
     let again = format!(
         "cargo xtask parity --seed {seed} --operations {operations} --first {first} \
-         --sequences {count} {who}"
+         --sequences {count} {subject_flag}"
     );
-    let repeats = match case.repeats {
+    let reproduced = match case.reproduced {
         true => "the smallest script that shows it",
-        false => "NOT SEEN AGAIN on new servers; all that was asked",
+        false => "NOT REPRODUCED on new servers; the full script",
     };
     format!(
-        "== sequence {}: {}\n-- {repeats}:\n{}\n-- again: {again}\n\n",
-        case.sequence, case.found.difference, case.found.script
+        "== sequence {}: {}\n-- {reproduced}:\n{}\n-- again: {again}\n\n",
+        case.sequence, case.counterexample.difference, case.counterexample.script
     )
 }

@@ -1,4 +1,4 @@
-//! Leases of a member.
+//! The client's calls of the Lease service.
 
 use super::{Client, Failure};
 use bytes::Bytes;
@@ -39,12 +39,12 @@ impl Client {
         let renewed = async {
             let mut responses = client.lease_keep_alive(requests).await?.into_inner();
             let response = responses.message().await?;
-            Ok(tonic::Response::new(response.expect("an answer before the end").ttl))
+            Ok(tonic::Response::new(response.expect("the stream has a response").ttl))
         };
         self.call(renewed)
     }
 
-    /// How long a lease lives; its time to live is -1 if it is gone.
+    /// Returns the remaining TTL and the keys of a lease. The TTL is -1 if it does not exist.
     ///
     /// # Errors
     ///
@@ -69,7 +69,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// [`Failure`]; the put may have happened all the same.
+    /// [`Failure`]; the put may still have taken effect.
     pub fn put_leased(&self, key: &str, value: &str, lease: i64) -> Result<i64, Failure> {
         let request = pb::PutRequest {
             key: Bytes::copy_from_slice(key.as_bytes()),

@@ -1,4 +1,4 @@
-//! Changes of the members.
+//! The client's calls for membership changes and leadership transfer.
 
 use super::{Client, Failure};
 use etcd_proto::etcdserverpb as pb;
@@ -65,7 +65,7 @@ impl Client {
         self.call(client.member_promote(pb::MemberPromoteRequest { id }))
     }
 
-    /// Has the leader, which is asked, hand over to another member.
+    /// Transfers leadership to another member. The client must be connected to the leader.
     ///
     /// # Errors
     ///

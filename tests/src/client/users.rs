@@ -1,4 +1,4 @@
-//! Users, roles and what they may.
+//! The client's calls of the Auth service.
 
 use super::{Client, Failure};
 use etcd_proto::authpb::Permission;
@@ -41,7 +41,7 @@ impl Client {
         self.call(self.auth().user_grant_role(request)).map(drop)
     }
 
-    /// From here on every request needs a token.
+    /// Enables authentication.
     ///
     /// # Errors
     ///
@@ -50,7 +50,7 @@ impl Client {
         self.call(self.auth().auth_enable(pb::AuthEnableRequest {})).map(drop)
     }
 
-    /// All users with their roles.
+    /// Lists all users with their roles.
     ///
     /// # Errors
     ///
@@ -64,7 +64,7 @@ impl Client {
         with_roles.collect()
     }
 
-    /// All roles with what they permit.
+    /// Lists all roles with their permissions.
     ///
     /// # Errors
     ///

@@ -1,4 +1,4 @@
-//! Which call fails, and how.
+//! The fault injector, which decides which call fails and how.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,24 +9,24 @@ use fuser::Errno;
 /// What happens to a call.
 #[derive(Debug, Clone, Copy)]
 pub enum Fault {
-    /// It changes nothing, and answers with this error.
+    /// The call has no effect and returns this error.
     Refuse(Errno),
-    /// It changes what it is asked to, and answers with this error: as NFS does when it loses an answer.
+    /// The call takes effect but returns this error, as when NFS loses a reply.
     Lose(Errno),
-    /// It takes so long.
+    /// The call is delayed by this time.
     Delay(Duration),
 }
 
-/// The call that it happens to.
+/// A fault, and the call that it is injected into.
 #[derive(Debug, Clone, Copy)]
 pub struct FaultPlan {
-    /// How many calls come before it, from now on.
+    /// The number of mutating calls to let pass first.
     pub after: u64,
-    /// What happens.
+    /// The fault to inject.
     pub fault: Fault,
 }
 
-/// The plan, and how far it has come.
+/// The configured faults and the call counter.
 #[derive(Debug, Default)]
 pub(super) struct Faults {
     calls: AtomicU64,
@@ -38,9 +38,9 @@ pub(super) struct Faults {
 #[derive(Debug, Default)]
 struct Planned {
     plan: Option<FaultPlan>,
-    /// The number of the call that it happens to.
+    /// The sequence number of the call that gets the fault.
     number: u64,
-    happened: Option<String>,
+    injected: Option<String>,
 }
 
 impl Faults {
@@ -58,14 +58,14 @@ impl Faults {
 
     pub(super) fn plan(&self, plan: FaultPlan) {
         let number = self.calls() + plan.after;
-        *self.planned.lock().expect(POISON) = Planned { plan: Some(plan), number, happened: None };
+        *self.planned.lock().expect(POISON) = Planned { plan: Some(plan), number, injected: None };
     }
 
     pub(super) fn heal(&self) -> Option<String> {
-        std::mem::take(&mut *self.planned.lock().expect(POISON)).happened
+        std::mem::take(&mut *self.planned.lock().expect(POISON)).injected
     }
 
-    /// Does what a call asks for, unless the plan has something else for it.
+    /// Runs `work`, and injects any fault that is configured for this call.
     pub(super) fn perform<T>(
         &self,
         call: &str,
@@ -96,7 +96,7 @@ impl Faults {
         if number != planned.number {
             return None;
         }
-        planned.happened = Some(format!("{call}: {:?}", plan.fault));
+        planned.injected = Some(format!("{call}: {:?}", plan.fault));
         Some(plan.fault)
     }
 }

@@ -1,4 +1,4 @@
-//! The file system: every file is one of another folder.
+//! The FUSE operations, each forwarded to a backing directory.
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
@@ -21,10 +21,10 @@ use rustix::fs::{AtFlags, CWD, FallocateFlags, Mode, OFlags};
 
 use super::faults::Faults;
 
-/// How long the system may remember a file's size and name: it alone changes them.
+/// How long the kernel may cache attributes and names. All changes go through its cache.
 const TTL: Duration = Duration::from_secs(3600);
 
-/// Every file that the system knows is held, and reached by that: it may be renamed or removed.
+/// Keeps a descriptor for each inode that the kernel knows, since files may be renamed or removed.
 pub(super) struct Passthrough {
     faults: Arc<Faults>,
     known: Mutex<HashMap<u64, Inode>>,
@@ -34,15 +34,15 @@ pub(super) struct Passthrough {
 
 struct Inode {
     file: Arc<OwnedFd>,
-    /// How often the system was told of it.
+    /// FUSE's lookup count.
     lookups: u64,
 }
 
 const POISON: &str = "nothing panics while it holds the lock";
 
 impl Passthrough {
-    pub(super) fn of(folder: &Path, faults: Arc<Faults>) -> io::Result<Passthrough> {
-        let root = rustix::fs::open(folder, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
+    pub(super) fn of(directory: &Path, faults: Arc<Faults>) -> io::Result<Passthrough> {
+        let root = rustix::fs::open(directory, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())?;
         let root = Inode { file: Arc::new(root), lookups: 1 };
         let known = Mutex::new(HashMap::from([(INodeNo::ROOT.0, root)]));
         Ok(Passthrough { faults, known, open: Mutex::default(), next: AtomicU64::new(1) })
@@ -54,9 +54,9 @@ impl Passthrough {
         known.ok_or_else(|| rustix::io::Errno::STALE.into())
     }
 
-    /// Where the system shows a held file.
+    /// Returns the inode's path in `/proc/self/fd`.
     fn path(&self, number: INodeNo) -> io::Result<PathBuf> {
-        Ok(shown(&*self.file(number)?))
+        Ok(proc_path(&*self.file(number)?))
     }
 
     fn attributes(&self, number: INodeNo) -> io::Result<FileAttr> {
@@ -64,11 +64,11 @@ impl Passthrough {
         Ok(FileAttr { ino: number, ..attributes })
     }
 
-    /// Finds a name, and holds its file from now on.
+    /// Looks up a name and registers its inode.
     fn find(&self, parent: INodeNo, name: &OsStr) -> io::Result<FileAttr> {
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let file = rustix::fs::openat(&*self.file(parent)?, name, flags, Mode::empty())?;
-        let metadata: Metadata = fs::metadata(shown(&file))?;
+        let metadata: Metadata = fs::metadata(proc_path(&file))?;
         let mut known = self.known.lock().expect(POISON);
         let entry = known.entry(metadata.ino());
         entry.or_insert_with(|| Inode { file: Arc::new(file), lookups: 0 }).lookups += 1;
@@ -86,18 +86,18 @@ impl Passthrough {
     }
 }
 
-fn shown(file: &OwnedFd) -> PathBuf {
+fn proc_path(file: &OwnedFd) -> PathBuf {
     PathBuf::from(format!("/proc/self/fd/{}", file.as_raw_fd()))
 }
 
-/// How the file behind it is opened: the system has taken care of the rest.
+/// Returns the flags for opening the backing file. The kernel has handled all but the access mode.
 fn flags_of(flags: i32) -> OFlags {
     let flags = OFlags::from_bits_retain(flags.cast_unsigned());
     (flags & OFlags::RWMODE) | OFlags::CLOEXEC
 }
 
-/// Answers a request with what came of it.
-macro_rules! answer {
+/// Replies to a request with the value or the error of a result.
+macro_rules! respond {
     ($reply:ident, $outcome:expr, $done:expr) => {
         match $outcome {
             Ok(value) => $done(value),
@@ -108,7 +108,7 @@ macro_rules! answer {
 
 impl Filesystem for Passthrough {
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        answer!(reply, self.find(parent, name), |found| reply.entry(&TTL, &found, Generation(0)));
+        respond!(reply, self.find(parent, name), |found| reply.entry(&TTL, &found, Generation(0)));
     }
 
     fn forget(&self, _: &Request, number: INodeNo, lookups: u64) {
@@ -122,7 +122,7 @@ impl Filesystem for Passthrough {
     }
 
     fn getattr(&self, _: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        answer!(reply, self.attributes(number), |found| reply.attr(&TTL, &found));
+        respond!(reply, self.attributes(number), |found| reply.attr(&TTL, &found));
     }
 
     fn setattr(
@@ -148,11 +148,11 @@ impl Filesystem for Passthrough {
             Some(size) => self.faults.perform("truncate", || {
                 File::options().write(true).open(self.path(number)?)?.set_len(size)
             }),
-            // Nobody here asks for another mode, owner or time.
+            // The tests never change a mode, an owner or a time.
             None => Ok(()),
         };
         let changed = changed.and_then(|()| self.attributes(number).map_err(Errno::from));
-        answer!(reply, changed, |found| reply.attr(&TTL, &found));
+        respond!(reply, changed, |found| reply.attr(&TTL, &found));
     }
 
     fn mkdir(
@@ -169,21 +169,21 @@ impl Filesystem for Passthrough {
             rustix::fs::mkdirat(&*self.file(parent)?, name, Mode::from_bits_truncate(mode))?;
             self.find(parent, name)
         });
-        answer!(reply, made, |found| reply.entry(&TTL, &found, Generation(0)));
+        respond!(reply, made, |found| reply.entry(&TTL, &found, Generation(0)));
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let removed = self.faults.perform("unlink", || {
             Ok(rustix::fs::unlinkat(&*self.file(parent)?, name, AtFlags::empty())?)
         });
-        answer!(reply, removed, |()| reply.ok());
+        respond!(reply, removed, |()| reply.ok());
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let removed = self.faults.perform("rmdir", || {
             Ok(rustix::fs::unlinkat(&*self.file(parent)?, name, AtFlags::REMOVEDIR)?)
         });
-        answer!(reply, removed, |()| reply.ok());
+        respond!(reply, removed, |()| reply.ok());
     }
 
     fn rename(
@@ -202,7 +202,7 @@ impl Filesystem for Passthrough {
             let flags = rustix::fs::RenameFlags::from_bits_retain(flags.bits());
             Ok(rustix::fs::renameat_with(&*from, name, &*to, new_name, flags)?)
         });
-        answer!(reply, renamed, |()| reply.ok());
+        respond!(reply, renamed, |()| reply.ok());
     }
 
     fn link(
@@ -218,14 +218,14 @@ impl Filesystem for Passthrough {
             rustix::fs::linkat(CWD, from, &*to, new_name, AtFlags::SYMLINK_FOLLOW)?;
             self.find(new_parent, new_name)
         });
-        answer!(reply, linked, |found| reply.entry(&TTL, &found, Generation(0)));
+        respond!(reply, linked, |found| reply.entry(&TTL, &found, Generation(0)));
     }
 
     fn open(&self, _: &Request, number: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
         let opened = self.path(number).and_then(|path| {
             Ok(File::from(rustix::fs::open(path, flags_of(flags.0), Mode::empty())?))
         });
-        answer!(reply, opened, |file| reply
+        respond!(reply, opened, |file| reply
             .opened(self.handle(file), FopenFlags::FOPEN_KEEP_CACHE));
     }
 
@@ -247,7 +247,7 @@ impl Filesystem for Passthrough {
             let file = rustix::fs::openat(&*self.file(parent)?, name, flags, mode)?;
             Ok((File::from(file), self.find(parent, name)?))
         });
-        answer!(reply, created, |(file, found)| {
+        respond!(reply, created, |(file, found)| {
             reply.created(&TTL, &found, Generation(0), self.handle(file), FopenFlags::empty());
         });
     }
@@ -275,7 +275,7 @@ impl Filesystem for Passthrough {
             bytes.truncate(len);
             Ok::<_, io::Error>(bytes)
         };
-        answer!(reply, read(), |bytes: Vec<u8>| reply.data(&bytes));
+        respond!(reply, read(), |bytes: Vec<u8>| reply.data(&bytes));
     }
 
     fn write(
@@ -292,7 +292,7 @@ impl Filesystem for Passthrough {
     ) {
         let written =
             self.faults.perform("write", || self.opened(handle).write_all_at(data, offset));
-        answer!(reply, written, |()| reply.written(data.len() as u32));
+        respond!(reply, written, |()| reply.written(data.len() as u32));
     }
 
     fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
@@ -314,11 +314,11 @@ impl Filesystem for Passthrough {
     }
 
     fn fsync(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        answer!(reply, self.faults.perform("sync", || Ok(())), |()| reply.ok());
+        respond!(reply, self.faults.perform("sync", || Ok(())), |()| reply.ok());
     }
 
     fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        answer!(reply, self.faults.perform("sync of a folder", || Ok(())), |()| reply.ok());
+        respond!(reply, self.faults.perform("sync of a folder", || Ok(())), |()| reply.ok());
     }
 
     fn readdir(
@@ -336,7 +336,7 @@ impl Filesystem for Passthrough {
             };
             entries.map(|found| entry(found?)).collect::<io::Result<Vec<_>>>()
         });
-        answer!(reply, entries, |entries: Vec<_>| {
+        respond!(reply, entries, |entries: Vec<_>| {
             let skipped = usize::try_from(offset).unwrap_or(usize::MAX);
             for (at, (number, kind, name)) in entries.into_iter().enumerate().skip(skipped) {
                 if reply.add(number, at as u64 + 1, kind, name) {
@@ -349,7 +349,7 @@ impl Filesystem for Passthrough {
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
         let found = self.file(INodeNo::ROOT).and_then(|root| Ok(rustix::fs::fstatvfs(&*root)?));
-        answer!(reply, found, |found: rustix::fs::StatVfs| {
+        respond!(reply, found, |found: rustix::fs::StatVfs| {
             let sizes = (found.f_bsize as u32, found.f_namemax as u32, found.f_frsize as u32);
             let (blocks, free, available) = (found.f_blocks, found.f_bfree, found.f_bavail);
             let (files, files_free) = (found.f_files, found.f_ffree);
@@ -371,6 +371,6 @@ impl Filesystem for Passthrough {
             let flags = FallocateFlags::from_bits_retain(mode.cast_unsigned());
             Ok(rustix::fs::fallocate(&*self.opened(handle), flags, offset, length)?)
         });
-        answer!(reply, done, |()| reply.ok());
+        respond!(reply, done, |()| reply.ok());
     }
 }

@@ -1,12 +1,12 @@
-//! Calls of the services beside KV: users and roles, leases, locks, elections, alarms.
+//! Calls of the services other than KV: users and roles, leases, locks, elections, alarms.
 //!
-//! Ids that each server picks itself, and revisions that only an earlier answer tells, are numbers
-//! near marks: see [`names`](super::names) and [`waiting`](super::waiting).
+//! Ids that each server picks itself, and revisions that come from an earlier response, are
+//! placeholders: see the modules `id_map` and `pair::concurrency`.
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::{v3electionpb, v3lockpb};
 
-/// The calls, each with its name in counts and scripts.
+/// Declares the calls, each with its name in statistics and scripts.
 macro_rules! calls {
     ($($(#[$doc:meta])* $name:ident $(($($message:ty),+))? = $kind:literal,)*) => {
         /// A call with its message.
@@ -17,7 +17,7 @@ macro_rules! calls {
         }
 
         impl Call {
-            /// Its name in counts and scripts.
+            /// The call's name in statistics and scripts.
             pub fn kind(&self) -> &'static str {
                 match self {
                     $(Call::$name { .. } => $kind,)*
@@ -37,7 +37,7 @@ calls! {
     AuthEnable = "auth_enable",
     AuthDisable = "auth_disable",
     AuthStatus = "auth_status",
-    /// The token is remembered in a place, if there is one.
+    /// Stores the token in the slot with this index, if that slot exists.
     Authenticate(usize, pb::AuthenticateRequest) = "authenticate",
     UserAdd(pb::AuthUserAddRequest) = "user_add",
     UserGet(pb::AuthUserGetRequest) = "user_get",
@@ -52,25 +52,25 @@ calls! {
     RoleDelete(pb::AuthRoleDeleteRequest) = "role_delete",
     RoleGrantPermission(pb::AuthRoleGrantPermissionRequest) = "role_grant_permission",
     RoleRevokePermission(pb::AuthRoleRevokePermissionRequest) = "role_revoke_permission",
-    /// It may wait for others.
+    /// Blocks while another lease holds the lock.
     Lock(v3lockpb::LockRequest) = "lock",
     Unlock(v3lockpb::UnlockRequest) = "unlock",
-    /// It may wait for others.
+    /// Blocks while another candidate leads.
     Campaign(v3electionpb::CampaignRequest) = "campaign",
     Proclaim(v3electionpb::ProclaimRequest) = "proclaim",
     Leader(v3electionpb::LeaderRequest) = "leader",
-    /// Of its answers the first is compared.
+    /// Only the first response is compared.
     Observe(v3electionpb::LeaderRequest) = "observe",
     Resign(v3electionpb::ResignRequest) = "resign",
     Alarm(pb::AlarmRequest) = "alarm",
-    /// Of its answer only the alarms are compared.
+    /// Only the header, the alarms and the learner flag are compared.
     Status = "status",
-    /// Of its answer only that there is one is compared.
+    /// Only success or failure is compared.
     MemberList = "member_list",
 }
 
 impl Call {
-    /// Whether the answer comes from what the member itself, or the leader, has at the moment.
+    /// Whether the call is served from the local state of the member or the leader.
     pub(crate) fn is_local(&self) -> bool {
         matches!(
             self,
@@ -82,18 +82,18 @@ impl Call {
         )
     }
 
-    /// Whether it asks the leader, whoever that is.
-    pub(crate) fn asks_leader(&self) -> bool {
+    /// Whether the call is forwarded to the leader.
+    pub(crate) fn is_served_by_leader(&self) -> bool {
         matches!(self, Call::LeaseKeepAlive(_) | Call::LeaseTimeToLive(_))
     }
 
-    /// Whether it may change what members have.
+    /// Whether the call may change the replicated state.
     pub(crate) fn is_write(&self) -> bool {
         !self.is_local() && !matches!(self, Call::AuthStatus | Call::Leader(_) | Call::Observe(_))
     }
 
-    /// Whether it changes users, roles or the rule of them, when it is answered.
-    pub(crate) fn changes_rights(&self) -> bool {
+    /// Whether a successful call changes users or roles, or enables or disables authentication.
+    pub(crate) fn changes_permissions(&self) -> bool {
         matches!(
             self,
             Call::AuthEnable

@@ -1,31 +1,30 @@
-//! In whose name a request is sent.
+//! The credentials that a request is sent with.
 
-/// How many tokens are remembered at a time.
-pub const TOKENS: usize = 6;
+/// The number of slots for auth tokens.
+pub const TOKEN_SLOTS: usize = 6;
 
-/// In whose name a request is sent, while authentication is on; else it makes no difference.
+/// The credentials of a request. They only matter while authentication is enabled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Caller {
-    /// Nobody's: there is no token.
-    Nobody,
-    /// Of whoever got the token that stands in this place; nobody's when there is none.
+    /// No token.
+    Anonymous,
+    /// The token in this slot, or no token if the slot is empty.
     Token(usize),
-    /// Of a token that no server made.
+    /// A token that no server issued.
     Forged(&'static str),
-    /// Of a second root that no operation changes: what the comparison itself has to know.
-    Keeper,
+    /// A second root user that no operation changes. The harness uses it for its own requests.
+    Admin,
 }
 
-/// The keeper's name.
-pub(crate) const KEEPER: &str = "keeper";
-/// And password.
-pub(crate) const KEEPER_PASSWORD: &str = "kept";
+/// The user name of [`Caller::Admin`].
+pub(crate) const ADMIN: &str = "keeper";
+pub(crate) const ADMIN_PASSWORD: &str = "kept";
 
-/// The request with a token in its metadata, if there is one.
-pub(crate) fn by<T>(token: Option<&str>, message: T) -> tonic::Request<T> {
+/// Creates a request with the token, if any, in its metadata.
+pub(crate) fn with_token<T>(token: Option<&str>, message: T) -> tonic::Request<T> {
     let mut request = tonic::Request::new(message);
     if let Some(token) = token {
-        let token = token.parse().expect("tokens are visible letters");
+        let token = token.parse().expect("tokens are printable ASCII");
         request.metadata_mut().insert("token", token);
     }
     request

@@ -1,6 +1,6 @@
-//! How often what was asked and how it was answered: it shows when nearly all is refused.
+//! Statistics of operations and their results. They reveal a run in which nearly everything fails.
 
-use super::answer::Answer;
+use super::call_result::CallResult;
 use etcd_proto::etcdserverpb::WatchResponse;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,16 +16,16 @@ pub struct Counts {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Outcomes {
     succeeded: usize,
-    left_out: usize,
-    refused: BTreeMap<String, usize>,
+    skipped: usize,
+    rejected: BTreeMap<String, usize>,
 }
 
 impl Counts {
-    pub(crate) fn answered(&mut self, kind: &'static str, answer: &Answer) {
+    pub(crate) fn record_result(&mut self, kind: &'static str, result: &CallResult) {
         let outcomes = self.kinds.entry(kind).or_default();
-        match answer.refusal() {
+        match result.error() {
             None => outcomes.succeeded += 1,
-            Some(refusal) => *outcomes.refused.entry(refusal.message.clone()).or_default() += 1,
+            Some(error) => *outcomes.rejected.entry(error.message.clone()).or_default() += 1,
         }
     }
 
@@ -33,15 +33,15 @@ impl Counts {
         self.kinds.entry(kind).or_default().succeeded += 1;
     }
 
-    /// What was not asked, because it would end a real etcd's process or an older one knows it not.
-    pub(crate) fn left_out(&mut self, kind: &'static str) {
-        self.kinds.entry(kind).or_default().left_out += 1;
+    /// Counts a skipped operation, such as one that would crash etcd or that an older etcd lacks.
+    pub(crate) fn skipped(&mut self, kind: &'static str) {
+        self.kinds.entry(kind).or_default().skipped += 1;
     }
 
     pub(crate) fn received(&mut self, response: &WatchResponse) {
         self.responses += 1;
         if response.created && response.canceled {
-            self.happened("watch> refused");
+            self.happened("watch> rejected");
         } else if response.compact_revision != 0 {
             self.happened("watch> compacted");
         } else if response.fragment {
@@ -52,25 +52,24 @@ impl Counts {
         }
     }
 
-    /// How many of a kind were not refused.
+    /// The number of operations of a kind that succeeded.
     pub fn succeeded(&self, kind: &str) -> usize {
         self.kinds.get(kind).map_or(0, |outcomes| outcomes.succeeded)
     }
 
-    /// How many of a kind were refused.
-    pub fn refused(&self, kind: &str) -> usize {
-        self.kinds.get(kind).map_or(0, |outcomes| outcomes.refused.values().sum())
+    /// The number of operations of a kind that were rejected.
+    pub fn rejected(&self, kind: &str) -> usize {
+        self.kinds.get(kind).map_or(0, |outcomes| outcomes.rejected.values().sum())
     }
 
-    /// Adds others.
     pub(crate) fn add(&mut self, other: &Counts) {
         self.responses += other.responses;
         for (kind, from) in &other.kinds {
             let into = self.kinds.entry(kind).or_default();
             into.succeeded += from.succeeded;
-            into.left_out += from.left_out;
-            for (message, count) in &from.refused {
-                *into.refused.entry(message.clone()).or_default() += count;
+            into.skipped += from.skipped;
+            for (message, count) in &from.rejected {
+                *into.rejected.entry(message.clone()).or_default() += count;
             }
         }
     }
@@ -79,13 +78,13 @@ impl Counts {
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (kind, outcomes) in &self.kinds {
-            let refused: usize = outcomes.refused.values().sum();
-            write!(f, "{kind:16} {:7} ok {refused:6} refused", outcomes.succeeded)?;
-            match outcomes.left_out {
+            let rejected: usize = outcomes.rejected.values().sum();
+            write!(f, "{kind:16} {:7} ok {rejected:6} rejected", outcomes.succeeded)?;
+            match outcomes.skipped {
                 0 => writeln!(f)?,
-                count => writeln!(f, " {count:6} left out")?,
+                count => writeln!(f, " {count:6} skipped")?,
             }
-            for (message, count) in &outcomes.refused {
+            for (message, count) in &outcomes.rejected {
                 writeln!(f, "{:28}{count:6} {message}", "")?;
             }
         }

@@ -1,15 +1,15 @@
-//! Where two servers are not alike, in words.
+//! Describes a difference between the two servers.
 
-use super::answer::Answer;
-use super::refusal::Refusal;
+use super::call_result::CallResult;
+use super::rpc_error::RpcError;
 use super::service_response::ServiceResponse;
 use crate::behaviour::{self, Show};
 use std::fmt::{self, Debug};
 
-/// What the servers answered, where it differs.
+/// Two responses that differ, as text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Difference {
-    /// What kind of thing differs, in a line without particulars.
+    /// The kind of difference, without details. Shrinking must preserve it.
     pub title: String,
     /// What the reference sent.
     pub expected: String,
@@ -30,7 +30,7 @@ impl Difference {
         }
         let mut texts = (show(expected), show(actual));
         if texts.0 == texts.1 {
-            // What a script does not show is what differs.
+            // The difference is in a field that the script format omits.
             texts = (format!("{expected:#?}\n"), format!("{actual:#?}\n"));
         }
         Some(Difference { title: title.to_owned(), expected: texts.0, actual: texts.1 })
@@ -47,31 +47,31 @@ impl fmt::Display for Difference {
     }
 }
 
-/// Messages as a script shows them.
+/// Formats messages as in a script.
 pub(crate) fn show<T: Show>(messages: &[T]) -> String {
-    let mut answer = behaviour::Answer::default();
-    messages.iter().for_each(|message| message.show(&mut answer));
-    answer.text()
+    let mut output = behaviour::Output::default();
+    messages.iter().for_each(|message| message.show(&mut output));
+    output.text()
 }
 
-/// An answer as a script shows it.
-pub(crate) fn show_answer(answer: &Answer) -> String {
-    match answer {
-        Answer::Range(response) => show(std::slice::from_ref(response)),
-        Answer::RangeStream(messages, ended) => {
-            show(messages) + &ended.as_ref().map(show_refusal).unwrap_or_default()
+/// Formats a result as in a script.
+pub(crate) fn show_result(result: &CallResult) -> String {
+    match result {
+        CallResult::Range(response) => show(std::slice::from_ref(response)),
+        CallResult::RangeStream(messages, ended) => {
+            show(messages) + &ended.as_ref().map(show_error).unwrap_or_default()
         }
-        Answer::Put(response) => show(std::slice::from_ref(response)),
-        Answer::DeleteRange(response) => show(std::slice::from_ref(response)),
-        Answer::Txn(response) => show(std::slice::from_ref(response)),
-        Answer::Compact(response) => show(std::slice::from_ref(response)),
-        Answer::HashKv(response) => show(std::slice::from_ref(response)),
-        Answer::ServiceResponse(response) => show_service_response(response),
-        Answer::Refused(refusal) => show_refusal(refusal),
+        CallResult::Put(response) => show(std::slice::from_ref(response)),
+        CallResult::DeleteRange(response) => show(std::slice::from_ref(response)),
+        CallResult::Txn(response) => show(std::slice::from_ref(response)),
+        CallResult::Compact(response) => show(std::slice::from_ref(response)),
+        CallResult::HashKv(response) => show(std::slice::from_ref(response)),
+        CallResult::ServiceResponse(response) => show_service_response(response),
+        CallResult::Failed(error) => show_error(error),
     }
 }
 
-/// Field by field, the header as a script shows it.
+/// Formats the header as in a script, and the other fields with `Debug`.
 fn show_service_response(response: &ServiceResponse) -> String {
     let mut rest = response.clone();
     let revision = response.header().map(|header| format!("rev={} ", header.revision));
@@ -79,6 +79,6 @@ fn show_service_response(response: &ServiceResponse) -> String {
     format!("{}{rest:?}\n", revision.unwrap_or_default())
 }
 
-pub(crate) fn show_refusal(refusal: &Refusal) -> String {
-    format!("{:?}: {}\n", refusal.code, refusal.message)
+pub(crate) fn show_error(error: &RpcError) -> String {
+    format!("{:?}: {}\n", error.code, error.message)
 }

@@ -1,8 +1,8 @@
-//! Random operations over few keys, many of them right at the edge of a rule.
+//! Generates random operations on a few keys, with many edge cases.
 //!
-//! Left out is only what ends a real etcd's process, see [`txns`].
+//! It only avoids requests that crash a real etcd, see [`txns`].
 
-mod words;
+mod fields;
 mod ranges;
 mod writes;
 mod txns;
@@ -10,54 +10,54 @@ mod watches;
 mod callers;
 mod users;
 mod leases;
-mod recipes;
+mod concurrency;
 mod alarms;
-mod prelude;
+mod auth_setup;
 
 use super::MAX_REQUEST_BYTES;
 use super::caller::Caller;
-use super::moment::{COMPACTED, NEWEST};
 use super::operation::{Operation, Step};
+use super::relative_revision::{COMPACTED, NEWEST};
 use etcd_proto::etcdserverpb::CompactionRequest;
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 
-/// An operation that can still be made simpler.
+/// A step that can be shrunk.
 pub type Tree = Box<dyn ValueTree<Value = Step>>;
 
-/// So many sequences go on with one store, before servers with an empty one are started: what one
-/// leaves behind matters for the next, and watchers of the past need a long one.
+/// The number of sequences that share a store before new servers are started. Each sequence builds
+/// on the earlier ones, and watches from old revisions need a long history.
 pub const SEQUENCES_PER_STORE: u64 = 20;
 
-/// One of so many sequences begins with values that are long for a watcher.
+/// One in this many sequences starts with puts of large values, to cause watch fragments.
 const LONG_EVERY: u64 = 10;
 
-/// How many of them there are.
+/// The number of those puts.
 const LONG_PUTS: usize = 12;
 
-/// Requests so close to the limit of their size are not made: what counts is the command, which has
-/// the member's id in it, and revisions whose length is not known yet.
-const UNDECIDED_BYTES: usize = 160;
+/// Requests within this margin of the size limit are not generated. The limit applies to the raft
+/// command, whose size depends on the member's id and on revisions that are not known yet.
+const SIZE_MARGIN_BYTES: usize = 160;
 
-/// The stack of a thread that makes sequences: without optimisation a strategy of nested
-/// transactions takes much.
-pub const STACK: usize = 64 << 20;
+/// The stack size of a generating thread. The strategy for nested transactions needs a large stack
+/// in debug builds.
+pub const STACK_BYTES: usize = 64 << 20;
 
-/// Makes the sequences of a seed.
+/// Generates the sequences of a seed.
 pub struct Generator {
     strategy: BoxedStrategy<Step>,
-    /// The same, and what puts ids into keys that each server picks itself.
-    picking: BoxedStrategy<Step>,
-    prelude: Vec<BoxedStrategy<Step>>,
+    /// Like `strategy`, plus operations that store server-picked lease ids.
+    with_picked_ids: BoxedStrategy<Step>,
+    auth_setup: Vec<BoxedStrategy<Step>>,
     seed: u64,
 }
 
 impl Generator {
-    /// For this seed; the same one always makes the same sequences.
+    /// Creates a generator. The same seed always gives the same sequences.
     pub fn new(seed: u64) -> Generator {
-        let (strategy, picking) = (step(false), step(true));
-        Generator { strategy, picking, prelude: prelude::steps(), seed }
+        let (strategy, with_picked_ids) = (step(false), step(true));
+        Generator { strategy, with_picked_ids, auth_setup: auth_setup::steps(), seed }
     }
 
     /// The operations of one sequence.
@@ -70,41 +70,45 @@ impl Generator {
         let tree = |strategy: &BoxedStrategy<Step>, runner: &mut _| -> Tree {
             Box::new(strategy.new_tree(runner).expect("no strategy here refuses anything"))
         };
-        let strategy = if picks(number) { &self.picking } else { &self.strategy };
+        let strategy = if uses_picked_ids(number) { &self.with_picked_ids } else { &self.strategy };
         let mut trees: Vec<Tree> = Vec::new();
         if number % LONG_EVERY == LONG_EVERY - 1 {
             trees.extend(long_puts().map(|step| tree(&step, &mut runner)));
         }
         if has_users(number) {
-            trees.extend(self.prelude.iter().map(|step| tree(step, &mut runner)));
+            trees.extend(self.auth_setup.iter().map(|step| tree(step, &mut runner)));
         }
         trees.resize_with(operations, || tree(strategy, &mut runner));
         trees
     }
 }
 
-/// So many puts of long values that a watcher gets them in fragments, and one that does.
+/// Generates large puts, and then a watcher that gets them in fragments.
 fn long_puts() -> impl Iterator<Item = BoxedStrategy<Step>> {
-    let step = |operation| Step { member: 0, caller: Caller::Nobody, operation };
+    let step = |operation| Step { member: 0, caller: Caller::Anonymous, operation };
     let put = move || writes::long_put().prop_map(move |put| step(Operation::Put(put))).boxed();
     let puts = std::iter::repeat_with(put).take(LONG_PUTS);
     let watch = watches::fragmented(NEWEST - LONG_PUTS as i64 + 1).prop_map(step).boxed();
     puts.chain([watch])
 }
 
-/// Whether a sequence begins by making users and asking everybody who he is.
+/// Whether a sequence starts by creating users and enabling authentication.
 fn has_users(number: u64) -> bool {
     number % 2 == 1
 }
 
-/// Whether there are keys with ids in them that servers pick: only near a store's end, since its
-/// hashes are not compared any more then.
-fn picks(number: u64) -> bool {
+/// Whether a sequence may store server-picked lease ids. Only a store's last sequences do, since
+/// hashes cannot be compared afterwards.
+fn uses_picked_ids(number: u64) -> bool {
     number % SEQUENCES_PER_STORE >= SEQUENCES_PER_STORE * 4 / 5
 }
 
-fn step(picks: bool) -> BoxedStrategy<Step> {
-    let recipe = if picks { recipes::picking().boxed() } else { recipes::recipe().boxed() };
+fn step(uses_picked_ids: bool) -> BoxedStrategy<Step> {
+    let lock_or_election = if uses_picked_ids {
+        concurrency::with_picked_ids().boxed()
+    } else {
+        concurrency::operation().boxed()
+    };
     let operation = prop_oneof![
         220 => ranges::range().prop_map(Operation::Range),
         50 => ranges::streamed().prop_map(Operation::RangeStream),
@@ -113,18 +117,18 @@ fn step(picks: bool) -> BoxedStrategy<Step> {
         220 => txns::txn().prop_map(Operation::Txn),
         8 => txns::many_puts().prop_map(Operation::Txn),
         20 => compaction().prop_map(Operation::Compact),
-        40 => words::revision().prop_map(Operation::HashKv),
+        40 => fields::revision().prop_map(Operation::HashKv),
         110 => watches::watch(),
         12 => watches::close(),
         110 => leases::lease().prop_map(Operation::Call),
         5 => Just(Operation::Expire),
         150 => users::call().prop_map(Operation::Call),
-        80 => recipe,
+        80 => lock_or_election,
         12 => alarms::alarm().prop_map(Operation::Call),
     ];
     let operation = operation
         .prop_filter("the member's id decides whether it is too large", |one| {
-            one.command_bytes().abs_diff(MAX_REQUEST_BYTES) > UNDECIDED_BYTES
+            one.command_bytes().abs_diff(MAX_REQUEST_BYTES) > SIZE_MARGIN_BYTES
         });
     ((0..1000usize).no_shrink(), callers::caller(), operation)
         .prop_map(|(member, caller, operation)| Step { member, caller, operation })
@@ -133,7 +137,7 @@ fn step(picks: bool) -> BoxedStrategy<Step> {
 
 fn compaction() -> impl Strategy<Value = CompactionRequest> {
     let revision = prop_oneof![
-        // Mostly little, so that much stays for watchers and old reads.
+        // Most compactions are small, so that history remains for watches and reads.
         6 => (COMPACTED + 1)..(COMPACTED + 12),
         1 => Just(COMPACTED),
         1 => (NEWEST - 8)..NEWEST,
@@ -155,7 +159,7 @@ mod tests {
                 let sequence = Generator::new(seed).sequence(number, 50);
                 sequence.iter().map(|tree| format!("{:?}\n", tree.current())).collect::<String>()
             };
-            let thread = std::thread::Builder::new().stack_size(STACK).spawn(show);
+            let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn(show);
             thread.expect("a thread").join().expect("a sequence")
         };
         assert_eq!(show(1, 2), show(1, 2));

@@ -1,9 +1,9 @@
-//! What is asked of both servers.
+//! The operations that are sent to both servers.
 
 use super::call::Call;
 use super::caller::Caller;
-use super::marks::PICKED;
-use super::moment::Position;
+use super::placeholders::PICKED;
+use super::relative_revision::Position;
 use etcd_proto::etcdserverpb::request_op::Request as Nested;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{
@@ -15,19 +15,19 @@ use prost::Message as _;
 /// Watch streams that are open at the same time.
 pub const STREAMS: usize = 3;
 
-/// An operation, and which member gets it: the remainder by the number of members counts.
+/// An operation with its target member and credentials.
 #[derive(Debug, Clone)]
 pub struct Step {
-    /// A large number; one server alone gets everything.
+    /// The index of the target member, modulo the cluster size.
     pub member: usize,
-    /// In whose name. A watch stream is in the name of whoever opens it.
+    /// The credentials. A watch stream keeps those of the step that opened it.
     pub caller: Caller,
-    /// What it is asked.
+    /// The operation to send.
     pub operation: Operation,
 }
 
-/// One request, or several on a stream. Revisions in it may be relative, see [`Position`]; ids may be
-/// marks for what the server picks.
+/// One request, or several on a stream. Revisions may be relative, see [`Position`], and ids may be
+/// placeholders.
 #[derive(Debug, Clone)]
 pub enum Operation {
     /// A call of Range.
@@ -46,50 +46,50 @@ pub enum Operation {
     HashKv(i64),
     /// A call of another service.
     Call(Call),
-    /// The lease that lives for seconds only is not renewed any more, and is gone afterwards.
+    /// Stops renewing the short lease and waits until it expires.
     Expire,
     /// Requests on a watch stream, one after the other without waiting.
     Watch {
-        /// Which stream; it is opened when it is not.
+        /// The index of the stream, which is opened if necessary.
         stream: usize,
         /// The requests.
-        asks: Vec<Ask>,
+        actions: Vec<WatchAction>,
     },
-    /// The client's end of a watch stream goes away.
+    /// The client closes a watch stream.
     Close {
-        /// Which stream.
+        /// The index of the stream.
         stream: usize,
-        /// How.
+        /// How the stream is closed.
         close: Close,
     },
 }
 
 /// One request on a watch stream.
 #[derive(Debug, Clone)]
-pub enum Ask {
+pub enum WatchAction {
     /// Creates a watcher.
     Create(WatchCreateRequest),
-    /// Cancels the watcher with the n-th id of those in use, counted round.
+    /// Cancels the n-th watcher of the stream, modulo the number of watchers.
     CancelOne(usize),
     /// Cancels the watcher with this id, if there is one.
     Cancel(i64),
-    /// Asks for a progress response.
+    /// Requests a progress response.
     Progress,
-    /// Asks for nothing, which is legal.
+    /// Sends an empty request, which is valid.
     Nothing,
 }
 
-/// How a client leaves a watch stream.
+/// How a client closes a watch stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Close {
-    /// It says that it will send nothing more, and listens on.
+    /// It half-closes the stream and keeps reading.
     Half,
     /// It resets the stream.
     Reset,
 }
 
 impl Operation {
-    /// Its name in counts.
+    /// The operation's name in statistics.
     pub fn kind(&self) -> &'static str {
         match self {
             Operation::Range(_) => "range",
@@ -106,7 +106,7 @@ impl Operation {
         }
     }
 
-    /// The bytes of its message, if it becomes a command.
+    /// The encoded size of a put, delete or transaction; 0 for other operations.
     pub(crate) fn command_bytes(&self) -> usize {
         match self {
             Operation::Put(put) => put.encoded_len(),
@@ -116,7 +116,7 @@ impl Operation {
         }
     }
 
-    /// The same with all revisions as they are sent.
+    /// Converts all relative revisions to absolute ones.
     pub(crate) fn at(mut self, position: Position) -> Operation {
         match &mut self {
             Operation::Range(range) | Operation::RangeStream(range) => {
@@ -125,9 +125,9 @@ impl Operation {
             Operation::Txn(txn) => position.resolve_txn(txn),
             Operation::Compact(compact) => compact.revision = position.resolve(compact.revision),
             Operation::HashKv(revision) => *revision = position.resolve(*revision),
-            Operation::Watch { asks, .. } => {
-                for ask in asks {
-                    if let Ask::Create(create) = ask {
+            Operation::Watch { actions, .. } => {
+                for action in actions {
+                    if let WatchAction::Create(create) = action {
                         create.start_revision = position.resolve(create.start_revision);
                     }
                 }
@@ -141,7 +141,7 @@ impl Operation {
         self
     }
 
-    /// Whether it puts an id into keys that each server picks itself.
+    /// Whether the operation stores a server-picked lease id in a key-value pair.
     pub(crate) fn puts_picked(&self) -> bool {
         match self {
             Operation::Put(put) => put.lease >= PICKED,
@@ -152,7 +152,7 @@ impl Operation {
         }
     }
 
-    /// Whether the answer comes from what the member itself has, however far behind it may be.
+    /// Whether the operation is served from the member's local state, which may be stale.
     pub(crate) fn is_local(&self) -> bool {
         match self {
             Operation::Range(range) | Operation::RangeStream(range) => range.serializable,
@@ -172,7 +172,7 @@ impl Operation {
         }
     }
 
-    /// Whether it may change what members have.
+    /// Whether the operation may change the replicated state.
     pub(crate) fn is_write(&self) -> bool {
         match self {
             Operation::Put(_) | Operation::DeleteRange(_) | Operation::Compact(_) => true,
@@ -194,29 +194,29 @@ fn txn_puts_picked(txn: &TxnRequest) -> bool {
     })
 }
 
-impl Ask {
-    /// Its name in counts.
+impl WatchAction {
+    /// The action's name in statistics.
     pub(crate) fn kind(&self) -> &'static str {
         match self {
-            Ask::Create(_) => "watch: create",
-            Ask::CancelOne(_) | Ask::Cancel(_) => "watch: cancel",
-            Ask::Progress => "watch: progress",
-            Ask::Nothing => "watch: nothing",
+            WatchAction::Create(_) => "watch: create",
+            WatchAction::CancelOne(_) | WatchAction::Cancel(_) => "watch: cancel",
+            WatchAction::Progress => "watch: progress",
+            WatchAction::Nothing => "watch: nothing",
         }
     }
 
-    /// The message; `in_use` are the ids of the stream's watchers.
+    /// Builds the request. `in_use` holds the ids of the stream's watchers.
     pub(crate) fn message(&self, in_use: &[i64]) -> WatchRequest {
         let cancel = |watch_id| RequestUnion::CancelRequest(WatchCancelRequest { watch_id });
         let request_union = match self {
-            Ask::Create(create) => Some(RequestUnion::CreateRequest(create.clone())),
-            Ask::CancelOne(number) => Some(match in_use {
+            WatchAction::Create(create) => Some(RequestUnion::CreateRequest(create.clone())),
+            WatchAction::CancelOne(number) => Some(match in_use {
                 [] => cancel(0),
                 ids => cancel(ids[number % ids.len()]),
             }),
-            Ask::Cancel(id) => Some(cancel(*id)),
-            Ask::Progress => Some(RequestUnion::ProgressRequest(WatchProgressRequest {})),
-            Ask::Nothing => None,
+            WatchAction::Cancel(id) => Some(cancel(*id)),
+            WatchAction::Progress => Some(RequestUnion::ProgressRequest(WatchProgressRequest {})),
+            WatchAction::Nothing => None,
         };
         WatchRequest { request_union }
     }

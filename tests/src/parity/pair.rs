@@ -1,257 +1,265 @@
 //! A reference and a subject that get the same operations, one after the other.
 
 mod expiry;
-pub(crate) mod recipes;
+pub(crate) mod concurrency;
 mod finish;
 mod migrate;
 
-use super::answer::Answer;
 use super::call::Call;
+use super::call_result::CallResult;
 use super::caller::Caller;
-use super::clock;
-use super::compare::Maker;
 use super::counts::Counts;
-use super::difference::{Difference, show_answer};
-use super::events::Events;
-use super::known::Known;
-use super::moment::Position;
-use super::operation::{Ask, Close, Operation, STREAMS, Step};
+use super::difference::{Difference, show_result};
+use super::event_history::EventHistory;
+use super::operation::{Close, Operation, STREAMS, Step, WatchAction};
 use super::print;
 use super::recorder::Recorder;
 use super::reference::Program;
+use super::relative_revision::Position;
 use super::servers::{Servers, Subject};
 use super::side::Side;
-use super::ties;
-use super::tokens::Tokens;
-use super::watching::{Store, Watching};
+use super::sort_ties;
+use super::tokens::TokenType;
+use super::ttl_tolerance;
+use super::version_quirks::Quirks;
+use super::watch_compare::Implementation;
+use super::watch_pair::{Store, WatchPair};
+use concurrency::Concurrency;
 use etcd_proto::etcdserverpb::{CompactionRequest, PutRequest};
-use expiry::Short;
-use recipes::Recipes;
+use expiry::ShortLease;
 use std::time::Duration;
 
-/// Revisions that watchers may have left to tell before they are awaited: many at once are another
-/// test than one by one, but more would fill a watch stream's queue.
-const UNSETTLED: i64 = 8;
+/// Watch responses are read and compared after this many revisions. A backlog tests more than
+/// single events do, but a larger one would fill a watch stream's queue.
+const MAX_UNSETTLED_REVISIONS: i64 = 8;
 
-/// Where and how the two differ.
+/// A difference, and the script that causes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Found {
-    /// All that was asked, as a script.
+pub struct Counterexample {
+    /// All operations that were sent.
     pub script: String,
-    /// How the last of it was answered.
+    /// The difference at the last operation.
     pub difference: Difference,
 }
 
-/// The subject's member that is asked, and in whose name.
-type To = (usize, Caller);
+/// The index of the subject's member that gets a request, and the credentials.
+type Target = (usize, Caller);
 
-/// The two.
+/// The two servers, and the state that is needed to compare them.
 pub(crate) struct Pair {
     reference: Side,
     subject: Side,
     store: Store,
-    known: Known,
-    tokens: Tokens,
+    quirks: Quirks,
+    tokens: TokenType,
     recorder: Recorder,
-    streams: [Option<Watching>; STREAMS],
+    streams: [Option<WatchPair>; STREAMS],
     settled: i64,
-    /// The lease that must be renewed lest it end.
-    short: Option<Short>,
-    /// Locks and elections.
-    recipes: Recipes,
-    /// Whether keys have ids in them that each server picked: then hashes differ.
+    /// The lease that expires unless the harness renews it.
+    short_lease: Option<ShortLease>,
+    concurrency: Concurrency,
+    /// Whether keys hold server-picked ids, which makes the hashes differ.
     has_picked_keys: bool,
-    /// How many leases with such ids were ended with their sequences.
-    ended_picks: usize,
-    patience: Duration,
+    /// The number of server-picked leases that earlier sequences revoked at their end.
+    revoked_picked_leases: usize,
+    timeout: Duration,
     script: String,
-    /// What was asked, and how it was answered.
     pub(crate) counts: Counts,
-    /// Ends with this value.
+    /// Killed on drop.
     servers: Servers,
 }
 
 impl Pair {
-    /// Starts both with an empty store. Each has this long for what it must send by itself.
+    /// Starts both servers with an empty store. `timeout` limits the wait for watch responses.
     pub(crate) async fn start(
         program: &Program,
         subject: &Subject,
-        tokens: Tokens,
-        patience: Duration,
+        tokens: TokenType,
+        timeout: Duration,
     ) -> Pair {
         let servers = Servers::start(program, subject, tokens);
-        let mut reference = Side::new(&[servers.reference_url()], Maker::Etcd).await;
-        let mut subject = Side::new(&servers.subject_urls(), servers.subject_maker()).await;
-        let known = Known::of(reference.channel(0)).await;
+        let mut reference = Side::new(&[servers.reference_url()], Implementation::Etcd).await;
+        let mut subject =
+            Side::new(&servers.subject_urls(), servers.subject_implementation()).await;
+        let quirks = Quirks::of(reference.channel(0)).await;
         let next = Position::EMPTY.newest + 1;
-        let recorder = Recorder::open(&mut reference, &mut subject, next, patience).await;
+        let recorder = Recorder::open(&mut reference, &mut subject, next, timeout).await;
         let mut pair = Pair {
             reference,
             subject,
-            store: Store { position: Position::EMPTY, events: Events::default() },
-            known,
+            store: Store { position: Position::EMPTY, events: EventHistory::default() },
+            quirks,
             tokens,
             recorder,
             streams: [const { None }; STREAMS],
             settled: Position::EMPTY.newest,
-            short: None,
-            recipes: Recipes::default(),
+            short_lease: None,
+            concurrency: Concurrency::default(),
             has_picked_keys: false,
-            ended_picks: 0,
-            patience,
+            revoked_picked_leases: 0,
+            timeout,
             script: String::new(),
             counts: Counts::default(),
             servers,
         };
-        // From the first event on there is one that shows that a server is done with the past.
-        for operation in [first()].into_iter().chain(finish::keeper()) {
-            let step = Step { member: 0, caller: Caller::Nobody, operation };
+        // The put ensures that there is always an event for `Recorder::probe` to replay.
+        for operation in [initial_put()].into_iter().chain(finish::create_admin()) {
+            let step = Step { member: 0, caller: Caller::Anonymous, operation };
             pair.run(&step).await.expect("new servers are alike");
         }
         pair
     }
 
-    /// Asks both, and compares.
-    pub(crate) async fn run(&mut self, step: &Step) -> Result<(), Box<Found>> {
-        let operation = self.recipes.resolve(step.operation.clone().at(self.store.position));
-        let Some(operation) = self.known.allowed(operation, self.store.position) else {
-            self.counts.left_out(step.operation.kind());
+    /// Sends a step to both servers and compares the results.
+    pub(crate) async fn run(&mut self, step: &Step) -> Result<(), Box<Counterexample>> {
+        let operation = self.concurrency.resolve(step.operation.clone().at(self.store.position));
+        let Some(operation) = self.quirks.allowed(operation, self.store.position) else {
+            self.counts.skipped(step.operation.kind());
             return Ok(());
         };
-        let to = (step.member % self.subject.members(), step.caller);
-        let result = self.take(&operation, to).await;
-        result.map_err(|difference| self.found(difference))
+        let target = (step.member % self.subject.members(), step.caller);
+        let result = self.dispatch(&operation, target).await;
+        result.map_err(|difference| self.counterexample(difference))
     }
 
-    async fn take(&mut self, operation: &Operation, to: To) -> Result<(), Difference> {
-        self.renew_short().await;
+    async fn dispatch(&mut self, operation: &Operation, target: Target) -> Result<(), Difference> {
+        self.renew_short_lease().await;
         match operation {
-            Operation::Watch { stream, asks } => self.watch(*stream, asks, to).await,
+            Operation::Watch { stream, actions } => self.watch(*stream, actions, target).await,
             Operation::Close { stream, close } => self.close(*stream, *close).await,
-            Operation::Compact(compact) => self.compact(compact, to).await,
-            Operation::HashKv(_) => self.hash_all(operation, to.1).await,
+            Operation::Compact(compact) => self.compact(compact, target).await,
+            Operation::HashKv(_) => self.hash_all(operation, target.1).await,
             Operation::Expire => self.expire().await,
             Operation::Call(call @ (Call::Lock(_) | Call::Campaign(_))) => {
-                self.recipe(call, to).await?;
-                self.learn_revision(to.0).await
+                self.lock_or_campaign(call, target).await?;
+                self.learn_revision(target.0).await
             }
-            Operation::Call(Call::Observe(election)) => self.observe(election, to).await,
-            Operation::Call(Call::LeaseGrant(grant)) => self.grant(grant, to).await,
-            Operation::Call(call) if call.changes_rights() => {
-                self.change_rights(operation, to).await
+            Operation::Call(Call::Observe(election)) => self.observe(election, target).await,
+            Operation::Call(Call::LeaseGrant(grant)) => self.grant(grant, target).await,
+            Operation::Call(call) if call.changes_permissions() => {
+                self.change_permissions(operation, target).await
             }
-            _ => self.call(operation, to).await,
+            _ => self.call(operation, target).await,
         }?;
-        self.admit().await
+        self.compare_unblocked().await
     }
 
-    fn found(&mut self, difference: Difference) -> Box<Found> {
-        Box::new(Found { script: std::mem::take(&mut self.script), difference })
+    fn counterexample(&mut self, difference: Difference) -> Box<Counterexample> {
+        Box::new(Counterexample { script: std::mem::take(&mut self.script), difference })
     }
 
-    async fn call(&mut self, operation: &Operation, to: To) -> Result<(), Difference> {
-        let (member, caller) = to;
+    async fn call(&mut self, operation: &Operation, target: Target) -> Result<(), Difference> {
+        let (member, caller) = target;
         self.script.push_str(&print::operation(caller, operation));
         let (reference, subject) = tokio::join!(
-            self.reference.ask(0, caller, operation),
-            self.subject.ask(member, caller, operation)
+            self.reference.send(0, caller, operation),
+            self.subject.send(member, caller, operation)
         );
         self.compare(operation, reference, subject)?;
-        if self.store.position.newest - self.settled >= UNSETTLED {
+        if self.store.position.newest - self.settled >= MAX_UNSETTLED_REVISIONS {
             self.settle().await?;
         }
         Ok(())
     }
 
-    /// A change of what users may do. This server ends the watchers that lose their right by it, and a real
-    /// etcd none: only the recorder's stay open, which are the keeper's as long as names count.
-    async fn change_rights(&mut self, operation: &Operation, to: To) -> Result<(), Difference> {
+    /// Runs an operation that changes permissions. This server cancels watchers that lose their
+    /// permission and etcd does not, so the streams are closed first. The recorder's streams stay
+    /// open, since they use the admin's token while authentication is enabled.
+    async fn change_permissions(
+        &mut self,
+        operation: &Operation,
+        target: Target,
+    ) -> Result<(), Difference> {
         for number in 0..STREAMS {
             self.close(number, Close::Reset).await?;
         }
         self.settle().await?;
-        self.call(operation, to).await?;
+        self.call(operation, target).await?;
         if matches!(operation, Operation::Call(Call::AuthEnable)) {
             self.reopen_recorder(self.store.position.newest + 1).await;
         }
         Ok(())
     }
 
-    /// Has the recorder tell from this revision on.
+    /// Restarts the recorder at the revision `next`.
     async fn reopen_recorder(&mut self, next: i64) {
         let (reference, subject) = (&mut self.reference, &mut self.subject);
-        self.recorder = Recorder::open(reference, subject, next, self.patience).await;
+        self.recorder = Recorder::open(reference, subject, next, self.timeout).await;
     }
 
     fn compare(
         &mut self,
         operation: &Operation,
-        mut reference: Answer,
-        mut subject: Answer,
+        mut reference: CallResult,
+        mut subject: CallResult,
     ) -> Result<(), Difference> {
-        self.counts.answered(operation.kind(), &reference);
-        for answer in [&mut reference, &mut subject] {
-            self.known.mask(answer);
-            ties::level(operation, answer);
-            if let (Answer::HashKv(response), true) = (answer, self.has_picked_keys) {
+        self.counts.record_result(operation.kind(), &reference);
+        for result in [&mut reference, &mut subject] {
+            self.quirks.mask(result);
+            sort_ties::normalise(operation, result);
+            if let (CallResult::HashKv(response), true) = (result, self.has_picked_keys) {
                 response.hash = 0;
             }
         }
-        clock::level(self.recipes.leases(), &reference, &mut subject);
+        ttl_tolerance::normalise(self.concurrency.leases(), &reference, &mut subject);
         if let Some(revision) = reference.revision() {
             self.store.position.newest = self.store.position.newest.max(revision);
         }
         if let Some(difference) =
-            Difference::of(operation.kind(), &reference, &subject, show_answer)
+            Difference::of(operation.kind(), &reference, &subject, show_result)
         {
             return Err(difference);
         }
-        if reference.is_none() {
-            let title = format!("{}: neither answers", operation.kind());
-            let (expected, actual) = (String::new(), show_answer(&subject));
+        if reference.is_timeout() {
+            let title = format!("{}: both servers timed out", operation.kind());
+            let (expected, actual) = (String::new(), show_result(&subject));
             return Err(Difference { title, expected, actual });
         }
-        self.short_answered(operation, &reference);
-        self.recipes.answered(&reference);
+        self.track_short_lease(operation, &reference);
+        self.concurrency.record_result(&reference);
         self.has_picked_keys |= operation.puts_picked();
         Ok(())
     }
 
     /// Every member must have the same hash.
     async fn hash_all(&mut self, operation: &Operation, caller: Caller) -> Result<(), Difference> {
-        if self.known.allowed(operation.clone(), self.store.position).is_none() {
+        if self.quirks.allowed(operation.clone(), self.store.position).is_none() {
             return Ok(());
         }
         self.script.push_str(&print::operation(caller, operation));
-        let reference = self.reference.ask(0, caller, operation).await;
+        let reference = self.reference.send(0, caller, operation).await;
         for member in 0..self.subject.members() {
-            let subject = self.subject.ask(member, caller, operation).await;
+            let subject = self.subject.send(member, caller, operation).await;
             self.compare(operation, reference.clone(), subject)?;
         }
         Ok(())
     }
 
-    /// A compaction, which both have finished when this returns.
-    async fn compact(&mut self, compact: &CompactionRequest, to: To) -> Result<(), Difference> {
-        // What watchers can look up changes.
+    /// Compacts, and waits until both servers have finished.
+    async fn compact(
+        &mut self,
+        compact: &CompactionRequest,
+        target: Target,
+    ) -> Result<(), Difference> {
+        // The compaction removes history that watchers may still need.
         self.settle().await?;
-        // Nobody knows whether a real etcd has begun to watch for who waits at a lock.
-        if self.store.events.puts_again(compact.revision) || self.recipes.has_waiting() {
-            self.counts.left_out("compact");
+        // While a lock call is blocked, it is unknown whether etcd has started its watch yet.
+        if self.store.events.puts_again(compact.revision) || self.concurrency.has_waiting() {
+            self.counts.skipped("compact");
             return Ok(());
         }
         let before = self.counts.succeeded("compact");
-        self.call(&Operation::Compact(*compact), to).await?;
+        self.call(&Operation::Compact(*compact), target).await?;
         if self.counts.succeeded("compact") == before {
             return Ok(());
         }
         self.store.position.compacted = compact.revision;
-        // Once more at the same revision is refused, but not before the work is done.
+        // A second compaction at the same revision fails, but only once the first has finished.
         let again = CompactionRequest { revision: compact.revision, physical: true };
         let again = Operation::Compact(again);
-        self.reference.ask(0, Caller::Keeper, &again).await;
+        self.reference.send(0, Caller::Admin, &again).await;
         for member in 0..self.subject.members() {
-            self.subject.ask(member, Caller::Keeper, &again).await;
+            self.subject.send(member, Caller::Admin, &again).await;
         }
         Ok(())
     }
@@ -262,7 +270,7 @@ impl Pair {
         }
         self.settle().await?;
         let operation = Operation::Close { stream: number, close };
-        self.script.push_str(&print::operation(Caller::Nobody, &operation));
+        self.script.push_str(&print::operation(Caller::Anonymous, &operation));
         self.counts.happened("close");
         match (&mut self.streams[number], close) {
             (Some(stream), Close::Half) => stream.half_close(),
@@ -271,50 +279,55 @@ impl Pair {
         Ok(())
     }
 
-    async fn watch(&mut self, number: usize, asks: &[Ask], to: To) -> Result<(), Difference> {
+    async fn watch(
+        &mut self,
+        number: usize,
+        actions: &[WatchAction],
+        target: Target,
+    ) -> Result<(), Difference> {
         self.settle().await?;
         if self.streams[number].as_ref().is_some_and(|stream| stream.is_half_closed) {
             self.close(number, Close::Reset).await?;
         }
         if self.streams[number].is_none() {
-            self.open(number, to).await;
+            self.open(number, target).await;
         }
         let stream = self.stream(number);
         let member = stream.member;
-        self.subject.level(member).await;
-        for ask in asks {
-            if self.stream(number).must_settle_before(ask) {
+        self.subject.catch_up(member).await;
+        for action in actions {
+            if self.stream(number).must_settle_before(action) {
                 self.settle_stream(number).await?;
             }
             let position = self.store.position;
-            let stream = self.streams[number].as_mut().expect("it was opened");
-            let request = ask.message(&stream.ids());
+            let stream = self.streams[number].as_mut().expect("the stream is open");
+            let request = action.message(&stream.ids());
             self.script.push_str(&print::watch(number, &request));
-            self.counts.happened(ask.kind());
+            self.counts.happened(action.kind());
             stream.send(request, position);
         }
         self.settle_stream(number).await
     }
 
-    async fn open(&mut self, number: usize, to: To) {
-        let (member, caller) = to;
+    async fn open(&mut self, number: usize, target: Target) {
+        let (member, caller) = target;
         self.script.push_str(&print::caller(caller));
         let (reference, subject) = (&mut self.reference, &mut self.subject);
         let tokens = (reference.token(caller).await, subject.token(caller).await);
-        let reference = (reference.channel(0), tokens.0, reference.maker);
-        let subject = (subject.channel(member), tokens.1, subject.maker);
-        let stream = Watching::open(member, reference, subject, self.patience);
+        let reference = (reference.channel(0), tokens.0, reference.implementation);
+        let subject = (subject.channel(member), tokens.1, subject.implementation);
+        let stream = WatchPair::open(member, reference, subject, self.timeout);
         self.streams[number] = Some(stream);
     }
 
-    fn stream(&self, number: usize) -> &Watching {
-        self.streams[number].as_ref().expect("it was opened")
+    fn stream(&self, number: usize) -> &WatchPair {
+        self.streams[number].as_ref().expect("the stream is open")
     }
 
-    /// Waits until every watcher has got all that it must, and compares it.
+    /// Waits for all expected watch responses and compares them.
     async fn settle(&mut self) -> Result<(), Difference> {
-        let names = [&self.reference.names, &self.subject.names];
-        self.recorder.catch_up(&mut self.store, names).await?;
+        let id_maps = [&self.reference.id_map, &self.subject.id_map];
+        self.recorder.catch_up(&mut self.store, id_maps).await?;
         self.settled = self.store.position.newest;
         for number in 0..STREAMS {
             self.settle_stream(number).await?;
@@ -324,14 +337,14 @@ impl Pair {
 
     async fn settle_stream(&mut self, number: usize) -> Result<(), Difference> {
         let Some(stream) = &mut self.streams[number] else { return Ok(()) };
-        let names = [&self.reference.names, &self.subject.names];
-        let responses = stream.settle(&self.store, names).await?;
+        let id_maps = [&self.reference.id_map, &self.subject.id_map];
+        let responses = stream.settle(&self.store, id_maps).await?;
         if !responses.is_empty() {
             responses.iter().for_each(|response| self.counts.received(response));
             let count = responses.len();
             self.script.push_str(&format!("watch s{number} expect {count}\n"));
         }
-        if stream.take_fresh() {
+        if stream.take_unsynced() {
             let newest = self.store.position.newest;
             let member = stream.member;
             let (reference, subject) = (&mut self.reference, &mut self.subject);
@@ -342,6 +355,6 @@ impl Pair {
     }
 }
 
-fn first() -> Operation {
+fn initial_put() -> Operation {
     Operation::Put(PutRequest { key: "a".into(), ..PutRequest::default() })
 }

@@ -1,26 +1,26 @@
-//! Operations as a behaviour script writes them.
+//! Prints operations in the format of behaviour scripts.
 
 use super::call::Call;
 use super::caller::Caller;
-use super::operation::{Ask, Close, Operation};
+use super::operation::{Close, Operation, WatchAction};
 use crate::behaviour::Request;
 use crate::behaviour::literal::{FILTERS, name_of, show_bytes, show_range};
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::v3electionpb::LeaderKey;
 use pb::watch_request::RequestUnion;
 
-/// In whose name the next call is, if that is anybody.
+/// Formats the credentials of the next call, if it has any.
 pub(crate) fn caller(caller: Caller) -> String {
     match caller {
-        Caller::Nobody => String::new(),
-        Caller::Token(place) => format!("as ${place}\n"),
+        Caller::Anonymous => String::new(),
+        Caller::Token(slot) => format!("as ${slot}\n"),
         Caller::Forged(token) => format!("metadata token={}\n", show_bytes(token.as_bytes())),
-        Caller::Keeper => "as keeper\n".to_owned(),
+        Caller::Admin => "as keeper\n".to_owned(),
     }
 }
 
-/// One call, or what happens on one watch stream, a line each; revisions as they were sent.
-pub(crate) fn operation(by: Caller, operation: &Operation) -> String {
+/// Formats a call, or the requests on a watch stream, one per line.
+pub(crate) fn operation(sender: Caller, operation: &Operation) -> String {
     let request = match operation.clone() {
         Operation::Range(range) => Request::Range(range),
         Operation::RangeStream(range) => Request::RangeStream(range),
@@ -32,13 +32,15 @@ pub(crate) fn operation(by: Caller, operation: &Operation) -> String {
         Operation::Call(Call::LeaseGrant(request)) => Request::LeaseGrant(request),
         Operation::Call(Call::LeaseRevoke(request)) => Request::LeaseRevoke(request),
         Operation::Call(Call::Alarm(request)) => Request::Alarm(request),
-        Operation::Call(request) => return format!("{}{}\n", caller(by), call(&request)),
+        Operation::Call(request) => return format!("{}{}\n", caller(sender), call(&request)),
         Operation::Expire => return "expire\n".to_owned(),
-        Operation::Watch { stream, asks } => {
-            let lines = asks.iter().map(|ask| match ask {
+        Operation::Watch { stream, actions } => {
+            let lines = actions.iter().map(|action| match action {
                 // The id is known only when it is sent.
-                Ask::CancelOne(number) => format!("watch s{stream} cancel one of {number}\n"),
-                ask => watch(stream, &ask.message(&[])),
+                WatchAction::CancelOne(number) => {
+                    format!("watch s{stream} cancel one of {number}\n")
+                }
+                action => watch(stream, &action.message(&[])),
             });
             return lines.collect();
         }
@@ -49,10 +51,10 @@ pub(crate) fn operation(by: Caller, operation: &Operation) -> String {
             return format!("watch s{stream} drop\n");
         }
     };
-    format!("{}{request}\n", caller(by))
+    format!("{}{request}\n", caller(sender))
 }
 
-/// A call of another service.
+/// Formats a call of a service other than KV.
 fn call(call: &Call) -> String {
     let name = call.kind();
     let text = |text: &str| show_bytes(text.as_bytes());
@@ -61,8 +63,8 @@ fn call(call: &Call) -> String {
         Call::LeaseTimeToLive(request) => {
             format!("{name} {}{}", request.id, if request.keys { " keys" } else { "" })
         }
-        Call::Authenticate(place, request) => {
-            format!("{name} {} {} into ${place}", text(&request.name), text(&request.password))
+        Call::Authenticate(slot, request) => {
+            format!("{name} {} {} into ${slot}", text(&request.name), text(&request.password))
         }
         Call::UserAdd(request) => {
             let has_none = request.options.as_ref().is_some_and(|options| options.no_password);
@@ -94,12 +96,12 @@ fn call(call: &Call) -> String {
             let range = show_range(&request.key, &request.range_end);
             format!("{name} {} {range}", text(&request.role))
         }
-        _ => recipe(call),
+        _ => concurrency_call(call),
     }
 }
 
-/// One about locks and elections, or that says nothing but its name.
-fn recipe(call: &Call) -> String {
+/// Formats a lock or election call, or a call without arguments.
+fn concurrency_call(call: &Call) -> String {
     let name = call.kind();
     let leader = |leader: Option<&LeaderKey>| {
         leader.map_or("-".to_owned(), |LeaderKey { name, key, rev, lease }| {

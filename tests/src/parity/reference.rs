@@ -1,4 +1,4 @@
-//! The real etcd: which program it is, and how it is started.
+//! Finds and starts the real etcd that serves as the reference.
 
 use super::MAX_REQUEST_BYTES;
 use crate::{Member, Place, Signal, golang};
@@ -7,24 +7,24 @@ use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-/// Debian's, 3.4.23.
+/// Debian's etcd 3.4.23.
 const DEBIAN: &str = "/usr/bin/etcd";
 
 /// A program that is a real etcd.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Program {
-    /// etcd 3.7.1 as a library in a program of the tests' own, which starts in no time.
+    /// etcd 3.7.1 embedded in `tests/go/reference`, which starts quickly.
     Embedded(PathBuf),
-    /// A whole server with etcd's flags.
+    /// A regular etcd server.
     Server(PathBuf),
 }
 
 impl Program {
-    /// The best that this machine has: 3.7.1, built once from Go modules, else Debian's 3.4.23.
+    /// Builds etcd 3.7.1 if Go is installed, and otherwise uses Debian's 3.4.23.
     ///
     /// # Panics
     ///
-    /// When it has neither, or Go cannot build it.
+    /// When neither is installed, or the build fails.
     pub fn find() -> Program {
         if golang::is_installed() {
             return Program::Embedded(golang::build("./reference", "reference-3.7.1"));
@@ -34,7 +34,7 @@ impl Program {
         Program::Server(debian)
     }
 
-    /// Where the one called `name` keeps its data.
+    /// The data directory of the instance `name`.
     pub(crate) fn data_dir(&self, home: &Path, name: &str) -> PathBuf {
         match self {
             Program::Embedded(_) => home.join(name),
@@ -42,12 +42,12 @@ impl Program {
         }
     }
 
-    /// Starts it with more flags on the data that it has in `home`, or with an empty store, and waits
-    /// until it serves.
+    /// Starts the instance `name` with additional flags and waits until it is ready. It reuses its
+    /// data in `home`, if there is any.
     ///
     /// # Panics
     ///
-    /// When it does not.
+    /// When it does not become ready.
     pub(crate) fn start(&self, home: &Path, name: &str, flags: &[String]) -> Reference {
         match self {
             Program::Embedded(program) => Reference::start_embedded(program, home, name, flags),
@@ -56,9 +56,9 @@ impl Program {
     }
 }
 
-/// A running one of one member. It ends with this value.
+/// A running single-member etcd. Killed on drop.
 pub(crate) struct Reference {
-    /// Where it serves clients.
+    /// The client URL.
     pub(crate) url: String,
     process: Running,
 }
@@ -68,7 +68,7 @@ enum Running {
     Server(Box<Member>),
 }
 
-/// It ends by itself when its standard input closes: it never outlives this process.
+/// The child exits when its standard input closes, so it never outlives this process.
 struct Embedded(Child);
 
 impl Reference {
@@ -77,7 +77,7 @@ impl Reference {
         let mut child = Command::new(program)
             .arg(format!("--data-dir={}", home.join(name).display()))
             .arg(format!("--max-request-bytes={MAX_REQUEST_BYTES}"))
-            // It leads at once. How long leases live at least comes from the election's time.
+            // Short ticks make it leader quickly. The election timeout sets the minimum lease TTL.
             .args(["--heartbeat-interval=10", "--election-timeout=1000"])
             .args(flags)
             .stdin(Stdio::piped())
@@ -85,11 +85,11 @@ impl Reference {
             .stderr(log)
             .spawn()
             .unwrap_or_else(|error| panic!("{}: {error}", program.display()));
-        let stdout = child.stdout.take().expect("it was asked for");
+        let stdout = child.stdout.take().expect("the stream is piped");
         let process = Embedded(child);
         let mut url = String::new();
-        BufReader::new(stdout).read_line(&mut url).expect("its words are text");
-        assert!(url.starts_with("http"), "{name} has no URL but {url:?}");
+        BufReader::new(stdout).read_line(&mut url).expect("the output is UTF-8");
+        assert!(url.starts_with("http"), "{name} printed {url:?} instead of a URL");
         Reference { url: url.trim_end().to_owned(), process: Running::Embedded(process) }
     }
 
@@ -98,13 +98,12 @@ impl Reference {
         member.program = Some(program.to_owned());
         member.arguments.push(format!("--max-request-bytes={MAX_REQUEST_BYTES}"));
         member.arguments.extend_from_slice(flags);
-        std::fs::create_dir_all(home.join(name)).expect("a folder");
+        std::fs::create_dir_all(home.join(name)).expect("a directory");
         member.start();
         member.wait_until_ready();
         Reference { url: member.client_url.clone(), process: Running::Server(Box::new(member)) }
     }
 
-    /// Kills it.
     pub(crate) fn kill(&mut self) {
         match &mut self.process {
             Running::Embedded(process) => process.kill(),
@@ -115,7 +114,7 @@ impl Reference {
 
 impl Embedded {
     fn kill(&mut self) {
-        // It may be gone already.
+        // The process may have exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }

@@ -1,76 +1,76 @@
-//! Many sequences, on several pairs of servers at a time.
+//! Runs the sequences on several pairs of servers in parallel.
 
 use super::counts::Counts;
-use super::generate::{Generator, SEQUENCES_PER_STORE, STACK};
-use super::pair::{Found, Pair};
+use super::generate::{Generator, SEQUENCES_PER_STORE, STACK_BYTES};
+use super::pair::{Counterexample, Pair};
 use super::reference::Program;
 use super::servers::Subject;
 use super::shrink::{Item, shrink};
-use super::tokens::Tokens;
+use super::tokens::TokenType;
 use std::sync::Mutex;
 use std::sync::PoisonError;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::runtime::Builder;
 
-/// So many sequences go on with one program, if the data move between two.
+/// The number of sequences between two migrations.
 const SEQUENCES_PER_PROGRAM: u64 = 4;
 
-/// How long a server has for what it must send by itself.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// The timeout for expected watch responses.
+const WATCH_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What to run.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// Decides all operations.
+    /// The seed that determines all operations.
     pub seed: u64,
-    /// The number of the first sequence, from 0; its store's first one is where it begins.
+    /// The number of the first sequence, from 0. It is rounded down to the first of its store.
     pub first: u64,
-    /// How many sequences.
+    /// The number of sequences.
     pub sequences: u64,
-    /// How many operations each has.
+    /// The number of operations in each sequence.
     pub operations: usize,
     /// What is compared with the reference.
     pub subject: Subject,
     /// The reference.
     pub program: Program,
-    /// How many pairs of servers run at a time. It changes nothing but the time.
+    /// The number of server pairs that run in parallel. It does not affect the results.
     pub lanes: usize,
-    /// No longer than this is spent on making one difference smaller.
+    /// The time limit for shrinking one difference.
     pub shrink_limit: Duration,
-    /// After so many differences it ends.
-    pub most_differences: usize,
+    /// The run stops after this many differences.
+    pub max_differences: usize,
 }
 
-/// A difference.
+/// A sequence in which the servers differed.
 #[derive(Debug, Clone)]
 pub struct Case {
     /// The number of the sequence.
     pub sequence: u64,
-    /// Script and difference: the smallest that shows it again, else all since the store's start.
-    pub found: Found,
-    /// Whether it was found again on new servers.
-    pub repeats: bool,
+    /// The shrunk script, or all operations on the store if the difference was not reproduced.
+    pub counterexample: Counterexample,
+    /// Whether the difference was reproduced on new servers.
+    pub reproduced: bool,
 }
 
-/// What was found.
+/// The result of a run.
 #[derive(Debug, Clone, Default)]
 pub struct Outcome {
-    /// Sequences that were run.
+    /// The number of sequences that were run.
     pub sequences: u64,
-    /// Operations in them.
+    /// The number of operations that were run.
     pub operations: u64,
-    /// How they were answered.
+    /// The statistics of their results.
     pub counts: Counts,
-    /// Where the two differed.
+    /// The differences, ordered by sequence.
     pub cases: Vec<Case>,
 }
 
-/// ServiceResponse what happens while it runs.
+/// Receives progress reports during a run.
 pub trait Progress: Sync {
     /// An operation was compared.
     fn operation(&self);
-    /// A difference was found, which is now made smaller.
+    /// A difference was found, and shrinking starts.
     fn difference(&self, sequence: u64);
 }
 
@@ -82,7 +82,7 @@ struct Run<'a> {
     outcome: Mutex<Outcome>,
 }
 
-/// Runs all sequences. The servers end with the threads that this starts and waits for.
+/// Runs all sequences. All servers are stopped when this returns.
 ///
 /// # Panics
 ///
@@ -97,7 +97,7 @@ pub fn run(options: &Options, progress: &dyn Progress) -> Outcome {
     };
     std::thread::scope(|scope| {
         for _ in 0..options.lanes {
-            let thread = std::thread::Builder::new().stack_size(STACK);
+            let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
             let lane = thread.spawn_scoped(scope, || {
                 let runtime = Builder::new_current_thread().enable_all().build();
                 let lane = Lane { run: &run, generator: Generator::new(options.seed) };
@@ -111,7 +111,7 @@ pub fn run(options: &Options, progress: &dyn Progress) -> Outcome {
     outcome
 }
 
-/// One pair of servers at a time.
+/// A worker thread, which runs one pair of servers at a time.
 struct Lane<'a> {
     run: &'a Run<'a>,
     generator: Generator,
@@ -135,37 +135,38 @@ impl Lane<'_> {
         }
     }
 
-    /// Runs sequences on new servers up to an end or a difference, and says which comes next.
+    /// Runs sequences on new servers until `end` or a difference. Returns the next sequence.
     async fn store(&self, first: u64, end: u64) -> u64 {
         let Options { program, subject, shrink_limit, .. } = self.run.options;
-        let tokens = Tokens::of_store(first / SEQUENCES_PER_STORE);
-        let mut pair = Pair::start(program, subject, tokens, PATIENCE).await;
+        let tokens = TokenType::of_store(first / SEQUENCES_PER_STORE);
+        let mut pair = Pair::start(program, subject, tokens, WATCH_TIMEOUT).await;
         let mut items = Vec::new();
-        let mut found = None;
+        let mut counterexample = None;
         let mut sequence = first;
-        while sequence < end && found.is_none() && !self.is_over() {
+        while sequence < end && counterexample.is_none() && !self.is_over() {
             let is_moved = *subject == Subject::Migrated && sequence > first;
             if is_moved && sequence.is_multiple_of(SEQUENCES_PER_PROGRAM) {
                 items.push(Item::Migrate);
-                found = pair.migrate().await.err();
+                counterexample = pair.migrate().await.err();
             }
-            if found.is_none() {
-                found = self.sequence(&mut pair, sequence, &mut items).await.err();
+            if counterexample.is_none() {
+                counterexample = self.sequence(&mut pair, sequence, &mut items).await.err();
             }
             sequence += 1;
         }
         self.add(|outcome| outcome.counts.add(&pair.counts));
-        // Its servers end here.
+        // Stops the servers before shrinking starts new ones.
         drop(pair);
-        if let Some(found) = found {
+        if let Some(counterexample) = counterexample {
             self.run.progress.difference(sequence - 1);
             let smaller =
-                shrink(program, subject, tokens, items, (*found).clone(), *shrink_limit).await;
-            let repeats = smaller.is_some();
-            let found = smaller.unwrap_or(*found);
-            let most = self.run.options.most_differences;
+                shrink(program, subject, tokens, items, (*counterexample).clone(), *shrink_limit)
+                    .await;
+            let reproduced = smaller.is_some();
+            let counterexample = smaller.unwrap_or(*counterexample);
+            let most = self.run.options.max_differences;
             self.add(|outcome| {
-                outcome.cases.push(Case { sequence: sequence - 1, found, repeats });
+                outcome.cases.push(Case { sequence: sequence - 1, counterexample, reproduced });
                 if outcome.cases.len() >= most {
                     self.run.is_over.store(true, Ordering::Relaxed);
                 }
@@ -179,7 +180,7 @@ impl Lane<'_> {
         pair: &mut Pair,
         number: u64,
         items: &mut Vec<Item>,
-    ) -> Result<(), Box<Found>> {
+    ) -> Result<(), Box<Counterexample>> {
         let trees = self.generator.sequence(number, self.run.options.operations);
         let mut operations = 0;
         let mut result = Ok(());

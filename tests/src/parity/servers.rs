@@ -1,36 +1,36 @@
 //! The processes that are compared: a real etcd, and members of this project's server.
 
 use super::MAX_REQUEST_BYTES;
-use super::compare::Maker;
 use super::reference::{Program, Reference};
-use super::tokens::Tokens;
+use super::tokens::TokenType;
+use super::watch_compare::Implementation;
 use crate::process::{built_program, server_is_ours};
 use crate::{Member, Place, ports};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
 
-/// The reference's name, and its folder's.
+/// The name of the reference and of its directory.
 const REFERENCE: &str = "reference";
 
-/// What is held against the reference.
+/// What is compared with the reference.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Subject {
-    /// So many members of the server under test.
+    /// A cluster of the server under test, with this many members.
     Members(usize),
-    /// The reference once more: there must be no difference.
+    /// A second instance of the reference, which must show no difference.
     Reference,
-    /// The reference once more, whose data move to the server under test and back again and again.
+    /// A second reference, whose data is repeatedly migrated to the server under test and back.
     Migrated,
 }
 
-/// One reference and one subject, both with an empty store at first. They end with this value.
+/// The processes of one reference and one subject. They start empty and are killed on drop.
 pub(crate) struct Servers {
     reference: Reference,
     subject: Running,
     program: Program,
     flags: Vec<String>,
-    /// Where the subject's data are, if they move.
+    /// The subject's current data directory, for migrations.
     subject_data: PathBuf,
     /// Dropped last.
     home: TempDir,
@@ -42,9 +42,9 @@ enum Running {
 }
 
 impl Servers {
-    /// Starts them and waits until they serve.
-    pub(crate) fn start(program: &Program, subject: &Subject, tokens: Tokens) -> Servers {
-        let home = TempDir::with_prefix("etcd-parity-").expect("a temporary folder");
+    /// Starts both and waits until they are ready.
+    pub(crate) fn start(program: &Program, subject: &Subject, tokens: TokenType) -> Servers {
+        let home = TempDir::with_prefix("etcd-parity-").expect("a temporary directory");
         let flags = tokens.flags(home.path());
         let name = "subject";
         let subject = match subject {
@@ -61,12 +61,12 @@ impl Servers {
         Servers { reference, subject, program: program.clone(), flags, subject_data, home }
     }
 
-    /// Kills both. The reference goes on with its data; those of the subject go over to the server
-    /// under test, or back to a reference.
+    /// Kills and restarts both. The subject switches from etcd to the server under test or back,
+    /// and keeps its data.
     pub(crate) fn migrate(&mut self) {
         self.reference.kill();
         let home = self.home.path();
-        // Whoever runs is killed when it is dropped.
+        // Dropping the subject kills it.
         let before = std::mem::replace(&mut self.subject, Running::Members(Vec::new()));
         let is_reference = matches!(before, Running::Reference(_));
         drop(before);
@@ -78,7 +78,7 @@ impl Servers {
             let from = std::mem::take(&mut self.subject_data);
             let mut name = from.file_name().expect("it has a name").to_owned();
             name.push("-back");
-            let name = name.to_str().expect("it was made of text");
+            let name = name.to_str().expect("the name is UTF-8");
             self.subject_data = self.program.data_dir(home, name);
             export(&from, &self.subject_data);
             Running::Reference(self.program.start(home, name, &self.flags).into())
@@ -86,12 +86,10 @@ impl Servers {
         self.reference = self.program.start(home, REFERENCE, &self.flags);
     }
 
-    /// Where the reference serves clients.
     pub(crate) fn reference_url(&self) -> String {
         self.reference.url.clone()
     }
 
-    /// Where the subject serves clients.
     pub(crate) fn subject_urls(&self) -> Vec<String> {
         match &self.subject {
             Running::Members(members) => members.iter().map(|m| m.client_url.clone()).collect(),
@@ -99,11 +97,11 @@ impl Servers {
         }
     }
 
-    /// Whose the subject is at this time.
-    pub(crate) fn subject_maker(&self) -> Maker {
+    /// The implementation that the subject currently runs.
+    pub(crate) fn subject_implementation(&self) -> Implementation {
         match &self.subject {
-            Running::Members(_) if server_is_ours() => Maker::Us,
-            _ => Maker::Etcd,
+            Running::Members(_) if server_is_ours() => Implementation::Ours,
+            _ => Implementation::Etcd,
         }
     }
 }
@@ -111,7 +109,7 @@ impl Servers {
 fn export(from: &Path, to: &Path) {
     let mut command = Command::new(built_program("etcdutl"));
     command.arg("export").arg("--data-dir").arg(from).arg("--to").arg(to);
-    let output = command.output().expect("it can be run");
+    let output = command.output().expect("etcdutl can be run");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }
 
@@ -138,7 +136,7 @@ fn start_members(mut members: Vec<Member>, flags: &[String]) -> Vec<Member> {
             format!("--initial-advertise-peer-urls={}", member.peer_url),
             format!("--initial-cluster={initial_cluster}"),
             format!("--max-request-bytes={MAX_REQUEST_BYTES}"),
-            // Nobody asks them what they had before a power cut.
+            // Durability across power failures is not tested here.
             "--unsafe-no-fsync".to_owned(),
         ];
         member.arguments.extend_from_slice(flags);

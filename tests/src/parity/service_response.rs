@@ -1,8 +1,8 @@
 //! Calls the services other than KV, and holds their responses.
 
 use super::call::Call;
-use super::caller::by;
-use super::refusal::Refusal;
+use super::caller::with_token;
+use super::rpc_error::RpcError;
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::v3electionpb::{self as election, election_client::ElectionClient};
 use etcd_proto::v3lockpb::{self as lock, lock_client::LockClient};
@@ -22,7 +22,8 @@ macro_rules! service_responses {
         #[expect(missing_docs, reason = "each is named like its RPC")]
         pub enum ServiceResponse {
             $($name($response),)*
-            /// A response without values that each server picks itself: the header, and the debug output of the rest.
+            /// A response without server-picked values: the header, and the `Debug` text of the
+            /// rest.
             Plain(Option<pb::ResponseHeader>, String),
         }
 
@@ -59,18 +60,18 @@ service_responses! {
 }
 
 /// Calls a method with a token.
-macro_rules! ask {
+macro_rules! rpc {
     ($client:ident.$method:ident($message:expr), $channel:ident, $token:ident) => {
-        $client::new($channel.clone()).$method(by($token, $message)).await?.into_inner()
+        $client::new($channel.clone()).$method(with_token($token, $message)).await?.into_inner()
     };
 }
 
 /// Calls a method whose response has no values that each server picks itself.
 macro_rules! plain {
-    ($($ask:tt)*) => {{
-        let mut response = ask!($($ask)*);
+    ($($rpc:tt)*) => {{
+        let mut response = rpc!($($rpc)*);
         let header = response.header.take();
-        Ok(plainly(header, &response))
+        Ok(plain_response(header, &response))
     }};
 }
 
@@ -79,7 +80,7 @@ pub(crate) async fn call_service(
     call: &Call,
     channel: &Channel,
     token: Option<&str>,
-) -> Result<ServiceResponse, Refusal> {
+) -> Result<ServiceResponse, RpcError> {
     let called = match call {
         Call::LeaseGrant(_)
         | Call::LeaseRevoke(_)
@@ -92,7 +93,7 @@ pub(crate) async fn call_service(
         | Call::Proclaim(_)
         | Call::Leader(_)
         | Call::Observe(_)
-        | Call::Resign(_) => recipes(call, channel, token).await,
+        | Call::Resign(_) => concurrency(call, channel, token).await,
         Call::Alarm(_) | Call::Status | Call::MemberList => members(call, channel, token).await,
         Call::RoleAdd(_)
         | Call::RoleGet(_)
@@ -107,19 +108,19 @@ pub(crate) async fn call_service(
     Ok(response)
 }
 
-/// Replaces the ids and the term in a header, which differ between servers, by whether they are set.
+/// Replaces a header's ids and term, which differ between servers, by whether they are set.
 pub(crate) fn anonymise(header: &mut pb::ResponseHeader) {
     header.cluster_id = u64::from(header.cluster_id != 0);
     header.member_id = u64::from(header.member_id != 0);
     header.raft_term = u64::from(header.raft_term != 0);
 }
 
-fn plainly(header: Option<pb::ResponseHeader>, response: &impl Debug) -> ServiceResponse {
+fn plain_response(header: Option<pb::ResponseHeader>, response: &impl Debug) -> ServiceResponse {
     ServiceResponse::Plain(header, format!("{response:?}"))
 }
 
-fn unanswered() -> Status {
-    Status::new(Code::Ok, "(the stream ended without an answer)")
+fn empty_stream_error() -> Status {
+    Status::new(Code::Ok, "(the stream ended without a response)")
 }
 
 async fn leases(
@@ -129,27 +130,29 @@ async fn leases(
 ) -> Result<ServiceResponse, Status> {
     match call.clone() {
         Call::LeaseGrant(request) => {
-            Ok(ServiceResponse::LeaseGrant(ask!(LeaseClient.lease_grant(request), channel, token)))
+            Ok(ServiceResponse::LeaseGrant(rpc!(LeaseClient.lease_grant(request), channel, token)))
         }
         Call::LeaseRevoke(request) => plain!(LeaseClient.lease_revoke(request), channel, token),
         Call::LeaseKeepAlive(request) => {
             let requests = tokio_stream::once(request);
-            let mut stream = ask!(LeaseClient.lease_keep_alive(requests), channel, token);
-            Ok(ServiceResponse::LeaseKeepAlive(stream.message().await?.ok_or_else(unanswered)?))
+            let mut stream = rpc!(LeaseClient.lease_keep_alive(requests), channel, token);
+            Ok(ServiceResponse::LeaseKeepAlive(
+                stream.message().await?.ok_or_else(empty_stream_error)?,
+            ))
         }
         Call::LeaseTimeToLive(request) => {
-            let response = ask!(LeaseClient.lease_time_to_live(request), channel, token);
+            let response = rpc!(LeaseClient.lease_time_to_live(request), channel, token);
             Ok(ServiceResponse::LeaseTimeToLive(response))
         }
         Call::LeaseLeases => {
             let request = pb::LeaseLeasesRequest {};
-            Ok(ServiceResponse::LeaseLeases(ask!(
+            Ok(ServiceResponse::LeaseLeases(rpc!(
                 LeaseClient.lease_leases(request),
                 channel,
                 token
             )))
         }
-        _ => unreachable!("only what has to do with leases comes here"),
+        _ => unreachable!("not a lease call"),
     }
 }
 
@@ -168,7 +171,7 @@ async fn users(
         Call::AuthStatus => {
             plain!(AuthClient.auth_status(pb::AuthStatusRequest {}), channel, token)
         }
-        Call::Authenticate(_, request) => Ok(ServiceResponse::Authenticate(ask!(
+        Call::Authenticate(_, request) => Ok(ServiceResponse::Authenticate(rpc!(
             AuthClient.authenticate(request),
             channel,
             token
@@ -188,7 +191,7 @@ async fn users(
         Call::UserRevokeRole(request) => {
             plain!(AuthClient.user_revoke_role(request), channel, token)
         }
-        _ => unreachable!("only what has to do with users comes here"),
+        _ => unreachable!("not a user call"),
     }
 }
 
@@ -200,7 +203,7 @@ async fn roles(
     match call.clone() {
         Call::RoleAdd(request) => plain!(AuthClient.role_add(request), channel, token),
         Call::RoleGet(request) => {
-            Ok(ServiceResponse::RoleGet(ask!(AuthClient.role_get(request), channel, token)))
+            Ok(ServiceResponse::RoleGet(rpc!(AuthClient.role_get(request), channel, token)))
         }
         Call::RoleList => {
             plain!(AuthClient.role_list(pb::AuthRoleListRequest {}), channel, token)
@@ -212,33 +215,33 @@ async fn roles(
         Call::RoleRevokePermission(request) => {
             plain!(AuthClient.role_revoke_permission(request), channel, token)
         }
-        _ => unreachable!("only what has to do with roles comes here"),
+        _ => unreachable!("not a role call"),
     }
 }
 
-async fn recipes(
+async fn concurrency(
     call: &Call,
     channel: &Channel,
     token: Option<&str>,
 ) -> Result<ServiceResponse, Status> {
     match call.clone() {
         Call::Lock(request) => {
-            Ok(ServiceResponse::Lock(ask!(LockClient.lock(request), channel, token)))
+            Ok(ServiceResponse::Lock(rpc!(LockClient.lock(request), channel, token)))
         }
         Call::Unlock(request) => plain!(LockClient.unlock(request), channel, token),
         Call::Campaign(request) => {
-            Ok(ServiceResponse::Campaign(ask!(ElectionClient.campaign(request), channel, token)))
+            Ok(ServiceResponse::Campaign(rpc!(ElectionClient.campaign(request), channel, token)))
         }
         Call::Proclaim(request) => plain!(ElectionClient.proclaim(request), channel, token),
         Call::Leader(request) => {
-            Ok(ServiceResponse::Leader(ask!(ElectionClient.leader(request), channel, token)))
+            Ok(ServiceResponse::Leader(rpc!(ElectionClient.leader(request), channel, token)))
         }
         Call::Observe(request) => {
-            let mut stream = ask!(ElectionClient.observe(request), channel, token);
-            Ok(ServiceResponse::Leader(stream.message().await?.ok_or_else(unanswered)?))
+            let mut stream = rpc!(ElectionClient.observe(request), channel, token);
+            Ok(ServiceResponse::Leader(stream.message().await?.ok_or_else(empty_stream_error)?))
         }
         Call::Resign(request) => plain!(ElectionClient.resign(request), channel, token),
-        _ => unreachable!("only what has to do with locks and elections comes here"),
+        _ => unreachable!("not a lock or election call"),
     }
 }
 
@@ -249,10 +252,10 @@ async fn members(
 ) -> Result<ServiceResponse, Status> {
     match call.clone() {
         Call::Alarm(request) => {
-            Ok(ServiceResponse::Alarm(ask!(MaintenanceClient.alarm(request), channel, token)))
+            Ok(ServiceResponse::Alarm(rpc!(MaintenanceClient.alarm(request), channel, token)))
         }
         Call::Status => {
-            let response = ask!(MaintenanceClient.status(pb::StatusRequest {}), channel, token);
+            let response = rpc!(MaintenanceClient.status(pb::StatusRequest {}), channel, token);
             // The other fields are sizes and positions in the log, which differ between servers.
             let pb::StatusResponse { header, errors, is_learner, .. } = response;
             let status = pb::StatusResponse { header, errors, is_learner, ..Default::default() };
@@ -260,9 +263,9 @@ async fn members(
         }
         Call::MemberList => {
             let request = pb::MemberListRequest { linearizable: false };
-            ask!(ClusterClient.member_list(request), channel, token);
+            rpc!(ClusterClient.member_list(request), channel, token);
             Ok(ServiceResponse::Plain(None, String::new()))
         }
-        _ => unreachable!("only what has to do with members comes here"),
+        _ => unreachable!("not an alarm, status or member call"),
     }
 }

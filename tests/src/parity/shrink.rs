@@ -1,27 +1,27 @@
-//! The smallest script that still shows a difference.
+//! Shrinks a script to the smallest one that still reproduces a difference.
 
 use super::generate::Tree;
 use super::operation::Step;
-use super::pair::{Found, Pair};
+use super::pair::{Counterexample, Pair};
 use super::reference::Program;
 use super::servers::Subject;
-use super::tokens::Tokens;
+use super::tokens::TokenType;
 use std::time::{Duration, Instant};
 
-/// How long a server has for what it must send by itself. Most attempts fail by not sending it.
-const PATIENCE: Duration = Duration::from_millis(1500);
+/// The timeout for expected watch responses. It is short, since most attempts fail by timing out.
+const WATCH_TIMEOUT: Duration = Duration::from_millis(1500);
 
-/// Part of what both servers were asked.
+/// An element of a script that can be shrunk.
 pub(crate) enum Item {
     /// An operation.
     Step(Tree),
     /// The end of a sequence.
     Finish,
-    /// The subject's data go over to the other program.
+    /// A migration of the subject's data.
     Migrate,
 }
 
-/// One that is not made simpler any more, or not yet.
+/// The current value of an [`Item`].
 #[derive(Clone)]
 enum Fixed {
     Step(Step),
@@ -33,27 +33,26 @@ enum Fixed {
 struct Attempts<'a> {
     program: &'a Program,
     subject: &'a Subject,
-    tokens: Tokens,
+    tokens: TokenType,
     title: String,
     deadline: Instant,
-    /// What the smallest script found.
-    best: Found,
+    /// The smallest counterexample so far.
+    best: Counterexample,
 }
 
-/// Makes a script smaller that showed a difference, for so long; `None` when it does not show it
-/// again.
+/// Shrinks a script for at most `limit`. Returns `None` if the difference is not reproduced.
 pub(crate) async fn shrink(
     program: &Program,
     subject: &Subject,
-    tokens: Tokens,
+    tokens: TokenType,
     items: Vec<Item>,
-    found: Found,
+    counterexample: Counterexample,
     limit: Duration,
-) -> Option<Found> {
+) -> Option<Counterexample> {
     let deadline = Instant::now() + limit;
-    let title = found.difference.title.clone();
-    let mut attempts = Attempts { program, subject, tokens, title, deadline, best: found };
-    let mut trees = shortest_end(&mut attempts, items).await?;
+    let title = counterexample.difference.title.clone();
+    let mut attempts = Attempts { program, subject, tokens, title, deadline, best: counterexample };
+    let mut trees = shortest_suffix(&mut attempts, items).await?;
     let mut script: Vec<Fixed> = trees.iter().map(Item::fixed).collect();
     remove_parts(&mut attempts, &mut script, &mut trees).await;
     for (at, item) in trees.iter_mut().enumerate() {
@@ -61,7 +60,7 @@ pub(crate) async fn shrink(
             simplify(&mut attempts, &mut script, at, tree).await;
         }
     }
-    // What is simpler may need less around it.
+    // Simpler operations may make more of the others unnecessary.
     remove_parts(&mut attempts, &mut script, &mut trees).await;
     Some(attempts.best)
 }
@@ -77,16 +76,16 @@ impl Item {
 }
 
 impl Attempts<'_> {
-    /// Whether a script shows the difference. After the time limit none does.
-    async fn show(&mut self, script: &[Fixed]) -> bool {
+    /// Whether a script reproduces the difference. Always false after the deadline.
+    async fn reproduces(&mut self, script: &[Fixed]) -> bool {
         if Instant::now() >= self.deadline {
             return false;
         }
         let played = play(self.program, self.subject, self.tokens, script).await;
-        let Err(found) = played else { return false };
-        let is_same = found.difference.title == self.title;
+        let Err(counterexample) = played else { return false };
+        let is_same = counterexample.difference.title == self.title;
         if is_same {
-            self.best = *found;
+            self.best = *counterexample;
         }
         is_same
     }
@@ -95,16 +94,16 @@ impl Attempts<'_> {
 async fn play(
     program: &Program,
     subject: &Subject,
-    tokens: Tokens,
+    tokens: TokenType,
     script: &[Fixed],
-) -> Result<(), Box<Found>> {
-    let mut pair = Pair::start(program, subject, tokens, PATIENCE).await;
+) -> Result<(), Box<Counterexample>> {
+    let mut pair = Pair::start(program, subject, tokens, WATCH_TIMEOUT).await;
     for fixed in script {
         match fixed {
             Fixed::Step(step) => pair.run(step).await?,
             Fixed::Finish => pair.finish_sequence().await?,
             Fixed::Migrate => {
-                // What was left out may have been the end of a sequence.
+                // Shrinking may have removed the `Finish` that must precede a migration.
                 pair.finish_sequence().await?;
                 pair.migrate().await?;
             }
@@ -113,8 +112,8 @@ async fn play(
     pair.finish_sequence().await
 }
 
-/// The last sequence, or the last few, or all: what shows the difference first.
-async fn shortest_end(attempts: &mut Attempts<'_>, mut items: Vec<Item>) -> Option<Vec<Item>> {
+/// Tries the last 1, 4, 16, … sequences, and returns the first suffix that shows a difference.
+async fn shortest_suffix(attempts: &mut Attempts<'_>, mut items: Vec<Item>) -> Option<Vec<Item>> {
     let mut sequences = 1;
     loop {
         let ends = items.iter().enumerate().filter(|(_, item)| matches!(item, Item::Finish));
@@ -122,7 +121,7 @@ async fn shortest_end(attempts: &mut Attempts<'_>, mut items: Vec<Item>) -> Opti
             ends.map(|(at, _)| at + 1).filter(|at| *at < items.len()).collect();
         let start = starts.len().checked_sub(sequences).map_or(0, |at| starts[at]);
         let script: Vec<Fixed> = items[start..].iter().map(Item::fixed).collect();
-        if attempts.show(&script).await {
+        if attempts.reproduces(&script).await {
             return Some(items.split_off(start));
         }
         if start == 0 {
@@ -132,17 +131,17 @@ async fn shortest_end(attempts: &mut Attempts<'_>, mut items: Vec<Item>) -> Opti
     }
 }
 
-/// Leaves out parts, large ones first, as long as the difference stays.
+/// Removes chunks, large ones first, as long as the difference remains.
 async fn remove_parts(attempts: &mut Attempts<'_>, script: &mut Vec<Fixed>, trees: &mut Vec<Item>) {
     let mut size = script.len() / 2;
     while size > 0 {
-        // From the end: what comes last mostly matters, and what stands before it mostly not.
+        // Goes backwards: the last operations usually matter, and the earlier ones do not.
         let mut end = script.len();
         while end > 0 {
             let start = end.saturating_sub(size);
             let mut fewer = script.clone();
             fewer.drain(start..end);
-            if attempts.show(&fewer).await {
+            if attempts.reproduces(&fewer).await {
                 *script = fewer;
                 trees.drain(start..end);
             }
@@ -157,7 +156,7 @@ async fn simplify(attempts: &mut Attempts<'_>, script: &mut [Fixed], at: usize, 
     let mut changed = tree.simplify();
     while changed && Instant::now() < attempts.deadline {
         let kept = std::mem::replace(&mut script[at], Fixed::Step(tree.current()));
-        changed = if attempts.show(script).await {
+        changed = if attempts.reproduces(script).await {
             tree.simplify()
         } else {
             script[at] = kept;

@@ -1,58 +1,57 @@
-//! One of the two that are compared, as clients see it.
+//! The client of one side of the comparison: the reference or the subject.
 
-use super::answer::Answer;
 use super::call::Call;
-use super::caller::{Caller, KEEPER, KEEPER_PASSWORD};
-use super::compare::Maker;
-use super::names::Names;
+use super::call_result::CallResult;
+use super::caller::{ADMIN, ADMIN_PASSWORD, Caller};
+use super::id_map::IdMap;
 use super::operation::Operation;
 use super::service_response::ServiceResponse;
+use super::watch_compare::Implementation;
 use etcd_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_proto::etcdserverpb::{AuthenticateRequest, RangeRequest, StatusRequest};
 use tonic::transport::{Channel, Endpoint};
 
-/// More than a watch stream ever has to send before it is read.
+/// The flow control window. It exceeds what a watch stream ever sends before it is read.
 const WINDOW: u32 = 64 << 20;
 
-/// A server or a cluster.
+/// The connections to a server or a cluster, and the client's state.
 pub(crate) struct Side {
-    pub(crate) maker: Maker,
-    /// What it picked itself.
-    pub(crate) names: Names,
+    pub(crate) implementation: Implementation,
+    pub(crate) id_map: IdMap,
     channels: Vec<Channel>,
-    /// Members that may not have applied all that others have.
+    /// For each member, whether it may not have applied the latest write.
     is_behind: Vec<bool>,
-    /// Whether users are asked who they are.
+    /// Whether authentication is enabled.
     has_auth: bool,
-    /// The keeper's token, if it has a good one.
-    keeper: Option<String>,
+    /// Cached while it is known to be valid.
+    admin_token: Option<String>,
 }
 
 impl Side {
-    /// With members at these URLs.
+    /// Connects to the members at `urls`.
     ///
     /// # Panics
     ///
-    /// When the first of them does not answer.
-    pub(crate) async fn new(urls: &[String], maker: Maker) -> Side {
+    /// When the first member does not respond.
+    pub(crate) async fn new(urls: &[String], implementation: Implementation) -> Side {
         let mut side = Side {
-            maker,
-            names: Names::default(),
+            implementation,
+            id_map: IdMap::default(),
             channels: Vec::new(),
             is_behind: Vec::new(),
             has_auth: false,
-            keeper: None,
+            admin_token: None,
         };
-        side.names = Names::of(side.connect(urls, maker).await);
+        side.id_map = IdMap::of(side.connect(urls, implementation).await);
         side
     }
 
-    /// Has new servers with the same data, at these URLs, and returns the first one's id.
+    /// Connects to new servers with the same data, and returns the first member's id.
     ///
     /// # Panics
     ///
-    /// When the first of them does not answer.
-    pub(crate) async fn connect(&mut self, urls: &[String], maker: Maker) -> u64 {
+    /// When the first member does not respond.
+    pub(crate) async fn connect(&mut self, urls: &[String], implementation: Implementation) -> u64 {
         let channel = |url: &String| {
             let endpoint = Endpoint::from_shared(url.clone()).expect("a URL");
             endpoint
@@ -61,17 +60,17 @@ impl Side {
                 .tcp_nodelay(true)
                 .connect_lazy()
         };
-        self.maker = maker;
+        self.implementation = implementation;
         self.channels = urls.iter().map(channel).collect();
         self.is_behind = vec![false; urls.len()];
-        // Tokens may not outlive the servers that gave them.
-        self.keeper = None;
+        // A restart may invalidate tokens.
+        self.admin_token = None;
         let mut client = MaintenanceClient::new(self.channels[0].clone());
-        let status = client.status(StatusRequest {}).await.expect("the server answers");
-        status.into_inner().header.expect("every answer has a header").member_id
+        let status = client.status(StatusRequest {}).await.expect("the server responds");
+        status.into_inner().header.expect("every response has a header").member_id
     }
 
-    /// How many members it has.
+    /// The number of members.
     pub(crate) fn members(&self) -> usize {
         self.channels.len()
     }
@@ -81,100 +80,101 @@ impl Side {
     }
 
     /// Sends a request to a member.
-    pub(crate) async fn ask(
+    pub(crate) async fn send(
         &mut self,
         member: usize,
         caller: Caller,
         operation: &Operation,
-    ) -> Answer {
-        let (asked, token) = self.prepare(member, caller, operation).await;
-        let answer = Answer::to(&asked, &self.channels[member], token.as_deref()).await;
-        self.answered(member, operation, answer)
+    ) -> CallResult {
+        let (request, token) = self.prepare(member, caller, operation).await;
+        let result = CallResult::fetch(&request, &self.channels[member], token.as_deref()).await;
+        self.record_result(member, operation, result)
     }
 
-    /// The request as this server is asked it, and the caller's token.
+    /// Lets members catch up where necessary. Returns the operation with this server's ids, and the
+    /// caller's token.
     pub(crate) async fn prepare(
         &mut self,
         member: usize,
         caller: Caller,
         operation: &Operation,
     ) -> (Operation, Option<String>) {
-        if matches!(operation, Operation::Call(call) if call.asks_leader()) {
+        if matches!(operation, Operation::Call(call) if call.is_served_by_leader()) {
             for member in 0..self.members() {
-                self.level(member).await;
+                self.catch_up(member).await;
             }
         }
-        // A member that is behind also takes tokens that are good no more.
+        // A lagging member would also accept tokens that are no longer valid.
         if operation.is_local() || self.has_auth {
-            self.level(member).await;
+            self.catch_up(member).await;
         }
-        (self.names.of_server(operation.clone()), self.token(caller).await)
+        (self.id_map.resolve_operation(operation.clone()), self.token(caller).await)
     }
 
-    /// Takes notice of an answer, and takes out of it what the server picked itself.
-    pub(crate) fn answered(
+    /// Updates the client's state from a result, and replaces server-picked values by placeholders.
+    pub(crate) fn record_result(
         &mut self,
         member: usize,
         operation: &Operation,
-        mut answer: Answer,
-    ) -> Answer {
+        mut result: CallResult,
+    ) -> CallResult {
         if operation.is_write() {
             self.is_behind.fill(true);
-            // Whoever answers has applied it.
+            // The responding member has applied the write.
             self.is_behind[member] = false;
         }
-        if let (Operation::Call(call), Answer::ServiceResponse(_)) = (operation, &answer) {
+        if let (Operation::Call(call), CallResult::ServiceResponse(_)) = (operation, &result) {
             match call {
                 Call::AuthEnable => self.has_auth = true,
                 Call::AuthDisable => self.has_auth = false,
                 _ => {}
             }
-            if call.changes_rights() {
+            if call.changes_permissions() {
                 // A signed token may be too old now.
-                self.keeper = None;
+                self.admin_token = None;
             }
         }
-        self.names.learn(operation, &mut answer);
-        answer
+        self.id_map.learn(operation, &mut result);
+        result
     }
 
-    /// Takes notice of a change that nobody asked for, or whose answer is still awaited.
-    pub(crate) fn fall_behind(&mut self) {
+    /// Records a write that has no response yet or at all, such as a blocked lock or an expiry.
+    pub(crate) fn mark_all_behind(&mut self) {
         self.is_behind.fill(true);
     }
 
-    /// Waits until a member has applied all that was answered so far: a linearizable read does.
-    pub(crate) async fn level(&mut self, member: usize) {
+    /// Waits, by a linearizable read, until a member has applied all acknowledged writes.
+    pub(crate) async fn catch_up(&mut self, member: usize) {
         if !std::mem::take(&mut self.is_behind[member]) {
             return;
         }
         let read = RangeRequest { key: "a".into(), count_only: true, ..RangeRequest::default() };
-        let token = self.keeper().await;
-        // What follows tells when this fails.
-        Answer::to(&Operation::Range(read), &self.channels[member], token.as_deref()).await;
+        let token = self.admin_token().await;
+        // If this fails, the next compared call shows it.
+        CallResult::fetch(&Operation::Range(read), &self.channels[member], token.as_deref()).await;
     }
 
-    /// What a caller shows, if anything.
+    /// Returns the token that a caller sends, if any.
     pub(crate) async fn token(&mut self, caller: Caller) -> Option<String> {
         match caller {
-            Caller::Nobody => None,
-            Caller::Token(place) => self.names.token(place),
+            Caller::Anonymous => None,
+            Caller::Token(slot) => self.id_map.token(slot),
             Caller::Forged(token) => Some(token.to_owned()),
-            Caller::Keeper => self.keeper().await,
+            Caller::Admin => self.admin_token().await,
         }
     }
 
-    async fn keeper(&mut self) -> Option<String> {
-        if self.has_auth && self.keeper.is_none() {
-            let (name, password) = (KEEPER.to_owned(), KEEPER_PASSWORD.to_owned());
+    async fn admin_token(&mut self) -> Option<String> {
+        if self.has_auth && self.admin_token.is_none() {
+            let (name, password) = (ADMIN.to_owned(), ADMIN_PASSWORD.to_owned());
             let login = Call::Authenticate(usize::MAX, AuthenticateRequest { name, password });
             let login = Operation::Call(login);
-            if let Answer::ServiceResponse(ServiceResponse::Authenticate(response)) =
-                Answer::to(&login, &self.channels[0], None).await
+            if let CallResult::ServiceResponse(ServiceResponse::Authenticate(response)) =
+                CallResult::fetch(&login, &self.channels[0], None).await
             {
-                self.keeper = Some(response.token);
+                self.admin_token = Some(response.token);
             }
         }
-        self.keeper.clone().filter(|_| self.has_auth)
+        self.admin_token.clone().filter(|_| self.has_auth)
     }
 }

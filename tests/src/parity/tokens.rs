@@ -1,31 +1,31 @@
-//! What proves users to both servers.
+//! The type of auth token that both servers issue.
 
 use std::path::Path;
 
-/// A password of the tests need not be hard to guess: the smallest cost there is.
+/// The minimum cost, since test passwords need no protection.
 const BCRYPT_COST: u8 = 4;
 
-/// The kind of tokens that servers give.
+/// The token provider, as set by `--auth-token`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Tokens {
-    /// Words that members remember: good until their user changes.
+pub(crate) enum TokenType {
+    /// Simple tokens, valid until their user changes.
     Simple,
-    /// Signed ones: good until any user or role changes.
+    /// JWTs, valid until any user or role changes.
     Signed,
 }
 
-impl Tokens {
-    /// Every third store has signed ones.
-    pub(crate) fn of_store(number: u64) -> Tokens {
-        if number % 3 == 1 { Tokens::Signed } else { Tokens::Simple }
+impl TokenType {
+    /// Every third store uses JWTs.
+    pub(crate) fn of_store(number: u64) -> TokenType {
+        if number % 3 == 1 { TokenType::Signed } else { TokenType::Simple }
     }
 
-    /// The flags of either server, whose key is in `home`.
+    /// Returns the flags for both servers. Writes the signing key, if any, into `home`.
     pub(crate) fn flags(self, home: &Path) -> Vec<String> {
         let mut flags = vec![format!("--bcrypt-cost={BCRYPT_COST}")];
-        if self == Tokens::Signed {
+        if self == TokenType::Signed {
             let key = home.join("key");
-            std::fs::write(&key, [b'k'; 64]).expect("the folder can be written");
+            std::fs::write(&key, [b'k'; 64]).expect("the directory can be written");
             let key = key.display();
             flags.push(format!("--auth-token=jwt,sign-method=HS256,priv-key={key},ttl=1h"));
         }

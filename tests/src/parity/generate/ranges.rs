@@ -1,7 +1,7 @@
-//! Reads of every shape.
+//! Generates range requests.
 
-use super::words::{choice, key, range_end, rarely, revision};
-use crate::parity::moment::NEWEST;
+use super::fields::{enum_value, key, range_end, rarely, revision};
+use crate::parity::relative_revision::NEWEST;
 use etcd_proto::etcdserverpb::RangeRequest;
 use proptest::prelude::*;
 
@@ -9,7 +9,7 @@ pub(super) fn range() -> impl Strategy<Value = RangeRequest> {
     let filter = || prop_oneof![9 => Just(0), 1 => (NEWEST - 4)..=NEWEST, 1 => Just(-1i64)];
     let filters = (filter(), filter(), filter(), filter());
     let flags = (any::<bool>(), rarely(), rarely());
-    let sort = (choice(3), choice(5));
+    let sort = (enum_value(3), enum_value(5));
     (key(), range_end(), limit(), revision(), sort, flags, filters).prop_map(
         |(key, range_end, limit, revision, sort, flags, filters)| RangeRequest {
             key,
@@ -29,7 +29,7 @@ pub(super) fn range() -> impl Strategy<Value = RangeRequest> {
     )
 }
 
-/// As a stream allows it, seldom not.
+/// Generates requests for RangeStream, mostly without the options that it rejects.
 pub(super) fn streamed() -> impl Strategy<Value = RangeRequest> {
     (range(), prop::bool::weighted(0.9), prop::bool::weighted(0.5)).prop_map(
         |(range, allowed, long)| {

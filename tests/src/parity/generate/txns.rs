@@ -1,13 +1,13 @@
-//! Transactions, nested ones too.
+//! Generates transactions, including nested ones.
 //!
-//! etcd looks before a transaction whether the keys are there that its puts keep the value or lease
-//! of, and lets a delete up to the last key remove them in between: the put then ends the process.
-//! Such puts keep nothing here.
+//! For a put with `ignore_value` or `ignore_lease`, etcd checks that the key exists before it runs
+//! the transaction. An open-ended delete in the same transaction can still remove the key, and the
+//! put then crashes etcd. So these flags are cleared in transactions with such a delete.
 
+use super::fields::{enum_value, key, key_number, numbered, range_end, short_value};
 use super::ranges::range;
-use super::words::{choice, key, many, numbered, range_end, short};
 use super::writes::{delete_range, put};
-use crate::parity::moment::NEWEST;
+use crate::parity::relative_revision::NEWEST;
 use etcd_proto::etcdserverpb::compare::TargetUnion;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{Compare, PutRequest, RequestOp, TxnRequest};
@@ -18,18 +18,18 @@ const DEPTH: u32 = 2;
 
 pub(super) fn txn() -> impl Strategy<Value = TxnRequest> {
     nested(DEPTH).prop_map(|mut txn| {
-        if has_delete_to_the_end(&txn) {
-            keep_nothing(&mut txn);
+        if has_open_ended_delete(&txn) {
+            clear_ignore_flags(&mut txn);
         }
         txn
     })
 }
 
-/// Puts of many keys at once, so that there are long ranges; sometimes more than etcd takes.
+/// Puts many keys at once, so that ranges are long. Sometimes exceeds etcd's operation limit.
 pub(super) fn many_puts() -> impl Strategy<Value = TxnRequest> {
     let keys = prop_oneof![
-        10 => prop::collection::vec(many(), 5..60),
-        1 => prop::collection::vec(many(), 127..131),
+        10 => prop::collection::vec(key_number(), 5..60),
+        1 => prop::collection::vec(key_number(), 127..131),
     ];
     let sizes = prop::sample::select(vec![0, 0, 100, 1000, 3000usize]);
     (keys, sizes, prop::bool::weighted(0.1)).prop_map(|(mut keys, size, repeat)| {
@@ -94,12 +94,12 @@ fn compare() -> impl Strategy<Value = Compare> {
         number().prop_map(|number| Some(TargetUnion::CreateRevision(number))),
         number().prop_map(|number| Some(TargetUnion::ModRevision(number))),
         number().prop_map(|number| Some(TargetUnion::Lease(number))),
-        short().prop_map(|value| Some(TargetUnion::Value(value))),
+        short_value().prop_map(|value| Some(TargetUnion::Value(value))),
         Just(None),
     ];
-    (choice(4), choice(5), key(), range_end(), with, prop::bool::weighted(0.8)).prop_map(
+    (enum_value(4), enum_value(5), key(), range_end(), with, prop::bool::weighted(0.8)).prop_map(
         |(result, target, key, range_end, target_union, fits)| {
-            // Mostly what belongs to the target.
+            // The target mostly matches the type of the value.
             let target = match &target_union {
                 Some(TargetUnion::Version(_)) if fits => 0,
                 Some(TargetUnion::CreateRevision(_)) if fits => 1,
@@ -113,21 +113,21 @@ fn compare() -> impl Strategy<Value = Compare> {
     )
 }
 
-fn has_delete_to_the_end(txn: &TxnRequest) -> bool {
+fn has_open_ended_delete(txn: &TxnRequest) -> bool {
     txn.success.iter().chain(&txn.failure).any(|operation| match &operation.request {
         Some(Request::RequestDeleteRange(delete)) => delete.range_end[..] == [0],
-        Some(Request::RequestTxn(txn)) => has_delete_to_the_end(txn),
+        Some(Request::RequestTxn(txn)) => has_open_ended_delete(txn),
         _ => false,
     })
 }
 
-fn keep_nothing(txn: &mut TxnRequest) {
+fn clear_ignore_flags(txn: &mut TxnRequest) {
     for operation in txn.success.iter_mut().chain(&mut txn.failure) {
         match &mut operation.request {
             Some(Request::RequestPut(put)) => {
                 (put.ignore_value, put.ignore_lease) = (false, false);
             }
-            Some(Request::RequestTxn(txn)) => keep_nothing(txn),
+            Some(Request::RequestTxn(txn)) => clear_ignore_flags(txn),
             _ => {}
         }
     }

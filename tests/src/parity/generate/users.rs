@@ -1,17 +1,17 @@
-//! Users, roles, what they may do, and who they say that they are.
+//! Generates requests of the Auth service.
 
-use super::words::{choice, key};
+use super::fields::{enum_value, key};
 use crate::parity::call::Call;
-use crate::parity::caller::TOKENS;
+use crate::parity::caller::TOKEN_SLOTS;
 use bytes::Bytes;
 use etcd_proto::authpb::{Permission, UserAddOptions};
 use etcd_proto::etcdserverpb as pb;
 use proptest::prelude::*;
 
-/// Users who come and go.
+/// The users that sequences add and delete.
 pub(super) const USERS: [&str; 4] = ["ann", "bob", "cat", "dan"];
 
-/// Roles that come and go.
+/// The roles that sequences add and delete.
 pub(super) const ROLES: [&str; 3] = ["r1", "r2", "r3"];
 
 /// The password that most users have.
@@ -23,27 +23,27 @@ pub(super) fn call() -> impl Strategy<Value = Call> {
         2 => Just(Call::AuthDisable),
         4 => Just(Call::AuthStatus),
         90 => authenticate(),
-        20 => changed_users(),
-        30 => changed_roles(),
-        12 => asked(),
+        20 => user_change(),
+        30 => role_change(),
+        12 => query(),
     ]
 }
 
-/// A token for a place; mostly each user has one of his own.
+/// Generates a login that fills a token slot, mostly the user's own slot.
 fn authenticate() -> impl Strategy<Value = Call> {
-    let place = prop_oneof![2 => Just(0), 3 => 1..TOKENS];
-    let fitting = place.prop_map(|place| {
-        let name = if place == 0 { "root" } else { USERS[(place - 1) % USERS.len()] };
-        (place, name.to_owned())
+    let slot = prop_oneof![2 => Just(0), 3 => 1..TOKEN_SLOTS];
+    let fitting = slot.prop_map(|slot| {
+        let name = if slot == 0 { "root" } else { USERS[(slot - 1) % USERS.len()] };
+        (slot, name.to_owned())
     });
-    let who = prop_oneof![4 => fitting, 1 => (0..TOKENS, user())];
+    let who = prop_oneof![4 => fitting, 1 => (0..TOKEN_SLOTS, user())];
     let password = prop_oneof![6 => Just(PASSWORD.to_owned()), 1 => password()];
-    (who, password).prop_map(|((place, name), password)| {
-        Call::Authenticate(place, pb::AuthenticateRequest { name, password })
+    (who, password).prop_map(|((slot, name), password)| {
+        Call::Authenticate(slot, pb::AuthenticateRequest { name, password })
     })
 }
 
-fn changed_users() -> impl Strategy<Value = Call> {
+fn user_change() -> impl Strategy<Value = Call> {
     let add = (user(), password(), prop::option::weighted(0.3, any::<bool>()));
     let granted = (user(), role());
     prop_oneof![
@@ -68,28 +68,27 @@ fn changed_users() -> impl Strategy<Value = Call> {
     ]
 }
 
-fn changed_roles() -> impl Strategy<Value = Call> {
+fn role_change() -> impl Strategy<Value = Call> {
     prop_oneof![
         5 => role().prop_map(|name| Call::RoleAdd(pb::AuthRoleAddRequest { name })),
         2 => role().prop_map(|role| Call::RoleDelete(pb::AuthRoleDeleteRequest { role })),
-        14 => granted(),
-        8 => (role(), permitted()).prop_map(|(role, (key, range_end))| {
+        14 => grant_permission(),
+        8 => (role(), permission_range()).prop_map(|(role, (key, range_end))| {
             let revoke = pb::AuthRoleRevokePermissionRequest { role, key, range_end };
             Call::RoleRevokePermission(revoke)
         }),
     ]
 }
 
-/// A right that a role gets.
-pub(super) fn granted() -> impl Strategy<Value = Call> {
-    let permission = (choice(3), permitted())
+pub(super) fn grant_permission() -> impl Strategy<Value = Call> {
+    let permission = (enum_value(3), permission_range())
         .prop_map(|(perm_type, (key, range_end))| Permission { perm_type, key, range_end });
     (role(), prop::option::weighted(0.98, permission)).prop_map(|(name, perm)| {
         Call::RoleGrantPermission(pb::AuthRoleGrantPermissionRequest { name, perm })
     })
 }
 
-fn asked() -> impl Strategy<Value = Call> {
+fn query() -> impl Strategy<Value = Call> {
     prop_oneof![
         3 => user().prop_map(|name| Call::UserGet(pb::AuthUserGetRequest { name })),
         3 => role().prop_map(|role| Call::RoleGet(pb::AuthRoleGetRequest { role })),
@@ -119,7 +118,7 @@ fn role() -> impl Strategy<Value = String> {
     .prop_map(str::to_owned)
 }
 
-/// Long ones stand around the number of bytes that count.
+/// The long passwords are around bcrypt's limit of 72 bytes.
 fn password() -> impl Strategy<Value = String> {
     prop_oneof![
         30 => Just(PASSWORD.to_owned()),
@@ -130,10 +129,10 @@ fn password() -> impl Strategy<Value = String> {
     ]
 }
 
-/// Ranges that overlap, touch, and contain each other, and some that end before they begin. No two begin
-/// with the same key: etcd may leave a right beside the lower one that was to replace it, and this server
-/// does not.
-fn permitted() -> impl Strategy<Value = (Bytes, Bytes)> {
+/// Generates ranges that overlap, touch or contain each other, and some inverted ones. No two valid
+/// ranges start at the same key: etcd may then keep a permission beside the weaker one that should
+/// replace it, and this server does not.
+fn permission_range() -> impl Strategy<Value = (Bytes, Bytes)> {
     let of = |key: &'static str| Just(Bytes::from(key));
     let key = prop_oneof![
         6 => of("a"),

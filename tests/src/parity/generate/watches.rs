@@ -1,26 +1,26 @@
-//! What happens on watch streams.
+//! Generates operations on watch streams.
 
-use super::words::{key, range_end, rarely};
-use crate::parity::moment::{COMPACTED, NEWEST};
-use crate::parity::operation::{Ask, Close, Operation, STREAMS};
+use super::fields::{key, range_end, rarely};
+use crate::parity::operation::{Close, Operation, STREAMS, WatchAction};
+use crate::parity::relative_revision::{COMPACTED, NEWEST};
 use bytes::Bytes;
 use etcd_proto::etcdserverpb::WatchCreateRequest;
 use proptest::prelude::*;
 
 pub(super) fn watch() -> impl Strategy<Value = Operation> {
-    let ask = prop_oneof![
-        60 => create().prop_map(Ask::Create),
-        12 => (0..100usize).prop_map(Ask::CancelOne),
-        2 => id().prop_map(Ask::Cancel),
-        15 => Just(Ask::Progress),
-        1 => Just(Ask::Nothing),
+    let action = prop_oneof![
+        60 => create().prop_map(WatchAction::Create),
+        12 => (0..100usize).prop_map(WatchAction::CancelOne),
+        2 => id().prop_map(WatchAction::Cancel),
+        15 => Just(WatchAction::Progress),
+        1 => Just(WatchAction::Nothing),
     ]
     .boxed();
-    let asks = prop_oneof![
-        3 => prop::collection::vec(ask.clone(), 1..2),
-        1 => prop::collection::vec(ask, 2..6),
+    let actions = prop_oneof![
+        3 => prop::collection::vec(action.clone(), 1..2),
+        1 => prop::collection::vec(action, 2..6),
     ];
-    (0..STREAMS, asks).prop_map(|(stream, asks)| Operation::Watch { stream, asks })
+    (0..STREAMS, actions).prop_map(|(stream, actions)| Operation::Watch { stream, actions })
 }
 
 pub(super) fn close() -> impl Strategy<Value = Operation> {
@@ -28,7 +28,7 @@ pub(super) fn close() -> impl Strategy<Value = Operation> {
     (0..STREAMS, close).prop_map(|(stream, close)| Operation::Close { stream, close })
 }
 
-/// A watcher of everything from a revision on that wants its responses in fragments.
+/// Creates a watcher of all keys from `start_revision`, with fragmentation enabled.
 pub(super) fn fragmented(start_revision: i64) -> impl Strategy<Value = Operation> {
     (0..STREAMS, any::<bool>()).prop_map(move |(stream, prev_kv)| {
         let create = WatchCreateRequest {
@@ -39,7 +39,7 @@ pub(super) fn fragmented(start_revision: i64) -> impl Strategy<Value = Operation
             fragment: true,
             ..WatchCreateRequest::default()
         };
-        Operation::Watch { stream, asks: vec![Ask::Create(create)] }
+        Operation::Watch { stream, actions: vec![WatchAction::Create(create)] }
     })
 }
 
@@ -60,7 +60,7 @@ fn create() -> impl Strategy<Value = WatchCreateRequest> {
     )
 }
 
-/// Mostly more than one key, so that there is something to tell.
+/// Mostly watches more than one key, so that there are events.
 fn watched() -> impl Strategy<Value = (Bytes, Bytes)> {
     let everything = Just((Bytes::from_static(b"\0"), Bytes::from_static(b"\0")));
     let between = Just((Bytes::from_static(b"a"), Bytes::from_static(b"c")));
@@ -77,7 +77,7 @@ fn start() -> impl Strategy<Value = i64> {
     ]
 }
 
-/// Numbers beyond the two known ones are not heeded.
+/// Includes unknown filter values, which servers ignore.
 fn filters() -> impl Strategy<Value = Vec<i32>> {
     let filter = prop_oneof![20 => Just(0), 20 => Just(1), 1 => Just(2), 1 => Just(-1)];
     prop_oneof![6 => Just(Vec::new()), 1 => prop::collection::vec(filter, 1..4)]

@@ -1,6 +1,6 @@
-//! Puts and deletes.
+//! Generates puts and deletes.
 
-use super::words::{key, lease, range_end, rarely, value};
+use super::fields::{key, lease, range_end, rarely, value};
 use bytes::Bytes;
 use etcd_proto::etcdserverpb::{DeleteRangeRequest, PutRequest};
 use proptest::prelude::*;
@@ -10,7 +10,7 @@ pub(super) fn put() -> impl Strategy<Value = PutRequest> {
     (key(), value(), lease, any::<bool>(), rarely(), rarely()).prop_map(
         |(key, value, lease, prev_kv, ignore_value, ignore_lease)| PutRequest {
             key,
-            // Mostly what is legal together with the flag.
+            // With `ignore_value` only an empty value is valid, so it is mostly empty.
             value: if ignore_value && value != "10" { Bytes::new() } else { value },
             lease,
             prev_kv,
@@ -20,7 +20,7 @@ pub(super) fn put() -> impl Strategy<Value = PutRequest> {
     )
 }
 
-/// Of a value that takes most of what a request may.
+/// Generates a put that is close to the request size limit.
 pub(super) fn long_put() -> impl Strategy<Value = PutRequest> {
     (key(), prop::sample::select(vec![50_000, 60_000])).prop_map(|(key, size)| PutRequest {
         key,

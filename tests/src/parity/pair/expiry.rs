@@ -1,35 +1,33 @@
-//! Leases that live for seconds only.
+//! Compares the expiry of leases with a TTL of a few seconds.
 //!
-//! There is one at a time, and it is renewed on both servers before it can end, however slow they
-//! are: so it ends only where an operation says so, on both, and what comes before and after it is
-//! the same.
+//! Only one such lease exists at a time, and the harness keeps renewing it on both servers. So it
+//! expires only at an `Expire` operation, at the same point in both histories.
 
-use super::{Caller, Operation, Pair, To};
-use crate::parity::answer::Answer;
+use super::{Caller, Operation, Pair, Target};
 use crate::parity::call::Call;
+use crate::parity::call_result::CallResult;
 use crate::parity::difference::Difference;
 use crate::parity::service_response::ServiceResponse;
 use etcd_proto::etcdserverpb as pb;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Leases of fewer seconds end within a run. Others outlive it.
+/// A lease with a shorter TTL could expire during a run. The others outlive it.
 const SHORT_SECONDS: i64 = 100;
 
-/// After so much time it is renewed. The shortest has two seconds.
-const RENEWAL: Duration = Duration::from_millis(600);
+/// Well below the minimum TTL of two seconds.
+const RENEWAL_INTERVAL: Duration = Duration::from_millis(600);
 
-/// How long after its end a lease may still be there, on a slow machine.
-const LATE: Duration = Duration::from_secs(15);
+/// How long a lease may outlive its TTL on a slow machine.
+const MAX_EXPIRY_DELAY: Duration = Duration::from_secs(15);
 
-/// A key by which its end is seen, even if it has no other.
+/// This key is attached to the lease, so that the expiry always causes an event.
 const KEY: &str = "y";
 
-/// Such a lease.
-pub(super) struct Short {
+pub(super) struct ShortLease {
     id: i64,
     ttl: i64,
-    /// Not later than when it was last renewed.
+    /// A lower bound on the time of the last renewal.
     renewed: Instant,
 }
 
@@ -38,84 +36,83 @@ impl Pair {
     pub(super) async fn grant(
         &mut self,
         grant: &pb::LeaseGrantRequest,
-        to: To,
+        target: Target,
     ) -> Result<(), Difference> {
-        let asked = Instant::now();
+        let sent_at = Instant::now();
         let is_short = grant.ttl < SHORT_SECONDS;
-        if is_short && self.short.is_some() {
-            self.counts.left_out("lease_grant");
+        if is_short && self.short_lease.is_some() {
+            self.counts.skipped("lease_grant");
             return Ok(());
         }
-        self.call(&Operation::Call(Call::LeaseGrant(*grant)), to).await?;
-        if let Some(short) = &mut self.short {
-            short.renewed = short.renewed.min(asked);
+        self.call(&Operation::Call(Call::LeaseGrant(*grant)), target).await?;
+        if let Some(short_lease) = &mut self.short_lease {
+            short_lease.renewed = short_lease.renewed.min(sent_at);
         }
         Ok(())
     }
 
-    /// Takes notice of a short lease that is granted or revoked.
-    pub(super) fn short_answered(&mut self, operation: &Operation, answer: &Answer) {
-        match (operation, answer) {
+    /// Tracks the grant or revocation of a short lease.
+    pub(super) fn track_short_lease(&mut self, operation: &Operation, result: &CallResult) {
+        match (operation, result) {
             (
                 Operation::Call(Call::LeaseGrant(_)),
-                Answer::ServiceResponse(ServiceResponse::LeaseGrant(response)),
+                CallResult::ServiceResponse(ServiceResponse::LeaseGrant(response)),
             ) if response.ttl < SHORT_SECONDS => {
                 let (id, ttl) = (response.id, response.ttl);
-                self.short = Some(Short { id, ttl, renewed: Instant::now() });
+                self.short_lease = Some(ShortLease { id, ttl, renewed: Instant::now() });
             }
-            (Operation::Call(Call::LeaseRevoke(request)), Answer::ServiceResponse(_)) => {
-                self.short.take_if(|short| short.id == request.id);
+            (Operation::Call(Call::LeaseRevoke(request)), CallResult::ServiceResponse(_)) => {
+                self.short_lease.take_if(|short_lease| short_lease.id == request.id);
             }
             _ => {}
         }
     }
 
-    /// Its id, if there is one.
-    pub(super) fn short_id(&self) -> Option<i64> {
-        self.short.as_ref().map(|short| short.id)
+    pub(super) fn short_lease_id(&self) -> Option<i64> {
+        self.short_lease.as_ref().map(|short_lease| short_lease.id)
     }
 
-    /// Renews it, if it is time. What both say is nothing to compare.
-    pub(super) async fn renew_short(&mut self) {
+    /// Renews the short lease if that is due. The responses are not compared.
+    pub(super) async fn renew_short_lease(&mut self) {
         let now = Instant::now();
-        let Some(short) = &mut self.short else { return };
-        if now - short.renewed < RENEWAL {
+        let Some(short_lease) = &mut self.short_lease else { return };
+        if now - short_lease.renewed < RENEWAL_INTERVAL {
             return;
         }
-        let renewal = Call::LeaseKeepAlive(pb::LeaseKeepAliveRequest { id: short.id });
+        let renewal = Call::LeaseKeepAlive(pb::LeaseKeepAliveRequest { id: short_lease.id });
         let renewal = Operation::Call(renewal);
         tokio::join!(
-            self.reference.ask(0, Caller::Keeper, &renewal),
-            self.subject.ask(0, Caller::Keeper, &renewal)
+            self.reference.send(0, Caller::Admin, &renewal),
+            self.subject.send(0, Caller::Admin, &renewal)
         );
-        short.renewed = now;
+        short_lease.renewed = now;
     }
 
-    /// Lets it end, and waits for that.
+    /// Stops renewing the short lease and waits until it expires.
     pub(super) async fn expire(&mut self) -> Result<(), Difference> {
-        // Under an alarm nothing may be put, or nothing ends.
-        if self.short.is_none() || self.has_alarms().await {
-            self.counts.left_out("expire");
+        // An alarm blocks the put or the expiry.
+        if self.short_lease.is_none() || self.has_alarms().await {
+            self.counts.skipped("expire");
             return Ok(());
         }
         self.settle().await?;
-        let short = self.short.take().expect("it was looked for");
-        self.script.push_str(&format!("# until lease {} has ended\n", short.id));
-        let (id, keeper) = (short.id, (0, Caller::Keeper));
+        let short_lease = self.short_lease.take().expect("checked above");
+        self.script.push_str(&format!("# until lease {} has expired\n", short_lease.id));
+        let (id, admin) = (short_lease.id, (0, Caller::Admin));
         let put = pb::PutRequest { key: KEY.into(), lease: id, ..Default::default() };
-        self.call(&Operation::Put(put), keeper).await?;
+        self.call(&Operation::Put(put), admin).await?;
         self.settle().await?;
-        // All its keys go at once.
+        // The expiry deletes all keys of the lease in one revision.
         self.store.position.newest += 1;
-        let patience = Duration::from_secs(short.ttl.unsigned_abs()) + LATE;
-        let names = [&self.reference.names, &self.subject.names];
-        self.recorder.catch_up_in(patience, &mut self.store, names).await?;
-        self.subject.fall_behind();
+        let timeout = Duration::from_secs(short_lease.ttl.unsigned_abs()) + MAX_EXPIRY_DELAY;
+        let id_maps = [&self.reference.id_map, &self.subject.id_map];
+        self.recorder.catch_up_in(timeout, &mut self.store, id_maps).await?;
+        self.subject.mark_all_behind();
         self.settle().await?;
         self.counts.happened("expire");
         let range = pb::RangeRequest { key: KEY.into(), ..Default::default() };
-        self.call(&Operation::Range(range), keeper).await?;
+        self.call(&Operation::Range(range), admin).await?;
         let left = pb::LeaseTimeToLiveRequest { id, keys: true };
-        self.call(&Operation::Call(Call::LeaseTimeToLive(left)), keeper).await
+        self.call(&Operation::Call(Call::LeaseTimeToLive(left)), admin).await
     }
 }

@@ -1,28 +1,28 @@
-//! The subject's data go over to another program, between two sequences.
+//! Migrates the subject's data between etcd and this server, between two sequences.
 
-use super::{Caller, Found, Operation, Pair};
-use crate::parity::answer::Answer;
+use super::{Caller, Counterexample, Operation, Pair};
 use crate::parity::call::Call;
-use crate::parity::compare::Maker;
+use crate::parity::call_result::CallResult;
 use crate::parity::difference::Difference;
-use crate::parity::marks::{FOREIGN, PICKED};
+use crate::parity::placeholders::{PICKED, UNKNOWN_LEASE};
 use crate::parity::service_response::ServiceResponse;
+use crate::parity::watch_compare::Implementation;
 use etcd_proto::etcdserverpb as pb;
 
 impl Pair {
-    /// Has the subject's data go over to the other program, and compares what is there.
+    /// Migrates the subject's data to the other implementation, and compares all state.
     ///
     /// # Panics
     ///
-    /// When the data are not taken, or a server does not start.
-    pub(crate) async fn migrate(&mut self) -> Result<(), Box<Found>> {
-        self.script.push_str("# the subject's data go over to the other server\n");
-        let before = [self.reference.names.member(), self.subject.names.member()];
+    /// When the migration fails, or a server does not start.
+    pub(crate) async fn migrate(&mut self) -> Result<(), Box<Counterexample>> {
+        self.script.push_str("# the subject's data is migrated to the other server\n");
+        let before = [self.reference.id_map.member(), self.subject.id_map.member()];
         self.servers.migrate();
         let (reference, subject) = (self.servers.reference_url(), self.servers.subject_urls());
         let after = [
-            self.reference.connect(&[reference], Maker::Etcd).await,
-            self.subject.connect(&subject, self.servers.subject_maker()).await,
+            self.reference.connect(&[reference], Implementation::Etcd).await,
+            self.subject.connect(&subject, self.servers.subject_implementation()).await,
         ];
         assert_eq!(before, after, "members keep their ids");
         let next = self.store.position.newest + 1;
@@ -31,22 +31,23 @@ impl Pair {
             Ok(()) => self.finish().await,
             difference => difference,
         };
-        result.map_err(|difference| self.found(difference))
+        result.map_err(|difference| self.counterexample(difference))
     }
 
-    /// A start gives leases their full time, at another moment on each server.
+    /// Renews the leases, since the restart has reset their TTLs at a different time on each
+    /// server.
     async fn renew_leases(&mut self) -> Result<(), Difference> {
-        let keeper = (0, Caller::Keeper);
+        let admin = (0, Caller::Admin);
         let list = Operation::Call(Call::LeaseLeases);
-        let Answer::ServiceResponse(ServiceResponse::LeaseLeases(response)) =
-            self.reference.ask(0, Caller::Keeper, &list).await
+        let CallResult::ServiceResponse(ServiceResponse::LeaseLeases(response)) =
+            self.reference.send(0, Caller::Admin, &list).await
         else {
-            return self.call(&list, keeper).await;
+            return self.call(&list, admin).await;
         };
         let ids = response.leases.into_iter().map(|lease| lease.id);
-        for id in ids.filter(|id| !(PICKED..=FOREIGN).contains(id)) {
+        for id in ids.filter(|id| !(PICKED..=UNKNOWN_LEASE).contains(id)) {
             let renewal = Call::LeaseKeepAlive(pb::LeaseKeepAliveRequest { id });
-            self.call(&Operation::Call(renewal), keeper).await?;
+            self.call(&Operation::Call(renewal), admin).await?;
         }
         Ok(())
     }

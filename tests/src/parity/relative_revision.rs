@@ -1,19 +1,19 @@
-//! Revisions that are told relative to where the store is when a request is sent, so that a
-//! request keeps its meaning when others before it are left out.
+//! Revisions that are relative to the store's state when a request is sent, so that a request keeps
+//! its meaning when shrinking removes earlier ones.
 
 use etcd_proto::etcdserverpb::compare::TargetUnion;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{RangeRequest, TxnRequest};
 
-/// Stands for the store's newest revision; numbers close to it for revisions close to that.
+/// `NEWEST + n` stands for the store's newest revision plus `n`, which may be negative.
 pub const NEWEST: i64 = 1 << 40;
-/// Stands for the revision of the last compaction, likewise.
+/// `COMPACTED + n` stands for the revision of the last compaction plus `n`.
 pub const COMPACTED: i64 = 1 << 41;
 
-/// How far a number may be from those to be meant so.
-const NEAR: i64 = 1 << 20;
+/// A number within this distance of a placeholder is relative to it.
+const MAX_OFFSET: i64 = 1 << 20;
 
-/// Where a store is.
+/// The newest and the compacted revision of a store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Position {
     /// The newest revision.
@@ -23,12 +23,12 @@ pub struct Position {
 }
 
 impl Position {
-    /// Of a store in which nothing was written.
+    /// The position of a new store.
     pub const EMPTY: Position = Position { newest: 1, compacted: 0 };
 
-    /// The number that is sent.
+    /// Converts a relative revision to an absolute one. Other numbers are unchanged.
     pub fn resolve(self, number: i64) -> i64 {
-        let is_near = |mark| (mark - NEAR..mark + NEAR).contains(&number);
+        let is_near = |base| (base - MAX_OFFSET..base + MAX_OFFSET).contains(&number);
         if is_near(NEWEST) {
             self.newest + (number - NEWEST)
         } else if is_near(COMPACTED) {
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_near_the_marks_follow_the_store_and_others_stay() {
+    fn only_relative_revisions_are_resolved() {
         let position = Position { newest: 20, compacted: 7 };
         let numbers = [NEWEST, NEWEST - 5, NEWEST + 1, COMPACTED, COMPACTED - 1, 0, i64::MIN, 9];
         assert_eq!(

@@ -1,4 +1,4 @@
-//! What happened in the store so far, as a watcher of everything saw it.
+//! The history of all events in the store, which predicts how many events each watcher gets.
 
 use bytes::Bytes;
 use etcd_proto::etcdserverpb::WatchCreateRequest;
@@ -16,11 +16,11 @@ struct Change {
 
 /// All changes by their revisions.
 #[derive(Debug, Default)]
-pub(crate) struct Events {
+pub(crate) struct EventHistory {
     revisions: BTreeMap<i64, Vec<Change>>,
 }
 
-impl Events {
+impl EventHistory {
     pub(crate) fn add(&mut self, event: &Event) {
         let Some(kv) = &event.kv else { return };
         let is_delete = event.r#type == EventType::Delete as i32;
@@ -28,20 +28,20 @@ impl Events {
         self.revisions.entry(kv.mod_revision).or_default().push(change);
     }
 
-    /// The newest revision in it.
+    /// The newest recorded revision.
     pub(crate) fn newest(&self) -> i64 {
         self.revisions.last_key_value().map_or(0, |(revision, _)| *revision)
     }
 
-    /// How many events of these revisions a watcher gets. `compacted` is the last compaction's
-    /// revision: it left of each key only what its last change in that revision made of it.
+    /// Counts the events that a watcher gets in `revisions`. At the revision `compacted`, only the
+    /// last change of each key remains.
     pub(crate) fn count(
         &self,
         watcher: &WatchCreateRequest,
         revisions: RangeInclusive<i64>,
         compacted: i64,
     ) -> usize {
-        // The map refuses a range that is none.
+        // `BTreeMap::range` panics on an inverted range.
         if revisions.is_empty() {
             return 0;
         }
@@ -59,9 +59,9 @@ impl Events {
         count.sum()
     }
 
-    /// Whether a revision deletes a key and then puts it again. Once a real etcd has compacted at
-    /// such a revision, the next read of the key ends its process: the put is removed with the
-    /// rest, but not from the index.
+    /// Whether a revision deletes a key and then puts it again. After a compaction at such a
+    /// revision, etcd crashes on the next read of the key: it removes the put from the backend, but
+    /// not from the index.
     pub(crate) fn puts_again(&self, revision: i64) -> bool {
         let changes = self.revisions.get(&revision).map_or(&[][..], Vec::as_slice);
         changes.iter().enumerate().any(|(at, change)| {
@@ -87,8 +87,8 @@ mod tests {
     use super::*;
     use etcd_proto::mvccpb::KeyValue;
 
-    fn events(changes: &[(i64, &'static str, EventType)]) -> Events {
-        let mut events = Events::default();
+    fn events(changes: &[(i64, &'static str, EventType)]) -> EventHistory {
+        let mut events = EventHistory::default();
         for &(mod_revision, key, kind) in changes {
             let kv = KeyValue { key: key.into(), mod_revision, ..KeyValue::default() };
             events.add(&Event { r#type: kind as i32, kv: Some(kv), prev_kv: None });

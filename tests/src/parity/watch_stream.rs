@@ -1,7 +1,7 @@
 //! One watch stream to one server.
 
-use super::caller::by;
-use super::refusal::Refusal;
+use super::caller::with_token;
+use super::rpc_error::RpcError;
 use super::service_response::anonymise;
 use etcd_proto::etcdserverpb::watch_client::WatchClient;
 use etcd_proto::etcdserverpb::{WatchRequest, WatchResponse};
@@ -11,20 +11,20 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::transport::Channel;
 
-/// What the server sent, or how it ended the stream.
-type Received = Result<WatchResponse, Refusal>;
+/// A response, or the status with which the stream ended.
+type Received = Result<WatchResponse, RpcError>;
 
 /// A stream. Dropping it resets it.
 pub(crate) struct Stream {
     sender: Option<UnboundedSender<WatchRequest>>,
     received: UnboundedReceiver<Received>,
-    /// How the server ended it, once it has.
-    ended: Option<Refusal>,
+    /// The final status, once the stream has ended.
+    ended: Option<RpcError>,
     reader: JoinHandle<()>,
 }
 
 impl Stream {
-    /// Opens one, in the name of a token. What the server refuses is found where a response is awaited.
+    /// Opens a stream with a token. If the server rejects it, the next read returns the error.
     pub(crate) fn open(channel: &Channel, token: Option<String>) -> Stream {
         let (sender, requests) = unbounded_channel();
         let (into, received) = unbounded_channel();
@@ -35,18 +35,17 @@ impl Stream {
     /// Sends a request; one on a stream that ended is lost.
     pub(crate) fn send(&self, request: WatchRequest) {
         if let Some(sender) = &self.sender {
-            // The reader knows why nobody takes it.
+            // If the stream has ended, the reader reports why.
             let _ = sender.send(request);
         }
     }
 
-    /// Says that nothing more will be sent.
     pub(crate) fn half_close(&mut self) {
         self.sender = None;
     }
 
-    /// Waits for the next response; `None` when the time was up first. After the stream's end it
-    /// only tells that again.
+    /// Waits for the next response, or returns `None` at the deadline. Once the stream has ended,
+    /// it always returns the final status.
     pub(crate) async fn next(&mut self, deadline: Instant) -> Option<Received> {
         if let Some(ended) = &self.ended {
             return Some(Err(ended.clone()));
@@ -57,8 +56,8 @@ impl Stream {
         Some(received)
     }
 
-    /// A response that is here already.
-    pub(crate) fn take(&mut self) -> Option<Received> {
+    /// Returns a response that has already arrived, without waiting.
+    pub(crate) fn try_next(&mut self) -> Option<Received> {
         let received = self.received.try_recv().ok()?;
         self.ended = received.as_ref().err().cloned();
         Some(received)
@@ -71,7 +70,7 @@ impl Drop for Stream {
     }
 }
 
-/// Passes on what the server sends. The server's identity is taken out of it.
+/// Forwards the server's responses with anonymised headers.
 async fn read(
     channel: Channel,
     token: Option<String>,
@@ -79,9 +78,9 @@ async fn read(
     into: UnboundedSender<Received>,
 ) {
     let mut client = WatchClient::new(channel).max_decoding_message_size(usize::MAX);
-    let requests = by(token.as_deref(), UnboundedReceiverStream::new(requests));
+    let requests = with_token(token.as_deref(), UnboundedReceiverStream::new(requests));
     let ended = match client.watch(requests).await {
-        Err(status) => Refusal::from(status),
+        Err(status) => RpcError::from(status),
         Ok(response) => {
             let mut responses = response.into_inner();
             loop {
@@ -92,8 +91,8 @@ async fn read(
                             return;
                         }
                     }
-                    Ok(None) => break Refusal { code: tonic::Code::Ok, message: String::new() },
-                    Err(status) => break Refusal::from(status),
+                    Ok(None) => break RpcError { code: tonic::Code::Ok, message: String::new() },
+                    Err(status) => break RpcError::from(status),
                 }
             }
         }

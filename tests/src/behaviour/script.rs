@@ -1,4 +1,4 @@
-//! A script's file: blocks with an empty line between them.
+//! The file format of behaviour scripts: blocks that are separated by empty lines.
 //!
 //! ```text
 //! # Flags that the member is started with.
@@ -13,62 +13,62 @@
 //!   a=1 create=2 mod=2 version=1
 //! ```
 //!
-//! A block without requests is a remark. The step `restart` ends the member and starts it again.
+//! A block without requests is a comment. The step `restart` restarts the member.
 
 use anyhow::{Result, bail, ensure};
 use std::fmt::Write as _;
 
-/// A whole script.
+/// A parsed script.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Sheet {
+pub struct Script {
     /// The flags of the member.
     pub flags: Vec<String>,
-    /// Its blocks, remarks among them.
+    /// The blocks, including those that are only comments.
     pub blocks: Vec<Block>,
 }
 
-/// Some requests with their answers.
+/// Requests with their expected output.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Block {
-    /// The lines before the answers, remarks among them.
+    /// The lines before `----`, including comments.
     pub head: String,
     /// The requests; only a transaction has more than one line.
     pub steps: Vec<String>,
-    /// What they bring.
-    pub answer: String,
+    /// The expected output.
+    pub output: String,
 }
 
-impl Sheet {
-    /// Reads a script; answers that were never recorded are empty.
+impl Script {
+    /// Parses a script. Output that is not recorded yet is empty.
     ///
     /// # Errors
     ///
-    /// When it is none.
-    pub fn parse(text: &str) -> Result<Sheet> {
-        let mut sheet = Sheet { flags: Vec::new(), blocks: Vec::new() };
+    /// When the script has no requests, or its `server` line is misplaced.
+    pub fn parse(text: &str) -> Result<Script> {
+        let mut script = Script { flags: Vec::new(), blocks: Vec::new() };
         for paragraph in text.split("\n\n") {
             let mut block = Block::parse(paragraph.trim_matches('\n'));
             if let Some(at) = block.steps.iter().position(|step| step.starts_with("server ")) {
-                ensure!(sheet.blocks.is_empty(), "the server's flags come first");
+                ensure!(script.blocks.is_empty(), "the server's flags come first");
                 let flags = block.steps.remove(at);
-                sheet.flags.extend(flags.split(' ').skip(1).map(str::to_owned));
-                ensure!(block.steps.is_empty(), "nothing beside the server's flags");
+                script.flags.extend(flags.split(' ').skip(1).map(str::to_owned));
+                ensure!(block.steps.is_empty(), "the server's flags need their own block");
             }
             if !block.head.is_empty() {
-                sheet.blocks.push(block);
+                script.blocks.push(block);
             }
         }
-        if sheet.blocks.iter().all(|block| block.steps.is_empty()) {
+        if script.blocks.iter().all(|block| block.steps.is_empty()) {
             bail!("no request in it");
         }
-        Ok(sheet)
+        Ok(script)
     }
 
     /// The script's text.
     pub fn print(&self) -> String {
         let print = |block: &Block| match block.steps.is_empty() {
             true => block.head.clone(),
-            false => format!("{}----\n{}", block.head, block.answer),
+            false => format!("{}----\n{}", block.head, block.output),
         };
         self.blocks.iter().map(print).collect::<Vec<_>>().join("\n")
     }
@@ -76,7 +76,7 @@ impl Sheet {
 
 impl Block {
     fn parse(text: &str) -> Block {
-        let mut block = Block { head: String::new(), steps: Vec::new(), answer: String::new() };
+        let mut block = Block { head: String::new(), steps: Vec::new(), output: String::new() };
         let mut lines = text.lines();
         for line in lines.by_ref().take_while(|&line| line != "----") {
             let _ = writeln!(block.head, "{line}");
@@ -89,13 +89,13 @@ impl Block {
             }
         }
         lines.for_each(|line| {
-            let _ = writeln!(block.answer, "{line}");
+            let _ = writeln!(block.output, "{line}");
         });
         block
     }
 }
 
-/// What differs between two answers, line by line; what is equal at both ends has no sign.
+/// Returns a line diff of two outputs. Their common first and last lines are context.
 pub fn difference(expected: &str, got: &str) -> String {
     let (expected, got): (Vec<_>, Vec<_>) = (expected.lines().collect(), got.lines().collect());
     let equal = |(left, right): &(&&str, &&str)| left == right;
@@ -141,17 +141,17 @@ rev=2
 range b
 ----
 ";
-        let sheet = Sheet::parse(text).expect("a script");
-        assert_eq!(sheet.print(), text);
-        assert_eq!(sheet.flags, ["--a=1", "--b=2"]);
-        assert_eq!(sheet.blocks[2].steps, ["put a 1", "txn\n  then\n    put a 2", "range a"]);
-        assert_eq!(sheet.blocks[2].answer, "rev=2\n");
-        assert_eq!(sheet.blocks[3].answer, "");
-        assert!(Sheet::parse("# nothing\n").is_err());
+        let script = Script::parse(text).expect("a script");
+        assert_eq!(script.print(), text);
+        assert_eq!(script.flags, ["--a=1", "--b=2"]);
+        assert_eq!(script.blocks[2].steps, ["put a 1", "txn\n  then\n    put a 2", "range a"]);
+        assert_eq!(script.blocks[2].output, "rev=2\n");
+        assert_eq!(script.blocks[3].output, "");
+        assert!(Script::parse("# nothing\n").is_err());
     }
 
     #[test]
-    fn a_difference_shows_what_is_equal_around_it() {
+    fn a_diff_includes_context() {
         assert_eq!(difference("a\nb\nc\n", "a\nx\ny\nc\n"), "    a\n  - b\n  + x\n  + y\n    c\n");
         assert_eq!(difference("a\n", "a\na\n"), "    a\n  + a\n");
     }

@@ -1,70 +1,69 @@
-//! What a server sent on a watch stream since it was last compared.
+//! The responses that a server has sent on a watch stream since the last comparison.
 
-use super::refusal::Refusal;
-use super::stream::Stream;
+use super::rpc_error::RpcError;
+use super::watch_stream::Stream;
 use etcd_proto::etcdserverpb::WatchResponse;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 
-/// What a response is about.
+/// The kind of a watch response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// The answer to a create or a cancel request; these come in the order of the requests.
+    /// A create or cancel response. These arrive in request order.
     Control,
-    /// The answer to a progress request.
+    /// The response to a progress request.
     Progress,
-    /// The end of a watcher whose past is compacted away.
+    /// The cancellation of a watcher whose start revision is compacted.
     Compacted,
     /// Events.
     Events,
-    /// Nothing of all that: a periodic progress notice.
-    Notice,
+    /// A periodic progress notification.
+    Notification,
 }
 
-/// What it is about.
 pub(crate) fn kind(response: &WatchResponse) -> Kind {
     match response {
         r if r.created || (r.canceled && r.compact_revision == 0) => Kind::Control,
         r if r.canceled => Kind::Compacted,
         r if !r.events.is_empty() => Kind::Events,
         r if r.watch_id == -1 => Kind::Progress,
-        _ => Kind::Notice,
+        _ => Kind::Notification,
     }
 }
 
-/// How much a server has to send.
+/// The responses that a server must send.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Expected {
     pub(crate) controls: usize,
     pub(crate) progress: usize,
-    /// How many events a watcher gets.
+    /// The number of events by watch id.
     pub(crate) events: BTreeMap<i64, usize>,
-    /// Watchers that end.
+    /// The watchers that must be canceled as compacted.
     pub(crate) compacted: BTreeSet<i64>,
 }
 
 /// Responses in the order in which they came.
 #[derive(Debug, Default)]
-pub(crate) struct Log {
+pub(crate) struct WatchLog {
     pub(crate) responses: Vec<WatchResponse>,
     /// How the server ended the stream.
-    pub(crate) ended: Option<Refusal>,
+    pub(crate) ended: Option<RpcError>,
     controls: usize,
     progress: usize,
     events: BTreeMap<i64, usize>,
     compacted: BTreeSet<i64>,
 }
 
-impl Log {
-    /// Reads from the stream until all that is expected has come, or the stream has ended, or the
-    /// time is up; and what more is here by then.
+impl WatchLog {
+    /// Takes the responses that have already arrived. Then reads until all expected ones are there,
+    /// the stream ends, or the deadline passes.
     pub(crate) async fn read(
         &mut self,
         stream: &mut Stream,
         expected: &Expected,
         deadline: Instant,
     ) {
-        while let Some(received) = stream.take() {
+        while let Some(received) = stream.try_next() {
             self.push(received);
         }
         while !self.has(expected) && self.ended.is_none() {
@@ -75,7 +74,7 @@ impl Log {
         }
     }
 
-    fn push(&mut self, received: Result<WatchResponse, Refusal>) {
+    fn push(&mut self, received: Result<WatchResponse, RpcError>) {
         let response = match received {
             Ok(response) => response,
             Err(ended) => {
@@ -92,7 +91,7 @@ impl Log {
             Kind::Events => {
                 *self.events.entry(response.watch_id).or_default() += response.events.len();
             }
-            Kind::Notice => {}
+            Kind::Notification => {}
         }
         self.responses.push(response);
     }

@@ -1,21 +1,22 @@
-//! Two watch streams' responses, held against each other.
+//! Compares the responses of two watch streams.
 //!
-//! etcd leaves open how responses of different watchers, and answers to requests and events, are
-//! mixed on a stream. So these must be alike: the answers to creates and cancels in their order, the
-//! answers to progress requests in theirs, and what each watcher got. And on each stream by itself
-//! nothing about a watcher may come before the answer that creates it or after the one that cancels
-//! it, and no event after a progress answer that covers its watcher and revision.
+//! etcd does not specify how a stream interleaves different watchers, or events and responses to
+//! requests. So three things are compared separately, each in order: create and cancel responses,
+//! progress responses, and the responses of each watcher.
+//!
+//! Each stream must also be valid by itself. A watcher gets nothing before its create response or
+//! after its cancel response, and no event after a progress response that covers its revision.
 
 use super::difference::{Difference, show};
-use super::log::{Kind, Log, kind};
+use super::watch_log::{Kind, WatchLog, kind};
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchResponse};
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What the identity takes of a response, which is not in it any more; and a little.
+/// An upper bound on the bytes that anonymising removes from a response header.
 const IDENTITY_BYTES: usize = 64;
 
-/// What each side's log is compared as.
+/// A watch log, split into the sequences that are compared.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Parts {
     controls: Vec<WatchResponse>,
@@ -23,38 +24,38 @@ pub(crate) struct Parts {
     watchers: BTreeMap<i64, Vec<WatchResponse>>,
 }
 
-/// Whose log it is.
+/// The server implementation that produced a response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Maker {
-    /// etcd 3.7 looks up the previous value in an event that it shares with all watchers: one that
-    /// did not ask for it gets it now and then, when another one did.
+pub(crate) enum Implementation {
+    /// etcd 3.7 sets `prev_kv` in an event that all watchers share. So a watcher sometimes gets it
+    /// only because another watcher requested it.
     Etcd,
-    /// This project's server has no such excuse.
-    Us,
+    /// This project's server, which must send `prev_kv` only on request.
+    Ours,
 }
 
-impl Maker {
-    /// Takes out previous values from a response to a watcher that did not ask for them.
-    pub(crate) fn excuse(self, response: &mut WatchResponse) {
-        if self == Maker::Etcd {
+impl Implementation {
+    /// Removes `prev_kv` from etcd's response to a watcher that did not request it.
+    pub(crate) fn strip_stray_prev_kv(self, response: &mut WatchResponse) {
+        if self == Implementation::Etcd {
             response.events.iter_mut().for_each(|event| event.prev_kv = None);
         }
     }
 }
 
 impl Parts {
-    /// Takes a log apart; `watchers` says what they asked for.
+    /// Splits a log. `watchers` holds the create request of each watcher.
     pub(crate) fn of(
-        log: &Log,
+        log: &WatchLog,
         watchers: &BTreeMap<i64, WatchCreateRequest>,
-        maker: Maker,
+        implementation: Implementation,
     ) -> Parts {
         let mut parts = Parts::default();
         for response in &log.responses {
             let list = match kind(response) {
                 Kind::Control => &mut parts.controls,
                 Kind::Progress => &mut parts.progress,
-                Kind::Events | Kind::Compacted | Kind::Notice => {
+                Kind::Events | Kind::Compacted | Kind::Notification => {
                     parts.watchers.entry(response.watch_id).or_default()
                 }
             };
@@ -63,7 +64,9 @@ impl Parts {
         for (id, responses) in &mut parts.watchers {
             let Some(watcher) = watchers.get(id) else { continue };
             if !watcher.prev_kv {
-                responses.iter_mut().for_each(|response| maker.excuse(response));
+                responses
+                    .iter_mut()
+                    .for_each(|response| implementation.strip_stray_prev_kv(response));
             }
             if watcher.fragment {
                 join_fragments(responses);
@@ -72,12 +75,12 @@ impl Parts {
         parts
     }
 
-    /// The answers to creates.
+    /// The create responses.
     pub(crate) fn created(&self) -> impl Iterator<Item = &WatchResponse> {
         self.controls.iter().filter(|control| control.created)
     }
 
-    /// Joins what a watcher is told of the past at one time.
+    /// Merges a watcher's consecutive event responses that have the same header revision.
     pub(crate) fn join_replays(&mut self) {
         let revision = |response: &WatchResponse| response.header.as_ref().map(|h| h.revision);
         for responses in self.watchers.values_mut() {
@@ -89,36 +92,36 @@ impl Parts {
         }
     }
 
-    /// Whether creates and cancels were answered alike.
+    /// Whether the create and cancel responses are equal.
     pub(crate) fn has_same_controls(&self, other: &Parts) -> bool {
         self.controls == other.controls
     }
 
-    /// The first difference; the parts of the reference are `self`.
+    /// Returns the first difference. `self` is the reference.
     pub(crate) fn difference(&self, subject: &Parts) -> Option<Difference> {
         let list = |responses: &Vec<WatchResponse>| show(responses);
-        let about = "watch: answers to creates and cancels";
+        let about = "watch: create and cancel responses";
         Difference::of(about, &self.controls, &subject.controls, list)
             .or_else(|| {
-                let about = "watch: what a watcher gets";
+                let about = "watch: the responses of a watcher";
                 let all = |watchers: &BTreeMap<i64, Vec<WatchResponse>>| {
                     watchers.values().map(list).collect::<String>()
                 };
                 Difference::of(about, &self.watchers, &subject.watchers, all)
             })
             .or_else(|| {
-                let about = "watch: answers to progress requests";
+                let about = "watch: progress responses";
                 Difference::of(about, &self.progress, &subject.progress, list)
             })
     }
 }
 
-/// Where a response is split depends on the sizes of ids, which differ.
+/// Reassembles fragments, since their boundaries depend on the encoded sizes of ids, which differ.
 fn join_fragments(responses: &mut Vec<WatchResponse>) {
     join(responses, |last, _| last.fragment);
 }
 
-/// Joins events of responses with those before that they belong to.
+/// Merges each response into the previous one if `belongs` returns true.
 fn join(
     responses: &mut Vec<WatchResponse>,
     belongs: impl Fn(&WatchResponse, &WatchResponse) -> bool,
@@ -136,20 +139,24 @@ fn join(
     *responses = joined;
 }
 
-/// Whether this project's server may have told the past in several responses: it keeps no more than
-/// a mebibyte of it at a time for all watchers of a stream, where etcd counts a thousand revisions.
-pub(crate) fn is_told_in_parts(log: &Log, maker: Maker) -> bool {
+/// Whether this project's server may have split a history replay into several responses. It buffers
+/// at most 1 MiB of history per stream, whereas etcd's limit is 1000 revisions.
+pub(crate) fn may_split_replay(log: &WatchLog, implementation: Implementation) -> bool {
     let weight = |response: &WatchResponse| {
-        // The server keeps more of an event than its bytes, and not its previous value.
+        // The server counts an overhead per event, and does not count `prev_kv`.
         let kvs = response.events.iter().filter_map(|event| event.kv.as_ref());
         kvs.map(|kv| kv.encoded_len() + 512).sum::<usize>()
     };
-    maker == Maker::Us && log.responses.iter().map(weight).sum::<usize>() >= 1 << 20
+    implementation == Implementation::Ours
+        && log.responses.iter().map(weight).sum::<usize>() >= 1 << 20
 }
 
-/// What of a fragmented response of this project's server is not as etcd splits: a part holds one
-/// event, or fewer bytes than `bound`, and with the next part's first event it would hold more.
-pub(crate) fn split_fault(responses: &[WatchResponse], bound: usize) -> Option<&'static str> {
+/// Returns the first violation of etcd's fragmentation rule: a fragment has a single event or fewer
+/// than `bound` bytes, and the next event would not fit into it.
+pub(crate) fn fragment_violation(
+    responses: &[WatchResponse],
+    bound: usize,
+) -> Option<&'static str> {
     responses.iter().enumerate().find_map(|(at, part)| {
         if !part.fragment {
             return None;
@@ -168,10 +175,10 @@ pub(crate) fn split_fault(responses: &[WatchResponse], bound: usize) -> Option<&
     })
 }
 
-/// What in a log is against the rules whatever the other server does. `announced` are the ids of
-/// the stream's watchers before the log, and after it when this returns.
-pub(crate) fn fault(log: &Log, announced: &mut BTreeSet<i64>) -> Option<&'static str> {
-    // A progress answer may be sent after the creation of a watcher that was asked for after it.
+/// Returns the first violation of the ordering rules in one log. `announced` holds the ids of the
+/// stream's watchers at the start of the log, and is updated to those at its end.
+pub(crate) fn violation(log: &WatchLog, announced: &mut BTreeSet<i64>) -> Option<&'static str> {
+    // A create response may overtake an earlier progress response, which does not cover it.
     let mut before = announced.clone();
     let mut covered = 0;
     for response in &log.responses {
@@ -186,15 +193,15 @@ pub(crate) fn fault(log: &Log, announced: &mut BTreeSet<i64>) -> Option<&'static
             }
             Kind::Control => {}
             Kind::Progress => covered = response.header.as_ref().map_or(0, |h| h.revision),
-            // Nothing tells a watcher with the id of progress answers from them before it is
-            // announced; etcd does not wait for that.
+            // Progress responses have the id -1, so etcd does not hold back the events of a watcher
+            // with that id until its create response.
             _ if id != -1 && !announced.contains(&id) => {
                 return Some("watch: a response for a watcher that is not announced");
             }
             _ => {
                 let mut revisions = response.events.iter().filter_map(|e| e.kv.as_ref());
                 if before.contains(&id) && revisions.any(|kv| kv.mod_revision <= covered) {
-                    return Some("watch: an event after a progress answer that covers it");
+                    return Some("watch: an event after a progress response that covers it");
                 }
             }
         }
@@ -222,14 +229,14 @@ mod tests {
             WatchResponse { fragment, events, ..WatchResponse::default() }
         };
         let responses: Vec<_> = sizes.iter().map(response).collect();
-        split_fault(&responses, 1000)
+        fragment_violation(&responses, 1000)
     }
 
     #[test]
     fn fragments_are_as_large_as_they_may_be() {
         assert_eq!(split(&[(false, &[900, 900])]), None);
         assert_eq!(split(&[(true, &[400, 400]), (true, &[2000]), (false, &[400])]), None);
-        let of = |word: &'static str| move |fault: &str| fault.contains(word);
+        let of = |word: &'static str| move |violation: &str| violation.contains(word);
         assert!(split(&[(true, &[600, 600]), (false, &[1])]).is_some_and(of("too large")));
         assert!(split(&[(true, &[400]), (false, &[400])]).is_some_and(of("too small")));
         assert!(split(&[(false, &[400]), (true, &[400])]).is_some_and(of("not continued")));
