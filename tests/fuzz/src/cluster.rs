@@ -1,4 +1,4 @@
-//! Two members that must not differ.
+//! Two state machines that apply the same commands and must not diverge.
 
 use bytes::Bytes;
 use etcd_api::Limits;
@@ -15,10 +15,10 @@ use crate::input::{Kind, Request};
 use crate::member::Member;
 use crate::watchers::Watchers;
 
-/// Two members: the client's, which answers, and another, which only follows.
+/// Two members: one serves the client, the other only applies the commands.
 pub struct Cluster {
-    asked: Member,
-    other: Member,
+    serving: Member,
+    follower: Member,
     watchers: Watchers,
     limits: Limits,
 }
@@ -30,25 +30,25 @@ impl Default for Cluster {
 }
 
 impl Cluster {
-    /// Two members without keys.
+    /// Creates two empty members.
     pub fn new() -> Cluster {
-        let (asked, other) = (Member::new(), Member::new());
-        let watchers = Watchers::new(&asked.views);
-        Cluster { asked, other, watchers, limits: Limits::default() }
+        let (serving, follower) = (Member::new(), Member::new());
+        let watchers = Watchers::new(&serving.views);
+        Cluster { serving, follower, watchers, limits: Limits::default() }
     }
 
-    /// Forgets all keys.
+    /// Resets both members to the empty state.
     pub fn clear(&mut self) {
-        self.asked.clear();
-        self.other.clear();
-        self.watchers = Watchers::new(&self.asked.views);
+        self.serving.clear();
+        self.follower.clear();
+        self.watchers = Watchers::new(&self.serving.views);
     }
 
     /// Serves a request as a server does.
     ///
     /// # Panics
     ///
-    /// When it breaks a member, or lets the two differ.
+    /// When the request crashes a member, or makes the two diverge.
     pub fn serve(&mut self, request: &Request) {
         let message = request.message.clone();
         match request.kind {
@@ -83,12 +83,12 @@ impl Cluster {
                     self.watchers.serve(request);
                 }
             }
-            // Nobody checks the shape of what is in the log.
+            // Commands in the raft log are not validated.
             Kind::Command => {
                 let _ = self.execute(&message);
             }
         }
-        self.watchers.listen();
+        self.watchers.check_notifications();
     }
 
     fn range(&mut self, range: RangeRequest) {
@@ -97,21 +97,21 @@ impl Cluster {
             return;
         }
         let range = command.range.expect("it was just set");
-        // Refusals are fine; an error of the state is not.
-        if let Err(error) = self.asked.views.range(&range) {
+        // A rejected request is fine; an internal error is not.
+        if let Err(error) = self.serving.views.range(&range) {
             assert!(matches!(error, etcd_apply::Error::Refused(_)), "{range:?}: {error}");
         }
     }
 
     fn txn(&mut self, message: Bytes) {
         let Ok(txn) = decode_txn(message) else { return };
-        assert!(decode_txn(encode(&*txn)).as_ref() == Ok(&txn), "it is read as it was written");
-        let read_only = is_flat_and_reads(&txn).then(|| txn.clone());
+        assert!(decode_txn(encode(&*txn)).as_ref() == Ok(&txn), "the round trip differs");
+        let read_only = is_flat_read_only(&txn).then(|| txn.clone());
         let command = InternalRaftRequest { txn: Some(txn.into_inner()), ..Default::default() };
-        let answer = self.propose(Some(command));
-        // What the command did not change, a read sees in the same way.
-        if let (Some(txn), Some(answer)) = (read_only, answer) {
-            match (self.asked.views.read_txn(&txn), answer) {
+        let reply = self.propose(Some(command));
+        // A read-only transaction must give the same result on the read path as through the log.
+        if let (Some(txn), Some(reply)) = (read_only, reply) {
+            match (self.serving.views.read_txn(&txn), reply) {
                 (Ok(read), Ok(Answer::Txn(applied))) => assert!(read == *applied, "{txn:?}"),
                 (Err(etcd_apply::Error::Refused(read)), Err(applied)) => assert_eq!(read, applied),
                 (read, applied) => panic!("{txn:?}: {read:?}, but {applied:?}"),
@@ -119,38 +119,38 @@ impl Cluster {
         }
     }
 
-    /// The reply to a command that is let into the log.
+    /// Validates and executes a command. Returns `None` if it is invalid.
     fn propose(&mut self, command: Option<InternalRaftRequest>) -> Option<Reply> {
         let command = Deep::new(command?);
-        let shape = command.visit(|command| etcd_api::check_request(command, &self.limits));
-        if shape.is_err() {
+        let validation = command.visit(|command| etcd_api::check_request(command, &self.limits));
+        if validation.is_err() {
             return None;
         }
         let bytes = encode(&*command);
-        assert!(decode_command(bytes.clone()).as_ref() == Ok(&command), "it is read as written");
+        assert!(decode_command(bytes.clone()).as_ref() == Ok(&command), "the round trip differs");
         Some(self.execute(&bytes))
     }
 
     fn execute(&mut self, command: &Bytes) -> Reply {
-        let reply = self.asked.execute(command.clone(), true);
-        let others = self.other.execute(command.clone(), false);
-        assert_eq!(reply.is_ok(), others.is_ok(), "{reply:?}, but {others:?}");
-        assert_eq!(reply.as_ref().err(), others.as_ref().err());
-        assert!(self.asked.rows() == self.other.rows(), "the members differ");
+        let reply = self.serving.execute(command.clone(), true);
+        let follower_reply = self.follower.execute(command.clone(), false);
+        assert_eq!(reply.is_ok(), follower_reply.is_ok(), "{reply:?}, but {follower_reply:?}");
+        assert_eq!(reply.as_ref().err(), follower_reply.as_ref().err());
+        assert!(self.serving.rows() == self.follower.rows(), "the members differ");
         reply
     }
 }
 
-fn is_flat_and_reads(txn: &TxnRequest) -> bool {
+fn is_flat_read_only(txn: &TxnRequest) -> bool {
     let mut operations = txn.success.iter().chain(&txn.failure);
     operations
         .all(|operation| matches!(operation.request, Some(request_op::Request::RequestRange(_))))
 }
 
-/// Reads a message, and checks that it is read again as it is written.
+/// Decodes a message, and checks that it survives an encoding round trip.
 fn read<T: Message + Default + PartialEq>(bytes: Bytes) -> Option<T> {
     let message = T::decode(bytes).ok()?;
     let again = T::decode(Bytes::from(message.encode_to_vec()));
-    assert!(again.as_ref() == Ok(&message), "it is read as it was written");
+    assert!(again.as_ref() == Ok(&message), "the round trip differs");
     Some(message)
 }

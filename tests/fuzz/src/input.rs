@@ -1,11 +1,11 @@
-//! What an input says: requests in a row, each with its kind and its length before it.
+//! The format of a fuzz input: a sequence of requests, each prefixed with its kind and length.
 
 use bytes::Bytes;
 
-/// The most requests of an input that are looked at.
-const REQUESTS: usize = 16;
+/// Further requests in an input are ignored.
+const MAX_REQUESTS: usize = 16;
 
-/// What a request is meant to be.
+/// The message type that a request is decoded as.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// A `RangeRequest`.
@@ -45,13 +45,12 @@ pub struct Request {
     pub message: Bytes,
 }
 
-/// The requests of an input. Any bytes are an input: the length of the last request may say more
-/// than there is.
+/// Parses an input. Any bytes are valid: a length beyond the end of the input is truncated.
 pub fn requests(input: &[u8]) -> Vec<Request> {
     let mut rest = input;
     let mut requests = Vec::new();
     while let [kind, low, high, after @ ..] = rest
-        && requests.len() < REQUESTS
+        && requests.len() < MAX_REQUESTS
     {
         let length = usize::from(u16::from_le_bytes([*low, *high])).min(after.len());
         let (message, after) = after.split_at(length);
@@ -62,16 +61,16 @@ pub fn requests(input: &[u8]) -> Vec<Request> {
     requests
 }
 
-/// The input that says these requests.
+/// Encodes requests as an input.
 ///
 /// # Panics
 ///
-/// When a message is longer than an input can say.
+/// When a message's length does not fit in 16 bits.
 pub fn input(requests: &[Request]) -> Vec<u8> {
     let mut input = Vec::new();
     for Request { kind, message } in requests {
-        let kind = Kind::ALL.iter().position(|other| other == kind).expect("all are there");
-        input.push(u8::try_from(kind).expect("they are few"));
+        let kind = Kind::ALL.iter().position(|other| other == kind).expect("ALL has every kind");
+        input.push(u8::try_from(kind).expect("the index fits in a byte"));
         let length = u16::try_from(message.len()).expect("seeds are small");
         input.extend(length.to_le_bytes());
         input.extend_from_slice(message);

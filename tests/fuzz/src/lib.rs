@@ -1,13 +1,13 @@
-//! Requests as bytes, through all that a server does with them.
+//! Fuzzes the decoding, validation and execution of requests.
 //!
-//! - [`run`] takes an [`input`]: requests as they come from the wire. Each is read, written and read
-//!   again, its shape is checked, and what passes is applied by two members.
-//! - [`Cluster`] is those two, without a network: one answers the client, one does not.
+//! - [`run`] takes an [`input`], which is a sequence of encoded requests. It checks each request's
+//!   encoding round trip, validates it, and applies it on two members if it is valid.
+//! - [`Cluster`] holds the two members. Only one of them responds to the client.
 //!
-//! No panic, no error that would stop a member, and no difference between the two members: that
-//! is all that is asked. What the answers should be, other tests say.
+//! The fuzzer looks for panics, fatal errors and divergence between the members. Other tests check
+//! that the responses are correct.
 //!
-//! Never in it: a network, a log, a clock.
+//! Never in it: a network, a raft log, a clock.
 
 pub mod input;
 mod member;
@@ -19,25 +19,25 @@ use std::cell::RefCell;
 
 pub use cluster::Cluster;
 
-/// A cluster serves this many inputs: so few that what is left of the earlier ones stays small.
-const INPUTS: usize = 3000;
+/// The cluster is replaced after this many inputs, which bounds the garbage in its storage.
+const INPUTS_PER_CLUSTER: usize = 3000;
 
 /// Runs one input on a cluster without keys.
 ///
 /// # Panics
 ///
-/// When a request breaks a member, or lets the two differ.
+/// When a request crashes a member, or makes the two diverge.
 pub fn run(input: &[u8]) {
     thread_local! {
         static CLUSTER: RefCell<Option<(Cluster, usize)>> = const { RefCell::new(None) };
     }
     CLUSTER.with_borrow_mut(|slot| {
-        // A panic leaves nothing behind for the next input.
+        // The cluster is taken out of the slot, so that it is not reused after a panic.
         let (mut cluster, inputs) = slot.take().unwrap_or_else(|| (Cluster::new(), 0));
         for request in input::requests(input) {
             cluster.serve(&request);
         }
-        if inputs < INPUTS {
+        if inputs < INPUTS_PER_CLUSTER {
             cluster.clear();
             *slot = Some((cluster, inputs + 1));
         }

@@ -1,4 +1,4 @@
-//! The fuzzer's program: whatever it makes up goes through [`etcd_fuzz::run`].
+//! The libFuzzer target, which passes each input to [`etcd_fuzz::run`].
 
 #![no_main]
 

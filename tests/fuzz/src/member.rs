@@ -10,7 +10,7 @@ use etcd_storage::{Batch, Storage, StorageOptions, Table};
 use std::ops::ControlFlow;
 use tempfile::TempDir;
 
-/// The rows of a table, of which each member must have the same.
+/// A table, a key and a value. All members must have the same rows.
 type Row = (Table, Vec<u8>, Vec<u8>);
 
 pub(crate) struct Member {
@@ -18,13 +18,13 @@ pub(crate) struct Member {
     applier: Applier,
     pub(crate) views: Views,
     applied: Applied,
-    /// Last, so that the storage is closed before its files go: else it waits for them, seconds.
+    /// Dropped last: closing the storage takes seconds if its files are already deleted.
     _home: TempDir,
 }
 
 impl Member {
     pub(crate) fn new() -> Member {
-        let home = TempDir::with_prefix("etcd-fuzz-").expect("a temporary folder");
+        let home = TempDir::with_prefix("etcd-fuzz-").expect("a temporary directory");
         let storage = Storage::open(&home.path().join("state"), StorageOptions::default())
             .expect("an empty storage");
         let (applier, views) = Applier::open(storage.clone()).expect("an empty state");
@@ -34,8 +34,8 @@ impl Member {
         member
     }
 
-    /// Back to no keys, faster than with another storage. Rows go one by one: deleted ranges would
-    /// make every later read slower.
+    /// Resets the member, which is faster than opening a new storage. Rows are deleted one by one,
+    /// because range tombstones would slow down every later read.
     pub(crate) fn clear(&mut self) {
         let mut batch = Batch::new();
         for table in Table::ALL {
@@ -49,7 +49,7 @@ impl Member {
         self.join();
     }
 
-    /// The log begins with the members.
+    /// Applies the membership entry with which every log starts.
     fn join(&mut self) {
         let member =
             RaftMember { peer_urls: vec!["http://a:1".to_owned()], ..RaftMember::default() };
@@ -70,7 +70,7 @@ impl Member {
         replies.expect("no command stops a member")
     }
 
-    /// Executes a command, whose caller may be on another member.
+    /// Executes a command. `awaited` is false if its client is on another member.
     pub(crate) fn execute(&mut self, command: Bytes, awaited: bool) -> Reply {
         let proposal = Proposal { id: self.applied.position.index, command, awaited };
         let mut replies = self.apply(Payload::Commands(vec![proposal]));

@@ -1,4 +1,4 @@
-//! Inputs to begin with: well-formed requests of every kind, and the oddities that are known.
+//! The seed corpus: well-formed requests of every kind, and known edge cases.
 
 use bytes::Bytes;
 use etcd_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -26,7 +26,10 @@ pub fn seeds() -> Vec<(String, Vec<u8>)> {
         ),
         ("deep txns", input(&[put("a", "1"), txn(&nested(60)), txn(&nested(140))])),
         ("compares", input(&[put("a", "1"), txn(&comparing())])),
-        ("kept values", input(&[put("a", "1"), kept(true, false), kept(false, true)])),
+        (
+            "kept values",
+            input(&[put("a", "1"), put_ignoring(true, false), put_ignoring(false, true)]),
+        ),
         (
             "watches",
             input(&[&watches()[..1], &[put("a", "1"), delete("a", "")], &watches()[1..]].concat()),
@@ -48,7 +51,7 @@ fn put_of(key: &'static str, value: &'static str) -> PutRequest {
     PutRequest { key: key.into(), value: value.into(), prev_kv: true, ..PutRequest::default() }
 }
 
-fn kept(ignore_value: bool, ignore_lease: bool) -> Request {
+fn put_ignoring(ignore_value: bool, ignore_lease: bool) -> Request {
     let put = PutRequest { key: "a".into(), ignore_value, ignore_lease, ..PutRequest::default() };
     request(Kind::Put, &put)
 }

@@ -1,4 +1,4 @@
-//! The watchers of a client, which must be told what they asked for and nothing else.
+//! Checks that a client's watchers get only the events that they requested, in order.
 
 use bytes::Bytes;
 use etcd_apply::Views;
@@ -15,9 +15,9 @@ use tokio::runtime::Runtime;
 pub(crate) struct Watchers {
     views: Views,
     stream: WatchStream,
-    /// Those that live, and the last revision that each was told.
-    alive: BTreeMap<i64, (Interest, i64)>,
-    /// Where the past is read.
+    /// The active watchers, each with the last revision that it received.
+    active: BTreeMap<i64, (Interest, i64)>,
+    /// Runs the history reads of unsynced watchers.
     runtime: Runtime,
 }
 
@@ -27,25 +27,25 @@ impl Watchers {
         Watchers {
             views: views.clone(),
             stream: views.hub.stream(),
-            alive: BTreeMap::new(),
+            active: BTreeMap::new(),
             runtime: runtime.expect("a runtime"),
         }
     }
 
-    /// Begins, ends or asks, as the request says.
+    /// Handles a create, cancel or progress request.
     pub(crate) fn serve(&mut self, request: WatchRequest) {
         match request.request_union {
-            Some(RequestUnion::CreateRequest(create)) => self.begin(create),
+            Some(RequestUnion::CreateRequest(create)) => self.create_watcher(create),
             Some(RequestUnion::CancelRequest(cancel)) => {
                 let ended = self.stream.cancel(cancel.watch_id);
-                assert_eq!(ended.is_some(), self.alive.remove(&cancel.watch_id).is_some());
+                assert_eq!(ended.is_some(), self.active.remove(&cancel.watch_id).is_some());
             }
             Some(RequestUnion::ProgressRequest(_)) => self.stream.request_progress(),
             None => {}
         }
     }
 
-    fn begin(&mut self, create: WatchCreateRequest) {
+    fn create_watcher(&mut self, create: WatchCreateRequest) {
         let WatchCreateRequest { key, range_end, start_revision, filters, watch_id, .. } = create;
         if start_revision < 0 || watch_id < 0 {
             return;
@@ -58,22 +58,22 @@ impl Watchers {
         };
         let range = KeyRange::new(key, range_end);
         let interest = Interest { range, start_revision, filter };
-        if let Ok(begun) = self.stream.watch(watch_id, interest.clone()) {
-            let before = if start_revision == 0 { begun.revision } else { start_revision - 1 };
-            let other = self.alive.insert(begun.id, (interest, before));
-            assert!(other.is_none(), "two watchers with the id {}", begun.id);
+        if let Ok(created) = self.stream.watch(watch_id, interest.clone()) {
+            let before = if start_revision == 0 { created.revision } else { start_revision - 1 };
+            let other = self.active.insert(created.id, (interest, before));
+            assert!(other.is_none(), "two watchers with the id {}", created.id);
         }
     }
 
-    /// Takes what there is to be told.
-    pub(crate) fn listen(&mut self) {
-        let _inside = self.runtime.enter();
-        while let Some(told) = self.stream.next().now_or_never() {
-            match told.expect("the past can be read") {
-                Notification::Changed(changed) => check(&mut self.alive, &self.views, &changed),
-                Notification::Compacted { id, .. } => assert!(self.alive.contains_key(&id)),
+    /// Checks all notifications that are ready.
+    pub(crate) fn check_notifications(&mut self) {
+        let _guard = self.runtime.enter();
+        while let Some(notification) = self.stream.next().now_or_never() {
+            match notification.expect("the history can be read") {
+                Notification::Changed(changed) => check(&mut self.active, &self.views, &changed),
+                Notification::Compacted { id, .. } => assert!(self.active.contains_key(&id)),
                 Notification::Progress { id: Some(id), .. } => {
-                    assert!(self.alive.contains_key(&id))
+                    assert!(self.active.contains_key(&id))
                 }
                 Notification::Progress { id: None, .. } => {}
             }
@@ -81,9 +81,9 @@ impl Watchers {
     }
 }
 
-/// Changes are those that the watcher asked for, and later than what it was told before.
-fn check(alive: &mut BTreeMap<i64, (Interest, i64)>, views: &Views, changed: &Changed) {
-    let (interest, last) = alive.get_mut(&changed.id).expect("a watcher that lives");
+/// Asserts that the events match the watcher's range and filter, and are newer than earlier ones.
+fn check(active: &mut BTreeMap<i64, (Interest, i64)>, views: &Views, changed: &Changed) {
+    let (interest, last) = active.get_mut(&changed.id).expect("the watcher is active");
     let before = *last;
     for change in changed.iter() {
         let revision = change.kv.mod_revision;

@@ -1,4 +1,4 @@
-//! The seeds, and what a fuzzer once found, without a fuzzer.
+//! Runs the seed corpus and earlier findings as ordinary tests.
 
 use std::fs;
 use std::path::Path;
@@ -14,20 +14,20 @@ fn every_seed_is_served() {
 
 #[test]
 fn every_finding_is_served() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("findings");
-    for entry in fs::read_dir(folder).expect("the folder is there") {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("findings");
+    for entry in fs::read_dir(directory).expect("the directory is there") {
         etcd_fuzz::run(&fs::read(entry.expect("an entry").path()).expect("a finding"));
     }
 }
 
 #[test]
-fn inputs_say_what_was_said() {
+fn inputs_survive_a_round_trip() {
     use etcd_fuzz::input::{Kind, Request, input, requests};
-    let said = [
+    let original = [
         Request { kind: Kind::Put, message: "put".into() },
         Request { kind: Kind::Command, message: "".into() },
     ];
-    assert_eq!(requests(&input(&said)), said);
+    assert_eq!(requests(&input(&original)), original);
     assert_eq!(requests(&[0, 9, 0, 1]), [Request { kind: Kind::Range, message: "\x01".into() }]);
     assert_eq!(requests(&[0, 9]), []);
 }

@@ -1,6 +1,6 @@
-// Reference is a real etcd of one member for tests to compare with. It listens on free ports of
-// loopback, prints its client URL when it serves, and ends when its standard input closes: it
-// never outlives the test that started it.
+// Reference is a single-member etcd for tests to compare with. It listens on free loopback ports
+// and prints its client URL when it is ready. It exits when its standard input closes, so it never
+// outlives the test that started it.
 package main
 
 import (
@@ -17,7 +17,7 @@ func main() {
 	config := embed.NewConfig()
 	config.Name = "reference"
 	config.LogLevel = "error"
-	// Nobody asks it what it had before a power cut.
+	// Durability across power failures is not tested here.
 	config.UnsafeNoFsync = true
 	flag.StringVar(&config.Dir, "data-dir", "", "where it keeps everything")
 	flag.UintVar(&config.MaxRequestBytes, "max-request-bytes", config.MaxRequestBytes, "as of etcd")
@@ -38,7 +38,7 @@ func main() {
 		os.Exit(1)
 	}
 	go func() {
-		// Nothing is ever written to it; what ends is that somebody is there.
+		// The parent never writes to the pipe. EOF means that it is gone.
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		os.Exit(0)
 	}()

@@ -1,7 +1,7 @@
-// Contender plays clients of etcd's Go library that contend for locks and elections at one member.
-// Each event is a line of JSON on standard error, with times of the machine's monotonic clock, which
-// all its processes share. A time to be compared with another one's errs on the side of whoever claims
-// less: what was asked for is noted before it is sent, what was answered after it came.
+// Contender runs clients of etcd's Go library that contend for locks and elections at one member.
+// It logs each event as a line of JSON on standard error, with timestamps of the machine's
+// monotonic clock, which all processes share. Timestamps are conservative: a request's is taken
+// before it is sent, and a response's after it has arrived.
 package main
 
 import (
@@ -24,13 +24,13 @@ import (
 	"google.golang.org/grpc"
 )
 
-// Longer than a member takes that has a leader.
+// The request timeout. It is longer than a member with a leader takes to respond.
 const patience = 5 * time.Second
 
-// Who was refused begins again after this time.
+// The delay before a client retries after an error.
 const afterFailure = 100 * time.Millisecond
 
-// What happened, in nanoseconds of the monotonic clock.
+// A logged event. Times are nanoseconds of the monotonic clock.
 type event struct {
 	What     string `json:"what"`
 	Lease    int64  `json:"lease"`
@@ -57,13 +57,13 @@ func say(event event) {
 	if err != nil {
 		panic(err)
 	}
-	// One write, so that lines stay whole.
+	// A single write keeps lines from interleaving.
 	if _, err := os.Stderr.Write(append(line, '\n')); err != nil {
 		os.Exit(1)
 	}
 }
 
-// A stream of renewals that notes when each one that is answered was asked for.
+// A keep-alive stream that logs each response with the time at which its request was sent.
 type renewals struct {
 	grpc.ClientStream
 	mutex sync.Mutex
@@ -97,7 +97,7 @@ func (r *renewals) RecvMsg(message any) error {
 	answer := message.(*pb.LeaseKeepAliveResponse)
 	r.mutex.Lock()
 	defer r.mutex.Unlock()
-	// They are answered in the order in which they are asked for.
+	// Responses arrive in request order.
 	if len(r.asked) == 0 || r.asked[0].Lease != answer.ID {
 		say(event{What: "answered something else", Lease: answer.ID})
 		return nil
@@ -122,7 +122,7 @@ func upTo(longest time.Duration) time.Duration {
 	return time.Duration(rand.Int64N(int64(longest) + 1))
 }
 
-// One client's life with one lease.
+// Runs one client with one lease.
 func (c *contender) visit() error {
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints:   []string{c.endpoint},
@@ -141,7 +141,7 @@ func (c *contender) visit() error {
 	}
 	lease := granted.ID
 	say(event{What: "granted", Lease: int64(lease), TTL: granted.TTL, Asked: asked})
-	// Nothing is asked for any more once the connection is closed.
+	// Logged after the client is closed, when it can send no more requests.
 	defer say(event{What: "left", Lease: int64(lease)})
 	defer client.Close()
 	session, err := concurrency.NewSession(
@@ -166,8 +166,8 @@ func (c *contender) visit() error {
 	return nil
 }
 
-// Waits for a turn, and uses it. After an error it is open whether the key is still there, or is
-// going to be deleted: the lease is of no use any more.
+// Acquires a lock or wins an election, holds it, and releases it. After an error it is unknown
+// whether the key still exists or is about to be deleted, so the lease must not be reused.
 func (c *contender) contend(session *concurrency.Session) error {
 	queue := fmt.Sprintf("lock/%d", rand.IntN(c.queues))
 	ctx, cancel := context.WithTimeout(session.Ctx(), upTo(c.wait))
@@ -202,7 +202,7 @@ func (c *contender) contend(session *concurrency.Session) error {
 		return nil
 	}
 	if rand.IntN(8) == 0 {
-		// It goes away with the lock in its hands.
+		// The client disconnects without releasing the lock.
 		return errors.New("it leaves")
 	}
 	say(event{What: "releasing", Lease: turn.Lease, Key: turn.Key})
