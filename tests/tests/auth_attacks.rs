@@ -1,18 +1,18 @@
-//! Whoever has no right gets nothing: no answer, no change, by whatever token or way around.
+//! An unauthorized client can neither read nor change anything, whatever token or RPC it uses.
 
 #[path = "auth_attacks/calls.rs"]
 mod calls;
-#[path = "auth_attacks/guarded.rs"]
-mod guarded;
+#[path = "auth_attacks/fixture.rs"]
+mod fixture;
 #[path = "auth_attacks/listeners.rs"]
 mod listeners;
-#[path = "auth_attacks/page.rs"]
-mod page;
+#[path = "auth_attacks/security_doc.rs"]
+mod security_doc;
 
-use calls::{Answer, Calls, OF_ANYBODY, OF_SOMEBODY};
+use calls::{ANONYMOUS_CALLS, ANY_USER_CALLS, CallResult, Calls};
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::process::{Signal, server_is_ours};
-use guarded::{Guarded, forged};
+use fixture::{Fixture, jwt};
 use pb::request_op::Request as Operation;
 use std::time::Duration;
 use tonic::Code;
@@ -22,17 +22,17 @@ const DENIED: &str = "etcdserver: permission denied";
 const INVALID: &str = "etcdserver: invalid auth token";
 const OLD: &str = "etcdserver: revision of auth store is old";
 
-/// Asserts that each call that is not for everybody was refused, in one of these words.
+/// Asserts that every call not listed in `open` was rejected with one of `texts`.
 #[track_caller]
-fn all_refused(answers: &[(&'static str, Answer)], open: &[&str], texts: &[&str]) {
-    for (name, answer) in answers {
-        match answer {
-            Ok(()) => assert!(open.contains(name), "{name} was answered"),
+fn assert_all_rejected(results: &[(&'static str, CallResult)], open: &[&str], texts: &[&str]) {
+    for (name, result) in results {
+        match result {
+            Ok(()) => assert!(open.contains(name), "{name} succeeded"),
             Err((_, text)) if open.contains(name) => {
                 assert!(![EMPTY, DENIED, INVALID].contains(&text.as_str()), "{name}: {text}");
             }
-            // A watch says so on its stream, and locks lose the code.
-            // It does not say why.
+            // Observe gives no reason. The other calls are matched by the end of the text only: a
+            // watch reports the error on its stream, and the lock service drops the status code.
             Err((Code::Unknown, _)) if *name == "Observe" => {}
             Err((_, text)) => {
                 let is_known = texts.iter().any(|known| text.ends_with(known));
@@ -43,34 +43,34 @@ fn all_refused(answers: &[(&'static str, Answer)], open: &[&str], texts: &[&str]
 }
 
 #[test]
-fn nobody_is_let_in_anywhere() {
-    let guarded = Guarded::start(&[]);
-    let before = guarded.fingerprint();
-    let answers = guarded.block_on(Calls::new(&guarded.channel, None).all());
-    all_refused(&answers, OF_ANYBODY, &[EMPTY]);
-    assert_eq!(guarded.fingerprint(), before);
+fn anonymous_clients_are_rejected() {
+    let fixture = Fixture::start(&[]);
+    let before = fixture.fingerprint();
+    let results = fixture.block_on(Calls::new(&fixture.channel, None).all());
+    assert_all_rejected(&results, ANONYMOUS_CALLS, &[EMPTY]);
+    assert_eq!(fixture.fingerprint(), before);
 }
 
 #[test]
-fn a_user_without_rights_can_do_what_harms_nobody() {
-    let guarded = Guarded::start(&[]);
-    let token = guarded.login("poor", "poor");
-    let before = guarded.fingerprint();
-    let answers = guarded.block_on(Calls::new(&guarded.channel, Some(&token)).all());
-    all_refused(&answers, OF_SOMEBODY, &[DENIED]);
-    assert_eq!(guarded.fingerprint(), before);
+fn a_user_without_permissions_can_make_only_harmless_calls() {
+    let fixture = Fixture::start(&[]);
+    let token = fixture.login("poor", "poor");
+    let before = fixture.fingerprint();
+    let results = fixture.block_on(Calls::new(&fixture.channel, Some(&token)).all());
+    assert_all_rejected(&results, ANY_USER_CALLS, &[DENIED]);
+    assert_eq!(fixture.fingerprint(), before);
 }
 
 #[test]
-fn tokens_that_are_forged_cut_or_over_open_nothing() {
-    let guarded = Guarded::start(&[]);
-    let root = guarded.root.clone();
+fn forged_truncated_and_revoked_tokens_are_rejected() {
+    let fixture = Fixture::start(&[]);
+    let root = fixture.root.clone();
     let (letters, index) = root.split_once('.').expect("a simple token");
-    let anns = guarded.login("ann", "ann");
-    guarded.change_password("ann", "other");
-    let gone = guarded.login("poor", "poor");
-    guarded.delete_user("poor");
-    let before = guarded.fingerprint();
+    let revoked = fixture.login("ann", "ann");
+    fixture.change_password("ann", "other");
+    let deleted = fixture.login("poor", "poor");
+    fixture.delete_user("poor");
+    let before = fixture.fingerprint();
     let mut bad = vec![
         String::new(),
         ".".to_owned(),
@@ -86,180 +86,180 @@ fn tokens_that_are_forged_cut_or_over_open_nothing() {
         root[1..].to_owned(),
         format!(" {root}x"),
         format!("bearer {root}"),
-        anns,
-        gone,
+        revoked,
+        deleted,
     ];
     bad.retain(|token| *token != root);
     for token in bad {
-        let answers = guarded.block_on(Calls::new(&guarded.channel, Some(&token)).all());
-        all_refused(&answers, &[], &[INVALID]);
+        let results = fixture.block_on(Calls::new(&fixture.channel, Some(&token)).all());
+        assert_all_rejected(&results, &[], &[INVALID]);
     }
-    assert_eq!(guarded.fingerprint(), before);
+    assert_eq!(fixture.fingerprint(), before);
 }
 
 #[test]
-fn a_token_is_over_with_its_time_with_its_member_and_with_authentication() {
-    let mut guarded = Guarded::start(&["--auth-token-ttl=2"]);
-    let ann = guarded.login("ann", "ann");
-    assert_eq!(guarded.get("a", Some(&ann)), Ok(()));
-    let over = Err((Code::Unauthenticated, INVALID.to_owned()));
-    // Looking for its end would put it off.
+fn a_token_is_invalid_after_its_ttl_a_restart_or_disabling_auth() {
+    let mut fixture = Fixture::start(&["--auth-token-ttl=2"]);
+    let ann = fixture.login("ann", "ann");
+    assert_eq!(fixture.get("a", Some(&ann)), Ok(()));
+    let invalid = Err((Code::Unauthenticated, INVALID.to_owned()));
+    // Polling for the expiry would refresh the token's TTL.
     std::thread::sleep(Duration::from_secs(4));
-    assert_eq!(guarded.get("a", Some(&ann)), over);
-    let root = guarded.login("root", "root");
-    guarded.restart(Signal::TERM);
-    assert_eq!(guarded.get("a", Some(&root)), over, "a restart forgets all");
-    let root = guarded.login("root", "root");
-    guarded.root.clone_from(&root);
-    guarded.disable();
-    assert_eq!(guarded.get("a", Some("no token at all")), Ok(()), "nobody looks at it");
-    guarded.enable();
-    assert_eq!(guarded.get("a", Some(&root)), over);
+    assert_eq!(fixture.get("a", Some(&ann)), invalid);
+    let root = fixture.login("root", "root");
+    fixture.restart(Signal::TERM);
+    assert_eq!(fixture.get("a", Some(&root)), invalid, "a restart invalidates all tokens");
+    let root = fixture.login("root", "root");
+    fixture.root.clone_from(&root);
+    fixture.disable();
+    assert_eq!(fixture.get("a", Some("no token at all")), Ok(()), "the token is ignored");
+    fixture.enable();
+    assert_eq!(fixture.get("a", Some(&root)), invalid);
 }
 
-/// A member that crashed applies again what its log holds, with the commands that handed tokens out.
+/// After a crash the member replays its log, including the entries that issued tokens.
 #[test]
-fn a_token_from_before_a_crash_is_over() {
-    let mut guarded = Guarded::start(&[]);
-    let tokens = [guarded.login("ann", "ann"), guarded.root.clone()];
-    guarded.restart(Signal::KILL);
+fn a_token_issued_before_a_crash_is_invalid() {
+    let mut fixture = Fixture::start(&[]);
+    let tokens = [fixture.login("ann", "ann"), fixture.root.clone()];
+    fixture.restart(Signal::KILL);
     for token in tokens {
-        let over = Err((Code::Unauthenticated, INVALID.to_owned()));
-        assert_eq!(guarded.get("a", Some(&token)), over);
+        let invalid = Err((Code::Unauthenticated, INVALID.to_owned()));
+        assert_eq!(fixture.get("a", Some(&token)), invalid);
     }
-    let ann = guarded.login("ann", "ann");
-    assert_eq!(guarded.get("a", Some(&ann)), Ok(()));
+    let ann = fixture.login("ann", "ann");
+    assert_eq!(fixture.get("a", Some(&ann)), Ok(()));
 }
 
 #[test]
 fn a_range_may_not_reach_one_key_past_the_permission() {
-    let guarded = Guarded::start(&[]);
-    let token = guarded.login("ann", "ann");
-    let calls = Calls::new(&guarded.channel, Some(&token));
-    let before = guarded.fingerprint();
+    let fixture = Fixture::start(&[]);
+    let token = fixture.login("ann", "ann");
+    let calls = Calls::new(&fixture.channel, Some(&token));
+    let before = fixture.fingerprint();
     let denied = Err((Code::PermissionDenied, DENIED.to_owned()));
     for (key, end) in
         [("a", "c\0"), ("`", "c"), ("a", "\0"), ("\0", "\0"), ("c", ""), ("a", "d"), ("k\0", "")]
     {
-        for answer in guarded.block_on(calls.reads(key, end)) {
-            assert_eq!(answer.1, denied, "{} {key:?} {end:?}", answer.0);
+        for result in fixture.block_on(calls.reads(key, end)) {
+            assert_eq!(result.1, denied, "{} {key:?} {end:?}", result.0);
         }
-        for answer in guarded.block_on(calls.writes(key, end)) {
-            assert_eq!(answer.1, denied, "{} {key:?} {end:?}", answer.0);
+        for result in fixture.block_on(calls.writes(key, end)) {
+            assert_eq!(result.1, denied, "{} {key:?} {end:?}", result.0);
         }
     }
-    assert_eq!(guarded.fingerprint(), before);
-    for answer in guarded.block_on(calls.reads("a", "c")) {
-        assert_eq!(answer.1, Ok(()), "{}", answer.0);
+    assert_eq!(fixture.fingerprint(), before);
+    for result in fixture.block_on(calls.reads("a", "c")) {
+        assert_eq!(result.1, Ok(()), "{}", result.0);
     }
 }
 
 #[test]
-fn what_may_be_written_may_not_be_seen_in_passing() {
-    let guarded = Guarded::start(&[]);
-    let token = guarded.login("ann", "ann");
-    let calls = Calls::new(&guarded.channel, Some(&token));
+fn write_permission_does_not_leak_values_through_txns() {
+    let fixture = Fixture::start(&[]);
+    let token = fixture.login("ann", "ann");
+    let calls = Calls::new(&fixture.channel, Some(&token));
     let denied = Err((Code::PermissionDenied, DENIED.to_owned()));
     let key = || "w".into();
-    let seen = pb::PutRequest { key: key(), prev_kv: true, ..Default::default() };
-    let blind = pb::PutRequest { key: key(), ..Default::default() };
-    let gone = pb::DeleteRangeRequest { key: key(), prev_kv: true, ..Default::default() };
+    let put_with_prev_kv = pb::PutRequest { key: key(), prev_kv: true, ..Default::default() };
+    let plain_put = pb::PutRequest { key: key(), ..Default::default() };
+    let deleted = pb::DeleteRangeRequest { key: key(), prev_kv: true, ..Default::default() };
     let read = pb::RangeRequest { key: key(), ..Default::default() };
-    let before = guarded.fingerprint();
+    let before = fixture.fingerprint();
     for operation in [
-        Operation::RequestPut(seen),
-        Operation::RequestDeleteRange(gone),
+        Operation::RequestPut(put_with_prev_kv),
+        Operation::RequestDeleteRange(deleted),
         Operation::RequestRange(read),
     ] {
-        for txn in calls::hidden_in_txns(operation) {
-            assert_eq!(guarded.block_on(calls.txn(txn)), denied);
+        for txn in calls::wrapped_in_txns(operation) {
+            assert_eq!(fixture.block_on(calls.txn(txn)), denied);
         }
     }
     let compare = pb::Compare { key: key(), ..Default::default() };
     let guess = pb::TxnRequest { compare: vec![compare], ..Default::default() };
-    assert_eq!(guarded.block_on(calls.txn(guess.clone())), denied);
+    assert_eq!(fixture.block_on(calls.txn(guess.clone())), denied);
     let inner = pb::RequestOp { request: Some(Operation::RequestTxn(guess)) };
     let nested = pb::TxnRequest { failure: vec![inner], ..Default::default() };
-    assert_eq!(guarded.block_on(calls.txn(nested)), denied);
-    assert_eq!(guarded.fingerprint(), before);
-    let put = pb::RequestOp { request: Some(Operation::RequestPut(blind)) };
+    assert_eq!(fixture.block_on(calls.txn(nested)), denied);
+    assert_eq!(fixture.fingerprint(), before);
+    let put = pb::RequestOp { request: Some(Operation::RequestPut(plain_put)) };
     let permitted = pb::TxnRequest { success: vec![put], ..Default::default() };
-    assert_eq!(guarded.block_on(calls.txn(permitted)), Ok(()));
+    assert_eq!(fixture.block_on(calls.txn(permitted)), Ok(()));
 }
 
 #[test]
-fn a_lease_gives_no_power_over_keys_of_others() {
-    let guarded = Guarded::start(&[]);
-    let token = guarded.login("ann", "ann");
-    let calls = Calls::new(&guarded.channel, Some(&token));
-    guarded.lease_of_root(7, "z");
-    let before = guarded.fingerprint();
-    for (name, answer) in guarded.block_on(calls.with_lease(7, "a")) {
-        assert_eq!(answer, Err((Code::PermissionDenied, DENIED.to_owned())), "{name}");
+fn a_lease_gives_no_access_to_other_users_keys() {
+    let fixture = Fixture::start(&[]);
+    let token = fixture.login("ann", "ann");
+    let calls = Calls::new(&fixture.channel, Some(&token));
+    fixture.grant_root_lease(7, "z");
+    let before = fixture.fingerprint();
+    for (name, result) in fixture.block_on(calls.with_lease(7, "a")) {
+        assert_eq!(result, Err((Code::PermissionDenied, DENIED.to_owned())), "{name}");
     }
-    assert_eq!(guarded.fingerprint(), before);
+    assert_eq!(fixture.fingerprint(), before);
 }
 
 #[test]
-fn signed_tokens_are_signed_by_the_right_key_in_the_right_way_at_the_right_time() {
-    let keys = forged::Keys::new();
-    let guarded = Guarded::start(&[&keys.flag("ttl=600s")]);
-    let revision = guarded.auth_revision();
-    let claims = forged::claims("root", revision, 600);
-    let before = guarded.fingerprint();
-    for token in keys.forgeries(&guarded.root, &claims) {
-        let answers = guarded.block_on(Calls::new(&guarded.channel, Some(&token)).all());
-        all_refused(&answers, &[], &[INVALID]);
+fn a_jwt_needs_the_right_key_algorithm_and_claims() {
+    let keys = jwt::Keys::new();
+    let fixture = Fixture::start(&[&keys.flag("ttl=600s")]);
+    let revision = fixture.auth_revision();
+    let claims = jwt::claims("root", revision, 600);
+    let before = fixture.fingerprint();
+    for token in keys.forgeries(&fixture.root, &claims) {
+        let results = fixture.block_on(Calls::new(&fixture.channel, Some(&token)).all());
+        assert_all_rejected(&results, &[], &[INVALID]);
     }
-    for bad in [forged::claims("root", revision, -1), "{}".to_owned(), "[]".to_owned()] {
+    for bad in [jwt::claims("root", revision, -1), "{}".to_owned(), "[]".to_owned()] {
         let token = keys.sign(&bad);
-        let answer = guarded.get("a", Some(&token));
-        assert_eq!(answer, Err((Code::Unauthenticated, INVALID.to_owned())), "{bad}");
+        let result = fixture.get("a", Some(&token));
+        assert_eq!(result, Err((Code::Unauthenticated, INVALID.to_owned())), "{bad}");
     }
-    let gone = keys.sign(&forged::claims("gone", revision, 600));
-    let answer = guarded.get("a", Some(&gone));
-    assert_eq!(answer, Err((Code::PermissionDenied, DENIED.to_owned())));
-    assert_eq!(guarded.fingerprint(), before);
-    assert_eq!(guarded.get("a", Some(&keys.sign(&claims))), Ok(()), "the key is the right one");
-    // A change of users and roles makes every token too old for keys.
-    guarded.change_password("ann", "other");
-    let answer = guarded.get("a", Some(&guarded.root));
-    assert_eq!(answer, Err((Code::InvalidArgument, OLD.to_owned())));
+    let deleted = keys.sign(&jwt::claims("gone", revision, 600));
+    let result = fixture.get("a", Some(&deleted));
+    assert_eq!(result, Err((Code::PermissionDenied, DENIED.to_owned())));
+    assert_eq!(fixture.fingerprint(), before);
+    assert_eq!(fixture.get("a", Some(&keys.sign(&claims))), Ok(()), "the key is the right one");
+    // After any change to users or roles, KV requests reject all earlier tokens as too old.
+    fixture.change_password("ann", "other");
+    let result = fixture.get("a", Some(&fixture.root));
+    assert_eq!(result, Err((Code::InvalidArgument, OLD.to_owned())));
 }
 
 #[test]
-fn a_flood_of_logins_lets_puts_pass() {
+fn a_flood_of_logins_does_not_block_puts() {
     const LOGINS: usize = 200;
-    // A real etcd looks at all passwords at once, and puts time out meanwhile.
+    // A real etcd checks all passwords concurrently, and puts time out meanwhile.
     if !server_is_ours() {
         return;
     }
-    let guarded = Guarded::start(&["--bcrypt-cost=8"]);
-    let (waiting, puts) = guarded.puts_during_logins(LOGINS, 20);
+    let fixture = Fixture::start(&["--bcrypt-cost=8"]);
+    let (waiting, puts) = fixture.puts_during_logins(LOGINS, 20);
     assert_eq!(puts, 20);
     assert!(waiting > 0, "all logins were done before the puts");
-    // Those who went away made room.
-    guarded.login("ann", "ann");
+    // The canceled logins do not block a new one.
+    fixture.login("ann", "ann");
 }
 
 #[test]
-fn a_token_from_one_member_is_good_at_the_others() {
-    guarded::on_three_members(|members, token| {
+fn a_token_from_one_member_is_valid_on_the_others() {
+    fixture::on_three_members(|members, token| {
         for member in members {
             assert_eq!(member.get("a", Some(token)), Ok(()));
         }
     });
 }
 
-/// Its log does not say how old the token is. etcd takes it.
+/// The member cannot determine the token's age from its log. etcd accepts the token.
 #[test]
-fn a_token_that_others_handed_out_while_a_member_was_away_is_unknown_to_it() {
+fn a_member_rejects_a_token_issued_while_it_was_down() {
     if !server_is_ours() {
         return;
     }
-    guarded::on_a_member_that_returns(|member, token| {
-        let over = Err((Code::Unauthenticated, INVALID.to_owned()));
-        assert_eq!(member.get("a", Some(token)), over);
+    fixture::on_a_restarted_member(|member, token| {
+        let invalid = Err((Code::Unauthenticated, INVALID.to_owned()));
+        assert_eq!(member.get("a", Some(token)), invalid);
         let ann = member.login("ann", "ann");
         assert_eq!(member.get("a", Some(&ann)), Ok(()));
     });
@@ -267,20 +267,20 @@ fn a_token_that_others_handed_out_while_a_member_was_away_is_unknown_to_it() {
 
 #[test]
 fn no_secret_is_in_the_log() {
-    // A real etcd prints bad tokens, and good ones when it forgets them.
+    // A real etcd logs invalid tokens, and valid ones when it deletes them.
     if !server_is_ours() {
         return;
     }
-    let guarded = Guarded::start(&["--log-level=debug"]);
-    let token = guarded.login("ann", "ann");
-    guarded.change_password("ann", "a-new-password");
-    let refused = guarded.get("a", Some(&token));
-    assert_eq!(refused, Err((Code::Unauthenticated, INVALID.to_owned())));
-    guarded.try_login("ann", "a-wrong-password");
-    guarded.login("ann", "a-new-password");
-    let log = guarded.log();
-    assert!(log.contains("invalid authentication was requested"), "the log is there");
-    for secret in ["a-new-password", "a-wrong-password", "$2a$", &token, &guarded.root] {
+    let fixture = Fixture::start(&["--log-level=debug"]);
+    let token = fixture.login("ann", "ann");
+    fixture.change_password("ann", "a-new-password");
+    let rejected = fixture.get("a", Some(&token));
+    assert_eq!(rejected, Err((Code::Unauthenticated, INVALID.to_owned())));
+    fixture.try_login("ann", "a-wrong-password");
+    fixture.login("ann", "a-new-password");
+    let log = fixture.log();
+    assert!(log.contains("invalid authentication was requested"), "the failed login is logged");
+    for secret in ["a-new-password", "a-wrong-password", "$2a$", &token, &fixture.root] {
         assert!(!log.contains(secret), "{secret}");
     }
 }

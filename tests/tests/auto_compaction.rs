@@ -1,4 +1,4 @@
-//! History that is older than the cluster was told to keep goes by itself.
+//! History older than the configured retention is compacted automatically.
 
 use etcd_proto::etcdserverpb::RangeRequest;
 use etcd_tests::cluster::eventually;
@@ -6,13 +6,12 @@ use etcd_tests::{Client, Cluster, Plan, Signal};
 use std::time::Duration;
 use tonic::Code;
 
-/// What is kept; a tenth of it passes from look to look.
-const KEPT: &str = "--auto-compaction-retention=5s";
-/// Enough for a new leader and for several looks.
-const LIMIT: Duration = Duration::from_secs(40);
+/// The compactor runs every tenth of the retention period.
+const RETENTION_FLAG: &str = "--auto-compaction-retention=5s";
+/// Long enough for an election and several runs of the compactor.
+const TIMEOUT: Duration = Duration::from_secs(40);
 
-/// Whether the store's history reaches back to `revision` no longer.
-fn is_gone(client: &Client, revision: i64) -> bool {
+fn is_compacted(client: &Client, revision: i64) -> bool {
     let range = RangeRequest { key: b"key".to_vec().into(), revision, ..RangeRequest::default() };
     match client.range(range) {
         Ok(_) => false,
@@ -25,31 +24,31 @@ fn is_gone(client: &Client, revision: i64) -> bool {
     }
 }
 
-/// Puts until history from before begins to go, and says how far it was at the end.
+/// Puts until `revision` is compacted, and returns the revision of the last put.
 fn put_until_compacted(client: &Client, revision: i64) -> i64 {
-    eventually(LIMIT, "a compaction", || {
+    eventually(TIMEOUT, "a compaction", || {
         let newest = client.put("key", "value").expect("a healthy cluster");
-        is_gone(client, revision).then_some(newest)
+        is_compacted(client, revision).then_some(newest)
     })
 }
 
 #[test]
-fn whoever_leads_compacts_what_is_old() {
-    let mut cluster = Cluster::start(&Plan::loopback(3).flag(KEPT));
+fn each_leader_compacts_old_revisions() {
+    let mut cluster = Cluster::start(&Plan::loopback(3).flag(RETENTION_FLAG));
     let leader = cluster.leader();
     let client = cluster.members[leader].client();
     let first = client.put("key", "value").expect("a healthy cluster");
     let newest = put_until_compacted(&client, first);
-    assert!(!is_gone(&client, newest), "what is young stays");
+    assert!(!is_compacted(&client, newest), "recent revisions are kept");
 
     cluster.members[leader].end(Signal::KILL);
     let client = cluster.members[(leader + 1) % 3].client();
-    let second = eventually(LIMIT, "a new leader", || client.put("key", "value").ok());
+    let second = eventually(TIMEOUT, "a new leader", || client.put("key", "value").ok());
     let newest = put_until_compacted(&client, second);
-    assert!(!is_gone(&client, newest), "what is young stays");
+    assert!(!is_compacted(&client, newest), "recent revisions are kept");
     for member in cluster.members.iter().filter(|member| member.is_started()) {
-        eventually(LIMIT, "the same on every member", || {
-            is_gone(&member.client(), second).then_some(())
+        eventually(TIMEOUT, "the compaction on every member", || {
+            is_compacted(&member.client(), second).then_some(())
         });
     }
 }

@@ -1,4 +1,4 @@
-//! The pages on requests and events, which are there when all lines of the log are.
+//! `/debug/requests` and `/debug/events`, which are served with `--log-level=debug`.
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::process::server_is_ours;
@@ -9,22 +9,22 @@ use tonic::transport::Endpoint;
 
 const KV: &str = "grpc.Recv.etcdserverpb.KV";
 
-/// A page that is there.
+/// Fetches an HTML page that must exist.
 #[track_caller]
 fn page(url: &str, path: &str) -> String {
-    let answer = web::ask("GET", &format!("{url}{path}"), &[]).expect("it serves");
-    assert_eq!(answer.status, 200, "{path}: {}", answer.body);
-    assert_eq!(answer.header("content-type"), "text/html; charset=utf-8", "{path}");
-    answer.body
+    let response = web::ask("GET", &format!("{url}{path}"), &[]).expect("the member serves");
+    assert_eq!(response.status, 200, "{path}: {}", response.body);
+    assert_eq!(response.header("content-type"), "text/html; charset=utf-8", "{path}");
+    response.body
 }
 
 #[test]
-fn the_pages_are_there_with_all_lines_only() {
+fn the_pages_are_not_served_at_the_default_log_level() {
     let scene = Scene::new();
     let member = scene.start(&[]);
     for path in ["/debug/requests", "/debug/events"] {
-        let answer = web::ask("GET", &format!("{}{path}", member.client_url), &[]);
-        assert_eq!(answer.expect("it serves").status, 404, "{path}");
+        let response = web::ask("GET", &format!("{}{path}", member.client_url), &[]);
+        assert_eq!(response.expect("the member serves").status, 404, "{path}");
     }
 }
 
@@ -33,24 +33,27 @@ fn requests_are_shown_by_family_and_by_how_long_they_took() {
     let scene = Scene::new();
     let member = scene.start(&["--log-level=debug"]);
     let url = member.client_url.as_str();
-    member.client().put("some key", "a value").expect("it serves");
+    member.client().put("some key", "a value").expect("the member serves");
     member.client().put("", "a value").expect_err("it has no key");
     let all = page(url, "/debug/requests");
     assert!(all.contains(KV), "{all}");
-    let place = |place: i64| page(url, &format!("/debug/requests?fam={KV}&b={place}&exp=1"));
-    // All that are over, and those that took very long.
-    let over = place(0);
-    assert!(over.contains("/etcdserverpb.KV/Put") && over.contains("127.0.0.1"), "{over}");
-    assert!(!place(7).contains("/etcdserverpb.KV/Put"));
-    let failed = place(8);
+    let bucket = |bucket: i64| page(url, &format!("/debug/requests?fam={KV}&b={bucket}&exp=1"));
+    // Bucket 0 holds all finished requests, 7 the very slow ones, and 8 the failed ones.
+    let finished = bucket(0);
+    assert!(
+        finished.contains("/etcdserverpb.KV/Put") && finished.contains("127.0.0.1"),
+        "{finished}"
+    );
+    assert!(!bucket(7).contains("/etcdserverpb.KV/Put"));
+    let failed = bucket(8);
     assert!(failed.contains("etcdserver: key is not provided"), "{failed}");
-    // A real etcd shows the whole requests, and none of their steps.
+    // A real etcd shows the full requests, but not their trace steps.
     if server_is_ours() {
         for text in ["some key", "Send raft proposal", "read_barrier"] {
-            assert_eq!(over.contains(text), text != "read_barrier", "{text}: {over}");
+            assert_eq!(finished.contains(text), text != "read_barrier", "{text}: {finished}");
         }
-        assert!(!over.contains("a value"), "values are nobody's business: {over}");
-        assert!(place(9).contains("2 requests"));
+        assert!(!finished.contains("a value"), "values must not be shown: {finished}");
+        assert!(bucket(9).contains("2 requests"));
     }
     let nothing = page(url, "/debug/requests?fam=%3Cb%3Enone%3C/b%3E&b=0");
     assert!(!nothing.contains("<b>none"), "{nothing}");
@@ -58,7 +61,7 @@ fn requests_are_shown_by_family_and_by_how_long_they_took() {
 }
 
 #[test]
-fn a_stream_under_way_is_shown_as_active() {
+fn an_open_stream_is_shown_as_active() {
     let scene = Scene::new();
     let member = scene.start(&["--log-level=debug"]);
     let url = member.client_url.as_str();
@@ -68,9 +71,9 @@ fn a_stream_under_way_is_shown_as_active() {
         let create = pb::watch_request::RequestUnion::CreateRequest(create);
         let requests = tokio_stream::iter([pb::WatchRequest { request_union: Some(create) }]);
         let channel = Endpoint::from_shared(member.client_url.clone()).expect("a URL");
-        let mut client = WatchClient::new(channel.connect().await.expect("it listens"));
-        let mut watch = client.watch(requests).await.expect("it serves").into_inner();
-        assert!(watch.message().await.expect("it goes on").is_some_and(|told| told.created));
+        let mut client = WatchClient::new(channel.connect().await.expect("the member listens"));
+        let mut watch = client.watch(requests).await.expect("the member serves").into_inner();
+        assert!(watch.message().await.expect("no error").is_some_and(|response| response.created));
         watch
     });
     let active = page(url, "/debug/requests?fam=grpc.Recv.etcdserverpb.Watch&b=-1&exp=1");
@@ -78,7 +81,7 @@ fn a_stream_under_way_is_shown_as_active() {
 }
 
 #[test]
-fn events_are_shown_to_whoever_asks() {
+fn server_events_are_shown() {
     let scene = Scene::new();
     let member = scene.start(&["--log-level=debug"]);
     let url = member.client_url.as_str();

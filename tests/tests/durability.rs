@@ -1,4 +1,4 @@
-//! What was acknowledged is there, on every member, whatever was killed or cut off, from the network or from power.
+//! Acknowledged writes survive crashes, network partitions and power failures on every member.
 
 use etcd_proto::etcdserverpb::CompactionRequest;
 use etcd_tests::cluster::eventually;
@@ -8,10 +8,10 @@ use etcd_tests::{Client, Cluster, History, Plan, Signal, VolatileDisk, chance};
 use rand::RngExt;
 use std::time::Duration;
 
-/// How many times members are killed; `ETCD_TEST_ROUNDS` says otherwise.
+/// How many times members are killed, unless `ETCD_TEST_ROUNDS` overrides it.
 const ROUNDS: usize = 50;
 
-/// How many times the power fails, unless `ETCD_TEST_ROUNDS` says otherwise.
+/// How many times the power fails, unless `ETCD_TEST_ROUNDS` overrides it.
 const POWER_CUTS: usize = 15;
 
 /// Puts that must succeed after each round before the next begins.
@@ -19,7 +19,7 @@ const PROGRESS: usize = 20;
 
 const PREFIX: &str = "durable/";
 
-/// Who is killed in a round.
+/// The members to kill in a round.
 #[derive(Debug, Clone, Copy)]
 enum Victim {
     Leader,
@@ -54,25 +54,29 @@ fn every_acknowledged_put_survives_members_that_are_killed_and_restarted() {
 }
 
 #[test]
-fn a_member_that_was_cut_off_for_longer_than_the_log_is_kept_returns_by_snapshot() {
+fn a_member_partitioned_beyond_log_retention_catches_up_by_snapshot() {
     let plan = Plan::namespaces().flag("--snapshot-count=100");
     let cluster = Cluster::start(&plan.flag("--snapshot-catchup-entries=20"));
     let network = cluster.network.as_ref().expect("the members have namespaces");
     let leader = cluster.leader();
-    let cut_off = (leader + 1) % 3;
-    network.cut(cut_off);
+    let partitioned = (leader + 1) % 3;
+    network.cut(partitioned);
     let urls = [leader, (leader + 2) % 3].map(|at| cluster.members[at].client_url.clone());
-    // One writer: puts that wait at the same time may share an entry of the log.
+    // Use one writer, because concurrent puts may share a log entry.
     let history = History::start(&urls, 1, PREFIX);
     if server_is_ours() {
-        // Entries that are on their way to a member are kept until its connection is given up.
+        // The leader retains in-flight entries until it drops the connection to the member.
         let leader = cluster.members[leader].process();
         leader.wait_for_line("no answer for ", Duration::from_secs(20));
     }
     history.wait_for_more(500, Duration::from_secs(60));
-    assert!(cluster.members[cut_off].process().find_line("applied snapshot", NOW).is_none());
-    network.mend(cut_off);
-    cluster.members[cut_off].process().wait_for_line("applied snapshot", Duration::from_secs(30));
+    assert!(
+        cluster.members[partitioned].process().find_line("applied snapshot", NO_WAIT).is_none()
+    );
+    network.mend(partitioned);
+    cluster.members[partitioned]
+        .process()
+        .wait_for_line("applied snapshot", Duration::from_secs(30));
     history.wait_for_more(PROGRESS, Duration::from_secs(20));
     check(&cluster, &history.finish());
 }
@@ -82,10 +86,10 @@ fn a_member_a_few_entries_behind_catches_up_from_the_log_though_the_others_were_
     let mut cluster = Cluster::start(&Plan::loopback(3));
     let history = History::start(&cluster.client_urls(), 1, PREFIX);
     history.wait_for_more(PROGRESS, Duration::from_secs(20));
-    let away = (cluster.leader() + 1) % 3;
-    cluster.members[away].end(Signal::KILL);
+    let lagging = (cluster.leader() + 1) % 3;
+    cluster.members[lagging].end(Signal::KILL);
     history.wait_for_more(PROGRESS, Duration::from_secs(20));
-    let others = [(away + 1) % 3, (away + 2) % 3];
+    let others = [(lagging + 1) % 3, (lagging + 2) % 3];
     kill(&mut cluster, &others, Signal::KILL);
     for at in others {
         cluster.members[at].start();
@@ -96,21 +100,21 @@ fn a_member_a_few_entries_behind_catches_up_from_the_log_though_the_others_were_
     cluster.start_all();
     history.wait_for_more(PROGRESS, Duration::from_secs(20));
     check(&cluster, &history.finish());
-    let whole = cluster.members[away].process().find_line("applied snapshot", NOW);
-    assert_eq!(whole, None, "it was sent the whole state for a few entries");
+    let snapshot_line = cluster.members[lagging].process().find_line("applied snapshot", NO_WAIT);
+    assert_eq!(snapshot_line, None, "it was sent a snapshot instead of a few entries");
 }
 
 #[test]
-fn a_member_that_returned_by_snapshot_still_has_everything_after_being_killed() {
+fn an_installed_snapshot_survives_a_kill() {
     let plan = Plan::loopback(3).flag("--snapshot-count=100");
     let mut cluster = Cluster::start(&plan.flag("--snapshot-catchup-entries=20"));
-    let away = (cluster.leader() + 1) % 3;
-    cluster.members[away].end(Signal::KILL);
+    let lagging = (cluster.leader() + 1) % 3;
+    cluster.members[lagging].end(Signal::KILL);
     let history = History::start(&cluster.client_urls(), 1, PREFIX);
     history.wait_for_more(500, Duration::from_secs(60));
-    cluster.members[away].start();
-    cluster.members[away].process().wait_for_line("applied snapshot", Duration::from_secs(30));
-    kill(&mut cluster, &[away], Signal::KILL);
+    cluster.members[lagging].start();
+    cluster.members[lagging].process().wait_for_line("applied snapshot", Duration::from_secs(30));
+    kill(&mut cluster, &[lagging], Signal::KILL);
     cluster.start_all();
     history.wait_for_more(PROGRESS, Duration::from_secs(20));
     kill(&mut cluster, &[0, 1, 2], Signal::KILL);
@@ -119,41 +123,41 @@ fn a_member_that_returned_by_snapshot_still_has_everything_after_being_killed() 
 }
 
 #[test]
-fn every_acknowledged_put_survives_power_that_fails_under_a_single_member() {
-    cut_power_again_and_again(1);
+fn acknowledged_puts_survive_power_failures_of_a_single_member() {
+    cut_power_repeatedly(1);
 }
 
 #[test]
-fn every_acknowledged_put_survives_power_that_fails_under_one_or_all_of_three_members() {
-    cut_power_again_and_again(3);
+fn acknowledged_puts_survive_power_failures_of_one_or_all_of_three_members() {
+    cut_power_repeatedly(3);
 }
 
-/// It is away for longer than the log is kept, and loses its power again at any moment after its
-/// return: before, while and after it takes over a whole state.
+/// The member is down for longer than the log is retained. After its restart it loses power again
+/// at a random time: before, during or after the snapshot installation.
 #[test]
-fn every_acknowledged_put_survives_power_that_fails_under_a_member_that_returns_by_snapshot() {
+fn acknowledged_puts_survive_power_failures_during_snapshot_catch_up() {
     let mut random = chance::random();
     let plan = Plan::loopback(3).flag("--snapshot-count=100");
     let (mut cluster, disks) = with_volatile_disks(&plan.flag("--snapshot-catchup-entries=20"));
     let history = History::start(&cluster.client_urls(), 4, PREFIX);
     let mut snapshots = 0;
     for _ in 0..chance::rounds(POWER_CUTS) {
-        let away = (cluster.leader() + 1) % 3;
-        lose_power(&mut cluster, &disks, &[away], &history);
+        let lagging = (cluster.leader() + 1) % 3;
+        lose_power(&mut cluster, &disks, &[lagging], &history);
         history.wait_for_more(300, Duration::from_secs(60));
-        cluster.members[away].start();
+        cluster.members[lagging].start();
         history.wait_for_more(random.random_range(1..400), Duration::from_secs(60));
-        let process = cluster.members[away].process();
-        snapshots += usize::from(process.find_line("applied snapshot", NOW).is_some());
-        lose_power(&mut cluster, &disks, &[away], &history);
+        let process = cluster.members[lagging].process();
+        snapshots += usize::from(process.find_line("applied snapshot", NO_WAIT).is_some());
+        lose_power(&mut cluster, &disks, &[lagging], &history);
         cluster.start_all();
     }
-    assert!(snapshots > 0, "nobody returned by snapshot");
+    assert!(snapshots > 0, "no member caught up by snapshot");
     history.wait_for_more(PROGRESS, Duration::from_secs(20));
     check(&cluster, &history.finish());
 }
 
-/// A running cluster, each member with a disk of its own.
+/// Starts a cluster in which each member has its own volatile disk.
 fn with_volatile_disks(plan: &Plan) -> (Cluster, Vec<VolatileDisk>) {
     let mut cluster = Cluster::prepare(plan);
     let home = cluster.home.path().to_owned();
@@ -163,9 +167,9 @@ fn with_volatile_disks(plan: &Plan) -> (Cluster, Vec<VolatileDisk>) {
     (cluster, disks)
 }
 
-/// Ends members by cutting their power, and gives it back to their disks.
+/// Cuts the power of the victims' disks, kills the victims, and restores the power.
 fn lose_power(cluster: &mut Cluster, disks: &[VolatileDisk], victims: &[usize], history: &History) {
-    // Of what is synced in this very moment the system itself may say that it was.
+    // The kernel may report success for a sync that races with the power cut.
     history.doubt(|| {
         victims.iter().for_each(|&at| disks[at].cut_power());
         kill(cluster, victims, Signal::KILL);
@@ -173,9 +177,9 @@ fn lose_power(cluster: &mut Cluster, disks: &[VolatileDisk], victims: &[usize], 
     victims.iter().for_each(|&at| disks[at].restore_power());
 }
 
-/// What was only written and not synced is lost each time. The members put down their state very
-/// often, and much of what they have written is removed again.
-fn cut_power_again_and_again(size: usize) {
+/// Each cut loses the unsynced writes. The members snapshot very often, and compaction removes much
+/// of what they write.
+fn cut_power_repeatedly(size: usize) {
     let mut random = chance::random();
     let (mut cluster, disks) =
         with_volatile_disks(&Plan::loopback(size).flag("--snapshot-count=200"));
@@ -195,8 +199,8 @@ fn cut_power_again_and_again(size: usize) {
     check(&cluster, &history.finish());
 }
 
-/// Puts a few large values over and over and has all but the newest removed. Whether it is done does
-/// not matter: a member may be without a leader for a moment.
+/// Overwrites a few large values repeatedly and compacts their old revisions. Errors are ignored,
+/// because a member may briefly have no leader.
 fn overwrite(client: &Client, times: usize) {
     let value = "x".repeat(32 << 10);
     for time in 0..times {
@@ -209,10 +213,10 @@ fn overwrite(client: &Client, times: usize) {
     }
 }
 
-/// No waiting: only what was logged already.
-const NOW: Duration = Duration::ZERO;
+/// Searches only the lines that are already logged.
+const NO_WAIT: Duration = Duration::ZERO;
 
-/// Ends members with a signal; all of them get it before one is waited for.
+/// Signals all victims first, then waits for each to exit.
 fn kill(cluster: &mut Cluster, victims: &[usize], signal: Signal) {
     for &at in victims {
         cluster.members[at].process().signal(signal);
@@ -223,15 +227,15 @@ fn kill(cluster: &mut Cluster, victims: &[usize], signal: Signal) {
     }
 }
 
-/// Holds every member's own data against the record, and the members against each other.
+/// Checks each member's local data against the record, and compares the members' KV hashes.
 fn check(cluster: &Cluster, record: &Record) {
     assert!(record.acknowledged > 0);
     let revision = cluster.wait_until_level();
     let clients: Vec<Client> = cluster.members.iter().map(etcd_tests::Member::client).collect();
     let mut hashes = Vec::new();
     for (member, client) in cluster.members.iter().zip(&clients) {
-        let there = client.get_prefix(PREFIX).expect("a serializable read needs no one else");
-        record.check(&member.name, &there);
+        let stored = client.get_prefix(PREFIX).expect("a serializable read needs no quorum");
+        record.check(&member.name, &stored);
         let hash = eventually(Duration::from_secs(5), "a hash", || client.hash_kv(revision).ok());
         hashes.push((hash.hash, hash.compact_revision));
     }

@@ -1,4 +1,4 @@
-//! etcd's own command line, old and new, gets from this server what it gets from a real one.
+//! etcdctl 3.4 and 3.7 print the same output against this server as against a real etcd.
 
 use etcd_tests::cluster::eventually;
 use etcd_tests::{Cluster, Etcdctl, Plan, script};
@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-/// Cells of `endpoint status` that no two clusters share.
+/// Columns of `endpoint status` that vary between clusters.
 const VARYING_COLUMNS: &[&str] = &[
     "DB SIZE",
     "DB SIZE IN USE",
@@ -20,24 +20,24 @@ const VARYING_COLUMNS: &[&str] = &[
     "TOOK",
 ];
 
-/// What is in an answer that tells how long a lease still lives.
-const TIMES_TO_LIVE: &[&str] = &["remaining(", "\"granted-ttl\":", "\"GrantedTTL\" : "];
+/// Substrings that identify output with a lease's remaining TTL.
+const TTL_MARKERS: &[&str] = &["remaining(", "\"granted-ttl\":", "\"GrantedTTL\" : "];
 
-/// Runs all scripts of a folder against a cluster of their own, in the order of their names.
-fn check(plan: &Plan, etcdctl: &Etcdctl, folder: &str) {
+/// Runs all scripts of a directory against a new cluster, in name order.
+fn check(plan: &Plan, etcdctl: &Etcdctl, directory: &str) {
     let cluster = Cluster::start(plan);
     wait_for_versions(&cluster);
-    run(&cluster, etcdctl, folder, normalise);
+    run(&cluster, etcdctl, directory, normalise);
 }
 
-fn run(cluster: &Cluster, etcdctl: &Etcdctl, folder: &str, normalise: fn(&str) -> String) {
-    // Whoever answers puts its id into the header: it is always the same one.
-    let etcdctl = speaking_to(cluster, etcdctl, &cluster.advertised_urls()[..1]);
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts").join(folder);
-    let entries = fs::read_dir(&folder).expect("the scripts are there");
+fn run(cluster: &Cluster, etcdctl: &Etcdctl, directory: &str, normalise: fn(&str) -> String) {
+    // Always use the same member, because response headers contain its id.
+    let etcdctl = connected_to(cluster, etcdctl, &cluster.advertised_urls()[..1]);
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts").join(directory);
+    let entries = fs::read_dir(&directory).expect("the scripts are there");
     let mut files: Vec<_> = entries.map(|entry| entry.expect("an entry").path()).collect();
     files.sort();
-    assert!(!files.is_empty(), "no script in {}", folder.display());
+    assert!(!files.is_empty(), "no script in {}", directory.display());
     for file in files {
         let run = |call: script::Call<'_>| match call.lines {
             None => etcdctl.run(&call.arguments, call.input),
@@ -47,7 +47,7 @@ fn run(cluster: &Cluster, etcdctl: &Etcdctl, folder: &str, normalise: fn(&str) -
     }
 }
 
-fn speaking_to(cluster: &Cluster, etcdctl: &Etcdctl, urls: &[String]) -> Etcdctl {
+fn connected_to(cluster: &Cluster, etcdctl: &Etcdctl, urls: &[String]) -> Etcdctl {
     let etcdctl = etcdctl.clone().with_endpoints(urls);
     match &cluster.certificates {
         Some(certificates) => etcdctl.with_certificate(certificates),
@@ -55,9 +55,9 @@ fn speaking_to(cluster: &Cluster, etcdctl: &Etcdctl, urls: &[String]) -> Etcdctl
     }
 }
 
-/// A young cluster agrees on its version first and raises that of its storage after.
+/// Waits for the storage version, which a new cluster sets after it agrees on the cluster version.
 fn wait_for_versions(cluster: &Cluster) {
-    let etcdctl = speaking_to(cluster, &Etcdctl::newest(), &cluster.advertised_urls());
+    let etcdctl = connected_to(cluster, &Etcdctl::newest(), &cluster.advertised_urls());
     eventually(Duration::from_secs(15), "the storage's version", || {
         let status = etcdctl.succeed(&["endpoint", "status", "-w", "fields"]);
         let ready = status.matches("\"StorageVersion\" : \"3.7.0\"").count();
@@ -97,11 +97,11 @@ fn etcdctl_3_4_prints_the_same_status_with_tls() {
 }
 
 #[test]
-fn etcdctl_3_7_reads_a_range_in_parts() {
+fn etcdctl_3_7_streams_a_range() {
     check(&Plan::namespaces(), &Etcdctl::newest(), "etcdctl-3.7-stream");
 }
 
-/// Passwords that are hashed quickly: each command logs in anew.
+/// A plan with a low bcrypt cost, because every etcdctl command authenticates again.
 fn with_users() -> Plan {
     Plan::namespaces().flag("--bcrypt-cost=4")
 }
@@ -117,12 +117,12 @@ fn etcdctl_3_7_manages_users_and_roles_without_tls() {
 }
 
 #[test]
-fn etcdctl_3_7_asks_whether_the_cluster_can_be_downgraded() {
+fn etcdctl_3_7_validates_a_downgrade() {
     check(&Plan::namespaces(), &Etcdctl::newest(), "etcdctl-3.7-downgrade");
 }
 
 #[test]
-fn etcdctl_3_7_grants_asks_for_and_revokes_leases() {
+fn etcdctl_3_7_grants_inspects_and_revokes_leases() {
     check(&Plan::namespaces(), &Etcdctl::newest(), "etcdctl-3.7-leases");
 }
 
@@ -132,7 +132,7 @@ fn etcdctl_3_7_locks_and_elects() {
 }
 
 #[test]
-fn etcdctl_3_7_adds_asks_for_and_deletes_users() {
+fn etcdctl_3_7_adds_gets_and_deletes_users() {
     check(&with_users(), &Etcdctl::newest(), "etcdctl-3.7-users");
 }
 
@@ -142,13 +142,13 @@ fn etcdctl_3_7_grants_and_revokes_permissions() {
 }
 
 #[test]
-fn etcdctl_3_7_is_told_what_nobody_a_user_and_root_may() {
+fn etcdctl_3_7_is_authorized_as_anonymous_user_and_root() {
     check(&with_users(), &Etcdctl::newest(), "etcdctl-3.7-access");
 }
 
 #[test]
 fn etcdctl_3_7_lists_and_disarms_alarms() {
-    // The storage is never smaller.
+    // Even an empty database exceeds this quota.
     let plan = Plan::namespaces().flag("--quota-backend-bytes=1");
     check(&plan, &Etcdctl::newest(), "etcdctl-3.7-alarms");
 }
@@ -162,23 +162,24 @@ fn a_certificate_names_the_user_of_etcdctl_3_7() {
 fn etcdctl_3_7_adds_moves_promotes_and_removes_members() {
     let cluster = Cluster::start(&Plan::namespaces());
     wait_for_versions(&cluster);
-    // Only members that have been connected for long let others in.
-    let etcdctl = speaking_to(&cluster, &Etcdctl::newest(), &cluster.advertised_urls()[..1]);
-    eventually(Duration::from_secs(20), "a cluster that lets members in", || {
-        let words = ["member", "add", "probe", "--peer-urls=http://10.0.52.90:2380", "-w", "json"];
-        let output = etcdctl.run(&words, "");
-        let answer: Value = serde_json::from_slice(&output.stdout).ok()?;
-        let id = answer["member"]["ID"].as_u64().expect("the id of the new member");
+    // A cluster accepts new members only after its members have been connected for a while.
+    let etcdctl = connected_to(&cluster, &Etcdctl::newest(), &cluster.advertised_urls()[..1]);
+    eventually(Duration::from_secs(20), "a cluster that accepts new members", || {
+        let arguments =
+            ["member", "add", "probe", "--peer-urls=http://10.0.52.90:2380", "-w", "json"];
+        let output = etcdctl.run(&arguments, "");
+        let response: Value = serde_json::from_slice(&output.stdout).ok()?;
+        let id = response["member"]["ID"].as_u64().expect("the id of the new member");
         etcdctl.succeed(&["member", "remove", &format!("{id:x}")]);
         Some(())
     });
     run(&cluster, &Etcdctl::newest(), "etcdctl-3.7-members", normalise_members);
 }
 
-/// The same for answers that list members: their order is that of ids, which differ.
-fn normalise_members(answer: &str) -> String {
-    let answer = normalise(answer);
-    let mut lines: Vec<String> = answer.lines().map(sort_members).collect();
+/// Like `normalise`, but also sorts member lists: they are ordered by id, and ids vary.
+fn normalise_members(response: &str) -> String {
+    let response = normalise(response);
+    let mut lines: Vec<String> = response.lines().map(sort_members).collect();
     let after_id = |line: &String| line.split_once(", ").map(|(_, rest)| rest.to_owned());
     let is_listed = |line: &String| line.contains(", started, ") || line.contains(", unstarted, ");
     if lines.iter().all(is_listed) {
@@ -187,9 +188,9 @@ fn normalise_members(answer: &str) -> String {
     lines.iter().map(|line| format!("{line}\n")).collect()
 }
 
-/// A line of an answer with the members in it in the order of their names.
+/// Sorts the members listed in a line into an order that does not depend on their ids.
 fn sort_members(line: &str) -> String {
-    // An id with a zero in front has a blank instead.
+    // etcdctl prints an id's leading zero as a space.
     let line = line.replace("Member  $", "Member $");
     let sorted = |list: &str, between: &str, from: char| {
         let mut members: Vec<&str> = list.split(between).collect();
@@ -209,26 +210,26 @@ fn sort_members(line: &str) -> String {
     }
 }
 
-/// An answer without what differs from cluster to cluster: the scheme, times, sizes, terms.
-fn normalise(answer: &str) -> String {
-    // How many blanks stand before an alarm differs from build to build of an etcd.
-    let answer = answer.replace("https://", "http://").replace("  alarm:", " alarm:");
-    let mut lines: Vec<String> = answer.lines().map(normalise_line).collect();
-    if TIMES_TO_LIVE.iter().any(|told| answer.contains(told)) {
+/// Masks the output that varies between clusters: URL schemes, times, sizes and terms.
+fn normalise(response: &str) -> String {
+    // The number of spaces before an alarm varies between etcd builds.
+    let response = response.replace("https://", "http://").replace("  alarm:", " alarm:");
+    let mut lines: Vec<String> = response.lines().map(normalise_line).collect();
+    if TTL_MARKERS.iter().any(|marker| response.contains(marker)) {
         lines = lines.iter().map(|line| mask_time_to_live(line)).collect();
     }
     mask_columns(&mut lines);
-    // Only a leader knows which lease ends first.
+    // Only the leader can list leases in order of expiry.
     if let Some((first, leases)) = lines.split_first_mut()
         && first.starts_with("found ")
     {
         leases.sort();
     }
-    // Members are listed as they answer.
-    let tells_health = |line: &&mut String| {
-        [" is healthy", " is unhealthy"].iter().any(|told| line.contains(told))
+    // etcdctl lists members in the order in which they respond.
+    let is_health_line = |line: &&mut String| {
+        [" is healthy", " is unhealthy"].iter().any(|marker| line.contains(marker))
     };
-    let listed = lines.iter_mut().take_while(tells_health).count();
+    let listed = lines.iter_mut().take_while(is_health_line).count();
     lines[..listed].sort();
     lines.iter().map(|line| format!("{line}\n")).collect()
 }
@@ -247,11 +248,11 @@ fn normalise_line(line: &str) -> String {
     line
 }
 
-/// Stars out what a lease has left. One that is not there has nothing, as -1 tells.
+/// Masks a lease's remaining TTL, except for -1, which means that the lease does not exist.
 fn mask_time_to_live(line: &str) -> String {
-    let whole = line.to_owned();
+    let original = line.to_owned();
     [("remaining(", ")"), ("\"ttl\":", "}"), ("\"TTL\" : ", "")].iter().fold(
-        whole,
+        original,
         |line, (before, after)| match line.contains(&format!("{before}-")) {
             true => line,
             false => mask(&line, before, after),
@@ -259,7 +260,7 @@ fn mask_time_to_live(line: &str) -> String {
     )
 }
 
-/// Stars out sizes, leadership and raft's numbers in a line of `endpoint status`.
+/// Masks sizes, leadership, and the Raft term and indexes in a line of `endpoint status`.
 fn mask_status(line: &str) -> String {
     let mut cells: Vec<&str> = line.split(", ").collect();
     let varying: &[usize] = match cells.len() {
@@ -273,7 +274,7 @@ fn mask_status(line: &str) -> String {
     cells.join(", ")
 }
 
-/// Puts a star for what stands between `before` and the next comma or `after`.
+/// Replaces the text between `before` and the next comma or `after` with `*`.
 fn mask(line: &str, before: &str, after: &str) -> String {
     let Some(at) = line.find(before) else { return line.to_owned() };
     let (head, rest) = line.split_at(at + before.len());
@@ -283,9 +284,9 @@ fn mask(line: &str, before: &str, after: &str) -> String {
     format!("{head}*{}", &rest[end..])
 }
 
-/// Stars out the varying cells of a table, and writes every cell without padding.
+/// Masks the varying cells of a table, and strips the padding from every cell.
 fn mask_columns(lines: &mut [String]) {
-    let mut heads: Vec<String> = Vec::new();
+    let mut headers: Vec<String> = Vec::new();
     for line in lines {
         let vertical = if line.starts_with('│') { '│' } else { '|' };
         if line.starts_with(['+', '├', '┌', '└']) {
@@ -293,10 +294,10 @@ fn mask_columns(lines: &mut [String]) {
         } else if let Some(row) = line.strip_prefix(vertical) {
             let cells = row.trim_end_matches(vertical).split(vertical);
             let cells: Vec<String> = cells.map(|cell| cell.trim().to_owned()).collect();
-            if heads.is_empty() {
-                heads.clone_from(&cells);
+            if headers.is_empty() {
+                headers.clone_from(&cells);
             }
-            let shown = cells.iter().zip(&heads).map(|(cell, head)| {
+            let shown = cells.iter().zip(&headers).map(|(cell, head)| {
                 let varies = VARYING_COLUMNS.contains(&head.as_str()) && cell != head;
                 if varies { "*" } else { cell }
             });

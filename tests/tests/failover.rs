@@ -1,4 +1,4 @@
-//! The leader dies and the cluster goes on.
+//! The cluster keeps serving after its leader is killed or stopped.
 
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 use tonic::Code;
 
 /// A put through another member succeeds within this time of the leader's death.
-const LIMIT: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// One attempt; a put that was on its way to the dead leader is not answered.
-const ATTEMPT: Duration = Duration::from_millis(300);
+/// The timeout of one attempt. A put that was forwarded to the dead leader gets no response.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(300);
 
 const ROUNDS: usize = 4;
 
-/// What etcd answers while a leader is lost, and nothing else.
+/// All errors that etcd returns during a leader loss.
 const ETCD_FAILURES: &[(Code, &str)] = &[
     (Code::Unavailable, "etcdserver: no leader"),
     (Code::Unavailable, "etcdserver: leader changed"),
@@ -27,22 +27,25 @@ const ETCD_FAILURES: &[(Code, &str)] = &[
     (Code::Unknown, "raft proposal dropped"),
 ];
 
-fn is_etcds(failure: &Failure) -> bool {
+fn is_etcd_error(failure: &Failure) -> bool {
     let known = |(code, text): &(Code, &str)| failure.code == *code && failure.message == *text;
-    // Clients do not try again after that one: this server holds proposals back instead.
+    // Clients do not retry "raft proposal dropped", so this server holds proposals back instead.
     let is_dropped = failure.code == Code::Unknown && server_is_ours();
     !is_dropped && ETCD_FAILURES.iter().any(known)
 }
 
-/// Puts through `client` until one succeeds, and returns when that was; every failure must be one
-/// of etcd's, or this test's own patience.
-fn first_success(client: &Client, begun: Instant) -> Duration {
-    eventually(LIMIT, "a put through another member", || {
+/// Retries a put until it succeeds, and returns the time since `started`. Every failure must be an
+/// etcd error or the client's own timeout.
+fn first_success(client: &Client, started: Instant) -> Duration {
+    eventually(TIMEOUT, "a put through another member", || {
         match client.put("after", "the leader's death") {
-            Ok(_) => Some(begun.elapsed()),
+            Ok(_) => Some(started.elapsed()),
             Err(failure) => {
-                let own = failure.message.starts_with("no answer within");
-                assert!(own || is_etcds(&failure), "etcd does not answer so: {failure}");
+                let is_client_timeout = failure.message.starts_with("no answer within");
+                assert!(
+                    is_client_timeout || is_etcd_error(&failure),
+                    "not an etcd error: {failure}"
+                );
                 None
             }
         }
@@ -55,15 +58,15 @@ fn a_put_through_another_member_succeeds_soon_after_the_leader_was_killed() {
     for _ in 0..ROUNDS {
         let leader = cluster.leader();
         let others = [(leader + 1) % 3, (leader + 2) % 3];
-        let clients = others.map(|at| cluster.members[at].client().with_deadline(ATTEMPT));
+        let clients = others.map(|at| cluster.members[at].client().with_deadline(ATTEMPT_TIMEOUT));
         for client in &clients {
             client.put("before", "the leader's death").expect("a healthy cluster");
         }
         cluster.members[leader].end(Signal::KILL);
-        let begun = Instant::now();
+        let started = Instant::now();
         for client in &clients {
-            let took = first_success(client, begun);
-            assert!(took < LIMIT, "the first put succeeded only after {took:?}");
+            let took = first_success(client, started);
+            assert!(took < TIMEOUT, "the first put succeeded only after {took:?}");
         }
         cluster.members[leader].start();
         cluster.members[leader].wait_until_ready();
@@ -71,7 +74,7 @@ fn a_put_through_another_member_succeeds_soon_after_the_leader_was_killed() {
 }
 
 #[test]
-fn clients_of_the_other_members_see_only_etcds_failures_while_leaders_die() {
+fn clients_of_followers_see_only_etcd_errors_during_failover() {
     let mut cluster = Cluster::start(&Plan::loopback(3));
     for _ in 0..2 {
         let leader = cluster.leader();
@@ -83,14 +86,14 @@ fn clients_of_the_other_members_see_only_etcds_failures_while_leaders_die() {
         history.wait_for_more(20, Duration::from_secs(20));
         let record = history.finish();
         for (failure, after) in &record.failures {
-            assert!(is_etcds(failure), "etcd does not answer so: {failure} ({after:?})");
+            assert!(is_etcd_error(failure), "not an etcd error: {failure} ({after:?})");
         }
         cluster.start_all();
         let revision = cluster.wait_until_level();
         assert!(revision > 1);
         for member in &cluster.members {
-            let there = member.client().get_prefix("failover/").expect("a serializable read");
-            record.check(&member.name, &there);
+            let stored = member.client().get_prefix("failover/").expect("a serializable read");
+            record.check(&member.name, &stored);
         }
         let clean = cluster.members[leader].client();
         clean.delete_prefix("failover/").expect("a healthy cluster");
@@ -98,16 +101,16 @@ fn clients_of_the_other_members_see_only_etcds_failures_while_leaders_die() {
 }
 
 #[test]
-fn a_leader_that_is_told_to_stop_hands_over_without_a_gap() {
+fn a_leader_transfers_leadership_on_sigterm() {
     let mut cluster = Cluster::start(&Plan::loopback(3).flag("--election-timeout=5000"));
     let leader = cluster.leader();
     let others = [(leader + 1) % 3, (leader + 2) % 3];
-    let clients = others.map(|at| cluster.members[at].client().with_deadline(ATTEMPT));
+    let clients = others.map(|at| cluster.members[at].client().with_deadline(ATTEMPT_TIMEOUT));
     cluster.members[leader].process().signal(Signal::TERM);
-    let begun = Instant::now();
-    // An election by timeout would come too late for them.
+    let started = Instant::now();
+    // Waiting for the election timeout would exceed `TIMEOUT`.
     for client in clients {
-        first_success(&client, begun);
+        first_success(&client, started);
     }
     let mut process = cluster.members[leader].take_process();
     process.wait_for_exit(Duration::from_secs(10));

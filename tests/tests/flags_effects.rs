@@ -1,4 +1,4 @@
-//! Flags that change what a member does, each by what is then different.
+//! The observable effects of the flags for logging, memory locking, discovery and profiling.
 
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
@@ -11,22 +11,22 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// Within this time a line is logged or a member ends.
-const LIMIT: Duration = Duration::from_secs(20);
-/// How long a member is watched that must not do something.
-const A_WHILE: Duration = Duration::from_millis(300);
+/// How long to wait for a log line or for a member to exit.
+const TIMEOUT: Duration = Duration::from_secs(20);
+/// How long to wait to confirm that something does not happen.
+const QUIET_PERIOD: Duration = Duration::from_millis(300);
 
-/// A line of the log as its fields.
+/// Parses a JSON log line.
 fn fields(line: &str) -> Value {
     serde_json::from_str(line).expect("a line is JSON")
 }
 
 #[test]
-fn a_slow_request_is_told_with_what_it_asked_and_without_the_value() {
+fn a_slow_request_is_logged_with_its_key_but_not_its_value() {
     let scene = Scene::new();
     let member = scene.start(&["--warning-unary-request-duration=1ns"]);
-    member.client().put("somekey", "somevalue").expect("it serves");
-    let line = member.process().wait_for_line("/etcdserverpb.KV/Put", LIMIT);
+    member.client().put("somekey", "somevalue").expect("the member serves");
+    let line = member.process().wait_for_line("/etcdserverpb.KV/Put", TIMEOUT);
     assert!(!line.contains("somevalue"), "{line}");
     let line = fields(&line);
     assert_eq!(
@@ -43,25 +43,25 @@ fn a_slow_request_is_told_with_what_it_asked_and_without_the_value() {
     for field in ["start time", "time spent"] {
         assert!(line[field].is_string(), "{field}: {line}");
     }
-    member.client().members().expect("it serves");
-    let line = member.process().wait_for_line("/etcdserverpb.Cluster/MemberList", LIMIT);
+    member.client().members().expect("the member serves");
+    let line = member.process().wait_for_line("/etcdserverpb.Cluster/MemberList", TIMEOUT);
     assert_eq!(fields(&line)["request count"], -1);
 }
 
 #[test]
-fn a_request_that_is_fast_enough_is_not_told() {
+fn a_fast_request_is_not_logged() {
     let scene = Scene::new();
     let member = scene.start(&["--warning-unary-request-duration=1h"]);
-    member.client().put("k", "v").expect("it serves");
-    assert_eq!(member.process().find_line("request stats", A_WHILE), None);
+    member.client().put("k", "v").expect("the member serves");
+    assert_eq!(member.process().find_line("request stats", QUIET_PERIOD), None);
 }
 
 #[test]
-fn a_slow_apply_is_told() {
+fn a_slow_apply_is_logged() {
     let scene = Scene::new();
     let member = scene.start(&["--warning-apply-duration=1ns"]);
-    member.client().put("somekey", "somevalue").expect("it serves");
-    let line = member.process().wait_for_line("somekey", LIMIT);
+    member.client().put("somekey", "somevalue").expect("the member serves");
+    let line = member.process().wait_for_line("somekey", TIMEOUT);
     assert!(!line.contains("somevalue"), "{line}");
     let line = fields(&line);
     assert_eq!(line["msg"], "apply request took too long");
@@ -69,9 +69,9 @@ fn a_slow_apply_is_told() {
     assert!(line["took"].is_string(), "{line}");
 }
 
-/// The files of a folder whose name begins and ends like this.
-fn files(folder: &Path, start: &str, end: &str) -> Vec<PathBuf> {
-    let entries = fs::read_dir(folder).expect("a folder");
+/// Returns the files in `directory` whose names have this prefix and suffix.
+fn files(directory: &Path, start: &str, end: &str) -> Vec<PathBuf> {
+    let entries = fs::read_dir(directory).expect("a directory");
     let paths = entries.map(|entry| entry.expect("an entry").path());
     let is_wanted = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -81,7 +81,7 @@ fn files(folder: &Path, start: &str, end: &str) -> Vec<PathBuf> {
 }
 
 #[test]
-fn a_full_log_file_is_put_aside_and_compressed() {
+fn a_full_log_file_is_rotated_and_compressed() {
     let scene = Scene::new();
     let log = scene.home().join("member.log");
     fs::write(&log, vec![b'\n'; 1 << 20]).expect("a full file");
@@ -91,10 +91,10 @@ fn a_full_log_file_is_put_aside_and_compressed() {
         "--log-rotation-config-json={\"maxsize\":1,\"maxbackups\":1,\"compress\":true}",
     ]);
     member.start();
-    eventually(LIMIT, "a compressed log file", || {
+    eventually(TIMEOUT, "a compressed log file", || {
         (files(scene.home(), "member-", ".log.gz").len() == 1).then_some(())
     });
-    eventually(LIMIT, "lines in the new file", || {
+    eventually(TIMEOUT, "lines in the new file", || {
         let text = fs::read_to_string(&log).ok()?;
         text.contains("ready to serve client requests").then_some(())
     });
@@ -102,7 +102,7 @@ fn a_full_log_file_is_put_aside_and_compressed() {
 }
 
 #[test]
-fn memory_is_locked_where_that_is_wanted() {
+fn memory_mlock_locks_memory() {
     let scene = Scene::new();
     let member = scene.start(&["--memory-mlock"]);
     let status = fs::read_to_string(format!("/proc/{}/status", member.process().id()));
@@ -113,20 +113,20 @@ fn memory_is_locked_where_that_is_wanted() {
 }
 
 #[test]
-fn flags_without_effect_are_told_once_with_the_reasons() {
+fn flags_without_effect_are_logged_in_one_line_with_reasons() {
     if !server_is_ours() {
         return;
     }
     let scene = Scene::new();
     let member = scene.start(&["--max-wals=7", "--backend-batch-limit=1"]);
-    let line = fields(&member.process().wait_for_line("have no effect here", LIMIT));
+    let line = fields(&member.process().wait_for_line("have no effect here", TIMEOUT));
     for flag in ["max-wals", "backend-batch-limit"] {
         assert!(line[flag].as_str().is_some_and(|why| !why.is_empty()), "{flag}: {line}");
     }
 }
 
-/// A member that finds the others by a token.
-fn discovering(scene: &Scene, name: &str, service: &Member) -> Member {
+/// Configures a member that finds its peers through the discovery `service`.
+fn discovery_member(scene: &Scene, name: &str, service: &Member) -> Member {
     let mut member = scene.member(&[]);
     name.clone_into(&mut member.name);
     for (url, port) in
@@ -153,71 +153,72 @@ fn discovering(scene: &Scene, name: &str, service: &Member) -> Member {
 fn members_find_each_other_at_a_discovery_service() {
     let scene = Scene::new();
     let service = scene.start(&[]);
-    let mut early = discovering(&scene, "early", &service);
+    let mut early = discovery_member(&scene, "early", &service);
     early.start();
-    let status = early.take_process().wait_for_exit(LIMIT);
-    assert_eq!(status.code(), Some(1), "nobody said how many members there will be");
+    let status = early.take_process().wait_for_exit(TIMEOUT);
+    assert_eq!(status.code(), Some(1), "the cluster size is not configured");
     let size = "/_etcd/registry/token/_config/size";
-    service.client().put(size, "3").expect("it serves");
+    service.client().put(size, "3").expect("the member serves");
     let mut members: Vec<Member> =
-        ["a", "b", "c"].iter().map(|name| discovering(&scene, name, &service)).collect();
+        ["a", "b", "c"].iter().map(|name| discovery_member(&scene, name, &service)).collect();
     for member in &mut members[..2] {
         member.start();
     }
-    assert!(members[0].stays_unready(A_WHILE), "one is missing");
+    assert!(members[0].stays_unready(QUIET_PERIOD), "one is missing");
     members[2].start();
     for member in &members {
         member.wait_until_ready();
     }
-    let names = eventually(LIMIT, "all names", || {
+    let names = eventually(TIMEOUT, "all names", || {
         let list = members[0].client().members().ok()?.members;
         let names: Vec<String> = list.into_iter().map(|member| member.name).collect();
         names.iter().all(|name| !name.is_empty()).then_some(names)
     });
     assert_eq!(names.len(), 3, "{names:?}");
-    let mut late = discovering(&scene, "late", &service);
+    let mut late = discovery_member(&scene, "late", &service);
     late.start();
-    late.process().wait_for_line("discovery: cluster is full", LIMIT);
-    assert_eq!(late.take_process().wait_for_exit(LIMIT).code(), Some(1));
-    // Whoever has data does not ask again.
+    late.process().wait_for_line("discovery: cluster is full", TIMEOUT);
+    assert_eq!(late.take_process().wait_for_exit(TIMEOUT).code(), Some(1));
+    // A member that has data skips discovery.
     members[1].end(Signal::TERM);
     members[1].start();
     members[1].wait_until_ready();
 }
 
 #[test]
-fn without_records_in_dns_nobody_is_found() {
+fn dns_discovery_fails_without_srv_records() {
     let scene = Scene::new();
     let mut member = scene.member(&["--discovery-srv=example.invalid", "--discovery-srv-name=x"]);
     member.arguments.retain(|argument| !argument.starts_with("--initial-cluster="));
     member.start();
     let text = "error querying DNS SRV records for _etcd-server-ssl-x";
-    member.process().wait_for_line(text, LIMIT);
+    member.process().wait_for_line(text, TIMEOUT);
     let text = "error querying DNS SRV records for _etcd-server-x";
-    member.process().wait_for_line(text, LIMIT);
-    assert_eq!(member.take_process().wait_for_exit(LIMIT).code(), Some(1));
+    member.process().wait_for_line(text, TIMEOUT);
+    assert_eq!(member.take_process().wait_for_exit(TIMEOUT).code(), Some(1));
 }
 
-/// The body of an answer, whatever it holds.
+/// Returns a response body, which may be binary.
 fn download(url: &str, path: &str) -> Vec<u8> {
     let address = url.strip_prefix("http://").expect("a plain URL");
-    let mut stream = TcpStream::connect(address).expect("it listens");
-    write!(stream, "GET {path} HTTP/1.0\r\n\r\n").expect("it reads");
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).expect("it answers");
-    let body = answer.windows(4).position(|end| end == b"\r\n\r\n").expect("a head");
-    answer.split_off(body + 4)
+    let mut stream = TcpStream::connect(address).expect("the member listens");
+    write!(stream, "GET {path} HTTP/1.0\r\n\r\n").expect("the request is sent");
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).expect("a response");
+    let body =
+        response.windows(4).position(|end| end == b"\r\n\r\n").expect("the end of the headers");
+    response.split_off(body + 4)
 }
 
 #[test]
-fn a_profile_is_made_where_that_is_wanted() {
+fn enable_pprof_serves_a_cpu_profile() {
     let scene = Scene::new();
-    let ask = |member: &Member, path: &str| {
-        web::ask("GET", &format!("{}{path}", member.client_url), &[]).expect("an answer")
+    let get = |member: &Member, path: &str| {
+        web::ask("GET", &format!("{}{path}", member.client_url), &[]).expect("a response")
     };
     let mut member = scene.start(&[]);
-    assert_eq!(ask(&member, "/debug/pprof/cmdline").status, 404);
-    let vars = ask(&member, "/debug/vars");
+    assert_eq!(get(&member, "/debug/pprof/cmdline").status, 404);
+    let vars = get(&member, "/debug/vars");
     assert_eq!(vars.header("content-type"), "application/json; charset=utf-8");
     let vars: Value = serde_json::from_str(&vars.body).expect("JSON");
     assert!(vars["cmdline"].is_array() && vars["file_descriptor_limit"].is_number(), "{vars}");
@@ -226,16 +227,16 @@ fn a_profile_is_made_where_that_is_wanted() {
     member.arguments.push("--enable-pprof".to_owned());
     member.start();
     member.wait_until_ready();
-    assert!(ask(&member, "/debug/pprof/cmdline").body.contains("--enable-pprof"));
-    let is_made = AtomicBool::new(false);
+    assert!(get(&member, "/debug/pprof/cmdline").body.contains("--enable-pprof"));
+    let is_done = AtomicBool::new(false);
     let profile = std::thread::scope(|scope| {
         let busy = scope.spawn(|| {
-            while !is_made.load(Ordering::Relaxed) {
-                member.client().put("k", "v").expect("it serves");
+            while !is_done.load(Ordering::Relaxed) {
+                member.client().put("k", "v").expect("the member serves");
             }
         });
         let profile = download(&member.client_url, "/debug/pprof/profile?seconds=1");
-        is_made.store(true, Ordering::Relaxed);
+        is_done.store(true, Ordering::Relaxed);
         busy.join().expect("it serves all the time");
         profile
     });
@@ -246,13 +247,13 @@ fn a_profile_is_made_where_that_is_wanted() {
         let found = bytes.windows(text.len()).any(|part| part == text.as_bytes());
         assert!(found, "{text}");
     }
-    // Functions have names of this project.
+    // The profile contains this project's function names.
     let found = bytes.windows(4).any(|part| part == b"etcd");
     assert!(found, "no function is named");
 }
 
 #[test]
-fn a_password_on_the_command_line_is_shown_to_nobody() {
+fn a_password_on_the_command_line_is_redacted() {
     // A real etcd shows it.
     if !server_is_ours() {
         return;
@@ -262,8 +263,8 @@ fn a_password_on_the_command_line_is_shown_to_nobody() {
     let member = scene.start(&flags);
     let mut shown = vec![member.process().lines().join("\n")];
     for path in ["/debug/vars", "/debug/pprof/cmdline"] {
-        let answer = web::ask("GET", &format!("{}{path}", member.client_url), &[]);
-        shown.push(answer.expect("an answer").body);
+        let response = web::ask("GET", &format!("{}{path}", member.client_url), &[]);
+        shown.push(response.expect("a response").body);
     }
     for text in shown {
         assert!(text.contains("discovery-password") && text.contains("***"), "{text}");
@@ -272,7 +273,7 @@ fn a_password_on_the_command_line_is_shown_to_nobody() {
 }
 
 #[test]
-fn a_profile_of_memory_tells_who_has_it() {
+fn a_heap_profile_names_the_allocating_functions() {
     let scene = Scene::new();
     let member = scene.start(&["--enable-pprof"]);
     let client = member.client();
@@ -280,11 +281,11 @@ fn a_profile_of_memory_tells_who_has_it() {
         client.put(&format!("k{number}"), &"v".repeat(2000)).expect("a put");
     }
     let heap = web::ask("HEAD", &format!("{}/debug/pprof/heap", member.client_url), &[]);
-    if heap.expect("an answer").status == 501 {
+    if heap.expect("a response").status == 501 {
         assert!(server_is_ours(), "etcd always has it");
         let reason = download(&member.client_url, "/debug/pprof/heap");
         assert!(reason.starts_with(b"heap: the allocator does not sample"), "it says why");
-        refuses_gos_own_profiles(&member);
+        check_go_only_profiles_rejected(&member);
         return;
     }
     let profile = download(&member.client_url, "/debug/pprof/heap");
@@ -296,17 +297,17 @@ fn a_profile_of_memory_tells_who_has_it() {
         assert!(found, "{text}");
     }
     if server_is_ours() {
-        refuses_gos_own_profiles(&member);
+        check_go_only_profiles_rejected(&member);
     }
 }
 
-/// What only Go has is refused with the reason.
+/// Checks that profiles specific to the Go runtime return 501 with a reason.
 #[track_caller]
-fn refuses_gos_own_profiles(member: &Member) {
+fn check_go_only_profiles_rejected(member: &Member) {
     for name in ["allocs", "block", "goroutine", "mutex", "symbol", "threadcreate", "trace"] {
         let url = format!("{}/debug/pprof/{name}", member.client_url);
-        let answer = web::ask("GET", &url, &[]).expect("an answer");
-        assert_eq!(answer.status, 501, "{name}");
-        assert!(answer.body.starts_with(&format!("{name}: ")), "{answer:?}");
+        let response = web::ask("GET", &url, &[]).expect("a response");
+        assert_eq!(response.status, 501, "{name}");
+        assert!(response.body.starts_with(&format!("{name}: ")), "{response:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! `etcdutl follow` makes a cluster of this server's of an etcd that serves all the time.
+//! `etcdutl follow` migrates a live etcd to a cluster of this server.
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::Event;
@@ -13,14 +13,14 @@ use std::time::Duration;
 use tokio_stream::StreamExt as _;
 use tonic::transport::Endpoint;
 
-/// Within this time each step is done, on a slow machine too.
-const LIMIT: Duration = Duration::from_secs(60);
+/// The timeout of each step, long enough for a slow machine.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// So many revisions show what a watch tells after a snapshot.
+/// Enough revisions to exercise the watch that follows the snapshot.
 const REVISIONS: i64 = 300;
 
 #[test]
-fn a_client_watches_on_at_the_new_cluster() {
+fn a_client_resumes_its_watch_on_the_new_cluster() {
     if !server_is_ours() {
         return;
     }
@@ -29,20 +29,20 @@ fn a_client_watches_on_at_the_new_cluster() {
     let churn = Churn::start(std::slice::from_ref(&source.client_url), 7);
     let old = source.client();
     let listed = await_revision(&old, REVISIONS);
-    let (mut heir, mut follow) = follow(&scene, &source, &["--verify"]);
-    follow.wait_for_line("caught up", LIMIT);
+    let (mut target, mut follow) = follow(&scene, &source, &["--verify"]);
+    follow.wait_for_line("caught up", TIMEOUT);
 
     let seen = events(&source.client_url, listed + 1, listed + REVISIONS);
-    let last_seen = revision(seen.last().expect("it was told something"));
+    let last_seen = revision(seen.last().expect("at least one event"));
     follow.signal(Signal::TERM);
-    follow.wait_for_line("cutting over once nothing writes", LIMIT);
+    follow.wait_for_line("cutting over once nothing writes", TIMEOUT);
     await_revision(&old, last_seen + REVISIONS);
     churn.finish();
-    assert!(follow.wait_for_exit(LIMIT).success(), "it has cut over");
+    assert!(follow.wait_for_exit(TIMEOUT).success(), "it has cut over");
 
-    heir.start();
-    heir.wait_until_ready();
-    let new = heir.client();
+    target.start();
+    target.wait_until_ready();
+    let new = target.client();
     assert_same(&old, &new);
     let listing = |client: &Client| {
         let all = pb::RangeRequest {
@@ -56,8 +56,8 @@ fn a_client_watches_on_at_the_new_cluster() {
     assert_eq!(listing(&old), listing(&new));
     let last = old.put("last", "").expect("a put");
     assert_eq!(new.put("last", "").expect("a put"), last, "both go on at the same revision");
-    let told = [seen, events(&heir.client_url, last_seen + 1, last)].concat();
-    assert!(told == events(&source.client_url, listed + 1, last), "each event once");
+    let received = [seen, events(&target.client_url, last_seen + 1, last)].concat();
+    assert!(received == events(&source.client_url, listed + 1, last), "each event once");
 }
 
 #[test]
@@ -66,50 +66,50 @@ fn three_members_are_followed_while_their_leader_is_killed() {
         return;
     }
     let mut cluster = Cluster::prepare(&Plan::loopback(6));
-    let mut heirs = cluster.members.split_off(3);
+    let mut targets = cluster.members.split_off(3);
     let initial = |members: &[Member]| {
         let entries = members.iter().map(|member| format!("{}={}", member.name, member.peer_url));
         entries.collect::<Vec<_>>().join(",")
     };
-    let (sources, successors) = (initial(&cluster.members), initial(&heirs));
+    let (source_cluster, target_cluster) = (initial(&cluster.members), initial(&targets));
     for source in &mut cluster.members {
         source.program = Some(Release::V3_7.server());
-        source.set_flag("--initial-cluster", &sources);
+        source.set_flag("--initial-cluster", &source_cluster);
     }
     cluster.start_all();
     let urls = cluster.client_urls();
     let churn = Churn::start(&urls, 11);
     let new = cluster.home.path().join("new");
-    let flags = [format!("--initial-cluster={successors}"), "--verify".to_owned()];
+    let flags = [format!("--initial-cluster={target_cluster}"), "--verify".to_owned()];
     let mut follow = start_follow(cluster.home.path(), &urls.join(","), &new, &flags);
-    follow.wait_for_line("caught up", LIMIT);
+    follow.wait_for_line("caught up", TIMEOUT);
 
     let leader = cluster.leader();
     cluster.members[leader].end(Signal::KILL);
     let survivor = cluster.members[(leader + 1) % 3].client();
-    let seen = eventually(LIMIT, "an answer", || survivor.status().ok()?.header).revision;
+    let seen = eventually(TIMEOUT, "an answer", || survivor.status().ok()?.header).revision;
     await_revision(&survivor, seen + REVISIONS);
     cluster.start_all();
     churn.finish();
     follow.signal(Signal::TERM);
-    assert!(follow.wait_for_exit(LIMIT).success(), "it has cut over");
+    assert!(follow.wait_for_exit(TIMEOUT).success(), "it has cut over");
 
-    for heir in &mut heirs {
-        heir.set_flag("--initial-cluster", &successors);
-        heir.set_flag("--data-dir", &new.join(&heir.name).display().to_string());
-        heir.start();
+    for target in &mut targets {
+        target.set_flag("--initial-cluster", &target_cluster);
+        target.set_flag("--data-dir", &new.join(&target.name).display().to_string());
+        target.start();
     }
-    for heir in &heirs {
-        heir.wait_until_ready();
-        assert_same(&survivor, &heir.client());
+    for target in &targets {
+        target.wait_until_ready();
+        assert_same(&survivor, &target.client());
     }
-    let revision = heirs[0].client().put("last", "").expect("they are one cluster");
-    await_revision(&heirs[2].client(), revision);
+    let revision = targets[0].client().put("last", "").expect("they are one cluster");
+    await_revision(&targets[2].client(), revision);
 }
 
-/// A server of this project's that lost its newest changes, as one does that is restored from a backup.
+/// The source runs this server and loses its newest writes, as after a restore from a backup.
 #[test]
-fn a_source_that_is_restored_is_copied_anew() {
+fn a_restored_source_is_copied_again() {
     if !server_is_ours() {
         return;
     }
@@ -118,12 +118,12 @@ fn a_source_that_is_restored_is_copied_anew() {
     source.client().put("kept", "1").expect("a put");
     source.end(Signal::KILL);
     let backup = scene.home().join("backup");
-    copy_folder(&source.data_dir, &backup);
+    copy_directory(&source.data_dir, &backup);
     source.start();
     source.wait_until_ready();
     let lost = source.client().put("lost", "2").expect("a put");
-    let (mut heir, mut follow) = follow(&scene, &source, &[]);
-    follow.wait_for_line(&format!("caught up at revision {lost}"), LIMIT);
+    let (mut target, mut follow) = follow(&scene, &source, &[]);
+    follow.wait_for_line(&format!("caught up at revision {lost}"), TIMEOUT);
 
     source.end(Signal::KILL);
     fs::remove_dir_all(&source.data_dir).expect("the newest data");
@@ -131,16 +131,16 @@ fn a_source_that_is_restored_is_copied_anew() {
     source.start();
     source.wait_until_ready();
     let client = source.client();
-    assert_eq!(client.put("other", "3").expect("a put"), lost, "the number is used again");
-    follow.wait_for_line("copying anew", LIMIT);
+    assert_eq!(client.put("other", "3").expect("a put"), lost, "the revision is reused");
+    follow.wait_for_line("copying anew", TIMEOUT);
     follow.signal(Signal::TERM);
-    assert!(follow.wait_for_exit(LIMIT).success(), "it has cut over");
-    heir.start();
-    heir.wait_until_ready();
-    assert_same(&client, &heir.client());
+    assert!(follow.wait_for_exit(TIMEOUT).success(), "it has cut over");
+    target.start();
+    target.wait_until_ready();
+    assert_same(&client, &target.client());
 }
 
-/// From then on an etcd tells the hash that this revision had before the compaction.
+/// After such a compaction, etcd reports the hash that the revision had before it.
 #[test]
 fn a_source_that_was_compacted_at_its_last_revision_is_verified() {
     if !server_is_ours() {
@@ -152,15 +152,15 @@ fn a_source_that_was_compacted_at_its_last_revision_is_verified() {
     client.put("k", "1").expect("a put");
     let revision = client.put("k", "2").expect("a put");
     client.compact(pb::CompactionRequest { revision, physical: true }).expect("a compaction");
-    let (_heir, mut follow) = follow(&scene, &source, &["--verify", "--cut-over"]);
+    let (_target, mut follow) = follow(&scene, &source, &["--verify", "--cut-over"]);
     assert!(
-        follow.wait_for_exit(LIMIT).success(),
+        follow.wait_for_exit(TIMEOUT).success(),
         "it has cut over: {}",
         follow.lines().join("\n")
     );
 }
 
-/// The only member of an etcd, or of a cluster of the server under test.
+/// Starts a single-member source: an etcd `release`, or the server under test for `None`.
 fn start_source(scene: &Scene, release: Option<Release>) -> Member {
     let mut source = scene.member(&[]);
     source.program = release.map(Release::server);
@@ -169,14 +169,14 @@ fn start_source(scene: &Scene, release: Option<Release>) -> Member {
     source
 }
 
-/// Follows the source, and names the member that can be started after the cut-over.
+/// Starts `etcdutl follow`. Returns the member to start after the cut-over, and the process.
 fn follow(scene: &Scene, source: &Member, flags: &[&str]) -> (Member, Process) {
     let new = scene.home().join("new");
-    let mut heir = scene.member(&[]);
-    heir.set_flag("--data-dir", &new.display().to_string());
+    let mut target = scene.member(&[]);
+    target.set_flag("--data-dir", &new.display().to_string());
     let mut flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).collect();
-    flags.push(format!("--initial-cluster=alone={}", heir.peer_url));
-    (heir, start_follow(scene.home(), &source.client_url, &new, &flags))
+    flags.push(format!("--initial-cluster=alone={}", target.peer_url));
+    (target, start_follow(scene.home(), &source.client_url, &new, &flags))
 }
 
 fn start_follow(home: &Path, from: &str, data_dir: &Path, flags: &[String]) -> Process {
@@ -186,16 +186,16 @@ fn start_follow(home: &Path, from: &str, data_dir: &Path, flags: &[String]) -> P
     Process::start("follow", &command, log)
 }
 
-/// The member's revision once it is this one or a later one.
+/// Waits until the member reaches at least `revision`, and returns its current revision.
 #[track_caller]
 fn await_revision(client: &Client, revision: i64) -> i64 {
-    eventually(LIMIT, "more revisions", || {
+    eventually(TIMEOUT, "more revisions", || {
         let reached = client.status().ok()?.header?.revision;
         (reached >= revision).then_some(reached)
     })
 }
 
-/// The old member's keys and leases are those of the new one.
+/// Asserts that both members have the same revision, KV hash and leases.
 #[track_caller]
 fn assert_same(old: &Client, new: &Client) {
     let revision = await_revision(old, 0);
@@ -210,12 +210,12 @@ fn assert_same(old: &Client, new: &Client) {
     assert_eq!(leases(old), leases(new));
 }
 
-/// All events of the revisions from `first` to at least `last`.
+/// Watches all keys and returns the events from revision `first` to at least `last`.
 fn events(url: &str, first: i64, last: i64) -> Vec<Event> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let told = async {
+    let received = async {
         let endpoint = Endpoint::from_shared(url.to_owned()).expect("a URL");
-        let channel = endpoint.connect().await.expect("it serves");
+        let channel = endpoint.connect().await.expect("the member serves");
         let mut client = WatchClient::new(channel).max_decoding_message_size(usize::MAX);
         let create = pb::WatchCreateRequest {
             key: b"\0".to_vec().into(),
@@ -235,7 +235,7 @@ fn events(url: &str, first: i64, last: i64) -> Vec<Event> {
         }
         events
     };
-    let within = async { tokio::time::timeout(LIMIT, told).await };
+    let within = async { tokio::time::timeout(TIMEOUT, received).await };
     runtime.expect("a runtime").block_on(within).expect("events in time")
 }
 
@@ -243,13 +243,13 @@ fn revision(event: &Event) -> i64 {
     event.kv.as_ref().expect("an event has a key").mod_revision
 }
 
-fn copy_folder(from: &Path, to: &Path) {
-    fs::create_dir(to).expect("a new folder");
-    for entry in fs::read_dir(from).expect("a folder") {
+fn copy_directory(from: &Path, to: &Path) {
+    fs::create_dir(to).expect("a new directory");
+    for entry in fs::read_dir(from).expect("a directory") {
         let (entry, to) = (entry.expect("an entry"), to);
         let to = to.join(entry.file_name());
         if entry.file_type().expect("a type").is_dir() {
-            copy_folder(&entry.path(), &to);
+            copy_directory(&entry.path(), &to);
         } else {
             fs::copy(entry.path(), to).expect("a copy");
         }

@@ -1,4 +1,4 @@
-//! What clients that speak JSON get from a member is what a real etcd gives them.
+//! The JSON gateway returns the same responses as that of a real etcd.
 
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Certificates, Cluster, Plan, Scene, chance, http_script, web};
@@ -12,19 +12,19 @@ use std::net::TcpStream;
 use std::path::PathBuf;
 use std::time::Duration;
 
-#[path = "gateway/secure.rs"]
-mod secure;
-#[path = "gateway/socket.rs"]
-mod socket;
+#[path = "gateway/tls.rs"]
+mod tls;
+#[path = "gateway/websocket.rs"]
+mod websocket;
 
-fn folder() -> PathBuf {
+fn scripts_dir() -> PathBuf {
     [env!("CARGO_MANIFEST_DIR"), "scripts", "http"].iter().collect()
 }
 
-/// A test for each script: `bad_bodies` is `bad-bodies.txt`.
+/// Generates one test per script: `bad_bodies` runs `bad-bodies.txt`.
 macro_rules! scripts {
     ($($name:ident)*) => {
-        mod the_gateway_answers_as_etcds_does {
+        mod the_gateway_answers_like_etcd {
             $(
                 #[test]
                 fn $name() {
@@ -38,7 +38,7 @@ macro_rules! scripts {
 }
 
 fn check(name: &str) {
-    http_script::check(&folder().join(name.replace('_', "-")).with_extension("txt"));
+    http_script::check(&scripts_dir().join(name.replace('_', "-")).with_extension("txt"));
 }
 
 scripts! {
@@ -60,7 +60,7 @@ scripts! {
 
 #[test]
 fn every_script_has_its_test() {
-    let entries = fs::read_dir(folder()).expect("the scripts are there");
+    let entries = fs::read_dir(scripts_dir()).expect("the scripts are there");
     let files = entries.map(|entry| entry.expect("an entry").path());
     let files: BTreeSet<String> = files
         .map(|file| file.file_stem().expect("a name").to_string_lossy().replace('-', "_"))
@@ -71,34 +71,37 @@ fn every_script_has_its_test() {
 
 fn range(url: &str) -> (u16, String) {
     let url = format!("{url}/v3/kv/range");
-    let answer = web::send("POST", &url, &[], b"{\"key\":\"YQ==\"}").expect("an answer");
-    (answer.status, answer.header("content-type").to_owned())
+    let response = web::send("POST", &url, &[], b"{\"key\":\"YQ==\"}").expect("a response");
+    (response.status, response.header("content-type").to_owned())
 }
 
 #[test]
-fn without_a_gateway_there_is_no_such_page() {
+fn a_disabled_gateway_returns_404() {
     let cluster = Cluster::start(&Plan::loopback(1).flag("--enable-grpc-gateway=false"));
     let text = "text/plain; charset=utf-8".to_owned();
     assert_eq!(range(&cluster.members[0].client_url), (404, text));
 }
 
 #[test]
-fn json_is_spoken_on_the_port_for_http() {
+fn json_is_served_on_the_client_http_urls() {
     let url = format!("http://127.0.0.1:{}", etcd_tests::ports::free());
     let cluster =
         Cluster::start(&Plan::loopback(1).flag(&format!("--listen-client-http-urls={url}")));
     assert_eq!(range(&url), (200, "application/json".to_owned()));
-    let answer =
+    let response =
         web::send("POST", &format!("{}/v3/kv/range", cluster.members[0].client_url), &[], b"{}");
-    assert!(answer.is_none_or(|answer| answer.status == 404), "the other port speaks gRPC only");
+    assert!(
+        response.is_none_or(|response| response.status == 404),
+        "the other port speaks gRPC only"
+    );
 }
 
-/// Bytes that nobody chose, some of them near to JSON.
-fn noise(chance: &mut StdRng, good: &str) -> Vec<u8> {
-    const LIKELY: &[u8] = b"{}[]\",:\\u0123e+-.truefalsn \n";
+/// Returns random bytes, random JSON characters or `good`, with up to three bytes mutated.
+fn fuzzed_body(chance: &mut StdRng, good: &str) -> Vec<u8> {
+    const JSON_BYTES: &[u8] = b"{}[]\",:\\u0123e+-.truefalsn \n";
     let mut body: Vec<u8> = match chance.random_range(0..3) {
         0 => (0..chance.random_range(0..100)).map(|_| chance.random()).collect(),
-        1 => (0..60).map(|_| LIKELY[chance.random_range(0..LIKELY.len())]).collect(),
+        1 => (0..60).map(|_| JSON_BYTES[chance.random_range(0..JSON_BYTES.len())]).collect(),
         _ => good.as_bytes().to_vec(),
     };
     for _ in 0..chance.random_range(0..4) {
@@ -111,8 +114,8 @@ fn noise(chance: &mut StdRng, good: &str) -> Vec<u8> {
 }
 
 #[test]
-fn whatever_is_sent_is_answered() {
-    /// Those that nothing good or bad can be done with but read.
+fn every_fuzzed_request_gets_a_response() {
+    /// Calls that are harmless however their bodies are mutated.
     const CALLS: &[(&str, &str)] = &[
         ("kv/range", "{\"key\":\"YQ==\",\"range_end\":\"Yg==\",\"limit\":\"5\",\"sort_order\":1}"),
         (
@@ -130,52 +133,52 @@ fn whatever_is_sent_is_answered() {
     let mut chance = chance::random();
     for round in 0..600 {
         let (path, good) = CALLS[round % CALLS.len()];
-        let body = noise(&mut chance, good);
+        let body = fuzzed_body(&mut chance, good);
         let shown = String::from_utf8_lossy(&body).into_owned();
-        let answer = web::send("POST", &format!("{url}/v3/{path}"), &[], &body);
-        let answer = answer.unwrap_or_else(|| panic!("no answer to {path} {shown:?}"));
-        assert!(matches!(answer.status, 200 | 400 | 404), "{path} {shown:?}: {answer:?}");
-        // What stands behind the first value is not looked at.
+        let response = web::send("POST", &format!("{url}/v3/{path}"), &[], &body);
+        let response = response.unwrap_or_else(|| panic!("no answer to {path} {shown:?}"));
+        assert!(matches!(response.status, 200 | 400 | 404), "{path} {shown:?}: {response:?}");
+        // The gateway ignores everything after the first JSON value.
         let mut values = serde_json::Deserializer::from_slice(&body).into_iter::<Value>();
-        if answer.status == 400 && values.next().is_some_and(|value| value.is_err()) {
-            assert!(answer.body.contains("\"code\":3,"), "{path} {shown:?}: {answer:?}");
+        if response.status == 400 && values.next().is_some_and(|value| value.is_err()) {
+            assert!(response.body.contains("\"code\":3,"), "{path} {shown:?}: {response:?}");
         }
     }
     assert_eq!(range(url).0, 200);
 }
 
 #[test]
-fn no_more_json_is_read_than_a_message_can_be() {
-    // A real etcd reads it all.
+fn an_oversized_body_is_rejected_before_it_is_fully_read() {
+    // A real etcd reads the entire body.
     if !server_is_ours() {
         return;
     }
-    /// Four times what a member takes by gRPC.
-    const MOST: usize = 4 * (1_572_864 + (512 << 10));
+    /// Four times the maximum size of a gRPC request.
+    const MAX_BODY_BYTES: usize = 4 * (1_572_864 + (512 << 10));
     let scene = Scene::new();
     let member = scene.start(&[]);
     let address = member.client_url.strip_prefix("http://").expect("a plain URL");
-    let mut stream = TcpStream::connect(address).expect("it listens");
+    let mut stream = TcpStream::connect(address).expect("the member listens");
     stream.set_read_timeout(Some(Duration::from_secs(20))).expect("a time limit");
-    // The client promises much more, and never sends it.
+    // The client announces a much longer body than it sends.
     let head =
         format!("POST /v3/kv/put HTTP/1.1\r\nHost: {address}\r\nContent-Length: 268435456\r\n\r\n");
-    stream.write_all(head.as_bytes()).expect("it reads");
-    stream.write_all(&vec![b' '; MOST + 1]).expect("it reads");
+    stream.write_all(head.as_bytes()).expect("the request is sent");
+    stream.write_all(&vec![b' '; MAX_BODY_BYTES + 1]).expect("the request is sent");
     let mut status = [0; 12];
-    stream.read_exact(&mut status).expect("an answer to what there is");
+    stream.read_exact(&mut status).expect("a response to the partial body");
     assert_eq!(str::from_utf8(&status), Ok("HTTP/1.1 429"));
 }
 
 #[test]
-fn txns_may_stand_in_txns_as_deep_as_anybody_likes() {
+fn deeply_nested_txns_are_served_or_rejected_without_a_crash() {
     let cluster = Cluster::start(&Plan::loopback(1));
     let url = format!("{}/v3/kv/txn", cluster.members[0].client_url);
-    // All of them together have no more than 128 operations, whatever they are.
+    // The limit of 128 operations applies to all nesting levels together.
     for (depth, status) in [(20, 200), (127, 200), (3000, 400), (20_000, 400)] {
         let body = "{\"success\":[{\"request_txn\":".repeat(depth) + "{}" + &"}]}".repeat(depth);
-        let answer = web::send("POST", &url, &[], body.as_bytes()).expect("an answer");
-        assert_eq!(answer.status, status, "{depth}: {answer:?}");
+        let response = web::send("POST", &url, &[], body.as_bytes()).expect("a response");
+        assert_eq!(response.status, status, "{depth}: {response:?}");
     }
     assert_eq!(range(&cluster.members[0].client_url).0, 200);
 }

@@ -1,4 +1,4 @@
-//! Leases keep their keys exactly as long as they must, whoever leads.
+//! Leases expire neither early nor late, even when the leader changes.
 
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant};
 
-/// Within this time of its end a lease is revoked: the leader looks twice a second.
-const ROUND: Duration = Duration::from_secs(2);
+/// An expired lease is revoked within this time: the leader checks twice a second.
+const REVOKE_DELAY: Duration = Duration::from_secs(2);
 
-/// Within this time of a leader's death there is another.
-const ELECTION: Duration = Duration::from_secs(4);
+/// A new leader is elected within this time of the old one's death.
+const ELECTION_TIME: Duration = Duration::from_secs(4);
 
-/// How much a lease's clock may go wrong on its way through a test.
+/// The tolerance for measuring a lease's lifetime from the client.
 const SLACK: Duration = Duration::from_millis(100);
 
 fn seconds(seconds: i64) -> Duration {
@@ -31,23 +31,22 @@ fn put_keys(client: &Client, lease: i64, keys: &[&str]) -> i64 {
     keys.iter().map(put).last().expect("a key")
 }
 
-/// Whether a key is there.
 #[track_caller]
-fn has(client: &Client, key: &str) -> bool {
+fn has_key(client: &Client, key: &str) -> bool {
     client.get(key, Consistency::Linearizable).expect("a healthy member").is_some()
 }
 
-/// Waits until a lease is gone and returns when that was.
+/// Waits until a lease is revoked and returns the time at which that was observed.
 #[track_caller]
-fn wait_for_end(client: &Client, lease: i64, limit: Duration) -> Instant {
-    eventually(limit, "the end of a lease", || {
+fn wait_for_expiry(client: &Client, lease: i64, limit: Duration) -> Instant {
+    eventually(limit, "the expiry of a lease", || {
         let left = client.time_to_live(lease).ok()?.ttl;
         (left == -1 && !client.leases().ok()?.contains(&lease)).then(Instant::now)
     })
 }
 
 #[test]
-fn a_lease_is_granted_renewed_asked_for_and_revoked_through_any_member() {
+fn a_lease_is_granted_renewed_inspected_and_revoked_through_any_member() {
     let cluster = Cluster::start(&Plan::loopback(3));
     let clients = clients(&cluster);
     for (at, client) in clients.iter().enumerate() {
@@ -58,26 +57,26 @@ fn a_lease_is_granted_renewed_asked_for_and_revoked_through_any_member() {
         put_keys(client, lease, &[&key]);
         for client in &clients {
             assert_eq!(client.keep_alive(lease), Ok(30));
-            let told = client.time_to_live(lease).expect("an answer");
-            assert!((27..30).contains(&told.ttl), "{told:?}");
-            assert_eq!((told.id, told.granted_ttl), (lease, 30));
-            assert_eq!(told.keys, std::slice::from_ref(&key));
+            let response = client.time_to_live(lease).expect("a response");
+            assert!((27..30).contains(&response.ttl), "{response:?}");
+            assert_eq!((response.id, response.granted_ttl), (lease, 30));
+            assert_eq!(response.keys, std::slice::from_ref(&key));
         }
-        other.revoke(lease).expect("it was there");
+        other.revoke(lease).expect("the lease exists");
         for client in &clients {
             assert_eq!(client.keep_alive(lease), Ok(0));
-            assert_eq!(client.time_to_live(lease).expect("an answer").ttl, -1);
-            assert!(!has(client, &key));
+            assert_eq!(client.time_to_live(lease).expect("a response").ttl, -1);
+            assert!(!has_key(client, &key));
         }
         let again = client.revoke(lease).expect_err("it is gone");
         assert_eq!(again.message, "etcdserver: requested lease not found");
     }
     assert_eq!(clients[0].grant(-5, -5), Ok(-5));
-    assert_eq!(clients[1].time_to_live(-5).expect("an answer").granted_ttl, 2);
+    assert_eq!(clients[1].time_to_live(-5).expect("a response").granted_ttl, 2);
 }
 
 #[test]
-fn a_lease_that_is_renewed_through_a_follower_lives_and_else_it_ends() {
+fn a_lease_lives_only_while_it_is_renewed_through_a_follower() {
     const TTL: i64 = 3;
     let cluster = Cluster::start(&Plan::loopback(3));
     let follower = &clients(&cluster)[(cluster.leader() + 1) % 3];
@@ -86,44 +85,44 @@ fn a_lease_that_is_renewed_through_a_follower_lives_and_else_it_ends() {
     let granted = Instant::now();
     put_keys(follower, kept, &["kept"]);
     let revision = put_keys(follower, lost, &["c", "a", "b"]);
-    let ended = eventually(seconds(TTL) + ROUND, "the end of a lease", || {
+    let expired = eventually(seconds(TTL) + REVOKE_DELAY, "the expiry of a lease", || {
         assert_eq!(follower.keep_alive(kept), Ok(TTL));
-        (follower.time_to_live(lost).expect("an answer").ttl == -1).then(Instant::now)
+        (follower.time_to_live(lost).expect("a response").ttl == -1).then(Instant::now)
     });
-    assert!(ended - granted + SLACK >= seconds(TTL), "it ended too early");
-    assert!(has(follower, "kept") && !has(follower, "a") && !has(follower, "c"));
-    assert_eq!(cluster.wait_until_level(), revision + 1, "its keys went in one revision");
+    assert!(expired - granted + SLACK >= seconds(TTL), "it expired too early");
+    assert!(has_key(follower, "kept") && !has_key(follower, "a") && !has_key(follower, "c"));
+    assert_eq!(cluster.wait_until_level(), revision + 1, "one revision deletes all its keys");
     assert_eq!(follower.put("kept", "loose"), Ok(revision + 2));
-    wait_for_end(follower, kept, seconds(TTL) + ROUND);
-    assert!(has(follower, "kept"), "a key that was put without the lease is not its own");
+    wait_for_expiry(follower, kept, seconds(TTL) + REVOKE_DELAY);
+    assert!(has_key(follower, "kept"), "a put without the lease detaches the key");
 }
 
 #[test]
-fn a_lease_outlives_its_leader_and_ends_once_its_time_has_run_anew() {
+fn a_new_leader_resets_a_lease_to_its_full_ttl() {
     const TTL: i64 = 6;
     let mut cluster = Cluster::start(&Plan::loopback(3));
     let leader = cluster.leader();
     let follower = cluster.members[(leader + 1) % 3].client();
     let lease = follower.grant(0, TTL).expect("a lease");
     let revision = put_keys(&follower, lease, &["b", "a", "c"]);
-    // Most of its time is over when the leader dies.
-    eventually(seconds(TTL), "its time to run", || {
-        (follower.time_to_live(lease).expect("an answer").ttl <= 1).then_some(())
+    // Let most of the TTL elapse before killing the leader.
+    eventually(seconds(TTL), "most of the TTL to elapse", || {
+        (follower.time_to_live(lease).expect("a response").ttl <= 1).then_some(())
     });
     cluster.members[leader].end(Signal::KILL);
     let died = Instant::now();
-    let told = eventually(ELECTION, "the next leader's word", || {
-        follower.time_to_live(lease).ok().filter(|told| told.ttl >= 0)
+    let response = eventually(ELECTION_TIME, "the new leader's response", || {
+        follower.time_to_live(lease).ok().filter(|response| response.ttl >= 0)
     });
-    assert_eq!((told.granted_ttl, told.keys.len()), (TTL, 3));
-    assert!(told.ttl + 1 >= TTL, "it has its whole time again: {told:?}");
+    assert_eq!((response.granted_ttl, response.keys.len()), (TTL, 3));
+    assert!(response.ttl + 1 >= TTL, "the TTL is reset: {response:?}");
     cluster.members[leader].start();
     cluster.members[leader].wait_until_ready();
-    let ended = wait_for_end(&follower, lease, ELECTION + seconds(TTL) + ROUND);
-    assert!(ended - died >= seconds(TTL), "it ended after {:?}", ended - died);
+    let expired = wait_for_expiry(&follower, lease, ELECTION_TIME + seconds(TTL) + REVOKE_DELAY);
+    assert!(expired - died >= seconds(TTL), "it expired after {:?}", expired - died);
     assert_eq!(cluster.wait_until_level(), revision + 1, "once, and in one revision");
     for client in clients(&cluster) {
-        assert!(!has(&client, "a") && !has(&client, "b") && !has(&client, "c"));
+        assert!(!has_key(&client, "a") && !has_key(&client, "b") && !has_key(&client, "c"));
         assert_eq!(client.leases(), Ok(vec![]));
         assert_eq!(client.keep_alive(lease), Ok(0));
     }
@@ -131,7 +130,7 @@ fn a_lease_outlives_its_leader_and_ends_once_its_time_has_run_anew() {
 }
 
 #[test]
-fn a_lease_that_is_renewed_all_the_time_lives_while_leaders_die() {
+fn a_continuously_renewed_lease_survives_failovers() {
     const TTL: i64 = 4;
     let mut cluster = Cluster::start(&Plan::loopback(3));
     let lease = cluster.members[0].client().grant(0, TTL).expect("a lease");
@@ -142,11 +141,11 @@ fn a_lease_that_is_renewed_all_the_time_lives_while_leaders_die() {
         let clients = followers.map(|at| cluster.members[at].client());
         cluster.members[leader].end(Signal::KILL);
         let died = Instant::now();
-        // Longer than it would live by the clock of the one that died.
+        // Keep renewing past the expiry time that the old leader had for the lease.
         let mut renewed = 0;
-        while died.elapsed() < seconds(TTL) + ROUND {
+        while died.elapsed() < seconds(TTL) + REVOKE_DELAY {
             for client in &clients {
-                // There is nobody to renew it during the election.
+                // Renewals fail during the election.
                 if let Ok(ttl) = client.keep_alive(lease) {
                     assert_eq!(ttl, TTL, "it is gone {:?} after the leader", died.elapsed());
                     renewed += 1;
@@ -154,14 +153,14 @@ fn a_lease_that_is_renewed_all_the_time_lives_while_leaders_die() {
             }
         }
         assert!(renewed > 10, "renewed {renewed} times");
-        assert!(has(&clients[0], "mine"));
+        assert!(has_key(&clients[0], "mine"));
         cluster.members[leader].start();
         cluster.members[leader].wait_until_ready();
     }
 }
 
 #[test]
-fn leases_outlive_a_time_in_which_the_leader_has_no_quorum_to_renew_them() {
+fn leases_survive_a_quorum_loss_longer_than_their_ttl() {
     const TTL: i64 = 4;
     const LEASES: i64 = 5;
     let cluster = Cluster::start(&Plan::loopback(3));
@@ -175,17 +174,17 @@ fn leases_outlive_a_time_in_which_the_leader_has_no_quorum_to_renew_them() {
         assert_eq!(client.keep_alive(lease), Ok(TTL));
     }
     followers.iter().for_each(|member| member.process().signal(Signal::STOP));
-    // So long that all of them run out on the leader's clock, whose next round would revoke them.
+    // Wait until all leases have expired by the leader's clock: its next check would revoke them.
     std::thread::sleep(seconds(TTL) * 2);
     followers.iter().for_each(|member| member.process().signal(Signal::CONT));
     for lease in 1..=LEASES {
-        let renewed = eventually(ELECTION, "a renewal", || client.keep_alive(lease).ok());
+        let renewed = eventually(ELECTION_TIME, "a renewal", || client.keep_alive(lease).ok());
         assert_eq!(renewed, TTL, "lease {lease} is gone");
     }
 }
 
 #[test]
-fn a_leader_that_was_replaced_without_knowing_says_nothing_of_leases() {
+fn a_stale_leader_neither_renews_leases_nor_reports_them_expired() {
     const TTL: i64 = 2;
     let cluster = Cluster::start(&Plan::namespaces());
     let network = cluster.network.as_ref().expect("namespaces");
@@ -202,33 +201,35 @@ fn a_leader_that_was_replaced_without_knowing_says_nothing_of_leases() {
     let local = std::thread::spawn(move || {
         Network::enter(&name);
         let local = Client::new(&url).with_deadline(Duration::from_millis(200));
-        // The answer cannot come before the old leader hears of the new one.
+        // The call cannot complete until the old leader hears from the new one.
         let _ = local.move_leader(target);
-        let begun = Instant::now();
-        let (mut held_until, mut denied) = (begun, 0);
-        while begun.elapsed() < seconds(TTL) * 2 {
-            let asked = Instant::now();
+        let started = Instant::now();
+        let (mut held_until, mut denied) = (started, 0);
+        while started.elapsed() < seconds(TTL) * 2 {
+            let sent = Instant::now();
             if local.keep_alive(lease) == Ok(TTL) {
-                held_until = asked + seconds(TTL);
+                held_until = sent + seconds(TTL);
             }
             let later = granted.load(Ordering::Acquire);
             denied += i32::from(later != 0 && local.keep_alive(later) == Ok(0));
         }
         (held_until, denied)
     });
-    // What is asked before the election may wait for the old leader in vain.
-    let hasty = cluster.members[next].client().with_deadline(Duration::from_millis(300));
-    let by_the_next = eventually(ELECTION, "another leader", || hasty.grant(0, 60).ok());
-    later.store(by_the_next, Ordering::Release);
-    let ended = wait_for_end(&client, lease, ELECTION + seconds(TTL) + ROUND);
+    // A request sent before the election may hang waiting for the old leader.
+    let short_deadline_client =
+        cluster.members[next].client().with_deadline(Duration::from_millis(300));
+    let new_lease =
+        eventually(ELECTION_TIME, "another leader", || short_deadline_client.grant(0, 60).ok());
+    later.store(new_lease, Ordering::Release);
+    let expired = wait_for_expiry(&client, lease, ELECTION_TIME + seconds(TTL) + REVOKE_DELAY);
     let (held_until, denied) = local.join().expect("no panic");
-    assert!(ended >= held_until, "it went {:?} too early", held_until - ended);
-    assert_eq!(denied, 0, "a lease that lives was said to be gone");
+    assert!(expired >= held_until, "it expired {:?} too early", held_until - expired);
+    assert_eq!(denied, 0, "a live lease was reported as expired");
 }
 
 #[test]
 fn one_client_renews_very_many_leases_at_once_through_a_follower() {
-    // More than the HTTP library keeps of messages that nobody has read yet.
+    // More unread messages than the HTTP/2 library buffers.
     const RENEWALS: usize = 40_000;
     let cluster = Cluster::start(&Plan::loopback(3));
     let follower = &cluster.members[(cluster.leader() + 1) % 3];
@@ -237,13 +238,13 @@ fn one_client_renews_very_many_leases_at_once_through_a_follower() {
     let call = Call::new("Lease/LeaseKeepAlive");
     let call = (0..RENEWALS).fold(call, |call, _| call.message(&renewal));
     match Raw::connect(&follower.client_url).send(call) {
-        Outcome::Answered(answers) => assert_eq!(answers.len(), RENEWALS),
+        Outcome::Answered(responses) => assert_eq!(responses.len(), RENEWALS),
         other => panic!("{other}"),
     }
 }
 
 #[test]
-fn leases_and_their_keys_are_there_after_all_members_were_killed() {
+fn leases_and_their_keys_survive_killing_all_members() {
     const TTL: i64 = 5;
     let mut cluster = Cluster::start(&Plan::loopback(3));
     let client = cluster.members[0].client();
@@ -255,36 +256,37 @@ fn leases_and_their_keys_are_there_after_all_members_were_killed() {
         member.end(Signal::KILL);
     }
     cluster.start_all();
-    let back = Instant::now();
+    let restarted = Instant::now();
     let client = cluster.members[0].client();
-    let told = eventually(ELECTION, "the new leader's word", || client.time_to_live(lease).ok());
-    assert_eq!((told.granted_ttl, told.keys), (TTL, vec!["b".into()]));
-    let ended = wait_for_end(&client, lease, ELECTION + seconds(TTL) + ROUND);
-    // The leader may have been there before the last member served.
-    assert!(ended - back + ELECTION >= seconds(TTL));
-    assert!(has(&client, "a") && !has(&client, "b"));
+    let response =
+        eventually(ELECTION_TIME, "the new leader's response", || client.time_to_live(lease).ok());
+    assert_eq!((response.granted_ttl, response.keys), (TTL, vec!["b".into()]));
+    let expired = wait_for_expiry(&client, lease, ELECTION_TIME + seconds(TTL) + REVOKE_DELAY);
+    // The leader may have been elected before the last member was ready.
+    assert!(expired - restarted + ELECTION_TIME >= seconds(TTL));
+    assert!(has_key(&client, "a") && !has_key(&client, "b"));
     assert_eq!(cluster.wait_until_level(), revision + 2);
     assert_eq!(client.leases(), Ok(vec![long]));
 }
 
 #[test]
-fn many_leases_that_end_at_once_go_in_their_turn_and_hold_no_put_up() {
+fn mass_lease_expiry_does_not_delay_puts() {
     const LEASES: usize = 1500;
     const TTL: i64 = 4;
     let cluster = Cluster::start(&Plan::loopback(1));
     let client = cluster.members[0].client();
-    let begun = Instant::now();
+    let started = Instant::now();
     for number in 0..LEASES {
         let lease = client.grant(0, TTL).expect("a lease");
         client.put_leased(&format!("many/{number}"), "1", lease).expect("a put");
     }
-    assert!(begun.elapsed() < seconds(TTL) * 10, "granting takes too long to tell anything");
+    assert!(started.elapsed() < seconds(TTL) * 10, "granting is too slow for a valid test");
     let mut slowest = Duration::ZERO;
-    let limit = seconds(TTL) + ROUND * 10;
-    eventually(limit, "the end of all leases", || {
-        let asked = Instant::now();
+    let limit = seconds(TTL) + REVOKE_DELAY * 10;
+    eventually(limit, "the expiry of all leases", || {
+        let sent = Instant::now();
         client.put("other", "1").expect("a put");
-        slowest = slowest.max(asked.elapsed());
+        slowest = slowest.max(sent.elapsed());
         client.leases().expect("a list").is_empty().then_some(())
     });
     assert_eq!(client.get_prefix("many/").expect("a list").len(), 0);
@@ -292,7 +294,7 @@ fn many_leases_that_end_at_once_go_in_their_turn_and_hold_no_put_up() {
 }
 
 #[test]
-fn etcdctl_deals_with_leases() {
+fn etcdctl_manages_leases() {
     let cluster = Cluster::start(&Plan::loopback(3));
     let etcdctl = Etcdctl::newest().with_endpoints(&cluster.advertised_urls());
     let granted = etcdctl.succeed(&["lease", "grant", "60"]);
@@ -302,14 +304,14 @@ fn etcdctl_deals_with_leases() {
     assert_eq!(etcdctl.succeed(&["lease", "list"]), format!("found 1 leases\n{id}\n"));
     let renewed = etcdctl.succeed(&["lease", "keep-alive", "--once", &id]);
     assert_eq!(renewed, format!("lease {id} keepalived with TTL(60)\n"));
-    let told = etcdctl.succeed(&["lease", "timetolive", "--keys", &id]);
-    let (head, tail) = told.split_once("remaining(").expect("what is left");
+    let response = etcdctl.succeed(&["lease", "timetolive", "--keys", &id]);
+    let (head, tail) = response.split_once("remaining(").expect("the remaining TTL");
     assert_eq!(head, format!("lease {id} granted with TTL(60s), "));
-    assert!(tail.ends_with("s), attached keys([a])\n"), "{told}");
+    assert!(tail.ends_with("s), attached keys([a])\n"), "{response}");
     assert_eq!(etcdctl.succeed(&["lease", "revoke", &id]), format!("lease {id} revoked\n"));
     assert_eq!(etcdctl.succeed(&["get", "a"]), "");
-    let told = etcdctl.succeed(&["lease", "timetolive", &id]);
-    assert_eq!(told, format!("lease {id} already expired\n"));
-    let ended = etcdctl.succeed(&["lease", "keep-alive", &id]);
-    assert_eq!(ended, format!("lease {id} expired or revoked.\n"));
+    let response = etcdctl.succeed(&["lease", "timetolive", &id]);
+    assert_eq!(response, format!("lease {id} already expired\n"));
+    let expired = etcdctl.succeed(&["lease", "keep-alive", &id]);
+    assert_eq!(expired, format!("lease {id} expired or revoked.\n"));
 }

@@ -1,4 +1,4 @@
-//! The services Lock and Election: one holder at a time, whichever members they ask.
+//! The Lock and Election services allow one holder at a time, whichever members the clients use.
 
 use etcd_proto::etcdserverpb::kv_client::KvClient;
 use etcd_proto::etcdserverpb::lease_client::LeaseClient;
@@ -17,17 +17,16 @@ use tokio::task::JoinHandle;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status, Streaming};
 
-/// Longer than anything here takes.
-const LIMIT: Duration = Duration::from_secs(20);
+/// Only an operation that hangs reaches this timeout.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How often something is asked that cannot be awaited.
-const PROBE: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-async fn in_time<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(LIMIT, future).await.expect("in time")
+async fn with_timeout<T>(future: impl Future<Output = T>) -> T {
+    tokio::time::timeout(TIMEOUT, future).await.expect("no timeout")
 }
 
-/// Clients of every member, connected when they are first used.
+/// Returns a lazily connected channel to each member.
 fn channels(cluster: &Cluster) -> Vec<Channel> {
     let urls = cluster.client_urls().into_iter();
     urls.map(|url| Endpoint::from_shared(url).expect("a URL").connect_lazy()).collect()
@@ -40,7 +39,7 @@ async fn grant(channel: &Channel, id: i64) {
 
 async fn revoke(channel: &Channel, id: i64) {
     let request = LeaseRevokeRequest { id };
-    LeaseClient::new(channel.clone()).lease_revoke(request).await.expect("it was there");
+    LeaseClient::new(channel.clone()).lease_revoke(request).await.expect("the lease exists");
 }
 
 fn lock(channel: &Channel, lease: i64) -> JoinHandle<Result<String, Status>> {
@@ -53,35 +52,35 @@ fn lock(channel: &Channel, lease: i64) -> JoinHandle<Result<String, Status>> {
 
 async fn unlock(channel: &Channel, key: &str) {
     let request = UnlockRequest { key: key.to_owned().into() };
-    LockClient::new(channel.clone()).unlock(request).await.expect("always");
+    LockClient::new(channel.clone()).unlock(request).await.expect("unlock never fails");
 }
 
-/// Waits until those keys, and only those, are under a prefix; the oldest come first.
+/// Waits until the keys under `prefix` are exactly `all`, in order of creation.
 async fn wait_for_keys(channel: &Channel, prefix: &'static str, all: &[&str]) {
     let range_end = prefix.replace('/', "0").into();
     let request =
         RangeRequest { key: prefix.into(), range_end, sort_target: 2, ..Default::default() };
     let mut client = KvClient::new(channel.clone());
-    in_time(async {
+    with_timeout(async {
         loop {
             let kvs = client.range(request.clone()).await.expect("a range").into_inner().kvs;
             if kvs.iter().map(|kv| &kv.key[..]).eq(all.iter().map(|key| key.as_bytes())) {
                 return;
             }
-            tokio::time::sleep(PROBE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     })
     .await;
 }
 
 #[track_caller]
-fn check_refused<T: std::fmt::Debug>(result: Result<T, Status>, text: &str) {
-    let status = result.expect_err("a refusal");
+fn check_rejected<T: std::fmt::Debug>(result: Result<T, Status>, text: &str) {
+    let status = result.expect_err("an error");
     assert_eq!((status.code(), status.message()), (Code::Unknown, text));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lock_is_held_by_one_at_a_time_and_goes_on_in_order() {
+async fn a_lock_is_exclusive_and_granted_in_order() {
     let mut cluster = Cluster::start(&Plan::loopback(3));
     let leader = tokio::task::block_in_place(|| cluster.leader());
     let all = channels(&cluster);
@@ -89,17 +88,17 @@ async fn a_lock_is_held_by_one_at_a_time_and_goes_on_in_order() {
     for id in [1, -2, 3, 4] {
         grant(one, id).await;
     }
-    assert_eq!(in_time(lock(one, 1)).await.expect("no panic").expect("the lock"), "lock/1");
+    assert_eq!(with_timeout(lock(one, 1)).await.expect("no panic").expect("the lock"), "lock/1");
     let second = lock(two, -2);
     wait_for_keys(one, "lock/", &["lock/1", "lock/-2"]).await;
     let third = lock(one, 3);
     wait_for_keys(one, "lock/", &["lock/1", "lock/-2", "lock/3"]).await;
     let fourth = lock(two, 4);
     wait_for_keys(one, "lock/", &["lock/1", "lock/-2", "lock/3", "lock/4"]).await;
-    // One goes away, and the cluster's leader dies: the others still come in order.
+    // One waiter cancels and the Raft leader dies. The others still acquire the lock in order.
     third.abort();
     wait_for_keys(one, "lock/", &["lock/1", "lock/-2", "lock/4"]).await;
-    // Whoever waits has looked for the one before it, and only listens now.
+    // Give each waiter time to find its predecessor and start watching it.
     for _ in 0..20 {
         wait_for_keys(two, "lock/", &["lock/1", "lock/-2", "lock/4"]).await;
     }
@@ -109,66 +108,66 @@ async fn a_lock_is_held_by_one_at_a_time_and_goes_on_in_order() {
     });
     assert!(!second.is_finished() && !fourth.is_finished());
     unlock(two, "lock/1").await;
-    assert_eq!(in_time(second).await.expect("no panic").expect("the lock"), "lock/-2");
+    assert_eq!(with_timeout(second).await.expect("no panic").expect("the lock"), "lock/-2");
     assert!(!fourth.is_finished());
     revoke(one, -2).await;
-    assert_eq!(in_time(fourth).await.expect("no panic").expect("the lock"), "lock/4");
-    let refused = in_time(lock(one, 99)).await.expect("no panic");
-    check_refused(refused, "etcdserver: requested lease not found");
+    assert_eq!(with_timeout(fourth).await.expect("no panic").expect("the lock"), "lock/4");
+    let rejected = with_timeout(lock(one, 99)).await.expect("no panic");
+    check_rejected(rejected, "etcdserver: requested lease not found");
 }
 
 #[test]
-fn a_waiter_whose_connection_falls_silent_gives_its_place_up_when_its_time_is_over() {
+fn an_unresponsive_waiter_leaves_the_queue_at_its_deadline() {
     let cluster = Cluster::start(&Plan::loopback(1));
-    let runtime = Runtime::new().expect("threads");
+    let runtime = Runtime::new().expect("a runtime");
     let entered = runtime.enter();
-    let near = channels(&cluster).remove(0);
+    let channel = channels(&cluster).remove(0);
     drop(entered);
     runtime.block_on(async {
-        grant(&near, 1).await;
-        grant(&near, 2).await;
-        in_time(lock(&near, 1)).await.expect("no panic").expect("the lock");
+        grant(&channel, 1).await;
+        grant(&channel, 2).await;
+        with_timeout(lock(&channel, 1)).await.expect("no panic").expect("the lock");
     });
-    // Its connection stays open, but nobody attends to it any more.
+    // After `block_on` returns, the connection stays open but nothing drives it.
     let silent = Builder::new_current_thread().enable_all().build().expect("a runtime");
     silent.block_on(async {
         let mut client = LockClient::new(channels(&cluster).remove(0));
         let mut request = Request::new(LockRequest { name: "lock".into(), lease: 2 });
         request.set_timeout(Duration::from_secs(5));
         tokio::spawn(async move { client.lock(request).await });
-        wait_for_keys(&near, "lock/", &["lock/1", "lock/2"]).await;
+        wait_for_keys(&channel, "lock/", &["lock/1", "lock/2"]).await;
     });
-    runtime.block_on(wait_for_keys(&near, "lock/", &["lock/1"]));
+    runtime.block_on(wait_for_keys(&channel, "lock/", &["lock/1"]));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rolling_restart_leaves_nobodys_place_behind() {
+async fn a_rolling_restart_leaves_no_waiter_keys_behind() {
     let mut cluster = Cluster::start(&Plan::loopback(3));
     let all = channels(&cluster);
     for id in 1..=5 {
         grant(&all[0], id).await;
     }
-    in_time(lock(&all[0], 1)).await.expect("no panic").expect("the lock");
+    with_timeout(lock(&all[0], 1)).await.expect("no panic").expect("the lock");
     for at in 0..3 {
         let waiting: Vec<_> = (2..=5).map(|id| lock(&all[at], id)).collect();
         let other = &all[(at + 1) % 3];
-        in_time(async {
+        with_timeout(async {
             while count_keys(other).await < 5 {
-                tokio::time::sleep(PROBE).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         })
         .await;
         tokio::task::block_in_place(|| cluster.members[at].end(Signal::TERM));
         for waiting in waiting {
-            in_time(waiting).await.expect("no panic").expect_err("its member has stopped");
+            with_timeout(waiting).await.expect("no panic").expect_err("its member has stopped");
         }
-        assert_eq!(count_keys(other).await, 1, "behind member {at}");
+        assert_eq!(count_keys(other).await, 1, "after stopping member {at}");
         tokio::task::block_in_place(|| cluster.start_all());
     }
 }
 
 /// The key-value of a lock's holder or waiter, and the revision at which it was read.
-async fn look_at(channel: &Channel, key: &'static str) -> (Option<KeyValue>, i64) {
+async fn get_key(channel: &Channel, key: &'static str) -> (Option<KeyValue>, i64) {
     let request = RangeRequest { key: key.into(), ..Default::default() };
     let response = KvClient::new(channel.clone()).range(request).await.expect("a range");
     let response = response.into_inner();
@@ -176,69 +175,72 @@ async fn look_at(channel: &Channel, key: &'static str) -> (Option<KeyValue>, i64
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_place_stays_with_the_call_that_was_repeated_at_another_member() {
+async fn a_waiter_that_retries_on_another_member_keeps_its_queue_position() {
     let mut cluster = Cluster::start(&Plan::loopback(3));
     let all = channels(&cluster);
     grant(&all[0], 1).await;
     grant(&all[0], 2).await;
-    in_time(lock(&all[0], 1)).await.expect("no panic").expect("the lock");
+    with_timeout(lock(&all[0], 1)).await.expect("no panic").expect("the lock");
     let first = lock(&all[1], 2);
     wait_for_keys(&all[0], "lock/", &["lock/1", "lock/2"]).await;
-    let (place, _) = look_at(&all[0], "lock/2").await;
-    let place = place.expect("it waits");
+    let (waiter, _) = get_key(&all[0], "lock/2").await;
+    let waiter = waiter.expect("it waits");
     let second = lock(&all[2], 2);
-    in_time(async {
-        // The other member has made the key its own.
-        while look_at(&all[0], "lock/2").await.0.is_some_and(|kv| kv.version == place.version) {
-            tokio::time::sleep(PROBE).await;
+    with_timeout(async {
+        // Wait until the second member has taken over the key.
+        while get_key(&all[0], "lock/2").await.0.is_some_and(|kv| kv.version == waiter.version) {
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     })
     .await;
-    // A member that stops gives up the places of its callers before it ends.
+    // A member deletes the keys of its own waiters during shutdown.
     tokio::task::block_in_place(|| cluster.members[1].end(Signal::TERM));
-    in_time(first).await.expect("no panic").expect_err("its member has stopped");
+    with_timeout(first).await.expect("no panic").expect_err("its member has stopped");
     unlock(&all[0], "lock/1").await;
-    assert_eq!(in_time(second).await.expect("no panic").expect("the lock"), "lock/2");
-    let (held, _) = look_at(&all[0], "lock/2").await;
-    assert_eq!(held.map(|kv| kv.create_revision), Some(place.create_revision));
+    assert_eq!(with_timeout(second).await.expect("no panic").expect("the lock"), "lock/2");
+    let (held, _) = get_key(&all[0], "lock/2").await;
+    assert_eq!(held.map(|kv| kv.create_revision), Some(waiter.create_revision));
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lock_that_was_asked_for_again_elsewhere_outlives_the_first_call() {
+async fn a_lock_acquired_by_a_retry_elsewhere_survives_the_first_calls_cancellation() {
     let mut cluster = Cluster::start(&Plan::loopback(3));
     let leader = tokio::task::block_in_place(|| cluster.leader());
     let all = channels(&cluster);
-    let (late, other) = ((leader + 1) % 3, &all[(leader + 2) % 3]);
+    let (paused, other) = ((leader + 1) % 3, &all[(leader + 2) % 3]);
     grant(other, 1).await;
     grant(other, 2).await;
-    in_time(lock(other, 1)).await.expect("no panic").expect("the lock");
-    let first = lock(&all[late], 2);
+    with_timeout(lock(other, 1)).await.expect("no panic").expect("the lock");
+    let first = lock(&all[paused], 2);
     wait_for_keys(other, "lock/", &["lock/1", "lock/2"]).await;
-    // Its member stands still, so it learns late that the caller has gone.
-    cluster.members[late].process().signal(Signal::STOP);
+    // Pause the member, so that it sees the cancellation late.
+    cluster.members[paused].process().signal(Signal::STOP);
     first.abort();
     unlock(other, "lock/1").await;
-    assert_eq!(in_time(lock(other, 2)).await.expect("no panic").expect("the lock"), "lock/2");
-    cluster.members[late].process().signal(Signal::CONT);
-    // It does not end before it has given up what its callers have left.
-    tokio::task::block_in_place(|| cluster.members[late].end(Signal::TERM));
+    assert_eq!(with_timeout(lock(other, 2)).await.expect("no panic").expect("the lock"), "lock/2");
+    cluster.members[paused].process().signal(Signal::CONT);
+    // The member finishes cleaning up after canceled calls before it exits.
+    tokio::task::block_in_place(|| cluster.members[paused].end(Signal::TERM));
     wait_for_keys(other, "lock/", &["lock/2"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_has_a_lock_changes_nothing_by_asking_again_anywhere() {
+async fn locking_again_as_the_holder_changes_nothing_on_any_member() {
     let cluster = Cluster::start(&Plan::loopback(3));
     let all = channels(&cluster);
     grant(&all[0], 1).await;
-    in_time(lock(&all[0], 1)).await.expect("no panic").expect("the lock");
-    let held = look_at(&all[0], "lock/1").await;
+    with_timeout(lock(&all[0], 1)).await.expect("no panic").expect("the lock");
+    let held = get_key(&all[0], "lock/1").await;
     for channel in &all {
-        assert_eq!(in_time(lock(channel, 1)).await.expect("no panic").expect("it"), "lock/1");
+        assert_eq!(
+            with_timeout(lock(channel, 1)).await.expect("no panic").expect("the lock"),
+            "lock/1"
+        );
     }
-    assert_eq!(look_at(&all[0], "lock/1").await, held);
+    assert_eq!(get_key(&all[0], "lock/1").await, held);
 }
 
-/// How many keys wait for the lock or have it; asked until a member can tell.
+/// Counts the keys of the lock's holder and waiters. Retries until the read succeeds.
 async fn count_keys(channel: &Channel) -> i64 {
     let request = RangeRequest {
         key: "lock/".into(),
@@ -247,12 +249,12 @@ async fn count_keys(channel: &Channel) -> i64 {
         ..Default::default()
     };
     let mut client = KvClient::new(channel.clone());
-    in_time(async {
+    with_timeout(async {
         loop {
             if let Ok(response) = client.range(request.clone()).await {
                 return response.into_inner().count;
             }
-            tokio::time::sleep(PROBE).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     })
     .await
@@ -261,31 +263,31 @@ async fn count_keys(channel: &Channel) -> i64 {
 async fn campaign(channel: &Channel, lease: i64, value: &'static str) -> LeaderKey {
     let mut client = ElectionClient::new(channel.clone());
     let request = CampaignRequest { name: "vote".into(), lease, value: value.into() };
-    let response = in_time(client.campaign(request)).await.expect("it leads");
+    let response = with_timeout(client.campaign(request)).await.expect("it leads");
     response.into_inner().leader.expect("a leader")
 }
 
 async fn observed(stream: &mut Streaming<LeaderResponse>) -> (String, String) {
-    let response = in_time(stream.message()).await.expect("no error").expect("an open stream");
+    let response = with_timeout(stream.message()).await.expect("no error").expect("an open stream");
     let kv = response.kv.expect("a key-value");
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     (text(&kv.key), text(&kv.value))
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_election_has_one_leader_whom_everybody_hears() {
+async fn an_election_has_one_leader_and_observers_see_each_change() {
     let cluster = Cluster::start(&Plan::loopback(3));
     let all = channels(&cluster);
     grant(&all[0], 1).await;
     grant(&all[0], 2).await;
     let mut client = ElectionClient::new(all[1].clone());
     let name = || LeaderRequest { name: "vote".into() };
-    check_refused(client.leader(name()).await, "election: no leader");
-    // A server may say nothing at all before there is a leader.
-    let mut listener = client.clone();
-    let stream = tokio::spawn(async move { listener.observe(name()).await });
+    check_rejected(client.leader(name()).await, "election: no leader");
+    // Observe may not respond at all until the election has a leader.
+    let mut observer = client.clone();
+    let stream = tokio::spawn(async move { observer.observe(name()).await });
     let first = campaign(&all[0], 1, "one").await;
-    let stream = in_time(stream).await.expect("no panic").expect("a stream");
+    let stream = with_timeout(stream).await.expect("no panic").expect("a stream");
     let mut stream = stream.into_inner();
     assert_eq!((&first.key[..], first.lease), (&b"vote/1"[..], 1));
     assert_eq!(observed(&mut stream).await, ("vote/1".to_owned(), "one".to_owned()));
@@ -293,16 +295,16 @@ async fn an_election_has_one_leader_whom_everybody_hears() {
     let second = tokio::spawn(async move { campaign(&other, 2, "two").await });
     wait_for_keys(&all[1], "vote/", &["vote/1", "vote/2"]).await;
     let leader = Some(first.clone());
-    let say = ProclaimRequest { leader: leader.clone(), value: "more".into() };
-    client.proclaim(say.clone()).await.expect("it leads");
+    let proclaim = ProclaimRequest { leader: leader.clone(), value: "more".into() };
+    client.proclaim(proclaim.clone()).await.expect("it leads");
     assert_eq!(observed(&mut stream).await, ("vote/1".to_owned(), "more".to_owned()));
     assert!(!second.is_finished());
     client.resign(ResignRequest { leader }).await.expect("it leads");
-    assert_eq!(in_time(second).await.expect("no panic").key, "vote/2");
+    assert_eq!(with_timeout(second).await.expect("no panic").key, "vote/2");
     assert_eq!(observed(&mut stream).await, ("vote/2".to_owned(), "two".to_owned()));
-    check_refused(client.proclaim(say).await, "election: not leader");
-    let nobody = ProclaimRequest { leader: None, value: "x".into() };
-    check_refused(client.proclaim(nobody).await, "\"leader\" field must be provided");
+    check_rejected(client.proclaim(proclaim).await, "election: not leader");
+    let without_leader = ProclaimRequest { leader: None, value: "x".into() };
+    check_rejected(client.proclaim(without_leader).await, "\"leader\" field must be provided");
     let kv = client.leader(name()).await.expect("a leader").into_inner().kv.expect("a key-value");
     assert_eq!((&kv.key[..], &kv.value[..]), (&b"vote/2"[..], &b"two"[..]));
 }
@@ -311,8 +313,8 @@ async fn an_election_has_one_leader_whom_everybody_hears() {
 fn etcdctl_holds_a_lock_for_a_command() {
     let cluster = Cluster::start(&Plan::loopback(3));
     let etcdctl = Etcdctl::newest().with_endpoints(&cluster.advertised_urls());
-    let shown = etcdctl.succeed(&["lock", "mine", "printenv", "ETCD_LOCK_KEY"]);
-    let lease = shown.trim_end().strip_prefix("mine/").expect("the key of the lock");
-    assert!(i64::from_str_radix(lease, 16).is_ok_and(|lease| lease > 0), "{shown}");
+    let output = etcdctl.succeed(&["lock", "mine", "printenv", "ETCD_LOCK_KEY"]);
+    let lease = output.trim_end().strip_prefix("mine/").expect("the key of the lock");
+    assert!(i64::from_str_radix(lease, 16).is_ok_and(|lease| lease > 0), "{output}");
     assert_eq!(etcdctl.succeed(&["get", "mine/", "--prefix"]), "", "it was unlocked");
 }

@@ -1,4 +1,4 @@
-//! Nobody but the user that runs a member can read what it writes.
+//! Only the user that runs a member can read the files that it writes.
 
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Scene, Signal};
@@ -7,13 +7,13 @@ use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Within this time a line is logged.
-const LIMIT: Duration = Duration::from_secs(20);
+/// How long to wait for a log line.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// What is in a folder, however deep, with its mode.
-fn modes(folder: &Path) -> Vec<(PathBuf, u32)> {
+/// Lists a directory recursively, with the mode of each entry.
+fn modes(directory: &Path) -> Vec<(PathBuf, u32)> {
     let mut found = Vec::new();
-    for entry in fs::read_dir(folder).expect("a folder") {
+    for entry in fs::read_dir(directory).expect("a directory") {
         let entry = entry.expect("an entry");
         // RocksDB may have replaced a file meanwhile.
         let Ok(metadata) = entry.metadata() else { continue };
@@ -25,27 +25,27 @@ fn modes(folder: &Path) -> Vec<(PathBuf, u32)> {
     found
 }
 
-/// A folder that everybody may enter, as an operator's script or a mounted disk has it.
-fn open_folder(path: PathBuf) -> PathBuf {
-    fs::create_dir(&path).expect("a folder");
-    fs::set_permissions(&path, Permissions::from_mode(0o755)).expect("one's own folder");
+/// Creates a directory with mode 0755, as an operator's script or a mounted disk would.
+fn world_readable_directory(path: PathBuf) -> PathBuf {
+    fs::create_dir(&path).expect("a directory");
+    fs::set_permissions(&path, Permissions::from_mode(0o755)).expect("the test owns the directory");
     path
 }
 
 #[test]
-fn files_are_private_in_folders_that_were_open_to_all() {
-    // The log files of a real etcd are open to all.
+fn files_are_private_even_in_world_readable_directories() {
+    // The log files of a real etcd are world-readable.
     if !server_is_ours() {
         return;
     }
     let scene = Scene::new();
-    let data = open_folder(scene.home().join("data"));
-    let log = open_folder(scene.home().join("log"));
-    let lines = scene.home().join("member.log");
+    let data = world_readable_directory(scene.home().join("data"));
+    let wal_dir = world_readable_directory(scene.home().join("log"));
+    let log_file = scene.home().join("member.log");
     let socket = scene.home().join("clients.sock");
     let mut member = scene.member(&[
-        &format!("--wal-dir={}", log.display()),
-        &format!("--log-outputs=stderr,{}", lines.display()),
+        &format!("--wal-dir={}", wal_dir.display()),
+        &format!("--log-outputs=stderr,{}", log_file.display()),
         "--snapshot-count=5",
         "--peer-auto-tls",
     ]);
@@ -59,25 +59,26 @@ fn files_are_private_in_folders_that_were_open_to_all() {
     member.set_flag("--initial-cluster", &format!("alone={peer_url}"));
     let client = member.start_serving();
     for number in 0..20 {
-        client.put(&format!("k{number}"), "secret").expect("it serves");
+        client.put(&format!("k{number}"), "secret").expect("the member serves");
     }
-    for folder in [&data, &log] {
-        let warning =
-            member.process().wait_for_line(&format!("{:?}", folder).replace('"', "\\\""), LIMIT);
+    for directory in [&data, &wal_dir] {
+        let warning = member
+            .process()
+            .wait_for_line(&format!("{:?}", directory).replace('"', "\\\""), TIMEOUT);
         assert!(warning.contains("check file permission"), "{warning}");
         assert!(warning.contains("drwxr-xr-x"), "{warning}");
     }
     let socket_mode = fs::metadata(&socket).expect("it listens there");
     assert!(socket_mode.file_type().is_socket());
-    assert_eq!(socket_mode.mode() & 0o777, 0o755, "the umask of whoever starts it counts");
+    assert_eq!(socket_mode.mode() & 0o777, 0o755, "sockets follow the inherited umask");
     member.end(Signal::TERM);
 
-    let mut found = [modes(&data), modes(&log)].concat();
-    let is_there = |name: &str| found.iter().any(|(path, _)| path.to_string_lossy().contains(name));
+    let mut found = [modes(&data), modes(&wal_dir)].concat();
+    let exists = |name: &str| found.iter().any(|(path, _)| path.to_string_lossy().contains(name));
     for name in ["log/0", "MANIFEST", "fixtures/peer/key.pem"] {
-        assert!(is_there(name), "no {name} in {found:?}");
+        assert!(exists(name), "no {name} in {found:?}");
     }
-    found.push((lines.clone(), fs::metadata(&lines).expect("a log file").mode() & 0o777));
+    found.push((log_file.clone(), fs::metadata(&log_file).expect("a log file").mode() & 0o777));
     found.retain(|(path, mode)| *mode != if path.is_dir() { 0o700 } else { 0o600 });
     assert!(found.is_empty(), "open to others: {found:?}");
 }

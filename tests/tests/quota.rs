@@ -1,4 +1,4 @@
-//! A storage that outgrows its quota stops writes in the whole cluster, until somebody makes room.
+//! A member that exceeds its storage quota raises NOSPACE, which blocks writes cluster-wide.
 
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::request_op::Request;
@@ -13,16 +13,16 @@ use prost::Message as _;
 use std::time::Duration;
 use tonic::Code;
 
-/// Sixteen pages of an etcd, of which a new one takes five.
+/// Sixteen bbolt pages. A new etcd database uses five.
 const SMALL_BYTES: usize = 16 * 4096;
-/// Thirteen pages: with this etcd's own tests fill a storage.
+/// Thirteen pages, the quota that etcd's own tests use to fill a database.
 const TINY_BYTES: i64 = 13 * 4096;
-/// Within this time a member that finds itself without room has told the others.
-const RAISED: Duration = Duration::from_secs(10);
+/// An alarm change reaches all members within this time.
+const ALARM_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn alarm(client: &Client, action: AlarmAction, member_id: u64) -> Vec<AlarmMember> {
     let request = AlarmRequest { action: action as i32, member_id, alarm: 1 };
-    client.alarm(request).expect("alarms are told and changed at any time").alarms
+    client.alarm(request).expect("alarm requests always succeed").alarms
 }
 
 fn alarms(client: &Client) -> Vec<AlarmMember> {
@@ -31,7 +31,7 @@ fn alarms(client: &Client) -> Vec<AlarmMember> {
 
 #[track_caller]
 fn wait_for_alarm(client: &Client, member_id: u64) {
-    let raised = eventually(RAISED, "an alarm", || {
+    let raised = eventually(ALARM_TIMEOUT, "an alarm", || {
         let raised = alarms(client);
         (!raised.is_empty()).then_some(raised)
     });
@@ -40,7 +40,7 @@ fn wait_for_alarm(client: &Client, member_id: u64) {
 
 #[track_caller]
 fn assert_no_space<T: std::fmt::Debug>(result: Result<T, Failure>) {
-    let failure = result.expect_err("there is no room");
+    let failure = result.expect_err("the quota is exceeded");
     assert_eq!(failure.code, Code::ResourceExhausted);
     assert_eq!(failure.message, "etcdserver: mvcc: database space exceeded");
 }
@@ -53,7 +53,7 @@ fn clients(cluster: &Cluster) -> Vec<Client> {
     cluster.members.iter().map(Member::client).collect()
 }
 
-/// Three members, of which one has a quota that the others' puts will burst.
+/// Starts three members. Member `at` has a small quota, which puts through the others can exceed.
 fn with_a_small_member(at: usize) -> Cluster {
     let mut cluster = Cluster::prepare(&Plan::loopback(3));
     cluster.members[at].set_flag("--quota-backend-bytes", &SMALL_BYTES.to_string());
@@ -67,15 +67,15 @@ fn txn(operation: Request) -> TxnRequest {
 }
 
 #[test]
-fn one_member_without_room_stops_writes_through_all() {
+fn one_member_over_quota_blocks_writes_through_all_members() {
     let mut cluster = with_a_small_member(2);
     let all = clients(&cluster);
-    let (small, _) = cluster.members[2].role().expect("it runs");
+    let (small, _) = cluster.members[2].role().expect("the member runs");
     for client in &all {
-        client.put("small", &value(1024)).expect("there is room");
+        client.put("small", &value(1024)).expect("within the quota");
     }
     assert_eq!(alarms(&all[0]), []);
-    // The member that answers has room for it, and so has it in the end everywhere.
+    // The receiving member is within its quota, so it accepts the put and all members apply it.
     all[0].put("large", &value(SMALL_BYTES)).expect("no quota here");
     wait_for_alarm(&all[0], small);
     for client in &all {
@@ -85,18 +85,18 @@ fn one_member_without_room_stops_writes_through_all() {
             key: "another".into(),
             ..PutRequest::default()
         }))));
-        let large = client.get("large", Consistency::Linearizable).expect("reads go on");
-        assert_eq!(large.expect("it is there").value.len(), SMALL_BYTES);
+        let large = client.get("large", Consistency::Linearizable).expect("reads are allowed");
+        assert_eq!(large.expect("the key exists").value.len(), SMALL_BYTES);
         let deletion = DeleteRangeRequest { key: "another".into(), ..Default::default() };
-        client.txn(txn(Request::RequestDeleteRange(deletion))).expect("deletes go on");
-        client.delete_prefix("small").expect("deletes go on");
+        client.txn(txn(Request::RequestDeleteRange(deletion))).expect("deletes are allowed");
+        client.delete_prefix("small").expect("deletes are allowed");
     }
     let revision = cluster.wait_until_level();
     let hashes: Vec<u32> =
         all.iter().map(|client| client.hash_kv(revision).expect("a hash").hash).collect();
     assert!(hashes.iter().all(|&hash| hash == hashes[0]), "{hashes:?}");
 
-    // It stands when everybody was killed, and also when there is room again.
+    // The alarm survives killing all members, even if the quota is raised.
     for member in &mut cluster.members {
         member.end(Signal::KILL);
     }
@@ -109,35 +109,35 @@ fn one_member_without_room_stops_writes_through_all() {
     }
     assert_eq!(alarm(&all[1], AlarmAction::Deactivate, small).len(), 1);
     for client in &all {
-        eventually(RAISED, "a put", || client.put("another", "").ok());
+        eventually(ALARM_TIMEOUT, "a put", || client.put("another", "").ok());
     }
 }
 
 #[test]
-fn an_alarm_that_was_silenced_too_early_comes_back_with_the_next_put() {
+fn an_alarm_disarmed_too_early_is_raised_again_by_the_next_put() {
     let cluster = with_a_small_member(0);
     let all = clients(&cluster);
-    let (small, _) = cluster.members[0].role().expect("it runs");
+    let (small, _) = cluster.members[0].role().expect("the member runs");
     all[1].put("large", &value(SMALL_BYTES)).expect("no quota here");
     wait_for_alarm(&all[1], small);
     for _ in 0..3 {
         alarm(&all[1], AlarmAction::Deactivate, small);
-        all[1].delete_prefix("l").expect("deletes need no room");
-        assert_eq!(alarms(&all[1]), [], "nor do they raise it");
+        all[1].delete_prefix("l").expect("deletes are allowed");
+        assert_eq!(alarms(&all[1]), [], "deletes do not raise the alarm");
         all[1].put("a", "").expect("no quota here");
         wait_for_alarm(&all[1], small);
     }
-    // Its own clients are refused before anything is in the log.
+    // The member over quota rejects its own clients' puts before proposing them.
     alarm(&all[1], AlarmAction::Deactivate, small);
-    // Else it may refuse the put because of the old alarm, and raises none.
-    assert_eq!(alarms(&all[0]), [], "it has heard that, too");
+    // Make sure it has applied the disarm, or it may reject the put without raising a new alarm.
+    assert_eq!(alarms(&all[0]), [], "it has applied the disarm");
     assert_no_space(all[0].put("b", ""));
     wait_for_alarm(&all[1], small);
-    let written = all[1].get("b", Consistency::Linearizable).expect("reads go on");
+    let written = all[1].get("b", Consistency::Linearizable).expect("reads are allowed");
     assert_eq!(written, None);
 }
 
-/// Puts as whoever shows these tokens, and returns what he is told.
+/// Sends a put with these auth tokens and returns the outcome as text.
 fn put_with(member: &Member, tokens: &[&str]) -> String {
     let put = PutRequest { key: "a".into(), ..PutRequest::default() }.encode_to_vec();
     let call = Call::new("KV/Put").message(&put);
@@ -146,7 +146,7 @@ fn put_with(member: &Member, tokens: &[&str]) -> String {
 }
 
 #[test]
-fn whose_put_it_is_matters_to_the_alarm_only_when_he_lies() {
+fn any_put_over_quota_raises_the_alarm_unless_its_token_is_invalid() {
     let plan = Plan::loopback(1).flag("--quota-backend-bytes=1").flag("--bcrypt-cost=4");
     let cluster = Cluster::start(&plan);
     let member = &cluster.members[0];
@@ -158,30 +158,30 @@ fn whose_put_it_is_matters_to_the_alarm_only_when_he_lies() {
     let as_root =
         |arguments: &[&str]| etcdctl.succeed(&[&["--user=root:root"], arguments].concat());
     let was_raised = || !as_root(&["alarm", "disarm"]).is_empty();
-    // That there is no room is all that anybody hears.
+    // Every caller gets the quota error, never an auth error.
     assert_eq!(put_with(member, &["forged.1"]), no_space);
     assert!(!was_raised(), "by a forged token");
     assert_eq!(put_with(member, &[]), no_space);
-    assert!(was_raised(), "by nobody");
+    assert!(was_raised(), "by an anonymous client");
     let put = etcdctl.fail(&["--user=ann:ann", "put", "not-hers", "1"]);
     assert!(put.contains("etcdserver: mvcc: database space exceeded"), "{put}");
-    assert!(was_raised(), "by a user without any right");
+    assert!(was_raised(), "by a user without permissions");
     assert_eq!(put_with(member, &["forged.1"]), no_space);
     assert!(!was_raised(), "by a forged token again");
 }
 
 #[test]
-fn compaction_and_defragmentation_make_room_in_a_tiny_storage() {
+fn compaction_and_defragmentation_free_space_under_a_tiny_quota() {
     let flag = format!("--quota-backend-bytes={TINY_BYTES}");
     let cluster = Cluster::start(&Plan::loopback(3).flag(&flag));
     let all = clients(&cluster);
-    let status = || all[0].status().expect("it runs");
+    let status = || all[0].status().expect("the member runs");
     let fresh = status();
     assert_eq!(fresh.db_size_quota, TINY_BYTES);
     assert!(fresh.db_size_in_use <= fresh.db_size && fresh.db_size < TINY_BYTES / 2, "{fresh:?}");
-    all[0].put("first", &value(64)).expect("there is room");
-    let refused = (0..100).find_map(|_| all[0].put("second", &value(4096)).err());
-    assert_no_space::<()>(Err(refused.expect("the storage is full some time")));
+    all[0].put("first", &value(64)).expect("within the quota");
+    let rejected = (0..100).find_map(|_| all[0].put("second", &value(4096)).err());
+    assert_no_space::<()>(Err(rejected.expect("a put exceeds the quota")));
     let full = status();
     assert!(full.errors.iter().any(|error| error.contains("NOSPACE")), "{full:?}");
     assert_no_space(all[0].put("third", ""));
@@ -193,16 +193,16 @@ fn compaction_and_defragmentation_make_room_in_a_tiny_storage() {
     all[0].compact(CompactionRequest { revision, physical: true }).expect("it shrinks");
     etcdctl.succeed(&["defrag"]);
     for client in &all {
-        let status = client.status().expect("it runs");
+        let status = client.status().expect("the member runs");
         assert!(status.db_size < TINY_BYTES * 3 / 4, "{status:?}");
     }
     assert_no_space(all[0].put("third", ""));
-    eventually(RAISED, "the end of all alarms", || {
+    eventually(ALARM_TIMEOUT, "the end of all alarms", || {
         etcdctl.succeed(&["alarm", "disarm"]);
         etcdctl.succeed(&["alarm", "list"]).is_empty().then_some(())
     });
     for client in &all {
-        eventually(RAISED, "a put", || client.put("fourth", &value(64)).ok());
+        eventually(ALARM_TIMEOUT, "a put", || client.put("fourth", &value(64)).ok());
     }
     assert_eq!(alarms(&all[0]), []);
     etcdctl.succeed(&["endpoint", "health"]);

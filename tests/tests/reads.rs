@@ -1,4 +1,4 @@
-//! A linearizable read is never older than what was acknowledged before it, wherever it is asked.
+//! A linearizable read on any member sees every write that was acknowledged before it began.
 
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
@@ -18,8 +18,8 @@ const REGISTERS: usize = 3;
 struct Registers {
     /// How many puts were acknowledged.
     acknowledged: [AtomicU64; REGISTERS],
-    /// The revision of the last of them. What a register holds says less: a put that failed may take
-    /// effect later, when what was under way to a member that was cut off arrives at last.
+    /// The revision of the last acknowledged put. Values cannot be compared instead: a failed put
+    /// may still take effect later, when a request to a partitioned member finally arrives.
     revision: [AtomicI64; REGISTERS],
     stopped: AtomicBool,
 }
@@ -28,22 +28,22 @@ fn key(register: usize) -> String {
     format!("register/{register}")
 }
 
-/// What a reader saw.
+/// The results of one reader.
 #[derive(Debug, Default)]
-struct Seen {
+struct ReadStats {
     /// Reads that succeeded.
     fresh: usize,
-    /// The newest moment at which a read succeeded.
+    /// The time of the last successful read.
     last_success: Option<Instant>,
     failures: Vec<String>,
 }
 
 impl Registers {
-    /// Changes a register through the members in turn until stopped.
+    /// Writes to a register until stopped, switching to the next member after each failure.
     fn write(&self, register: usize, urls: &[String]) {
-        let patience = Duration::from_secs(2);
+        let deadline = Duration::from_secs(2);
         let clients: Vec<_> =
-            urls.iter().map(|url| Client::new(url).with_deadline(patience)).collect();
+            urls.iter().map(|url| Client::new(url).with_deadline(deadline)).collect();
         let mut turn = register;
         for value in 1_u64.. {
             if self.stopped.load(Ordering::SeqCst) {
@@ -59,32 +59,35 @@ impl Registers {
         }
     }
 
-    /// Reads the registers through one member until stopped, and holds every answer against what
-    /// was acknowledged before it was asked for.
-    fn read(&self, url: &str) -> Seen {
+    /// Reads the registers through one member until stopped. Asserts that each response is at least
+    /// as new as the last put acknowledged before the request.
+    fn read(&self, url: &str) -> ReadStats {
         let client = Client::new(url);
-        let mut seen = Seen::default();
+        let mut stats = ReadStats::default();
         for turn in 0_usize.. {
             if self.stopped.load(Ordering::SeqCst) {
                 break;
             }
             let register = turn % REGISTERS;
-            let least = self.revision[register].load(Ordering::SeqCst);
+            let min_revision = self.revision[register].load(Ordering::SeqCst);
             match client.get(&key(register), Consistency::Linearizable) {
-                Ok(answer) => {
-                    let revision = answer.map_or(0, |kv| kv.mod_revision);
-                    assert!(revision >= least, "{url} answered {revision} after {least}");
-                    seen.fresh += 1;
-                    seen.last_success = Some(Instant::now());
+                Ok(response) => {
+                    let revision = response.map_or(0, |kv| kv.mod_revision);
+                    assert!(
+                        revision >= min_revision,
+                        "{url} answered {revision} after {min_revision}"
+                    );
+                    stats.fresh += 1;
+                    stats.last_success = Some(Instant::now());
                 }
-                Err(failure) => seen.failures.push(failure.to_string()),
+                Err(failure) => stats.failures.push(failure.to_string()),
             }
         }
-        seen
+        stats
     }
 }
 
-fn reader(registers: &Arc<Registers>, namespace: &str, url: &str) -> JoinHandle<Seen> {
+fn reader(registers: &Arc<Registers>, namespace: &str, url: &str) -> JoinHandle<ReadStats> {
     let (registers, namespace, url) = (Arc::clone(registers), namespace.to_owned(), url.to_owned());
     std::thread::spawn(move || {
         Network::enter(&namespace);
@@ -92,12 +95,12 @@ fn reader(registers: &Arc<Registers>, namespace: &str, url: &str) -> JoinHandle<
     })
 }
 
-/// Waits until every register was changed, from now on, at least `more` times.
+/// Waits until every register has `more` additional acknowledged puts.
 fn wait_for_writes(registers: &Registers, more: u64) {
-    let then: Vec<u64> = registers.acknowledged.each_ref().map(load).to_vec();
-    eventually(Duration::from_secs(20), "writes go on", || {
+    let before: Vec<u64> = registers.acknowledged.each_ref().map(load).to_vec();
+    eventually(Duration::from_secs(20), "more acknowledged writes", || {
         let now = registers.acknowledged.each_ref().map(load);
-        now.iter().zip(&then).all(|(now, then)| *now >= then + more).then_some(())
+        now.iter().zip(&before).all(|(now, before)| *now >= before + more).then_some(())
     });
 }
 
@@ -106,18 +109,18 @@ fn load(counter: &AtomicU64) -> u64 {
 }
 
 #[test]
-fn linearizable_reads_are_fresh_or_fail_on_every_member_also_on_a_leader_cut_off() {
+fn linearizable_reads_are_never_stale_even_on_a_partitioned_leader() {
     let cluster = Cluster::start(&Plan::namespaces());
     let network = cluster.network.as_ref().expect("the members have namespaces");
     let old_leader = cluster.leader();
     let registers = Arc::new(Registers::default());
-    // The writers stand on the bridge: they lose the old leader as the others do.
+    // The writers connect over the bridge, so the partition cuts them off from the old leader too.
     let writers = (0..REGISTERS).map(|register| {
         let (registers, urls) = (Arc::clone(&registers), cluster.client_urls());
         std::thread::spawn(move || registers.write(register, &urls))
     });
     let writers: Vec<_> = writers.collect();
-    // Each reader stands beside its member, so that the cut does not keep it from asking.
+    // Each reader runs in its member's namespace, so the partition does not affect it.
     let readers = cluster.members.iter().enumerate();
     let readers: Vec<_> = readers
         .map(|(number, member)| reader(&registers, network.name(number), &member.client_url))
@@ -127,10 +130,10 @@ fn linearizable_reads_are_fresh_or_fail_on_every_member_also_on_a_leader_cut_off
     network.cut(old_leader);
     wait_for_writes(&registers, 50);
     network.mend(old_leader);
-    let mended = Instant::now();
+    let healed = Instant::now();
     wait_for_writes(&registers, 50);
     let client = cluster.members[old_leader].client();
-    // The first answer may be that the leader changed.
+    // The first read may fail with "leader changed".
     eventually(Duration::from_secs(10), "the old leader follows again", || {
         client.get(&key(0), Consistency::Linearizable).ok()
     });
@@ -140,15 +143,15 @@ fn linearizable_reads_are_fresh_or_fail_on_every_member_also_on_a_leader_cut_off
         writer.join().expect("writers do not panic");
     }
     for (number, reader) in readers.into_iter().enumerate() {
-        let seen = reader.join().expect("no read was stale");
-        assert!(seen.fresh > 50, "member {number} answered only {} reads", seen.fresh);
-        let last = seen.last_success.expect("there were some");
-        assert!(last > mended, "member {number} never answered again: {:?}", seen.failures);
+        let stats = reader.join().expect("no read was stale");
+        assert!(stats.fresh > 50, "member {number} answered only {} reads", stats.fresh);
+        let last = stats.last_success.expect("a successful read");
+        assert!(last > healed, "member {number} never answered again: {:?}", stats.failures);
     }
 }
 
 #[test]
-fn serializable_reads_need_no_quorum_and_linearizable_ones_say_what_is_missing() {
+fn without_a_quorum_serializable_reads_succeed_and_linearizable_reads_time_out() {
     let mut cluster = Cluster::start(&Plan::loopback(3));
     cluster.members[0].client().put("key", "value").expect("a healthy cluster");
     cluster.wait_until_level();
@@ -158,13 +161,13 @@ fn serializable_reads_need_no_quorum_and_linearizable_ones_say_what_is_missing()
     let kv = client.get("key", Consistency::Serializable).expect("it needs no quorum");
     assert_eq!(kv.expect("the key").value, "value");
 
-    let begun = Instant::now();
+    let started = Instant::now();
     let failure = client.get("key", Consistency::Linearizable).expect_err("there is no quorum");
     assert_eq!(
         (failure.code, failure.message.as_str()),
         (Code::Unavailable, "etcdserver: request timed out")
     );
-    let took = begun.elapsed();
+    let took = started.elapsed();
     assert!((Duration::from_secs(6)..Duration::from_secs(9)).contains(&took), "after {took:?}");
     let failure = client.put("key", "other").expect_err("there is no quorum");
     assert!(
@@ -181,9 +184,9 @@ fn serializable_reads_need_no_quorum_and_linearizable_ones_say_what_is_missing()
 }
 
 #[test]
-fn a_read_waits_for_no_disk() {
+fn reads_do_not_wait_for_stalled_disks() {
     if !server_is_ours() {
-        // Go's system calls go past the disk that is held.
+        // Go makes system calls directly, so it bypasses the simulated disk stall.
         return;
     }
     let mut cluster = Cluster::prepare(&Plan::loopback(3));
@@ -204,9 +207,9 @@ fn a_read_waits_for_no_disk() {
     });
     let check_all = |value: &str| {
         for member in &cluster.members {
-            let answer = Client::new(&member.client_url).get("key", Consistency::Linearizable);
-            let answer = answer.unwrap_or_else(|failure| panic!("{}: {failure}", member.name));
-            assert_eq!(answer.expect("it was put").value, value, "{}", member.name);
+            let response = Client::new(&member.client_url).get("key", Consistency::Linearizable);
+            let response = response.unwrap_or_else(|failure| panic!("{}: {failure}", member.name));
+            assert_eq!(response.expect("it was put").value, value, "{}", member.name);
         }
     };
     check_all("before");

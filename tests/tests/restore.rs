@@ -1,4 +1,4 @@
-//! Snapshots of every etcd and of this server, restored by this project's `etcdutl`.
+//! This project's `etcdutl` restores snapshots of etcd 3.4 to 3.7 and of this server.
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::KeyValue;
@@ -8,19 +8,19 @@ use etcd_tests::{Client, Cluster, Etcdctl, Plan, Release, Signal};
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
-/// By how much a restore raises the revision, if it does.
+/// The value of `--bump-revision`.
 const BUMP: i64 = 1000;
 
-/// A lease and the key that goes with it.
+/// A lease and the key attached to it.
 const LEASE: i64 = 77;
 const LEASED: &str = "key/leased";
 
-/// Begins all keys.
+/// The prefix of all keys.
 const PREFIX: &str = "key/";
 
-/// A snapshot, and what was in it.
+/// A snapshot file and its expected contents.
 struct Backup {
-    /// The server that it is of; none is the one under test.
+    /// The etcd release that saved it; `None` for the server under test.
     source: Option<Release>,
     file: PathBuf,
     revision: i64,
@@ -29,23 +29,23 @@ struct Backup {
     hash: u32,
 }
 
-/// What a snapshot becomes.
+/// How a snapshot is restored.
 #[derive(Debug, Clone, Copy)]
 struct Case {
-    /// The server that starts on it; none is the one under test.
+    /// The etcd release that runs on the restored data; `None` for the server under test.
     target: Option<Release>,
     is_bumped: bool,
 }
 
 #[test]
-fn snapshots_of_every_server_come_back() {
+fn snapshots_of_every_server_are_restored() {
     if !server_is_ours() {
         return;
     }
-    let folder = TempDir::with_prefix("etcd-test-").expect("a temporary folder");
+    let directory = TempDir::with_prefix("etcd-test-").expect("a temporary directory");
     let sources =
         [Some(Release::V3_4), Some(Release::V3_5), Some(Release::V3_6), Some(Release::V3_7), None];
-    let backups = sources.map(|source| save(source, folder.path()));
+    let backups = sources.map(|source| save(source, directory.path()));
     for members in [1, 3] {
         let mut cluster = Cluster::prepare(&Plan::loopback(members));
         for backup in &backups {
@@ -66,8 +66,8 @@ fn is_possible(backup: &Backup, case: Case) -> bool {
     case.target != Some(Release::V3_6) || backup.source.is_some_and(|it| it <= Release::V3_6)
 }
 
-/// Starts a server, gives it something to keep, and saves a snapshot.
-fn save(source: Option<Release>, folder: &Path) -> Backup {
+/// Starts a server, writes test data, and saves a snapshot.
+fn save(source: Option<Release>, directory: &Path) -> Backup {
     let mut cluster = Cluster::prepare(&Plan::loopback(1));
     cluster.members[0].program = source.map(Release::server);
     cluster.start_all();
@@ -81,7 +81,8 @@ fn save(source: Option<Release>, folder: &Path) -> Backup {
     client.add_user("ann", "a password").expect("a user");
     client.compact(pb::CompactionRequest { revision: 50, physical: true }).expect("a compaction");
     let revision = client.put(&format!("{PREFIX}last"), "").expect("a put");
-    let file = folder.join(source.map_or("own.db".to_owned(), |source| format!("{source:?}.db")));
+    let file =
+        directory.join(source.map_or("own.db".to_owned(), |source| format!("{source:?}.db")));
     let etcdctl = Etcdctl::newest().with_endpoints(&cluster.client_urls());
     etcdctl.succeed(&["snapshot", "save", &file.to_string_lossy()]);
     let keys = client.get_prefix(PREFIX).expect("the keys");
@@ -114,7 +115,7 @@ fn check(cluster: &mut Cluster, backup: &Backup, case: Case) {
     }
     let client = cluster.members[0].client();
     assert_eq!(client.put(LEASED, "no longer"), Ok(revision + 1), "{context}");
-    client.revoke(LEASE).expect("it lives");
+    client.revoke(LEASE).expect("the lease exists");
     let put = client.get(LEASED, Consistency::Linearizable).expect("a read");
     assert!(put.is_some(), "{context}: the key has no lease any more");
     cluster.wait_until_level();
@@ -127,7 +128,7 @@ fn check(cluster: &mut Cluster, backup: &Backup, case: Case) {
     }
 }
 
-/// Makes each member's data directory.
+/// Restores the snapshot into each member's data directory.
 fn restore(cluster: &Cluster, backup: &Backup, case: Case) {
     for member in &cluster.members {
         let mut command = unconfigured(built_program("etcdutl"));
@@ -143,7 +144,7 @@ fn restore(cluster: &Cluster, backup: &Backup, case: Case) {
     }
 }
 
-/// Whoever has seen the snapshot's last revision learns that he must begin anew.
+/// Checks that a client that resumes from the snapshot's last revision gets a compaction error.
 fn check_compacted(client: &Client, url: &str, revision: i64, context: &str) {
     let key = PREFIX.as_bytes().to_vec().into();
     let read = client.range(pb::RangeRequest { key, revision, ..Default::default() });

@@ -1,4 +1,5 @@
-//! Snapshots and hashes: etcd's own tools and servers take them for those of an etcd.
+//! Snapshots and hashes are compatible with etcd's tools and servers. Also covers the maintenance
+//! calls `MoveLeader` and `Defragment`.
 
 use etcd_bolt::{BoltReader, Content};
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
@@ -9,24 +10,24 @@ use etcd_tests::{Client, Cluster, Etcdctl, Etcdutl, Member, Plan, Signal, Turn};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// Long enough for an agreement on versions, which a young cluster makes after its first second.
-const AGREED: Duration = Duration::from_secs(15);
+/// Long enough to agree on the cluster version, which a new cluster does after its first second.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// What two servers with the same history may have different.
-const RAFTS_OWN: [&str; 2] = ["meta/consistent_index", "meta/term"];
+/// Keys that may differ between two servers with the same history.
+const RAFT_META_KEYS: [&str; 2] = ["meta/consistent_index", "meta/term"];
 
 fn etcdctl(member: &Member) -> Etcdctl {
     Etcdctl::newest().with_endpoints(&[&member.client_url])
 }
 
-/// Until then the storage does not say which version it is of.
+/// Waits until the member reports its storage version, which is unset at first.
 fn wait_for_version(client: &Client) {
-    eventually(AGREED, "the storage's version", || {
+    eventually(VERSION_TIMEOUT, "the storage's version", || {
         (client.status().ok()?.storage_version == "3.7.0").then_some(())
     });
 }
 
-/// Puts, replaces and deletes keys, of which as many are left; some values are large.
+/// Puts, overwrites and deletes keys, leaving exactly `keys` of them. Some values are large.
 fn fill(client: &Client, keys: usize) {
     for n in 0..keys {
         client.put(&format!("key{n:04}"), &format!("value{n}").repeat(n % 300)).expect("a put");
@@ -36,17 +37,17 @@ fn fill(client: &Client, keys: usize) {
     client.delete_prefix("key0001").expect("a deletion");
 }
 
-/// Every pair of a file as `bucket/key` and value; empty buckets as `bucket/`.
+/// Lists a bbolt file: each bucket as `bucket/`, and each pair as `bucket/key` with its value.
 fn contents(file: &Path) -> Vec<(String, String)> {
-    let reader = BoltReader::open(file).expect("a whole file");
+    let reader = BoltReader::open(file).expect("a valid bbolt file");
     let mut pairs = Vec::new();
     for bucket in reader.entries(&reader.root()) {
-        let bucket = bucket.expect("a whole file");
+        let bucket = bucket.expect("a valid bbolt file");
         let name = bucket.key.escape_ascii();
         let Content::Bucket(content) = bucket.content else { panic!("{name} is no bucket") };
         pairs.push((format!("{name}/"), String::new()));
         for pair in reader.entries(&content) {
-            let pair = pair.expect("a whole file");
+            let pair = pair.expect("a valid bbolt file");
             let Content::Value(value) = pair.content else { panic!("{name} holds a bucket") };
             let key = format!("{name}/{}", pair.key.escape_ascii());
             pairs.push((key, value.escape_ascii().to_string()));
@@ -62,17 +63,18 @@ fn save(etcdctl: &Etcdctl, home: &Path) -> PathBuf {
 }
 
 #[test]
-fn etcdctl_saves_a_snapshot_that_etcdutl_finds_whole() {
+fn etcdctl_saves_a_snapshot_that_etcdutl_accepts() {
     let cluster = Cluster::start(&Plan::loopback(1));
     let member = &cluster.members[0];
     wait_for_version(&member.client());
     fill(&member.client(), 1000);
-    let revision = member.client().status().expect("it runs").header.unwrap_or_default().revision;
+    let revision =
+        member.client().status().expect("the member runs").header.unwrap_or_default().revision;
     for etcdctl in Etcdctl::both() {
         let etcdctl = etcdctl.with_endpoints(&[&member.client_url]);
         let version = etcdctl.version;
         let home = cluster.home.path().join(version);
-        std::fs::create_dir_all(&home).expect("a folder");
+        std::fs::create_dir_all(&home).expect("a directory");
         let file = save(&etcdctl, &home);
         let status = Etcdutl::newest().snapshot_status(&file);
         assert_eq!(status.revision, revision, "saved by {version}");
@@ -85,7 +87,7 @@ fn etcdctl_saves_a_snapshot_that_etcdutl_finds_whole() {
 }
 
 #[test]
-fn an_etcd_restored_from_a_snapshot_holds_the_same() {
+fn an_etcd_restored_from_a_snapshot_has_the_same_data() {
     let mut cluster = Cluster::start(&Plan::loopback(1));
     let client = cluster.members[0].client();
     fill(&client, 300);
@@ -117,24 +119,24 @@ fn an_etcd_restored_from_a_snapshot_holds_the_same() {
     assert_eq!((restored.hash, restored.hash_revision), (hash.hash, hash.hash_revision));
     assert_eq!(restored.compact_revision, 200);
     assert_eq!(client.get_prefix("k").expect("the keys"), keys);
-    client.put("key0000", "after").expect("it goes on");
+    client.put("key0000", "after").expect("no error");
 }
 
-/// What a server lives through.
+/// One operation of a test history.
 #[derive(Debug)]
 enum Step {
-    /// A command of etcdctl's.
+    /// Runs an etcdctl command.
     Run(&'static [&'static str]),
-    /// A lease with an id that is not left to the server.
+    /// Grants a lease with a fixed id.
     Grant { id: i64 },
-    /// An alarm for a member that nobody has.
+    /// Changes an alarm of a member id that does not exist.
     Alarm(AlarmAction, AlarmType),
 }
 
 use Step::{Alarm, Grant, Run};
 
 impl Step {
-    fn take(&self, client: &Client, etcdctl: &Etcdctl) {
+    fn apply(&self, client: &Client, etcdctl: &Etcdctl) {
         match self {
             Run(arguments) => {
                 etcdctl.succeed(arguments);
@@ -145,14 +147,14 @@ impl Step {
             Alarm(action, alarm) => {
                 let (action, alarm) = (*action as i32, *alarm as i32);
                 let request = AlarmRequest { action, member_id: 7, alarm };
-                client.alarm(request).expect("nothing refuses it");
+                client.alarm(request).expect("alarm requests always succeed");
             }
         }
     }
 }
 
-/// What a server with this history answers and saves, one line for each hash.
-fn live_through(member: &mut Member, history: &[Step]) -> (Vec<String>, PathBuf) {
+/// Runs `history` on the member. Returns a line of hashes per step, and a final snapshot.
+fn run_history(member: &mut Member, history: &[Step]) -> (Vec<String>, PathBuf) {
     member.start();
     member.wait_until_ready();
     let client = member.client();
@@ -164,36 +166,36 @@ fn live_through(member: &mut Member, history: &[Step]) -> (Vec<String>, PathBuf)
     };
     let mut lines = vec![hashes("the start")];
     for step in history {
-        step.take(&client, &etcdctl);
+        step.apply(&client, &etcdctl);
         lines.push(hashes(&format!("{step:?}")));
     }
     let home = member.data_dir.with_extension("saved");
-    std::fs::create_dir_all(&home).expect("a folder");
+    std::fs::create_dir_all(&home).expect("a directory");
     let file = save(&etcdctl, &home);
     member.end(Signal::TERM);
     (lines, file)
 }
 
-/// Lets a real etcd and this server live through the same, one after the other in the same place,
-/// so that their ids are the same.
+/// Runs the same history on this server and on a real etcd, and compares hashes and snapshots. They
+/// run one after the other with the same name and URLs, so that their ids match.
 fn check_hashes(history: &[Step]) {
     let _turn = Turn::take();
-    let home = tempfile::tempdir().expect("a folder");
+    let home = tempfile::tempdir().expect("a directory");
     let mut member = Member::alone(home.path());
-    let (ours, our_file) = live_through(&mut member, history);
+    let (ours, our_file) = run_history(&mut member, history);
     member.data_dir = home.path().join("reference.etcd");
     let data_dir = member.data_dir.to_string_lossy().into_owned();
     member.set_flag("--data-dir", &data_dir);
     member.program = Some(newest_server());
-    let (references, reference_file) = live_through(&mut member, history);
+    let (references, reference_file) = run_history(&mut member, history);
     assert_eq!(ours, references);
     let both = [&our_file, &reference_file].map(|file| {
         let mut pairs = contents(file);
-        pairs.retain(|(key, _)| !RAFTS_OWN.contains(&key.as_str()));
+        pairs.retain(|(key, _)| !RAFT_META_KEYS.contains(&key.as_str()));
         pairs
     });
     assert_eq!(both[0], both[1]);
-    // What the server itself works with is such a file too.
+    // The reader can also parse etcd's live database.
     let live = contents(&member.data_dir.join("member/snap/db"));
     assert!(live.iter().any(|(key, _)| key == "meta/consistent_index"));
 }
@@ -248,29 +250,29 @@ fn leases_and_alarms_hash_as_in_an_etcd() {
 }
 
 #[test]
-fn leadership_moves_where_etcdctl_says() {
+fn etcdctl_move_leader_transfers_leadership() {
     let cluster = Cluster::start(&Plan::loopback(3));
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
-    let (target, leads) = cluster.members[follower].role().expect("it runs");
+    let (target, leads) = cluster.members[follower].role().expect("the member runs");
     assert!(!leads);
     let to_target = ["move-leader", &format!("{target:x}")];
-    let refused = etcdctl(&cluster.members[follower]).fail(&to_target);
-    assert!(refused.contains("no leader endpoint given"), "{refused}");
+    let rejected = etcdctl(&cluster.members[follower]).fail(&to_target);
+    assert!(rejected.contains("no leader endpoint given"), "{rejected}");
     etcdctl(&cluster.members[leader]).succeed(&to_target);
     assert_eq!(cluster.leader(), follower);
-    let stranger = etcdctl(&cluster.members[follower]).fail(&["move-leader", "1234"]);
-    assert!(stranger.contains("etcdserver: bad leader transferee"), "{stranger}");
+    let unknown_target = etcdctl(&cluster.members[follower]).fail(&["move-leader", "1234"]);
+    assert!(unknown_target.contains("etcdserver: bad leader transferee"), "{unknown_target}");
 }
 
 #[test]
-fn defragmentation_gives_back_what_a_compaction_freed() {
+fn defragmentation_reclaims_the_space_that_a_compaction_freed() {
     const VALUE: usize = 20_000;
     const PUTS: i64 = 100;
     let cluster = Cluster::start(&Plan::loopback(1));
     let client = cluster.members[0].client();
     let sizes = || {
-        let status = client.status().expect("it runs");
+        let status = client.status().expect("the member runs");
         assert!(status.db_size_in_use <= status.db_size, "{status:?}");
         (status.db_size, status.db_size_in_use)
     };
@@ -278,14 +280,14 @@ fn defragmentation_gives_back_what_a_compaction_freed() {
         client.put("k", &n.to_string().repeat(VALUE)[..VALUE]).expect("a put");
     }
     let full = PUTS * i64::try_from(VALUE).expect("it is small");
-    // A real etcd writes its file ten times a second.
+    // A real etcd commits its backend only every 100 ms.
     eventually(Duration::from_secs(10), "the size of all puts", || {
         (sizes().0 > full).then_some(())
     });
     let revision = (PUTS + 1).to_string();
     let etcdctl = etcdctl(&cluster.members[0]);
     etcdctl.succeed(&["compact", &revision, "--physical"]);
-    eventually(Duration::from_secs(10), "the compaction's gain", || {
+    eventually(Duration::from_secs(10), "the compaction to free space", || {
         (sizes().1 < full / 5).then_some(())
     });
     etcdctl.succeed(&["defrag"]);

@@ -1,4 +1,4 @@
-//! Every call there is, in the name of one token or of nobody.
+//! Calls every RPC, either with a given token or anonymously.
 
 use bytes::Bytes;
 use etcd_proto::etcdserverpb as pb;
@@ -14,13 +14,13 @@ use pb::watch_request::RequestUnion;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
-/// What became of a call.
-pub(crate) type Answer = Result<(), (Code, String)>;
+/// Success, or the status code and message of the error.
+pub(crate) type CallResult = Result<(), (Code, String)>;
 
-/// Calls that are for everybody.
-pub(crate) const OF_ANYBODY: &[&str] = &["AuthStatus", "empty Txn"];
-/// Calls that are for every user.
-pub(crate) const OF_SOMEBODY: &[&str] = &[
+/// Calls that need no authentication.
+pub(crate) const ANONYMOUS_CALLS: &[&str] = &["AuthStatus", "empty Txn"];
+/// Calls that any authenticated user may make.
+pub(crate) const ANY_USER_CALLS: &[&str] = &[
     "AuthStatus",
     "empty Txn",
     "UserGet of oneself",
@@ -34,26 +34,28 @@ pub(crate) const OF_SOMEBODY: &[&str] = &[
     "Alarm get",
 ];
 
-pub(crate) fn by<T>(token: Option<&str>, message: T) -> Request<T> {
+pub(crate) fn with_token<T>(token: Option<&str>, message: T) -> Request<T> {
     let mut request = Request::new(message);
     if let Some(token) = token {
-        request.metadata_mut().insert("token", token.parse().expect("visible letters"));
+        request.metadata_mut().insert("token", token.parse().expect("printable ASCII"));
     }
     request
 }
 
-pub(crate) fn outcome<T>(result: Result<Response<T>, Status>) -> Answer {
+pub(crate) fn outcome<T>(result: Result<Response<T>, Status>) -> CallResult {
     result.map(drop).map_err(|status| (status.code(), status.message().to_owned()))
 }
 
-/// The first message of a stream, or why there is none.
-async fn first<T>(result: Result<Response<tonic::Streaming<T>>, Status>) -> Result<T, Status> {
+/// Returns the first message of a stream, or the error that ended it.
+async fn first_message<T>(
+    result: Result<Response<tonic::Streaming<T>>, Status>,
+) -> Result<T, Status> {
     let message = result?.into_inner().message().await?;
     message.ok_or_else(|| Status::unknown("the stream ended"))
 }
 
-/// A txn for each place of a txn in which an operation can stand.
-pub(crate) fn hidden_in_txns(operation: Operation) -> Vec<pb::TxnRequest> {
+/// Wraps the operation in txns: in the success branch, in the failure branch, and nested.
+pub(crate) fn wrapped_in_txns(operation: Operation) -> Vec<pb::TxnRequest> {
     let list = |request: Operation| vec![pb::RequestOp { request: Some(request) }];
     let success = |request| pb::TxnRequest { success: list(request), ..Default::default() };
     let failure = |request| pb::TxnRequest { failure: list(request), ..Default::default() };
@@ -66,7 +68,7 @@ pub(crate) fn hidden_in_txns(operation: Operation) -> Vec<pb::TxnRequest> {
     ]
 }
 
-/// A client that asks for anything.
+/// A client for all RPCs that sends the same token, or none, with each.
 pub(crate) struct Calls<'c> {
     channel: &'c Channel,
     token: Option<&'c str>,
@@ -76,7 +78,9 @@ macro_rules! calls {
     ($self:ident, $client:ident: $($name:literal $method:ident($message:expr)),* $(,)?) => {
         vec![$((
             $name,
-            outcome($client::new($self.channel.clone()).$method(by($self.token, $message)).await),
+            outcome(
+                $client::new($self.channel.clone()).$method(with_token($self.token, $message)).await
+            ),
         )),*]
     };
 }
@@ -86,30 +90,30 @@ impl<'c> Calls<'c> {
         Calls { channel, token }
     }
 
-    /// Every call, on a key that nobody but root may touch, with the name of each.
-    pub(crate) async fn all(&self) -> Vec<(&'static str, Answer)> {
-        let mut answers = self.keys().await;
-        answers.extend(self.leases().await);
-        answers.extend(self.members().await);
-        answers.extend(self.users().await);
-        answers.extend(self.roles().await);
-        answers.extend(self.locks().await);
-        answers
+    /// Makes every call on a key that only root may access. Returns each call's name and result.
+    pub(crate) async fn all(&self) -> Vec<(&'static str, CallResult)> {
+        let mut results = self.keys().await;
+        results.extend(self.leases().await);
+        results.extend(self.members().await);
+        results.extend(self.users().await);
+        results.extend(self.roles().await);
+        results.extend(self.locks().await);
+        results
     }
 
-    async fn keys(&self) -> Vec<(&'static str, Answer)> {
-        let mut answers = self.reads("z", "").await;
-        answers.extend(self.writes("z", "").await);
-        answers.extend(calls!(self, KvClient:
+    async fn keys(&self) -> Vec<(&'static str, CallResult)> {
+        let mut results = self.reads("z", "").await;
+        results.extend(self.writes("z", "").await);
+        results.extend(calls!(self, KvClient:
             "Put" put(pb::PutRequest { key: "z".into(), ..Default::default() }),
             "Compact" compact(pb::CompactionRequest { revision: 2, physical: true }),
             "empty Txn" txn(pb::TxnRequest::default()),
         ));
-        answers
+        results
     }
 
-    /// A range, in every call that reads one.
-    pub(crate) async fn reads(&self, key: &str, end: &str) -> Vec<(&'static str, Answer)> {
+    /// Reads a key range through every RPC that can read one.
+    pub(crate) async fn reads(&self, key: &str, end: &str) -> Vec<(&'static str, CallResult)> {
         let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
         let (key, range_end) = (bytes(key), bytes(end));
         let range = pb::RangeRequest {
@@ -119,48 +123,48 @@ impl<'c> Calls<'c> {
         };
         let local = pb::RangeRequest { serializable: true, ..range.clone() };
         let count = pb::RangeRequest { count_only: true, ..range.clone() };
-        let mut answers = calls!(self, KvClient:
+        let mut results = calls!(self, KvClient:
             "Range" range(range.clone()), "local Range" range(local.clone()),
             "counting Range" range(count),
         );
         let mut client = KvClient::new(self.channel.clone());
-        let stream = client.range_stream(by(self.token, range.clone())).await;
-        answers.push(("RangeStream", outcome(first(stream).await.map(Response::new))));
-        answers.push(("Watch", self.watch(key.clone(), range_end.clone()).await));
+        let stream = client.range_stream(with_token(self.token, range.clone())).await;
+        results.push(("RangeStream", outcome(first_message(stream).await.map(Response::new))));
+        results.push(("Watch", self.watch(key.clone(), range_end.clone()).await));
         for operation in [range, local].map(Operation::RequestRange) {
-            for txn in hidden_in_txns(operation) {
-                answers.push(("reading Txn", self.txn(txn).await));
+            for txn in wrapped_in_txns(operation) {
+                results.push(("reading Txn", self.txn(txn).await));
             }
         }
         let compare = pb::Compare { key, range_end, ..Default::default() };
         let compare = pb::TxnRequest { compare: vec![compare], ..Default::default() };
-        answers.push(("comparing Txn", self.txn(compare).await));
-        answers
+        results.push(("comparing Txn", self.txn(compare).await));
+        results
     }
 
-    /// A range, in every call that deletes one.
-    pub(crate) async fn writes(&self, key: &str, end: &str) -> Vec<(&'static str, Answer)> {
+    /// Deletes a key range through every RPC that can delete one.
+    pub(crate) async fn writes(&self, key: &str, end: &str) -> Vec<(&'static str, CallResult)> {
         let bytes = |text: &str| Bytes::copy_from_slice(text.as_bytes());
         let (key, range_end) = (bytes(key), bytes(end));
         let delete = pb::DeleteRangeRequest { key, range_end, prev_kv: false };
-        let mut answers = calls!(self, KvClient: "DeleteRange" delete_range(delete.clone()));
-        for txn in hidden_in_txns(Operation::RequestDeleteRange(delete)) {
-            answers.push(("deleting Txn", self.txn(txn).await));
+        let mut results = calls!(self, KvClient: "DeleteRange" delete_range(delete.clone()));
+        for txn in wrapped_in_txns(Operation::RequestDeleteRange(delete)) {
+            results.push(("deleting Txn", self.txn(txn).await));
         }
-        answers
+        results
     }
 
-    pub(crate) async fn txn(&self, txn: pb::TxnRequest) -> Answer {
-        outcome(KvClient::new(self.channel.clone()).txn(by(self.token, txn)).await)
+    pub(crate) async fn txn(&self, txn: pb::TxnRequest) -> CallResult {
+        outcome(KvClient::new(self.channel.clone()).txn(with_token(self.token, txn)).await)
     }
 
-    /// A refusal comes on the stream, which stays open.
-    async fn watch(&self, key: Bytes, range_end: Bytes) -> Answer {
+    /// Creates a watch. A rejection arrives as a response on the stream, which stays open.
+    async fn watch(&self, key: Bytes, range_end: Bytes) -> CallResult {
         let create = pb::WatchCreateRequest { key, range_end, ..Default::default() };
         let request = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-        let request = by(self.token, tokio_stream::once(request));
+        let request = with_token(self.token, tokio_stream::once(request));
         let stream = WatchClient::new(self.channel.clone()).watch(request).await;
-        match first(stream).await {
+        match first_message(stream).await {
             Ok(response) if response.canceled => {
                 let reason = response.cancel_reason;
                 let (code, text) = reason.split_once(" desc = ").expect("a status");
@@ -174,56 +178,56 @@ impl<'c> Calls<'c> {
         }
     }
 
-    async fn leases(&self) -> Vec<(&'static str, Answer)> {
-        let mut answers = calls!(self, LeaseClient:
+    async fn leases(&self) -> Vec<(&'static str, CallResult)> {
+        let mut results = calls!(self, LeaseClient:
             "LeaseGrant" lease_grant(pb::LeaseGrantRequest { ttl: 1, id: 0 }),
             "LeaseRevoke" lease_revoke(pb::LeaseRevokeRequest { id: 99 }),
             "LeaseTimeToLive" lease_time_to_live(pb::LeaseTimeToLiveRequest { id: 99, keys: true }),
             "LeaseLeases" lease_leases(pb::LeaseLeasesRequest {}),
         );
-        answers.push(("LeaseKeepAlive", self.keep_alive(99).await));
-        answers
+        results.push(("LeaseKeepAlive", self.keep_alive(99).await));
+        results
     }
 
-    async fn keep_alive(&self, id: i64) -> Answer {
+    async fn keep_alive(&self, id: i64) -> CallResult {
         let requests = tokio_stream::once(pb::LeaseKeepAliveRequest { id });
         let mut client = LeaseClient::new(self.channel.clone());
-        let stream = client.lease_keep_alive(by(self.token, requests)).await;
-        outcome(first(stream).await.map(Response::new))
+        let stream = client.lease_keep_alive(with_token(self.token, requests)).await;
+        outcome(first_message(stream).await.map(Response::new))
     }
 
-    /// Everything that has to do with a lease of others, and a key of one's own.
+    /// Makes every call that involves another user's `lease`. The caller may write `key`.
     pub(crate) async fn with_lease(
         &self,
         lease: i64,
         key: &'static str,
-    ) -> Vec<(&'static str, Answer)> {
+    ) -> Vec<(&'static str, CallResult)> {
         let put = pb::PutRequest { key: key.into(), lease, ..Default::default() };
-        let mut answers = calls!(self, KvClient: "Put" put(put.clone()));
-        for txn in hidden_in_txns(Operation::RequestPut(put)) {
-            answers.push(("putting Txn", self.txn(txn).await));
+        let mut results = calls!(self, KvClient: "Put" put(put.clone()));
+        for txn in wrapped_in_txns(Operation::RequestPut(put)) {
+            results.push(("putting Txn", self.txn(txn).await));
         }
-        answers.extend(calls!(self, LeaseClient:
+        results.extend(calls!(self, LeaseClient:
             "LeaseRevoke" lease_revoke(pb::LeaseRevokeRequest { id: lease }),
             "LeaseTimeToLive" lease_time_to_live(pb::LeaseTimeToLiveRequest { id: lease, keys: true }),
             "LeaseLeases" lease_leases(pb::LeaseLeasesRequest {}),
         ));
-        answers.push(("LeaseKeepAlive", self.keep_alive(lease).await));
-        answers
+        results.push(("LeaseKeepAlive", self.keep_alive(lease).await));
+        results
     }
 
-    async fn members(&self) -> Vec<(&'static str, Answer)> {
+    async fn members(&self) -> Vec<(&'static str, CallResult)> {
         let peer_urls = vec!["http://127.0.0.1:1".to_owned()];
         let add = pb::MemberAddRequest { peer_urls, is_learner: false };
         let alarm = |action, alarm| pb::AlarmRequest { action, member_id: 1, alarm };
-        let mut answers = calls!(self, ClusterClient:
+        let mut results = calls!(self, ClusterClient:
             "MemberList" member_list(pb::MemberListRequest::default()),
             "MemberAdd" member_add(add),
             "MemberRemove" member_remove(pb::MemberRemoveRequest { id: 7 }),
             "MemberUpdate" member_update(pb::MemberUpdateRequest { id: 7, peer_urls: vec![] }),
             "MemberPromote" member_promote(pb::MemberPromoteRequest { id: 7 }),
         );
-        answers.extend(calls!(self, MaintenanceClient:
+        results.extend(calls!(self, MaintenanceClient:
             "Status" status(pb::StatusRequest {}),
             "Alarm get" alarm(alarm(0, 0)),
             "Alarm activate" alarm(alarm(1, 1)),
@@ -235,12 +239,12 @@ impl<'c> Calls<'c> {
             "Downgrade" downgrade(pb::DowngradeRequest { action: 0, version: "3.6".to_owned() }),
         ));
         let mut client = MaintenanceClient::new(self.channel.clone());
-        let stream = client.snapshot(by(self.token, pb::SnapshotRequest {})).await;
-        answers.push(("Snapshot", outcome(first(stream).await.map(Response::new))));
-        answers
+        let stream = client.snapshot(with_token(self.token, pb::SnapshotRequest {})).await;
+        results.push(("Snapshot", outcome(first_message(stream).await.map(Response::new))));
+        results
     }
 
-    async fn users(&self) -> Vec<(&'static str, Answer)> {
+    async fn users(&self) -> Vec<(&'static str, CallResult)> {
         let new = || "new".to_owned();
         let add = pb::AuthUserAddRequest { name: new(), password: new(), ..Default::default() };
         let root = || "root".to_owned();
@@ -265,12 +269,12 @@ impl<'c> Calls<'c> {
                 pb::AuthUserRevokeRoleRequest { name: "ann".to_owned(), role: "r".to_owned() }),
         )
         .into_iter()
-        // Who is not poor may not ask of it, either.
+        // An anonymous client has no user of its own to get.
         .filter(|(name, _)| *name != "UserGet of oneself" || self.token.is_some())
         .collect()
     }
 
-    async fn roles(&self) -> Vec<(&'static str, Answer)> {
+    async fn roles(&self) -> Vec<(&'static str, CallResult)> {
         let role = || "r".to_owned();
         let perm_type = 2;
         let all = etcd_proto::authpb::Permission {
@@ -291,8 +295,8 @@ impl<'c> Calls<'c> {
         )
     }
 
-    /// Recipes that the member follows in their caller's name.
-    async fn locks(&self) -> Vec<(&'static str, Answer)> {
+    /// Calls the Lock and Election services, which access keys on behalf of the caller.
+    async fn locks(&self) -> Vec<(&'static str, CallResult)> {
         use v3electionpb::election_client::ElectionClient;
         use v3lockpb::lock_client::LockClient;
         let name = || Bytes::from_static(b"z");
@@ -301,11 +305,11 @@ impl<'c> Calls<'c> {
         let leader = Some(v3electionpb::LeaderKey { name: name(), key: name(), rev: 1, lease: 99 });
         let proclaim =
             v3electionpb::ProclaimRequest { leader: leader.clone(), value: Bytes::new() };
-        let mut answers = calls!(self, LockClient:
+        let mut results = calls!(self, LockClient:
             "Lock" lock(v3lockpb::LockRequest { name: name(), lease: 99 }),
             "Unlock" unlock(v3lockpb::UnlockRequest { key: name() }),
         );
-        answers.extend(calls!(self, ElectionClient:
+        results.extend(calls!(self, ElectionClient:
             "Campaign" campaign(campaign),
             "Proclaim" proclaim(proclaim),
             "Leader" leader(v3electionpb::LeaderRequest { name: name() }),
@@ -313,8 +317,8 @@ impl<'c> Calls<'c> {
         ));
         let mut client = ElectionClient::new(self.channel.clone());
         let observe = v3electionpb::LeaderRequest { name: name() };
-        let stream = client.observe(by(self.token, observe)).await;
-        answers.push(("Observe", outcome(first(stream).await.map(Response::new))));
-        answers
+        let stream = client.observe(with_token(self.token, observe)).await;
+        results.push(("Observe", outcome(first_message(stream).await.map(Response::new))));
+        results
     }
 }

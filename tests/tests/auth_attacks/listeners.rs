@@ -1,4 +1,4 @@
-//! Each listener lets in whom `deploy/SECURITY.md` says, and each call answers for whom it says.
+//! Every listener and RPC enforces the access rules that `deploy/SECURITY.md` documents.
 
 use etcd_proto::healthpb::HealthCheckRequest;
 use etcd_proto::healthpb::health_client::HealthClient;
@@ -8,24 +8,24 @@ use etcd_visitors::{Authority, Identity};
 use std::time::Duration;
 use tonic::transport::Channel;
 
-use crate::calls::{Answer, Calls};
-use crate::guarded::{Guarded, forged};
-use crate::page::{self, CLIENTS, METRICS, PEERS, Served};
-use crate::{DENIED, EMPTY, INVALID, all_refused};
+use crate::calls::{CallResult, Calls};
+use crate::fixture::{Fixture, jwt};
+use crate::security_doc::{self, CLIENTS, METRICS, PEERS, Route};
+use crate::{DENIED, EMPTY, INVALID, assert_all_rejected};
 
-/// Longer than any answer takes.
-const LIMIT: Duration = Duration::from_secs(20);
+/// The request timeout.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Calls that need less than others of their method, as the other tests show.
-const OF_ANYBODY: &[&str] = &["empty Txn"];
-const OF_SOMEBODY: &[&str] = &["empty Txn", "Alarm get", "UserGet of oneself"];
+/// Calls that need fewer permissions than their RPC does in general, as the other tests show.
+const ANONYMOUS_CALLS: &[&str] = &["empty Txn"];
+const ANY_USER_CALLS: &[&str] = &["empty Txn", "Alarm get", "UserGet of oneself"];
 
-/// A member whose listeners all want certificates, beside a plain one that prepares it.
+/// A member whose listeners all require client certificates, plus a plaintext one for the setup.
 struct Listeners {
-    guarded: Guarded,
+    fixture: Fixture,
     urls: [(&'static str, String); 3],
     trusted: Authority,
-    strange: Authority,
+    untrusted: Authority,
 }
 
 impl Listeners {
@@ -33,26 +33,26 @@ impl Listeners {
         let url = || format!("https://127.0.0.1:{}", ports::free());
         let urls = [(CLIENTS, url()), (METRICS, url()), (PEERS, url())];
         let mut authorities = None;
-        let guarded = Guarded::prepared(|member, home| {
+        let fixture = Fixture::start_with(|member, home| {
             let trusted = Authority::new(home, "trusted");
             set_up(member, &urls, &trusted);
             let (flag, value) = auth_token.split_once('=').expect("a flag with a value");
             member.set_flag(flag, value);
             authorities = Some((trusted, Authority::new(home, "strange")));
         });
-        let (trusted, strange) = authorities.expect("the member was prepared");
-        Listeners { guarded, urls, trusted, strange }
+        let (trusted, untrusted) = authorities.expect("the member was prepared");
+        Listeners { fixture, urls, trusted, untrusted }
     }
 
     fn url(&self, listener: &str) -> &str {
         let found = self.urls.iter().find(|(name, _)| *name == listener);
-        &found.expect("a listener of the page").1
+        &found.expect("a documented listener").1
     }
 
-    fn dialer(&self, shown: Option<&Identity>) -> Dialer {
+    fn dialer(&self, presented: Option<&Identity>) -> Dialer {
         let tls = Tls {
-            cert_file: shown.map(|identity| identity.certificate.clone()),
-            key_file: shown.map(|identity| identity.key.clone()),
+            cert_file: presented.map(|identity| identity.certificate.clone()),
+            key_file: presented.map(|identity| identity.key.clone()),
             trusted_ca_file: Some(self.trusted.file()),
             ..Tls::default()
         };
@@ -60,26 +60,26 @@ impl Listeners {
         Dialer::new(DialOptions { tls, ..DialOptions::default() })
     }
 
-    /// HTTP's status for a path; `None` for who is not let in.
-    fn ask(&self, dialer: &Dialer, served: &Served) -> Option<u16> {
-        let path = served.path.replace(['{', '}', '*'], "");
-        let asked = dialer.get(self.url(served.listener), &path, LIMIT);
-        self.guarded.block_on(asked).ok().map(|answer| answer.status().as_u16())
+    /// Returns the HTTP status of a GET, or `None` if the connection is rejected.
+    fn http_status(&self, dialer: &Dialer, route: &Route) -> Option<u16> {
+        let path = route.path.replace(['{', '}', '*'], "");
+        let request = dialer.get(self.url(route.listener), &path, TIMEOUT);
+        self.fixture.block_on(request).ok().map(|response| response.status().as_u16())
     }
 
     fn channel(&self, dialer: &Dialer) -> Channel {
         let url = self.url(CLIENTS);
-        self.guarded.block_on(async { dialer.channel(&[url]) }).expect("a good URL")
+        self.fixture.block_on(async { dialer.channel(&[url]) }).expect("a good URL")
     }
 
-    fn call_all(&self, channel: &Channel, token: Option<&str>) -> Vec<(&'static str, Answer)> {
-        self.guarded.block_on(Calls::new(channel, token).all())
+    fn call_all(&self, channel: &Channel, token: Option<&str>) -> Vec<(&'static str, CallResult)> {
+        self.fixture.block_on(Calls::new(channel, token).all())
     }
 }
 
 fn set_up(member: &mut Member, urls: &[(&str, String); 3], trusted: &Authority) {
     let [(_, clients), (_, metrics), (_, peers)] = urls;
-    let shown = trusted.issue("member", &["127.0.0.1"]);
+    let presented = trusted.issue("member", &["127.0.0.1"]);
     let plain = member.client_url.clone();
     member.set_flag("--listen-client-urls", &format!("{plain},{clients}"));
     member.set_flag("--listen-metrics-urls", metrics);
@@ -87,8 +87,8 @@ fn set_up(member: &mut Member, urls: &[(&str, String); 3], trusted: &Authority) 
     member.set_flag("--initial-advertise-peer-urls", peers);
     member.set_flag("--initial-cluster", &format!("alone={peers}"));
     for (flag, file) in [
-        ("cert-file", &shown.certificate),
-        ("key-file", &shown.key),
+        ("cert-file", &presented.certificate),
+        ("key-file", &presented.key),
         ("trusted-ca-file", &trusted.file()),
     ] {
         let file = file.display().to_string();
@@ -97,50 +97,57 @@ fn set_up(member: &mut Member, urls: &[(&str, String); 3], trusted: &Authority) 
     }
 }
 
-/// Who may make a call, by the page. The health service has methods of the same names as others.
-fn who(served: &[Served], name: &str) -> Option<&'static str> {
-    let is_meant = |served: &&Served| {
-        let (service, method) = served.path.rsplit_once('/').expect("a path");
+/// Returns who may make a call according to `SECURITY.md`. Skips the health service, whose method
+/// names collide with those of other services.
+fn allowed_callers(routes: &[Route], name: &str) -> Option<&'static str> {
+    let matches_name = |route: &&Route| {
+        let (service, method) = route.path.rsplit_once('/').expect("a path");
         service != "/grpc.health.v1.Health" && name.split(' ').any(|word| word == method)
     };
-    served.iter().filter(|served| served.who.is_some()).find(is_meant)?.who
+    routes
+        .iter()
+        .filter(|route| route.allowed_callers.is_some())
+        .find(matches_name)?
+        .allowed_callers
 }
 
-/// The names of calls that are for one of these, and of those that are harmless.
+/// Returns the names of the calls that one of `callers` may make, plus the `harmless` ones.
 fn open_to(
-    whom: &[&str],
+    callers: &[&str],
     harmless: &[&'static str],
-    served: &[Served],
-    answers: &[(&'static str, Answer)],
+    routes: &[Route],
+    results: &[(&'static str, CallResult)],
 ) -> Vec<&'static str> {
-    let names = answers.iter().map(|(name, _)| *name);
+    let names = results.iter().map(|(name, _)| *name);
     let is_open = |name: &&str| {
-        let who = who(served, name).unwrap_or_else(|| panic!("{name} is not on the page"));
-        whom.contains(&who.split([';', ',']).next().unwrap_or_default()) || harmless.contains(name)
+        let allowed =
+            allowed_callers(routes, name).unwrap_or_else(|| panic!("{name} is not in SECURITY.md"));
+        callers.contains(&allowed.split([';', ',']).next().unwrap_or_default())
+            || harmless.contains(name)
     };
     names.filter(is_open).collect()
 }
 
 #[test]
-fn everybody_gets_what_the_page_on_security_says_and_no_more() {
-    let served = page::served();
-    let keys = forged::Keys::new();
+fn access_matches_the_security_doc() {
+    let routes = security_doc::routes();
+    let keys = jwt::Keys::new();
     let listeners = Listeners::start(&keys.flag("ttl=600s"));
-    let guarded = &listeners.guarded;
-    let root = guarded.root.clone();
-    let before = guarded.fingerprint();
+    let fixture = &listeners.fixture;
+    let root = fixture.root.clone();
+    let before = fixture.fingerprint();
 
-    let stranger = listeners.strange.issue("root", &["127.0.0.1"]);
-    for shown in [None, Some(&stranger)] {
-        let dialer = listeners.dialer(shown);
-        for served in &served {
-            let status = listeners.ask(&dialer, served);
-            assert_eq!(status, None, "{served:?} answers {shown:?}");
+    let untrusted_identity = listeners.untrusted.issue("root", &["127.0.0.1"]);
+    for presented in [None, Some(&untrusted_identity)] {
+        let dialer = listeners.dialer(presented);
+        for route in &routes {
+            let status = listeners.http_status(&dialer, route);
+            assert_eq!(status, None, "{route:?} answers {presented:?}");
         }
-        let answers = listeners.call_all(&listeners.channel(&dialer), Some(&root));
-        for (name, answer) in answers {
-            let Err((_, text)) = answer else { panic!("{name} answers {shown:?}") };
-            // The connection broke before anybody could say anything of the call.
+        let results = listeners.call_all(&listeners.channel(&dialer), Some(&root));
+        for (name, response) in results {
+            let Err((_, text)) = response else { panic!("{name} answers {presented:?}") };
+            // The connection failed before the server handled the call.
             assert!(!text.contains("etcdserver"), "{name}: {text}");
         }
     }
@@ -148,31 +155,31 @@ fn everybody_gets_what_the_page_on_security_says_and_no_more() {
     let known = listeners.trusted.issue("somebody", &["127.0.0.1"]);
     let dialer = listeners.dialer(Some(&known));
     for (listener, path) in [(CLIENTS, "/version"), (METRICS, "/metrics"), (PEERS, "/members")] {
-        let served = Served { listener, path: path.to_owned(), who: None };
-        assert_eq!(listeners.ask(&dialer, &served), Some(200), "{served:?}");
+        let route = Route { listener, path: path.to_owned(), allowed_callers: None };
+        assert_eq!(listeners.http_status(&dialer, &route), Some(200), "{route:?}");
     }
     let channel = listeners.channel(&dialer);
     let mut health = HealthClient::new(channel.clone());
-    guarded.block_on(health.check(HealthCheckRequest::default())).expect("for anybody");
+    fixture.block_on(health.check(HealthCheckRequest::default())).expect("it needs no token");
 
-    let answers = listeners.call_all(&channel, None);
-    for call in served.iter().filter(|served| served.who.is_some()) {
+    let results = listeners.call_all(&channel, None);
+    for call in routes.iter().filter(|route| route.allowed_callers.is_some()) {
         let method = call.path.rsplit('/').next().unwrap_or_default();
-        let is_made = answers.iter().any(|(name, _)| name.split(' ').any(|word| word == method));
-        // Logins were made, and the health service was asked.
+        let is_made = results.iter().any(|(name, _)| name.split(' ').any(|word| word == method));
+        // The logins and the health check above stand for these methods.
         let is_made = is_made || ["Authenticate", "Check", "List"].contains(&method);
         assert!(is_made, "no test makes the call {}", call.path);
     }
-    let open = open_to(&["anybody"], OF_ANYBODY, &served, &answers);
-    all_refused(&answers, &open, &[EMPTY]);
+    let open = open_to(&["anybody"], ANONYMOUS_CALLS, &routes, &results);
+    assert_all_rejected(&results, &open, &[EMPTY]);
 
-    let expired = keys.sign(&forged::claims("root", guarded.auth_revision(), -1));
-    all_refused(&listeners.call_all(&channel, Some(&expired)), &[], &[INVALID]);
+    let expired = keys.sign(&jwt::claims("root", fixture.auth_revision(), -1));
+    assert_all_rejected(&listeners.call_all(&channel, Some(&expired)), &[], &[INVALID]);
 
-    let poor = guarded.login("poor", "poor");
-    let answers = listeners.call_all(&channel, Some(&poor));
-    let open = open_to(&["anybody", "any user"], OF_SOMEBODY, &served, &answers);
-    all_refused(&answers, &open, &[DENIED]);
+    let poor = fixture.login("poor", "poor");
+    let results = listeners.call_all(&channel, Some(&poor));
+    let open = open_to(&["anybody", "any user"], ANY_USER_CALLS, &routes, &results);
+    assert_all_rejected(&results, &open, &[DENIED]);
 
-    assert_eq!(guarded.fingerprint(), before);
+    assert_eq!(fixture.fingerprint(), before);
 }

@@ -1,31 +1,31 @@
-//! What a browser may do to a member on behalf of some page.
+//! CORS headers (`--cors`) and the check of the `Host` header (`--host-whitelist`).
 
 use etcd_tests::{Cluster, Plan, web};
 
 const METHODS: &str = "POST, GET, OPTIONS, PUT, DELETE";
 const HEADERS: &str = "accept, content-type, authorization";
 
-/// The status, and the origin whose pages may read the answer.
-fn ask(url: &str, method: &str, path: &str, headers: &[(&str, &str)]) -> (u16, String) {
-    let answer = web::ask(method, &format!("{url}{path}"), headers).expect("an answer");
-    let allowed = answer.header("access-control-allow-origin");
+/// Sends a request and returns the status and the `Access-Control-Allow-Origin` header.
+fn send(url: &str, method: &str, path: &str, headers: &[(&str, &str)]) -> (u16, String) {
+    let response = web::ask(method, &format!("{url}{path}"), headers).expect("a response");
+    let allowed = response.header("access-control-allow-origin");
     let (methods, names) = if allowed.is_empty() { ("", "") } else { (METHODS, HEADERS) };
-    assert_eq!(answer.header("access-control-allow-methods"), methods);
-    assert_eq!(answer.header("access-control-allow-headers"), names);
-    if method == "OPTIONS" && answer.status == 200 {
-        assert_eq!(answer.body, "");
+    assert_eq!(response.header("access-control-allow-methods"), methods);
+    assert_eq!(response.header("access-control-allow-headers"), names);
+    if method == "OPTIONS" && response.status == 200 {
+        assert_eq!(response.body, "");
     }
-    (answer.status, allowed.to_owned())
+    (response.status, allowed.to_owned())
 }
 
 #[track_caller]
 fn check(url: &str, request: &str, headers: &[(&str, &str)], status: u16, origin: &str) {
     let (method, path) = request.split_once(' ').expect("a method and a path");
-    assert_eq!(ask(url, method, path, headers), (status, origin.to_owned()), "{request}");
+    assert_eq!(send(url, method, path, headers), (status, origin.to_owned()), "{request}");
 }
 
 #[test]
-fn every_page_may_ask_unless_somebody_says_which() {
+fn all_origins_and_hosts_are_allowed_by_default() {
     let cluster = Cluster::start(&Plan::loopback(1));
     let url = &cluster.members[0].client_url;
     let page = ("origin", "http://page.example");
@@ -37,7 +37,7 @@ fn every_page_may_ask_unless_somebody_says_which() {
 }
 
 #[test]
-fn only_known_pages_read_answers_and_only_known_hosts_get_any() {
+fn only_listed_origins_and_hosts_are_allowed() {
     let plan = Plan::loopback(1)
         .flag("--cors=http://page.example:80,https://other.example:443")
         .flag("--host-whitelist=127.0.0.1,::1,known.example");
@@ -57,6 +57,6 @@ fn only_known_pages_read_answers_and_only_known_hosts_get_any() {
         check(url, "GET /health", &[("host", host), page], 421, "");
         check(url, "OPTIONS /health", &[("host", host)], 421, "");
     }
-    // gRPC is not asked for its host: no browser speaks it.
+    // The host of a gRPC request is not checked, because browsers cannot send gRPC.
     assert!(cluster.members[0].client().put("a", "1").is_ok());
 }

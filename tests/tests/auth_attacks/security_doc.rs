@@ -1,60 +1,61 @@
-//! What `deploy/SECURITY.md` says of each listener, and what there is to say something of.
+//! Parses the route tables of `deploy/SECURITY.md` and checks that they match the served routes.
 
 use prost_reflect::DescriptorPool;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-const PAGE: &str = include_str!("../../../deploy/SECURITY.md");
+const SECURITY_DOC: &str = include_str!("../../../deploy/SECURITY.md");
 
-/// The listeners by the page's headings.
+/// Each listener is identified by its heading in the document.
 pub(crate) const CLIENTS: &str = "## The client listeners";
 pub(crate) const METRICS: &str = "## The metrics listeners";
 pub(crate) const PEERS: &str = "## The peer listeners";
 
-/// Something that a listener serves.
+/// An HTTP path or gRPC method that a listener serves.
 #[derive(Debug)]
-pub(crate) struct Served {
+pub(crate) struct Route {
     pub(crate) listener: &'static str,
-    /// A path of HTTP; that of a gRPC call is `/service/method`.
+    /// The HTTP path; `/service/method` for gRPC.
     pub(crate) path: String,
-    /// Who may call it, if it is a gRPC call of clients.
-    pub(crate) who: Option<&'static str>,
+    /// The `who` column, which only client RPCs have.
+    pub(crate) allowed_callers: Option<&'static str>,
 }
 
-/// The page's tables.
-pub(crate) fn served() -> Vec<Served> {
-    let mut served = Vec::new();
+/// Returns the routes in the document's tables.
+pub(crate) fn routes() -> Vec<Route> {
+    let mut routes = Vec::new();
     let (mut listener, mut service) = (None, "");
-    for line in PAGE.lines() {
+    for line in SECURITY_DOC.lines() {
         if line.starts_with("## ") {
             listener = [CLIENTS, METRICS, PEERS].into_iter().find(|heading| *heading == line);
         }
         let Some(listener) = listener.filter(|_| line.starts_with("| ")) else { continue };
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
-        let mut add = |path: String, who| served.push(Served { listener, path, who });
-        match code(cells[1])[..] {
+        let mut add =
+            |path: String, allowed_callers| routes.push(Route { listener, path, allowed_callers });
+        match code_spans(cells[1])[..] {
             [path, ref more @ ..] if path.starts_with('/') => {
                 [&[path], more].concat().into_iter().for_each(|path| add(path.to_owned(), None));
             }
-            // The calls of peers stand beside their service.
+            // Peer RPCs share a cell with their service.
             [service, ref calls @ ..] if !calls.is_empty() => {
                 calls.iter().for_each(|call| add(format!("/{service}/{call}"), None));
             }
-            // Those of clients have a column, and their service may stand some rows above.
+            // Client RPCs have their own column, and their service may be named in an earlier row.
             ref named => {
                 service = named.first().copied().unwrap_or(service);
-                for call in code(cells[2]) {
+                for call in code_spans(cells[2]) {
                     add(format!("/{service}/{call}"), Some(cells[3]));
                 }
             }
         }
     }
-    served
+    routes
 }
 
-/// What stands between backquotes.
-fn code(cell: &'static str) -> Vec<&'static str> {
+/// Returns the parts of a cell that are in backticks.
+fn code_spans(cell: &'static str) -> Vec<&'static str> {
     cell.split('`').skip(1).step_by(2).collect()
 }
 
@@ -76,12 +77,12 @@ fn declared() -> BTreeSet<String> {
 }
 
 #[test]
-fn the_page_on_security_names_everything_that_is_served() {
+fn the_security_doc_lists_every_route() {
     let declared = declared();
     assert!(declared.len() > 80, "the sources are read: {declared:?}");
-    let named: BTreeSet<String> = served().into_iter().map(|served| served.path).collect();
+    let named: BTreeSet<String> = routes().into_iter().map(|route| route.path).collect();
     let missing: Vec<_> = declared.difference(&named).collect();
     assert!(missing.is_empty(), "deploy/SECURITY.md does not say who may call {missing:?}");
-    let gone: Vec<_> = named.difference(&declared).collect();
-    assert!(gone.is_empty(), "deploy/SECURITY.md names what nobody serves: {gone:?}");
+    let stale: Vec<_> = named.difference(&declared).collect();
+    assert!(stale.is_empty(), "deploy/SECURITY.md lists routes that are not served: {stale:?}");
 }

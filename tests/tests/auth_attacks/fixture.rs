@@ -1,4 +1,4 @@
-//! A member with users, and what its administrator does.
+//! The test fixture: a member with authentication enabled, and the admin calls that tests need.
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::cluster::eventually;
@@ -14,22 +14,23 @@ use tokio::runtime::{Builder, Runtime};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
-use crate::calls::{Answer, by, outcome};
+use crate::calls::{CallResult, outcome, with_token};
 
-#[path = "forged.rs"]
-pub(crate) mod forged;
+#[path = "jwt.rs"]
+pub(crate) mod jwt;
 
-/// Longer than any answer takes; what waits for ever ends here.
+/// The request timeout. Only a request that hangs reaches it.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// A member on which authentication is on. Every password is its user's name: root; ann, who may
-/// read and write from a up to c and the key k, and write w; and poor, who may nothing.
-pub(crate) struct Guarded {
+/// A member with authentication enabled and three users, whose passwords equal their names: `root`;
+/// `ann`, who may read and write the range `[a, c)` and the key `k`, and write `w`; and `poor`, who
+/// has no permissions.
+pub(crate) struct Fixture {
     _home: Option<TempDir>,
     member: Option<Member>,
     runtime: Runtime,
     pub(crate) channel: Channel,
-    /// A token of root's.
+    /// A token for the user `root`.
     pub(crate) root: String,
 }
 
@@ -38,9 +39,9 @@ fn channel(runtime: &Runtime, url: &str) -> Channel {
     Endpoint::from_shared(url.to_owned()).expect("a URL").timeout(DEADLINE).connect_lazy()
 }
 
-impl Guarded {
-    pub(crate) fn start(flags: &[&str]) -> Guarded {
-        Guarded::prepared(|member, _| {
+impl Fixture {
+    pub(crate) fn start(flags: &[&str]) -> Fixture {
+        Fixture::start_with(|member, _| {
             for flag in flags {
                 let (name, value) = flag.split_once('=').expect("a flag with a value");
                 member.set_flag(name, value);
@@ -48,25 +49,25 @@ impl Guarded {
         })
     }
 
-    /// The same with whatever else is done to the member before its start, and in its folder.
-    pub(crate) fn prepared(prepare: impl FnOnce(&mut Member, &Path)) -> Guarded {
-        let home = TempDir::with_prefix("etcd-test-").expect("a temporary folder");
+    /// Like `start`, but first calls `prepare` with the member and its temporary directory.
+    pub(crate) fn start_with(prepare: impl FnOnce(&mut Member, &Path)) -> Fixture {
+        let home = TempDir::with_prefix("etcd-test-").expect("a temporary directory");
         let mut member = Member::alone(home.path());
         member.arguments.push("--bcrypt-cost=4".to_owned());
         prepare(&mut member, home.path());
         member.start();
         member.wait_until_ready();
-        let mut guarded = Guarded::at(&member.client_url.clone());
-        guarded._home = Some(home);
-        guarded.member = Some(member);
-        guarded.set_up();
-        guarded
+        let mut fixture = Fixture::at(&member.client_url.clone());
+        fixture._home = Some(home);
+        fixture.member = Some(member);
+        fixture.set_up();
+        fixture
     }
 
-    fn at(url: &str) -> Guarded {
+    fn at(url: &str) -> Fixture {
         let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
         let channel = channel(&runtime, url);
-        Guarded { _home: None, member: None, runtime, channel, root: String::new() }
+        Fixture { _home: None, member: None, runtime, channel, root: String::new() }
     }
 
     fn set_up(&mut self) {
@@ -106,8 +107,8 @@ impl Guarded {
         AuthClient::new(self.channel.clone())
     }
 
-    fn by_root<T>(&self, message: T) -> Request<T> {
-        by(Some(&self.root), message)
+    fn as_root<T>(&self, message: T) -> Request<T> {
+        with_token(Some(&self.root), message)
     }
 
     pub(crate) fn enable(&mut self) {
@@ -117,11 +118,11 @@ impl Guarded {
     }
 
     pub(crate) fn disable(&self) {
-        let disable = self.by_root(pb::AuthDisableRequest {});
+        let disable = self.as_root(pb::AuthDisableRequest {});
         self.block_on(async { self.auth().auth_disable(disable).await }).expect("disabled");
     }
 
-    /// A token for a password.
+    /// Authenticates and returns the token.
     #[track_caller]
     pub(crate) fn login(&self, name: &str, password: &str) -> String {
         self.try_login(name, password).expect("the right password")
@@ -137,12 +138,12 @@ impl Guarded {
     pub(crate) fn change_password(&self, name: &str, password: &str) {
         let (name, password) = (name.to_owned(), password.to_owned());
         let request = pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };
-        let request = self.by_root(request);
+        let request = self.as_root(request);
         self.block_on(async { self.auth().user_change_password(request).await }).expect("changed");
     }
 
     pub(crate) fn delete_user(&self, name: &str) {
-        let request = self.by_root(pb::AuthUserDeleteRequest { name: name.to_owned() });
+        let request = self.as_root(pb::AuthUserDeleteRequest { name: name.to_owned() });
         self.block_on(async { self.auth().user_delete(request).await }).expect("deleted");
     }
 
@@ -152,36 +153,37 @@ impl Guarded {
         status.expect("the status").into_inner().auth_revision
     }
 
-    pub(crate) fn get(&self, key: &'static str, token: Option<&str>) -> Answer {
+    pub(crate) fn get(&self, key: &'static str, token: Option<&str>) -> CallResult {
         let request = pb::RangeRequest { key: key.into(), ..Default::default() };
         let mut client = KvClient::new(self.channel.clone());
-        outcome(self.block_on(client.range(by(token, request))))
+        outcome(self.block_on(client.range(with_token(token, request))))
     }
 
-    /// A lease with a key that only root may write.
-    pub(crate) fn lease_of_root(&self, id: i64, key: &'static str) {
-        let grant = self.by_root(pb::LeaseGrantRequest { id, ttl: 600 });
+    /// Grants a lease as root and attaches `key` to it.
+    pub(crate) fn grant_root_lease(&self, id: i64, key: &'static str) {
+        let grant = self.as_root(pb::LeaseGrantRequest { id, ttl: 600 });
         let mut leases = LeaseClient::new(self.channel.clone());
         self.block_on(leases.lease_grant(grant)).expect("granted");
         let put = pb::PutRequest { key: key.into(), lease: id, ..Default::default() };
         let mut kv = KvClient::new(self.channel.clone());
-        self.block_on(kv.put(self.by_root(put))).expect("a put");
+        self.block_on(kv.put(self.as_root(put))).expect("a put");
     }
 
-    /// What an attack must not change: keys, users and their revision. A hash tells of any byte.
+    /// Returns the state that rejected calls must not change: the KV hash, the store revision and
+    /// the auth revision.
     pub(crate) fn fingerprint(&self) -> (u32, i64, u64) {
         let mut maintenance = MaintenanceClient::new(self.channel.clone());
-        let request = self.by_root(pb::HashKvRequest { revision: 0 });
+        let request = self.as_root(pb::HashKvRequest { revision: 0 });
         let hash = self.block_on(maintenance.hash_kv(request));
-        // A signed token is too old for keys after any change, but not for this.
+        // Unlike KV requests, HashKV accepts a JWT with an old auth revision.
         let hash = hash.expect("a hash").into_inner();
         let revision = hash.header.expect("a header").revision;
         (hash.hash, revision, self.auth_revision())
     }
 
-    /// Ends the member by a signal and starts it again.
+    /// Stops the member with `signal` and starts it again.
     pub(crate) fn restart(&mut self, signal: Signal) {
-        let member = self.member.as_mut().expect("a member of its own");
+        let member = self.member.as_mut().expect("the fixture owns the member");
         member.end(signal);
         member.start();
         member.wait_until_ready();
@@ -189,11 +191,11 @@ impl Guarded {
     }
 
     pub(crate) fn log(&self) -> String {
-        self.member.as_ref().expect("a member of its own").process().lines().join("\n")
+        self.member.as_ref().expect("the fixture owns the member").process().lines().join("\n")
     }
 
-    /// Puts one key after the other while many log in, and returns how many logins still waited at
-    /// the end, and how many puts were done.
+    /// Runs sequential puts during many concurrent logins. Returns the number of logins still
+    /// pending at the end and the number of completed puts.
     pub(crate) fn puts_during_logins(&self, logins: usize, puts: usize) -> (usize, usize) {
         self.block_on(async {
             let mut tasks = tokio::task::JoinSet::new();
@@ -207,7 +209,7 @@ impl Guarded {
             let mut done = 0;
             while done < puts {
                 let put = pb::PutRequest { key: "a".into(), ..Default::default() };
-                let put: Result<_, Status> = client.put(self.by_root(put)).await;
+                let put: Result<_, Status> = client.put(self.as_root(put)).await;
                 put.expect("a put");
                 done += 1;
             }
@@ -217,13 +219,13 @@ impl Guarded {
     }
 }
 
-/// Runs a check on each member of a cluster, with a token that the first has handed out.
-pub(crate) fn on_three_members(check: impl Fn(&[Guarded], &str)) {
+/// Runs `check` on a three-member cluster, with tokens that the first member issued.
+pub(crate) fn on_three_members(check: impl Fn(&[Fixture], &str)) {
     let cluster = Cluster::start(&Plan::loopback(3).flag("--bcrypt-cost=4"));
-    let mut members: Vec<Guarded> =
-        cluster.members.iter().map(|member| Guarded::at(&member.client_url)).collect();
+    let mut members: Vec<Fixture> =
+        cluster.members.iter().map(|member| Fixture::at(&member.client_url)).collect();
     members[0].set_up();
-    // A linearizable answer of each: all have seen that authentication is on.
+    // Wait until every member enforces authentication.
     for member in &members {
         eventually(Duration::from_secs(10), "authentication on all members", || {
             member.get("a", None).is_err().then_some(())
@@ -235,18 +237,18 @@ pub(crate) fn on_three_members(check: impl Fn(&[Guarded], &str)) {
     }
 }
 
-/// Runs a check on a member of three that was away while another one handed a token out.
-pub(crate) fn on_a_member_that_returns(check: impl Fn(&Guarded, &str)) {
+/// Runs `check` on one of three members, with a token that was issued while it was down.
+pub(crate) fn on_a_restarted_member(check: impl Fn(&Fixture, &str)) {
     let mut cluster = Cluster::start(&Plan::loopback(3).flag("--bcrypt-cost=4"));
-    // Without its leader the cluster would let nobody in for a while.
+    // Kill a follower: without its leader the cluster could not serve logins for a while.
     let follower = if cluster.leader() == 2 { 1 } else { 2 };
-    let mut other = Guarded::at(&cluster.members[0].client_url);
+    let mut other = Fixture::at(&cluster.members[0].client_url);
     other.set_up();
-    let away = &mut cluster.members[follower];
-    away.end(Signal::KILL);
+    let stopped = &mut cluster.members[follower];
+    stopped.end(Signal::KILL);
     let token = other.login("ann", "ann");
     assert_eq!(other.get("a", Some(&token)), Ok(()));
-    away.start();
-    away.wait_until_ready();
-    check(&Guarded::at(&away.client_url), &token);
+    stopped.start();
+    stopped.wait_until_ready();
+    check(&Fixture::at(&stopped.client_url), &token);
 }

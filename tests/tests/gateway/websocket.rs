@@ -1,4 +1,4 @@
-//! Calls through a WebSocket.
+//! Gateway calls over a WebSocket.
 
 use std::time::Duration;
 
@@ -12,13 +12,12 @@ use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{WebSocketStream, client_async};
 
-const LIMIT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// An open socket.
 struct Socket(WebSocketStream<TcpStream>);
 
 impl Socket {
-    /// Opens one, and the protocol that the member chose.
+    /// Opens a WebSocket and returns it with the subprotocol that the member chose.
     async fn open(url: &str, path: &str, headers: &[(&str, &str)]) -> (Socket, String) {
         let address = url.strip_prefix("http://").expect("without TLS");
         let request = format!("ws://{address}/v3/{path}").into_client_request();
@@ -27,25 +26,25 @@ impl Socket {
             let name = http::HeaderName::try_from(*name).expect("a name");
             request.headers_mut().insert(name, value.parse().expect("a value"));
         }
-        let stream = TcpStream::connect(address).await.expect("it listens");
-        let opened = timeout(LIMIT, client_async(request, stream)).await.expect("in time");
+        let stream = TcpStream::connect(address).await.expect("the member listens");
+        let opened = timeout(TIMEOUT, client_async(request, stream)).await.expect("no timeout");
         let (socket, response) = opened.expect("a WebSocket");
         let protocol = response.headers().get("sec-websocket-protocol");
         let protocol = protocol.map(|name| name.to_str().expect("text").to_owned());
         (Socket(socket), protocol.unwrap_or_default())
     }
 
-    async fn say(&mut self, json: &Value) {
+    async fn send(&mut self, json: &Value) {
         self.0.send(Message::text(json.to_string())).await.expect("it is open");
     }
 
-    /// The next message; none when the socket is closed.
-    async fn hear(&mut self) -> Option<Value> {
-        match timeout(LIMIT, self.0.next()).await.expect("in time")? {
+    /// Returns the next message, or `None` if the socket is closed.
+    async fn receive(&mut self) -> Option<Value> {
+        match timeout(TIMEOUT, self.0.next()).await.expect("no timeout")? {
             Ok(Message::Text(text)) => Some(serde_json::from_str(&text).expect("JSON")),
             Ok(Message::Close(_))
             | Err(Error::ConnectionClosed | Error::Protocol(_) | Error::Io(_)) => None,
-            other => panic!("neither text nor the end: {other:?}"),
+            other => panic!("neither a text nor a close frame: {other:?}"),
         }
     }
 }
@@ -55,7 +54,7 @@ fn run(test: impl AsyncFnOnce(&Cluster)) {
     Runtime::new().expect("a runtime").block_on(test(&cluster));
 }
 
-/// Off the runtime's threads: the client blocks.
+/// Puts a key from a blocking thread, because the client is synchronous.
 async fn put(cluster: &Cluster, key: &'static str) {
     let client = cluster.members[0].client();
     let put = tokio::task::spawn_blocking(move || client.put(key, "value").map(drop));
@@ -63,33 +62,33 @@ async fn put(cluster: &Cluster, key: &'static str) {
 }
 
 #[test]
-fn a_watch_goes_both_ways() {
+fn a_watch_streams_in_both_directions() {
     run(async |cluster| {
         let url = &cluster.members[0].client_url;
         let (mut socket, protocol) = Socket::open(url, "watch", &[]).await;
         assert_eq!(protocol, "");
-        socket.say(&json!({"create_request": {"key": "YQ=="}})).await;
-        assert_eq!(socket.hear().await.expect("open")["result"]["created"], true);
+        socket.send(&json!({"create_request": {"key": "YQ=="}})).await;
+        assert_eq!(socket.receive().await.expect("open")["result"]["created"], true);
         put(cluster, "a").await;
-        let event = socket.hear().await.expect("open");
+        let event = socket.receive().await.expect("open");
         assert_eq!(event["result"]["events"][0]["kv"]["key"], "YQ==");
-        socket.say(&json!({"create_request": {"key": "Yg==", "watch_id": "9"}})).await;
-        assert_eq!(socket.hear().await.expect("open")["result"]["watch_id"], "9");
-        socket.say(&json!({"cancel_request": {"watch_id": "9"}})).await;
-        assert_eq!(socket.hear().await.expect("open")["result"]["canceled"], true);
+        socket.send(&json!({"create_request": {"key": "Yg==", "watch_id": "9"}})).await;
+        assert_eq!(socket.receive().await.expect("open")["result"]["watch_id"], "9");
+        socket.send(&json!({"cancel_request": {"watch_id": "9"}})).await;
+        assert_eq!(socket.receive().await.expect("open")["result"]["canceled"], true);
         socket.0.close(None).await.expect("closed");
-        assert_eq!(socket.hear().await, None);
+        assert_eq!(socket.receive().await, None);
     });
 }
 
 #[test]
-fn what_nobody_knows_is_refused_and_the_socket_closed() {
+fn an_unknown_path_is_rejected_and_the_socket_closed() {
     run(async |cluster| {
         let url = &cluster.members[0].client_url;
         let (mut socket, _) = Socket::open(url, "nothing", &[]).await;
-        let refusal = json!({"code": 5, "message": "Not Found"});
-        assert_eq!(socket.hear().await, Some(refusal));
-        assert_eq!(socket.hear().await, None);
+        let rejection = json!({"code": 5, "message": "Not Found"});
+        assert_eq!(socket.receive().await, Some(rejection));
+        assert_eq!(socket.receive().await, None);
     });
 }
 
@@ -99,32 +98,32 @@ fn leases_are_kept_alive() {
         let url = &cluster.members[0].client_url;
         let (mut socket, _) = Socket::open(url, "lease/keepalive", &[]).await;
         for _ in 0..3 {
-            socket.say(&json!({"ID": 5})).await;
-            assert_eq!(socket.hear().await.expect("open")["result"]["ID"], "5");
+            socket.send(&json!({"ID": 5})).await;
+            assert_eq!(socket.receive().await.expect("open")["result"]["ID"], "5");
         }
     });
 }
 
 #[test]
-fn a_page_proves_who_it_is_by_protocol_or_cookie() {
+fn a_token_is_accepted_as_subprotocol_or_cookie() {
     run(async |cluster| {
         let url = cluster.members[0].client_url.clone();
-        let token = tokio::task::spawn_blocking(move || super::secure::enable_auth(&url));
+        let token = tokio::task::spawn_blocking(move || super::tls::enable_auth(&url));
         let token = token.await.expect("no panic");
         let url = &cluster.members[0].client_url;
         let bearer = format!("Bearer, {token}");
         let cookie = format!("x=y; token={token}");
-        let ways = [("sec-websocket-protocol", &*bearer), ("cookie", &*cookie)];
-        for (name, value) in ways {
+        let token_headers = [("sec-websocket-protocol", &*bearer), ("cookie", &*cookie)];
+        for (name, value) in token_headers {
             let (mut socket, protocol) = Socket::open(url, "watch", &[(name, value)]).await;
             assert_eq!(protocol, if name == "cookie" { "" } else { "Bearer" });
-            socket.say(&json!({"create_request": {"key": "YQ=="}})).await;
-            let answer = socket.hear().await.expect("open");
-            assert!(answer["result"].get("canceled").is_none(), "{answer}");
+            socket.send(&json!({"create_request": {"key": "YQ=="}})).await;
+            let response = socket.receive().await.expect("open");
+            assert!(response["result"].get("canceled").is_none(), "{response}");
         }
         let (mut socket, _) = Socket::open(url, "watch", &[]).await;
-        socket.say(&json!({"create_request": {"key": "YQ=="}})).await;
-        let answer = socket.hear().await.expect("open");
-        assert_eq!(answer["result"]["canceled"], true, "{answer}");
+        socket.send(&json!({"create_request": {"key": "YQ=="}})).await;
+        let response = socket.receive().await.expect("open");
+        assert_eq!(response["result"]["canceled"], true, "{response}");
     });
 }

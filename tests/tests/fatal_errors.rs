@@ -1,5 +1,5 @@
-//! What can be wrong at a start or under a running member ends with one clear message and the
-//! right exit code, and harms nothing.
+//! On a fatal error, at startup or later, a member logs one clear message, exits with the right
+//! code, and damages no data.
 
 use etcd_proto::etcdserverpb::CompactionRequest;
 use etcd_tests::client::Consistency;
@@ -11,39 +11,40 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// A member that cannot run says so within this time.
-const REFUSAL: Duration = Duration::from_secs(15);
+/// A member that cannot run exits within this time.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Starts a member that must refuse to run: with this exit code, and a last line that says this.
+/// Starts a member that must log `part` and exit with `code`. With code 1, `part` must be in the
+/// last line.
 #[track_caller]
-fn check_refused(member: &mut Member, code: i32, part: &str) {
+fn check_start_fails(member: &mut Member, code: i32, part: &str) {
     member.start();
     let mut process = member.take_process();
-    let status = process.wait_for_exit(REFUSAL);
+    let status = process.wait_for_exit(EXIT_TIMEOUT);
     process.wait_for_line(part, Duration::ZERO);
     assert_eq!(status.code(), Some(code), "the exit code");
     let lines = process.lines();
-    // It is a message for a person, not the inside of a program.
-    for inside in ["panicked at", "stack backtrace", "goroutine "] {
-        let shown = lines.iter().find(|line| line.contains(inside));
-        assert_eq!(shown, None, "a fault of the program itself");
+    // The operator must get an error message, not a stack trace.
+    for crash_marker in ["panicked at", "stack backtrace", "goroutine "] {
+        let shown = lines.iter().find(|line| line.contains(crash_marker));
+        assert_eq!(shown, None, "the server crashed");
     }
     if code == 1 {
         let last = lines.last().expect("a message");
-        let said = last.to_lowercase().contains(&part.to_lowercase());
-        assert!(said, "the last line is not the message: {last}");
+        let has_message = last.to_lowercase().contains(&part.to_lowercase());
+        assert!(has_message, "the last line is not the message: {last}");
         check_one_message(&process);
     }
 }
 
-/// A person is called once: our server writes one line of level error or above as it ends.
+/// Checks that this server logs exactly one error or fatal line, so an operator is alerted once.
 #[track_caller]
 fn check_one_message(process: &Process) {
     if server_is_ours() {
-        let calls = |line: &String| {
+        let is_error = |line: &String| {
             ["error", "fatal"].iter().any(|at| line.contains(&format!("\"level\":\"{at}\"")))
         };
-        let lines: Vec<String> = process.lines().into_iter().filter(calls).collect();
+        let lines: Vec<String> = process.lines().into_iter().filter(is_error).collect();
         assert_eq!(lines.len(), 1, "one message: {lines:#?}");
     }
 }
@@ -55,28 +56,28 @@ fn check_value(client: &Client, key: &str, value: &str) {
 }
 
 #[test]
-fn an_unknown_flag_ends_with_its_name_and_the_usage() {
+fn an_unknown_flag_is_reported_by_name() {
     let scene = Scene::new();
     let mut member = scene.member(&[]);
     member.arguments.push("--no-such-flag=1".to_owned());
-    check_refused(&mut member, 2, "flag provided but not defined: -no-such-flag");
+    check_start_fails(&mut member, 2, "flag provided but not defined: -no-such-flag");
     assert!(!member.data_dir.exists(), "nothing was written");
 }
 
 #[test]
-fn an_unparsable_value_ends_with_the_flag_and_the_value() {
+fn an_unparsable_value_is_reported_with_its_flag() {
     let scene = Scene::new();
     let mut member = scene.member(&[]);
     member.arguments.push("--election-timeout=soon".to_owned());
-    check_refused(&mut member, 2, "invalid value \"soon\" for flag -election-timeout");
+    check_start_fails(&mut member, 2, "invalid value \"soon\" for flag -election-timeout");
 }
 
 #[test]
-fn a_setting_that_no_member_can_run_with_ends_with_etcds_words() {
+fn an_invalid_setting_is_reported_as_in_etcd() {
     let scene = Scene::new();
     let mut member = scene.member(&[]);
     member.arguments.push("--election-timeout=100".to_owned());
-    check_refused(
+    check_start_fails(
         &mut member,
         1,
         "--election-timeout[100ms] should be at least as 5 times as --heartbeat-interval[100ms]",
@@ -84,48 +85,48 @@ fn a_setting_that_no_member_can_run_with_ends_with_etcds_words() {
 }
 
 #[test]
-fn a_member_that_is_not_in_its_initial_cluster_ends_with_etcds_words() {
+fn a_name_missing_from_the_initial_cluster_is_reported_as_in_etcd() {
     let scene = Scene::new();
     let mut member = scene.member(&[]);
     member.set_flag("--name", "someone-else");
-    check_refused(&mut member, 1, "couldn't find local name");
+    check_start_fails(&mut member, 1, "couldn't find local name");
 }
 
 #[test]
-fn a_malformed_line_of_a_configuration_file_ends_with_the_file_or_the_line() {
+fn a_malformed_configuration_file_is_reported_with_the_line() {
     let scene = Scene::new();
     let file = scene.home().join("etcd.yml");
     fs::write(&file, "name: alone\ndata-dir: [unclosed\nlog-level: info\n").expect("a file");
     let mut member = scene.member(&[]);
     member.arguments = vec![format!("--config-file={}", file.display())];
-    check_refused(&mut member, 1, "line");
+    check_start_fails(&mut member, 1, "line");
 
     if server_is_ours() {
         let file = scene.home().join("etcd.conf");
         fs::write(&file, "#[Member]\nETCD_NAME=\"alone\"\nwhat is this\n").expect("a file");
         let mut member = scene.member(&[]);
         member.arguments = vec![format!("--config-file={}", file.display())];
-        check_refused(&mut member, 1, "etcd.conf:3");
+        check_start_fails(&mut member, 1, "etcd.conf:3");
     }
 }
 
 #[test]
-fn a_port_in_use_ends_with_its_address() {
+fn a_port_in_use_is_reported() {
     let scene = Scene::new();
     for which in ["--listen-client-urls", "--listen-peer-urls"] {
         let mut member = scene.member(&[]);
         let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
         let address = taken.local_addr().expect("its address");
         member.set_flag(which, &format!("http://{address}"));
-        check_refused(&mut member, 1, "bind: address already in use");
+        check_start_fails(&mut member, 1, "bind: address already in use");
     }
 }
 
 #[test]
-fn a_certificate_with_another_ones_key_ends_with_what_does_not_match() {
+fn a_mismatched_or_missing_tls_key_is_reported() {
     let scene = Scene::new();
-    let folder = scene.home().join("ssl");
-    let certificates = Certificates::new(&folder, &[IpAddr::from(Ipv4Addr::LOCALHOST)]);
+    let directory = scene.home().join("ssl");
+    let certificates = Certificates::new(&directory, &[IpAddr::from(Ipv4Addr::LOCALHOST)]);
     let mut member = scene.member(&[]);
     let url = member.client_url.replace("http:", "https:");
     for (flag, value) in [
@@ -136,36 +137,36 @@ fn a_certificate_with_another_ones_key_ends_with_what_does_not_match() {
     ] {
         member.set_flag(flag, value);
     }
-    check_refused(&mut member, 1, "does not match");
+    check_start_fails(&mut member, 1, "does not match");
 
-    member.set_flag("--key-file", &folder.join("missing.pem").to_string_lossy());
-    check_refused(&mut member, 1, "no such file or directory");
+    member.set_flag("--key-file", &directory.join("missing.pem").to_string_lossy());
+    check_start_fails(&mut member, 1, "no such file or directory");
 }
 
 #[test]
-fn a_data_directory_that_cannot_be_one_ends_with_its_path() {
+fn a_data_directory_below_a_regular_file_is_reported() {
     let scene = Scene::new();
     let file = scene.home().join("file");
     fs::write(&file, "not a directory").expect("a file");
     let mut member = scene.member(&[]);
     member.set_flag("--data-dir", &file.join("below").to_string_lossy());
-    check_refused(&mut member, 1, "not a directory");
+    check_start_fails(&mut member, 1, "not a directory");
     assert_eq!(fs::read(&file).expect("the file"), b"not a directory");
 }
 
 #[test]
-fn a_data_directory_of_someone_else_is_left_alone() {
+fn an_unreadable_data_directory_is_left_unchanged() {
     let scene = Scene::new();
     let mut member = scene.member(&[]);
     let log = member.data_dir.join("member/wal/0000000000000000-0000000000000000.wal");
     let database = member.data_dir.join("member/snap/db");
     for file in [&log, &database] {
-        fs::create_dir_all(file.parent().expect("a folder")).expect("a folder");
+        fs::create_dir_all(file.parent().expect("a directory")).expect("a directory");
         fs::write(file, [0xa5; 8192]).expect("a file");
     }
     member.start();
     let mut process = member.take_process();
-    let status = process.wait_for_exit(REFUSAL);
+    let status = process.wait_for_exit(EXIT_TIMEOUT);
     assert!(!status.success(), "it must not run on data that it cannot read");
     assert!(process.find_line("ready to serve", Duration::ZERO).is_none());
     for file in [&log, &database] {
@@ -180,9 +181,9 @@ fn a_data_directory_of_someone_else_is_left_alone() {
 }
 
 #[test]
-fn a_member_whose_log_is_elsewhere_does_not_begin_another_one() {
+fn a_member_restarted_without_its_wal_dir_does_not_create_a_new_log() {
     if !server_is_ours() {
-        // A real etcd begins another one.
+        // A real etcd creates a new log.
         return;
     }
     let scene = Scene::new();
@@ -193,12 +194,12 @@ fn a_member_whose_log_is_elsewhere_does_not_begin_another_one() {
     member.end(Signal::TERM);
     let with_log = member.arguments.clone();
     member.arguments.retain(|argument| !argument.starts_with("--wal-dir"));
-    check_refused(&mut member, 1, "if --wal-dir was given before, give the same again");
+    check_start_fails(&mut member, 1, "if --wal-dir was given before, give the same again");
     member.arguments = with_log;
     check_value(&member.start_serving(), "key", "value");
 }
 
-/// The value that the damage is done to; nothing else holds these bytes.
+/// The value that the tests corrupt. These bytes occur nowhere else in the data directory.
 const NEEDLE: &str = "needle-0d1f5a";
 
 #[test]
@@ -211,22 +212,25 @@ fn a_damaged_log_is_noticed_and_the_rest_of_the_data_is_left_alone() {
     client.put("after", "value").expect("the member serves");
     member.end(Signal::KILL);
 
-    // Wherever the value was stored: the log among it, which is read on the way up.
-    let places = find(&member.data_dir, NEEDLE.as_bytes());
-    assert!(!places.is_empty(), "the value is nowhere in {}", member.data_dir.display());
-    for (path, offset) in &places {
+    // Corrupt every copy of the value, including the one in the log, which is read at startup.
+    let occurrences = find(&member.data_dir, NEEDLE.as_bytes());
+    assert!(!occurrences.is_empty(), "the value is nowhere in {}", member.data_dir.display());
+    for (path, offset) in &occurrences {
         flip(path, *offset);
     }
     member.start();
     let mut process = member.take_process();
-    let status = process.wait_for_exit(REFUSAL);
-    assert!(process.find_line("ready to serve", Duration::ZERO).is_none(), "it serves damage");
+    let status = process.wait_for_exit(EXIT_TIMEOUT);
+    assert!(
+        process.find_line("ready to serve", Duration::ZERO).is_none(),
+        "it serves corrupt data"
+    );
     assert_eq!(status.code(), Some(1), "the exit code");
-    let told = ["crc mismatch", "checksum", "corrupt"];
+    let keywords = ["crc mismatch", "checksum", "corrupt"];
     let lines = process.lines().join("\n").to_lowercase();
-    assert!(told.iter().any(|word| lines.contains(word)), "it does not say what is wrong");
+    assert!(keywords.iter().any(|word| lines.contains(word)), "it does not say what is wrong");
 
-    for (path, offset) in &places {
+    for (path, offset) in &occurrences {
         flip(path, *offset);
     }
     let client = member.start_serving();
@@ -236,51 +240,51 @@ fn a_damaged_log_is_noticed_and_the_rest_of_the_data_is_left_alone() {
 }
 
 #[test]
-fn damage_that_a_compaction_finds_ends_the_member_in_words() {
+fn corruption_found_by_a_compaction_stops_the_member_with_an_error() {
     if !server_is_ours() {
-        // A real etcd's database has no check sums.
+        // A real etcd's database has no checksums.
         return;
     }
     let scene = Scene::new();
     let mut member = scene.member(&[]);
     let client = member.start_serving();
-    // Large enough to be in a file of revisions at once.
+    // The value is large enough to be written to a revision file immediately.
     let value = NEEDLE.repeat(1000);
     client.put("needle", &value).expect("the member serves");
-    let places = find(&member.data_dir.join("member/state"), NEEDLE.as_bytes());
-    let (path, offset) = places.first().expect("it was written");
+    let occurrences = find(&member.data_dir.join("member/state"), NEEDLE.as_bytes());
+    let (path, offset) = occurrences.first().expect("it was written");
     flip(path, *offset);
     let revision = client.put("needle", "another").expect("the member serves");
-    // It may have ended before it answers.
+    // The member may exit before it responds.
     let _ = client.compact(CompactionRequest { revision, physical: false });
     let mut process = member.take_process();
     let status = process.wait_for_exit(Duration::from_secs(20));
     assert_eq!(status.code(), Some(1), "the exit code");
     check_one_message(&process);
-    let told = process.wait_for_line("a compaction failed", Duration::ZERO);
-    assert!(told.contains(&*path.to_string_lossy()), "it names the path: {told}");
+    let message = process.wait_for_line("a compaction failed", Duration::ZERO);
+    assert!(message.contains(&*path.to_string_lossy()), "it names the path: {message}");
 }
 
-/// Every place in the files below a folder where these bytes stand.
-fn find(folder: &Path, needle: &[u8]) -> Vec<(PathBuf, u64)> {
-    let mut places = Vec::new();
-    for entry in fs::read_dir(folder).expect("a folder") {
+/// Returns the path and offset of every occurrence of `needle` in the files under `directory`.
+fn find(directory: &Path, needle: &[u8]) -> Vec<(PathBuf, u64)> {
+    let mut occurrences = Vec::new();
+    for entry in fs::read_dir(directory).expect("a directory") {
         let path = entry.expect("an entry").path();
         if path.is_dir() {
-            places.extend(find(&path, needle));
+            occurrences.extend(find(&path, needle));
             continue;
         }
         let bytes = fs::read(&path).expect("a file");
         for (offset, window) in bytes.windows(needle.len()).enumerate() {
             if window == needle {
-                places.push((path.clone(), offset as u64));
+                occurrences.push((path.clone(), offset as u64));
             }
         }
     }
-    places
+    occurrences
 }
 
-/// Turns one byte into another, or back.
+/// Flips one bit of a byte. A second call restores it.
 fn flip(path: &Path, offset: u64) {
     let file = File::options().read(true).write(true).open(path).expect("a file");
     let mut byte = [0];

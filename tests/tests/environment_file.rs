@@ -1,4 +1,5 @@
-//! The cluster that the project grew from starts from its configuration file as it is.
+//! A three-member TLS cluster starts from an existing etcd deployment's environment file,
+//! `fixtures/seed.conf`, and gets the same ids as under etcd.
 
 use etcd_tests::cluster::{ADDRESSES, eventually};
 use etcd_tests::process::server_is_ours;
@@ -18,10 +19,10 @@ const MEMBERS: [(&str, u64); 3] = [
     ("etcd03", 0xa5e8_0429_e983_b681),
 ];
 
-const CLUSTER: u64 = 0x4fb7_ed98_f0f6_d1a7;
+const CLUSTER_ID: u64 = 0x4fb7_ed98_f0f6_d1a7;
 
 /// Three members in three namespaces.
-struct Seed {
+struct ExampleCluster {
     members: Vec<Member>,
     network: Network,
     certificates: Certificates,
@@ -31,17 +32,17 @@ struct Seed {
 
 /// How the configuration reaches a member.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum By {
-    /// As systemd does it from an `EnvironmentFile=`.
+enum ConfigSource {
+    /// Environment variables, as systemd sets them from an `EnvironmentFile=`.
     Environment,
     /// The file itself, named by `--config-file`.
     File,
 }
 
-impl Seed {
-    fn start(by: By) -> Seed {
+impl ExampleCluster {
+    fn start(source: ConfigSource) -> ExampleCluster {
         let turn = Turn::take();
-        let home = TempDir::with_prefix("etcd-test-").expect("a temporary folder");
+        let home = TempDir::with_prefix("etcd-test-").expect("a temporary directory");
         let network = Network::new(&ADDRESSES);
         let mut addresses = ADDRESSES.map(IpAddr::from).to_vec();
         addresses.push(IpAddr::from(Ipv4Addr::LOCALHOST));
@@ -51,9 +52,9 @@ impl Seed {
             let place = Place::Namespace(network.name(number).to_owned());
             let mut member = Member::new(name, home.path(), place);
             let text = configuration(name, ADDRESSES[number], home.path(), &member.data_dir);
-            match by {
-                By::Environment => member.environment = settings(&text),
-                By::File => {
+            match source {
+                ConfigSource::Environment => member.environment = settings(&text),
+                ConfigSource::File => {
                     let file = home.path().join(format!("{name}.conf"));
                     fs::write(&file, text).expect("a configuration file");
                     member.arguments = vec![format!("--config-file={}", file.display())];
@@ -68,7 +69,7 @@ impl Seed {
         for member in &members {
             member.wait_until_ready();
         }
-        Seed { members, network, certificates, home, _turn: turn }
+        ExampleCluster { members, network, certificates, home, _turn: turn }
     }
 
     fn check_ids(&self) {
@@ -85,7 +86,7 @@ impl Seed {
             });
             let list = list.join().expect("the member answers");
             let header = list.header.expect("a header");
-            assert_eq!(header.cluster_id, CLUSTER, "the cluster id is {:x}", header.cluster_id);
+            assert_eq!(header.cluster_id, CLUSTER_ID, "the cluster id is {:x}", header.cluster_id);
             assert_eq!(header.member_id, expected_id, "the member id is {:x}", header.member_id);
             let listed: Vec<(&str, u64)> =
                 list.members.iter().map(|m| (m.name.as_str(), m.id)).collect();
@@ -98,7 +99,7 @@ impl Seed {
     }
 }
 
-/// The seed's file for one member: its name and address, and this test's paths.
+/// Adapts the fixture to one member's name and address, and to this test's paths.
 fn configuration(name: &str, address: Ipv4Addr, home: &Path, data_dir: &Path) -> String {
     let mut lines = Vec::new();
     for line in CONFIGURATION.lines() {
@@ -113,7 +114,7 @@ fn configuration(name: &str, address: Ipv4Addr, home: &Path, data_dir: &Path) ->
     lines.join("\n")
 }
 
-/// The settings of an environment file whose values stand in double quotes.
+/// Parses an environment file whose values are in double quotes.
 fn settings(text: &str) -> Vec<(String, String)> {
     let assignments = text.lines().filter(|line| !line.starts_with('#') && !line.is_empty());
     let split = |line: &str| {
@@ -125,42 +126,47 @@ fn settings(text: &str) -> Vec<(String, String)> {
 }
 
 #[test]
-fn three_members_start_from_the_seeds_settings_and_have_its_ids() {
-    let seed = Seed::start(By::Environment);
-    seed.check_ids();
+fn three_members_start_from_the_environment_and_get_etcds_ids() {
+    let cluster = ExampleCluster::start(ConfigSource::Environment);
+    cluster.check_ids();
 
     for etcdctl in Etcdctl::both() {
-        let urls: Vec<_> = seed.members.iter().map(|m| m.advertised_url.clone()).collect();
+        let urls: Vec<_> = cluster.members.iter().map(|m| m.advertised_url.clone()).collect();
         let key = format!("seed-{}", etcdctl.version);
         for url in &urls {
-            let with = etcdctl.clone().with_endpoints(&[url]).with_certificate(&seed.certificates);
+            let with =
+                etcdctl.clone().with_endpoints(&[url]).with_certificate(&cluster.certificates);
             assert_eq!(with.succeed(&["put", &key, url]), "OK\n");
             for other in &urls {
                 let with = with.clone().with_endpoints(&[other]);
                 assert_eq!(with.succeed(&["get", &key, "--print-value-only"]), format!("{url}\n"));
             }
-            let without = etcdctl.clone().with_endpoints(&[url]).with_authority(&seed.certificates);
-            let complaint = without.fail(&["--command-timeout=1s", "get", &key]);
-            assert!(!complaint.is_empty(), "it says why");
+            let without =
+                etcdctl.clone().with_endpoints(&[url]).with_authority(&cluster.certificates);
+            let error = without.fail(&["--command-timeout=1s", "get", &key]);
+            assert!(!error.is_empty(), "it says why");
         }
         for number in 0..MEMBERS.len() {
-            let inside = etcdctl.clone().inside(seed.network.name(number));
+            let inside = etcdctl.clone().inside(cluster.network.name(number));
             let inside = inside.with_endpoints(&["http://127.0.0.1:2379"]);
             let value = inside.succeed(&["get", &key, "--print-value-only"]);
             assert_eq!(value, format!("{}\n", urls[2]));
         }
     }
-    // A refused client is told in the log as well.
+    // The member also logs the rejected client.
     let part = "rejected connection on client endpoint";
-    seed.members[0].process().wait_for_line(part, Duration::from_secs(6));
-    assert!(seed.home.path().join("etcd01.etcd").is_dir(), "the data directory is the one named");
+    cluster.members[0].process().wait_for_line(part, Duration::from_secs(6));
+    assert!(
+        cluster.home.path().join("etcd01.etcd").is_dir(),
+        "the data directory is the one named"
+    );
 }
 
 #[test]
-fn the_seeds_file_itself_is_a_configuration_file() {
+fn the_environment_file_works_as_a_configuration_file() {
     if !server_is_ours() {
-        // A real etcd takes only YAML there.
+        // A real etcd accepts only YAML in `--config-file`.
         return;
     }
-    Seed::start(By::File).check_ids();
+    ExampleCluster::start(ConfigSource::File).check_ids();
 }

@@ -1,4 +1,4 @@
-//! JSON over TLS, by both versions of HTTP, and certificates that prove nothing.
+//! The gateway over TLS, with HTTP/1.1 and HTTP/2. Client certificates authenticate no user there.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,25 +16,25 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-const LIMIT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 const H1: &[u8] = b"http/1.1";
 const H2: &[u8] = b"h2";
 
-/// Makes `root` a user and turns authentication on; a token of it.
+/// Adds the user `root`, enables authentication, and returns a token for root.
 pub(crate) fn enable_auth(url: &str) -> String {
     let post = |path: &str, body: &str| {
-        let answer = web::send("POST", &format!("{url}/v3/auth/{path}"), &[], body.as_bytes());
-        let answer = answer.expect("an answer");
-        assert_eq!(answer.status, 200, "{path}: {}", answer.body);
-        answer.body
+        let response = web::send("POST", &format!("{url}/v3/auth/{path}"), &[], body.as_bytes());
+        let response = response.expect("a response");
+        assert_eq!(response.status, 200, "{path}: {}", response.body);
+        response.body
     };
     post("user/add", "{\"name\":\"root\",\"password\":\"secret\"}");
     post("role/add", "{\"name\":\"root\"}");
     post("user/grant", "{\"user\":\"root\",\"role\":\"root\"}");
     post("enable", "{}");
-    let answer = post("authenticate", "{\"name\":\"root\",\"password\":\"secret\"}");
-    let answer: serde_json::Value = serde_json::from_str(&answer).expect("JSON");
-    answer["token"].as_str().expect("a token").to_owned()
+    let response = post("authenticate", "{\"name\":\"root\",\"password\":\"secret\"}");
+    let response: serde_json::Value = serde_json::from_str(&response).expect("JSON");
+    response["token"].as_str().expect("a token").to_owned()
 }
 
 fn client_config(certificates: &Certificates, protocol: &[u8]) -> ClientConfig {
@@ -51,10 +51,10 @@ fn client_config(certificates: &Certificates, protocol: &[u8]) -> ClientConfig {
     config
 }
 
-/// Asks for a range with the client's certificate and some token.
+/// Sends a range request with the client certificate and `token`.
 async fn range(cluster: &Cluster, protocol: &[u8], token: &str) -> (StatusCode, String) {
     let address = cluster.members[0].advertised_url.strip_prefix("https://").expect("TLS");
-    let stream = TcpStream::connect(address).await.expect("it listens");
+    let stream = TcpStream::connect(address).await.expect("the member listens");
     let config = client_config(super::certificates(cluster), protocol);
     let name = ServerName::try_from("127.0.0.1").expect("an address");
     let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await.expect("TLS");
@@ -75,29 +75,29 @@ async fn range(cluster: &Cluster, protocol: &[u8], token: &str) -> (StatusCode, 
         tokio::spawn(connection);
         sender.send_request(request).await
     };
-    let (head, body) = response.expect("an answer").into_parts();
-    let body = body.collect().await.expect("all of it").to_bytes();
+    let (head, body) = response.expect("a response").into_parts();
+    let body = body.collect().await.expect("the complete body").to_bytes();
     (head.status, String::from_utf8(body.to_vec()).expect("text"))
 }
 
 #[test]
-fn a_certificate_is_no_proof_and_nobody_may_think_it_is() {
+fn a_certificate_with_a_common_name_is_rejected_once_auth_is_enabled() {
     let cluster = Cluster::start(&Plan::loopback(1).client_tls().flag("--bcrypt-cost=4"));
     let runtime = Runtime::new().expect("a runtime");
-    let ask = |protocol, token: &str| {
+    let send = |protocol, token: &str| {
         runtime.block_on(async {
-            timeout(LIMIT, range(&cluster, protocol, token)).await.expect("in time")
+            timeout(TIMEOUT, range(&cluster, protocol, token)).await.expect("no timeout")
         })
     };
     for protocol in [H1, H2] {
-        let (status, body) = ask(protocol, "");
+        let (status, body) = send(protocol, "");
         assert_eq!(status, StatusCode::OK, "{body}");
         assert!(body.contains("\"revision\""), "{body}");
     }
     let token = enable_auth(&cluster.members[0].client_url);
-    let refusal = "CommonName of client sending a request against gateway will be ignored and not \
-                   used as expected\n";
+    let rejection = "CommonName of client sending a request against gateway will be ignored and \
+                    not used as expected\n";
     for (protocol, token) in [(H1, ""), (H2, ""), (H1, &token)] {
-        assert_eq!(ask(protocol, token), (StatusCode::BAD_REQUEST, refusal.to_owned()));
+        assert_eq!(send(protocol, token), (StatusCode::BAD_REQUEST, rejection.to_owned()));
     }
 }

@@ -1,0 +1,133 @@
+//! A peer that does not belong to the cluster is rejected with a logged reason, and the cluster
+//! keeps serving.
+
+use etcd_tests::cluster::peer_tls_flags;
+use etcd_tests::{Certificates, Cluster, History, Member, Place, Plan, Signal, ports};
+use std::net::{IpAddr, Ipv4Addr};
+use std::time::Duration;
+
+/// A rejection is logged within this time.
+const REJECTION_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// How long to wait after the rejection to confirm that the peer does not become ready.
+const UNREADY_PERIOD: Duration = Duration::from_secs(4);
+
+/// A cluster with peer TLS under write load. One follower is stopped, so its URLs are free.
+struct Fixture {
+    cluster: Cluster,
+    /// The indexes of the running members.
+    members: [usize; 2],
+    /// The index of the stopped follower.
+    stopped: usize,
+    history: History,
+}
+
+impl Fixture {
+    fn start() -> Fixture {
+        let mut cluster = Cluster::start(&Plan::loopback(3).tls());
+        let leader = cluster.leader();
+        let stopped = (leader + 1) % 3;
+        let members = [leader, (leader + 2) % 3];
+        cluster.members[stopped].end(Signal::TERM);
+        let urls = members.map(|at| cluster.members[at].client_url.clone());
+        let history = History::start(&urls, 2, "during/");
+        history.wait_for_more(10, Duration::from_secs(10));
+        Fixture { cluster, members, stopped, history }
+    }
+
+    /// Configures a member with the stopped follower's name and URLs, but without its data.
+    fn foreign_peer(&self) -> Member {
+        let original = &self.cluster.members[self.stopped];
+        let mut foreign_peer = Member::new("stranger", self.cluster.home.path(), Place::Here);
+        foreign_peer.client_url.clone_from(&original.client_url);
+        foreign_peer.peer_url.clone_from(&original.peer_url);
+        foreign_peer.arguments.clone_from(&original.arguments);
+        let data_dir = foreign_peer.data_dir.display().to_string();
+        foreign_peer.set_flag("--data-dir", &data_dir);
+        foreign_peer
+    }
+
+    /// Waits until each running member has logged `line`.
+    fn wait_for_rejections(&self, line: &str) {
+        for at in self.members {
+            self.cluster.members[at].process().wait_for_line(line, REJECTION_TIMEOUT);
+        }
+    }
+
+    /// Checks that the peer stays unready, the member list is unchanged, and no put has failed.
+    fn check_undisturbed(self, foreign_peer: &Member) {
+        assert!(foreign_peer.stays_unready(UNREADY_PERIOD), "a foreign peer serves clients");
+        self.history.wait_for_more(50, Duration::from_secs(10));
+        for at in self.members {
+            let list = self.cluster.members[at].client().members().expect("a member answers");
+            let mut names: Vec<_> = list.members.into_iter().map(|m| m.name).collect();
+            names.sort();
+            assert_eq!(names, ["m1", "m2", "m3"]);
+        }
+        let record = self.history.finish();
+        assert!(record.failures.is_empty(), "puts failed: {:?}", record.failures);
+    }
+}
+
+#[test]
+fn a_member_with_another_cluster_token_is_rejected_on_both_sides() {
+    let fixture = Fixture::start();
+    let mut foreign_peer = fixture.foreign_peer();
+    foreign_peer.set_flag("--initial-cluster-token", "another-cluster");
+    foreign_peer.start();
+    foreign_peer.process().wait_for_line("cluster id mismatch", REJECTION_TIMEOUT);
+    fixture.wait_for_rejections("cluster id mismatch");
+    fixture.check_undisturbed(&foreign_peer);
+}
+
+#[test]
+fn a_member_with_another_initial_cluster_is_rejected_on_both_sides() {
+    let fixture = Fixture::start();
+    let mut foreign_peer = fixture.foreign_peer();
+    let peer_url = format!("https://127.0.0.1:{}", ports::free());
+    let cluster = format!("{},m4={peer_url}", fixture.cluster.initial_cluster());
+    for (flag, value) in [
+        ("--name", "m4"),
+        ("--listen-peer-urls", &peer_url),
+        ("--initial-advertise-peer-urls", &peer_url),
+        ("--initial-cluster", &cluster),
+    ] {
+        foreign_peer.set_flag(flag, value);
+    }
+    foreign_peer.start();
+    foreign_peer.process().wait_for_line("cluster id mismatch", REJECTION_TIMEOUT);
+    fixture.wait_for_rejections("cluster id mismatch");
+    fixture.check_undisturbed(&foreign_peer);
+}
+
+#[test]
+fn a_peer_with_an_untrusted_certificate_is_rejected_on_both_sides() {
+    let fixture = Fixture::start();
+    let directory = fixture.cluster.home.path().join("other-authority");
+    let others = Certificates::new(&directory, &[IpAddr::from(Ipv4Addr::LOCALHOST)]);
+    let mut foreign_peer = fixture.foreign_peer();
+    for flag in peer_tls_flags(&others) {
+        let (flag, value) = flag.split_once('=').expect("a flag and its value");
+        foreign_peer.set_flag(flag, value);
+    }
+    // The peer trusts the cluster's CA, but the cluster does not trust the peer's.
+    let ca = fixture.cluster.certificates.as_ref().expect("the cluster has TLS").ca.clone();
+    foreign_peer.set_flag("--peer-trusted-ca-file", &ca.to_string_lossy());
+    foreign_peer.start();
+    fixture.wait_for_rejections("rejected connection on peer endpoint");
+    foreign_peer.process().wait_for_line("certificate", REJECTION_TIMEOUT);
+    fixture.check_undisturbed(&foreign_peer);
+}
+
+#[test]
+fn a_member_that_lost_its_data_cannot_bootstrap_again() {
+    let fixture = Fixture::start();
+    let mut foreign_peer = fixture.foreign_peer();
+    foreign_peer.start();
+    let mut process = foreign_peer.take_process();
+    let status = process.wait_for_exit(REJECTION_TIMEOUT);
+    process.wait_for_line("has already been bootstrapped", REJECTION_TIMEOUT);
+    assert_eq!(status.code(), Some(1));
+    let record = fixture.history.finish();
+    assert!(record.failures.is_empty(), "puts failed: {:?}", record.failures);
+}
