@@ -4,7 +4,7 @@
 #     docker build --file deploy/Dockerfile --tag etcd-rust:3.7.1-0.1.0 .
 # It needs about 4 GB of memory, and takes minutes: RocksDB is compiled too.
 
-# Debian 12 here and below: the program runs with the C and C++ libraries it was linked with.
+# Both base images are Debian 12, so the binary runs with the libraries it was linked against.
 FROM rust:1.95-bookworm AS build
 # RocksDB is C++20 (g++ 11 or newer), its header is read with libclang, jemalloc's build is a makefile.
 RUN apt-get update \
@@ -15,7 +15,7 @@ COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     cargo build --release --locked --package etcd-server --package etcdutl
 
-# The files that the image adds, where it has them. `cargo xtask deploy-check` runs this very line.
+# Lays out the files that the image adds. `cargo xtask deploy-check` runs this same command.
 FROM build AS files
 WORKDIR /image
 RUN install -D --mode=0755 --target-directory=usr/local/bin \

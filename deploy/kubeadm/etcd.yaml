@@ -1,5 +1,5 @@
-# A control plane's own member, in the place of the manifest that kubeadm writes. The node is called
-# control-plane-1 and has the address 192.0.2.10 here: put yours instead, everywhere.
+# A static pod that replaces the etcd manifest that kubeadm writes. Replace every control-plane-1
+# and 192.0.2.10 with your node's name and address.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -15,8 +15,8 @@ spec:
   priority: 2000001000
   priorityClassName: system-node-critical
   terminationGracePeriodSeconds: 30
-  # kubeadm's keys and the data directory belong to root and are nobody else's to read. Root in this
-  # container has no capability and cannot write but to its data.
+  # Only root can read kubeadm's keys and the data directory. Root in this container has no
+  # capabilities and can write only to the data directory.
   securityContext:
     runAsUser: 0
     runAsGroup: 0

@@ -10,7 +10,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.instance }} is down'
-          description: 'Prometheus has not reached this member for 3 minutes. With one more gone, three members lose their quorum.'
+          description: 'Prometheus has not reached this member for 3 minutes. A three-member cluster loses its quorum if another member fails.'
       - alert: EtcdQuorumLost
         expr: >-
           sum by (job) (up{job="etcd"} == bool 1) < (count by (job) (up{job="etcd"}) + 1) / 2
@@ -35,7 +35,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.job }} has changed leaders {{ $value }} times in 15 minutes'
-          description: 'Heartbeats come late: look at disks, the network and processor time of the members.'
+          description: 'Heartbeats are late: check the disks, network and CPU usage of the members.'
       - alert: EtcdHeartbeatsLate
         expr: 'rate(etcd_server_heartbeat_send_failures_total[5m]) > 0.1'
         for: 10m
@@ -62,7 +62,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.instance }} waits {{ $value | humanizeDuration }} for its disk'
-          description: 'One of a hundred syncs of the raft log takes longer than that. Healthy are 10 ms.'
+          description: 'This is the p99 latency of Raft log syncs. A healthy value is 10 ms.'
       - alert: EtcdCommitSlow
         expr: >-
           histogram_quantile(0.99, sum by (job, instance, le)
@@ -72,7 +72,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.instance }} commits in {{ $value | humanizeDuration }}'
-          description: 'One of a hundred commits of the state takes longer than that. Healthy are 25 ms.'
+          description: 'This is the p99 latency of backend commits. A healthy value is 25 ms.'
       - alert: EtcdPeerSlow
         expr: >-
           histogram_quantile(0.99, sum by (job, instance, To, le)
@@ -105,7 +105,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.instance }} is {{ $value }} entries behind'
-          description: 'It cannot carry out what the cluster has agreed on as fast as it comes.'
+          description: 'The member applies entries more slowly than the cluster commits them.'
       - alert: EtcdCallsFail
         expr: >-
           sum by (job, instance, grpc_service, grpc_method)
@@ -119,7 +119,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $value | humanizePercentage }} of {{ $labels.grpc_method }} fail on {{ $labels.instance }}'
-          description: 'Errors that are the server''s and not the caller''s.'
+          description: 'Only server-side errors are counted.'
   - name: etcd room
     rules:
       - alert: EtcdDatabaseNearlyFull
@@ -139,7 +139,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.instance }} will be full in four hours'
-          description: 'Who writes so much? Is the history compacted?'
+          description: 'Find the clients that write the most, and check that the history is compacted.'
       - alert: EtcdDescriptorsNearlyGone
         expr: 'process_open_fds{job="etcd"} / process_max_fds{job="etcd"} > 0.8'
         for: 10m
@@ -147,4 +147,4 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.instance }} has {{ $value | humanizePercentage }} of its files open'
-          description: 'At the limit new connections are turned away (LimitNOFILE= in the unit).'
+          description: 'At the limit new connections are rejected (LimitNOFILE= in the unit).'

@@ -9,7 +9,7 @@ spec:
     matchLabels:
       app.kubernetes.io/name: etcd
   endpoints:
-    # Only the members' own service has this port, so that each member is scraped once.
+    # Only the headless Service has this port, so each member is scraped once.
     - port: metrics
       path: /metrics
       interval: 15s

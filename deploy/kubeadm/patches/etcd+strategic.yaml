@@ -1,5 +1,4 @@
-# What the manifest that kubeadm writes needs besides the image: it expects an image that runs as
-# root, and its keys are readable to root alone.
+# kubeadm's manifest expects an image that runs as root, because only root can read its keys.
 spec:
   securityContext:
     runAsUser: 0

@@ -1,11 +1,11 @@
-# Three members. Other namespaces, images and sizes are a kustomization of your own on top of this.
+# A three-member cluster. Change the namespace, image or sizes in your own overlay.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: etcd
 labels:
   - pairs:
       app.kubernetes.io/name: etcd
-    # Selectors are written out: kustomize would add the label to those of other pods, too.
+    # Selectors are explicit: kustomize would also add the label to selectors that match other pods.
     includeSelectors: false
     includeTemplates: true
 resources:

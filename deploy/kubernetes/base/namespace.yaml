@@ -3,6 +3,6 @@ kind: Namespace
 metadata:
   name: etcd
   labels:
-    # The pods meet the strictest of the standard profiles, and nothing weaker shall run beside them.
+    # The pods meet the strictest Pod Security Standard. Enforce it for the entire namespace.
     pod-security.kubernetes.io/enforce: restricted
     pod-security.kubernetes.io/warn: restricted

@@ -1,4 +1,4 @@
-# Members reach members; clients are pods of this namespace that say so with a label.
+# Members can reach each other. Clients must be pods of this namespace with the etcd-client label.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

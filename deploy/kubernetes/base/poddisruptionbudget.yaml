@@ -1,5 +1,4 @@
-# Two of three are a quorum. A member that is not ready counts for
-# nothing and may always be moved.
+# Keeps a quorum of two members. An unready member does not count and may always be evicted.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

@@ -1,4 +1,4 @@
-# The members never speak to Kubernetes, so they get no token for it.
+# The members never call the Kubernetes API, so no token is mounted.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -1,5 +1,5 @@
-# Gives each member its name, etcd-0.etcd-peers and so on. Names must be there before a member is
-# ready: the first quorum forms through them.
+# Gives each member a DNS name: etcd-0.etcd-peers and so on. The names must resolve before the
+# members are ready, because they need them to form the first quorum.
 apiVersion: v1
 kind: Service
 metadata:
@@ -20,7 +20,7 @@ spec:
       port: 2381
       targetPort: metrics
 ---
-# Where clients start: any member that is ready.
+# The client Service, which routes to any ready member.
 apiVersion: v1
 kind: Service
 metadata:

@@ -8,11 +8,11 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: etcd
-  # One alone is no quorum and never gets ready: all must start at once.
+  # A single member has no quorum and never becomes ready, so all must start in parallel.
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
-  # Data outlive the set, and a volume is never given away behind a member's back.
+  # Keep the volumes when the StatefulSet is deleted or scaled down.
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: Retain
     whenScaled: Retain
@@ -26,9 +26,9 @@ spec:
       # A service called etcd would put variables such as ETCD_PORT into the environment, which a
       # member takes for misspelt settings.
       enableServiceLinks: false
-      # A member that stops hands its leadership over and closes its connections, in a second or two.
-      # The rest is for a disk that is slow to take what is unwritten; after a kill at the end of it
-      # the member only has more to replay. So there is no preStop hook either.
+      # On shutdown a member transfers leadership and closes its connections in a second or two, so
+      # it needs no preStop hook. The remaining time lets a slow disk flush. If the member is killed
+      # after that, it only has more log to replay.
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
@@ -56,8 +56,8 @@ spec:
         - name: etcd
           image: etcd-rust
           command: [/usr/local/bin/etcd-server]
-          # Settings are variables and not flags, so that an overlay changes one by its name. The
-          # same setting as a flag besides is an error, as with etcd.
+          # Settings are environment variables, so that an overlay can patch one by name. As in
+          # etcd, also passing the same setting as a flag is an error.
           env:
             - name: POD_NAMESPACE
               valueFrom:
@@ -73,7 +73,7 @@ spec:
               value: http://0.0.0.0:2380
             - name: ETCD_LISTEN_CLIENT_URLS
               value: http://0.0.0.0:2379
-            # For the probes and for Prometheus; plain http also where the other doors have TLS.
+            # For the probes and Prometheus. Plain HTTP even if the other listeners use TLS.
             - name: ETCD_LISTEN_METRICS_URLS
               value: http://0.0.0.0:2381
             - name: ETCD_INITIAL_ADVERTISE_PEER_URLS
@@ -85,9 +85,9 @@ spec:
                 etcd-0=http://etcd-0.etcd-peers.$(POD_NAMESPACE).svc:2380,etcd-1=http://etcd-1.etcd-peers.$(POD_NAMESPACE).svc:2380,etcd-2=http://etcd-2.etcd-peers.$(POD_NAMESPACE).svc:2380
             - name: ETCD_INITIAL_CLUSTER_TOKEN
               value: etcd
-            # Right for every start of these three: it counts only while the data directory is empty,
-            # and a member whose volume was lost is told by the others that it had started before and
-            # refuses to. It then has to be removed from the cluster and added again.
+            # This applies only while the data directory is empty. A member that lost its volume
+            # learns from its peers that it was already bootstrapped, and refuses to start. Start it
+            # once with "existing" to let it rejoin.
             - name: ETCD_INITIAL_CLUSTER_STATE
               value: new
             - name: ETCD_QUOTA_BACKEND_BYTES
@@ -99,7 +99,7 @@ spec:
               containerPort: 2380
             - name: metrics
               containerPort: 2381
-          # A member that replays a long log, or waits for the names of the others, has five minutes.
+          # Allows five minutes to replay a long log or to wait for the peers' DNS names.
           startupProbe:
             httpGet:
               path: /livez
@@ -107,7 +107,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 60
-          # Whether this member can read its own data; a lost quorum is no reason to restart it.
+          # Checks that this member can read its own data. Quorum loss must not restart it.
           livenessProbe:
             httpGet:
               path: /livez
@@ -115,7 +115,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 15
             failureThreshold: 6
-          # Whether the cluster answers through this member.
+          # Checks that the cluster serves requests through this member.
           readinessProbe:
             httpGet:
               path: /readyz
@@ -128,7 +128,7 @@ spec:
             readOnlyRootFilesystem: true
             capabilities:
               drop: [ALL]
-          # No limit on processor time: a member that is held back misses heartbeats.
+          # No CPU limit: a throttled member misses heartbeats.
           resources:
             requests:
               cpu: 500m
@@ -145,5 +145,5 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests:
-            # The quota, as much again while RocksDB rewrites files, the log, and a checkpoint.
+            # Space for twice the quota (RocksDB rewrites files), the Raft log and a checkpoint.
             storage: 10Gi

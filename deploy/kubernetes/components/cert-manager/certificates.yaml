@@ -1,6 +1,6 @@
-# Where the namespace is not called etcd, these names change with it. The members' own names stand
-# beside the wildcard: a member looks up the names in a peer's certificate to see whether they lead
-# back to it, and a wildcard can only be looked up backwards, which not every DNS server answers.
+# Change these names if the namespace is not etcd. Each member is listed in addition to the
+# wildcard: a member resolves the names in a peer's certificate to verify the peer's address, and a
+# wildcard needs a reverse lookup, which not every DNS server supports.
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
@@ -56,7 +56,7 @@ spec:
     name: etcd
     kind: Issuer
 ---
-# For clients: mount it where one runs. Its common name is the user that it is, once users are on.
+# Mount this in client pods. With authentication enabled, its common name is the user name.
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:

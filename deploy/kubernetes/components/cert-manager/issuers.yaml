@@ -1,5 +1,5 @@
-# An authority of the cluster's own: whoever has a certificate of it may read and write everything,
-# so it signs for nothing else.
+# A dedicated CA. Any certificate that it issues grants full read and write access, so use it for
+# nothing else.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:

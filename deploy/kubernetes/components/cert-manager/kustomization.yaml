@@ -1,4 +1,4 @@
-# The three secrets that the component tls mounts, made and renewed by cert-manager.
+# cert-manager issues and renews the two secrets that the tls component mounts, and one for clients.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 components:

@@ -1,4 +1,4 @@
-# Certificates on both doors, from three secrets with the files tls.crt, tls.key and ca.crt each.
+# TLS on the client and peer listeners, from two secrets that each hold tls.crt, tls.key and ca.crt.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

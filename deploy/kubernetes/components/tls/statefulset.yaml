@@ -7,8 +7,8 @@ spec:
     spec:
       containers:
         - name: etcd
-          # What a patch names moves to the front, and a variable knows only those before it: so the two
-          # that others use are here again.
+          # Patched variables move to the front of the list, and a variable can reference only
+          # earlier ones. So the two that others reference are repeated here.
           env:
             - name: POD_NAMESPACE
               valueFrom:
@@ -56,7 +56,7 @@ spec:
         - name: server-tls
           secret:
             secretName: etcd-server-tls
-            # 0440, for the members' group. They read the files again when these change.
+            # 0440, for the members' group. Members reload the files when they change.
             defaultMode: 288
         - name: peer-tls
           secret:

@@ -1,4 +1,4 @@
-# Members with certificates from cert-manager, watched by a Prometheus that its operator runs.
+# Members with certificates from cert-manager, monitored through the Prometheus Operator.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: etcd

@@ -1,4 +1,4 @@
-# The secrets etcd-server-tls and etcd-peer-tls are yours: deploy/README.md says what must be in them.
+# Create the secrets etcd-server-tls and etcd-peer-tls yourself, as deploy/README.md describes.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: etcd
