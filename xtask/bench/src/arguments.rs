@@ -1,4 +1,4 @@
-//! What a person can say on the command line, and what it asks for.
+//! The command-line arguments, and the schedule that they select.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -6,66 +6,66 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use clap::{Parser, ValueEnum};
 
-use crate::agenda::Agenda;
 use crate::program::Program;
+use crate::run_config::{Purpose, RunConfig};
 use crate::scenario::Scenario;
-use crate::size::{Purpose, Size};
-use crate::{etcds_tool, recording, syncs};
+use crate::schedule::Schedule;
+use crate::{etcd_benchmark, profiler, syncs};
 
-/// Loads on this server, and on another etcd in turn.
+/// Benchmarks this server, optionally alternating with another etcd.
 #[derive(Parser)]
 #[command(bin_name = "cargo xtask bench")]
 pub(crate) struct Arguments {
     /// This project's server.
     #[arg(long, hide = true)]
     server: PathBuf,
-    /// Where members keep their data meanwhile.
+    /// The parent of the members' temporary data directories.
     #[arg(long, hide = true)]
     scratch: PathBuf,
     /// Another etcd to compare with, run in turn with this one.
     #[arg(long)]
     against: Option<PathBuf>,
-    /// How often each scenario runs on each server: 5 times, those by wish once.
+    /// Runs of each scenario on each server. The default is 5, or 1 for opt-in scenarios.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     runs: Option<u16>,
-    /// Only these scenarios.
+    /// Run only these scenarios.
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Scenario>,
-    /// Only these loads of a scenario of several, by the names in the table; may be repeated.
+    /// Run only this load of a scenario that has several, named as in the table; may be repeated.
     #[arg(long)]
     load: Vec<String>,
-    /// Keys of the large store.
+    /// Number of keys in the large store.
     #[arg(long, default_value_t = 1_000_000)]
     keys: u64,
-    /// To how many keys `growth` goes: 10,000, 100,000, 1,000,000 or 10,000,000.
+    /// Number of keys at which `growth` stops: 10,000, 100,000, 1,000,000 or 10,000,000.
     #[arg(long, default_value_t = 1_000_000)]
     growth_to: u64,
-    /// Bytes of a value.
+    /// Value size in bytes.
     #[arg(long, default_value_t = 256)]
     value_size: usize,
-    /// Clients of the loads that want many; ten of them share a connection.
+    /// Number of clients in concurrent loads; ten clients share a connection.
     #[arg(long, default_value_t = 1000)]
     clients: usize,
-    /// Requests a second of all clients together, however long answers take; as many as are
-    /// answered when there is none.
+    /// Total requests per second, regardless of latency (open loop). By default each client sends
+    /// its next request when it has a response (closed loop).
     #[arg(long)]
     rate: Option<f64>,
     /// Seconds that each load is measured.
     #[arg(long, default_value_t = 10.0)]
     duration: f64,
-    /// A file for all figures of all runs.
+    /// Write all figures of all runs to this file.
     #[arg(long, value_name = "FILE")]
     pub(crate) json: Option<PathBuf>,
-    /// An earlier file of `--json` to compare with.
+    /// Compare with a file that `--json` wrote earlier.
     #[arg(long, value_name = "FILE")]
     pub(crate) baseline: Option<PathBuf>,
-    /// A page of Markdown that the results are put into, between two marks.
+    /// Write the results into this Markdown file, between two markers.
     #[arg(long, value_name = "FILE")]
     pub(crate) results: Option<PathBuf>,
-    /// A folder for pictures of `growth`, `load-curve` and `soak`.
-    #[arg(long, value_name = "FOLDER")]
+    /// Write plots of `growth`, `load-curve` and `soak` to this directory.
+    #[arg(long, value_name = "DIRECTORY")]
     pub(crate) plot: Option<PathBuf>,
-    /// A folder for where the leader's time goes, as perf sees it.
+    /// Profile the leader with perf, and write the profile to this directory.
     #[arg(long, hide = true)]
     profile: Option<PathBuf>,
 }
@@ -78,45 +78,45 @@ impl Arguments {
         std::iter::once(ours).chain(other).collect()
     }
 
-    /// What is to be run. What cannot be is noted.
-    pub(crate) fn agenda(&self, notes: &mut Vec<String>) -> Result<Agenda> {
-        let size = self.size()?;
+    /// Builds the schedule. Adds a note for each measurement that is skipped for lack of a tool.
+    pub(crate) fn schedule(&self, notes: &mut Vec<String>) -> Result<Schedule> {
+        let config = self.config()?;
         let programs = self.programs().len();
-        let mut agenda = Agenda::default();
-        let counts_syncs = size.purpose == Purpose::Measure && syncs::can_be_counted();
+        let mut schedule = Schedule::default();
+        let counts_syncs = config.purpose == Purpose::Measure && syncs::can_be_counted();
         for scenario in self.scenarios()? {
-            if scenario == Scenario::EtcdsTool && !etcds_tool::is_here() {
+            if scenario == Scenario::EtcdsTool && !etcd_benchmark::is_installed() {
                 let note = "etcd's own tool `benchmark` did not run: it is not on the search path.";
                 notes.push(note.to_owned());
                 continue;
             }
-            let runs = self.runs.map_or(scenario.usual_runs(), usize::from);
-            agenda.add(scenario, runs, programs, &size);
-            if !scenario.counts_syncs() || size.purpose != Purpose::Measure {
+            let runs = self.runs.map_or(scenario.default_runs(), usize::from);
+            schedule.add(scenario, runs, programs, &config);
+            if !scenario.counts_syncs() || config.purpose != Purpose::Measure {
                 continue;
             }
             if counts_syncs {
-                agenda.add_counting(scenario, programs, &size);
+                schedule.add_sync_count_run(scenario, programs, &config);
             } else if notes.iter().all(|note| !note.starts_with("Syncs")) {
                 notes.push("Syncs of the disk were not counted: strace is missing.".to_owned());
             }
         }
-        Ok(agenda)
+        Ok(schedule)
     }
 
-    fn size(&self) -> Result<Size> {
-        ensure!(self.duration > 0.0, "--duration must be more than nothing");
-        ensure!(self.clients > 0, "--clients must be more than none");
-        ensure!(self.rate.is_none_or(|rate| rate > 0.0), "--rate must be more than nothing");
+    fn config(&self) -> Result<RunConfig> {
+        ensure!(self.duration > 0.0, "--duration must be positive");
+        ensure!(self.clients > 0, "--clients must be positive");
+        ensure!(self.rate.is_none_or(|rate| rate > 0.0), "--rate must be positive");
         let duration = Duration::from_secs_f64(self.duration);
         let purpose = match &self.profile {
             None => Purpose::Measure,
-            Some(folder) => {
-                recording::check()?;
-                Purpose::Profile(folder.clone())
+            Some(directory) => {
+                profiler::check()?;
+                Purpose::Profile(directory.clone())
             }
         };
-        Ok(Size {
+        Ok(RunConfig {
             duration,
             warm_up: duration / 5,
             clients: self.clients,
@@ -131,11 +131,12 @@ impl Arguments {
         })
     }
 
-    /// Those that the person named, or the usual ones; with loads named, those that have them.
+    /// Returns the scenarios of `--only`, or the default ones. With `--load`, returns only the
+    /// scenarios that contain one of those loads.
     fn scenarios(&self) -> Result<Vec<Scenario>> {
         let every = Scenario::value_variants().iter().copied();
         let candidates: Vec<Scenario> = match &self.only[..] {
-            [] => every.filter(|scenario| scenario.is_usual()).collect(),
+            [] => every.filter(|scenario| scenario.runs_by_default()).collect(),
             only => only.to_vec(),
         };
         for load in &self.load {
@@ -156,8 +157,9 @@ impl Arguments {
     }
 }
 
-/// A command line as a person would repeat it elsewhere: without what only this machine has.
-pub(crate) fn spoken(arguments: impl Iterator<Item = String>) -> String {
+/// Formats the command line without this machine's directories, so that it can be repeated
+/// elsewhere.
+pub(crate) fn portable_command_line(arguments: impl Iterator<Item = String>) -> String {
     let mut words = vec!["cargo xtask bench".to_owned()];
     let mut arguments = arguments.peekable();
     while let Some(argument) = arguments.next() {
@@ -193,16 +195,16 @@ mod tests {
     }
 
     #[test]
-    fn long_scenarios_run_only_by_wish() {
-        let usual = parse("").scenarios().unwrap_or_default();
-        assert!(usual.contains(&Scenario::Requests) && !usual.contains(&Scenario::Soak));
+    fn long_scenarios_are_opt_in() {
+        let defaults = parse("").scenarios().unwrap_or_default();
+        assert!(defaults.contains(&Scenario::Requests) && !defaults.contains(&Scenario::Soak));
         assert_eq!(parse("--only soak").scenarios().unwrap_or_default(), [Scenario::Soak]);
     }
 
     #[test]
-    fn the_command_line_is_told_without_this_machines_folders() {
+    fn the_portable_command_line_omits_local_directories() {
         let words = ["--server", "/a/b", "--against", "/opt/etcd", "--load", "put, one client"];
-        let told = spoken(words.iter().map(|word| (*word).to_owned()));
-        assert_eq!(told, "cargo xtask bench --against etcd --load \"put, one client\"");
+        let command_line = portable_command_line(words.iter().map(|word| (*word).to_owned()));
+        assert_eq!(command_line, "cargo xtask bench --against etcd --load \"put, one client\"");
     }
 }

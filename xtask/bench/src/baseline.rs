@@ -1,9 +1,9 @@
-//! These results beside earlier ones.
+//! Compares the results with those of an earlier run.
 
 use crate::results::Results;
-use crate::targets::decides;
+use crate::targets::has_target;
 
-/// Figures that are compared: those that several runs on one machine agree on.
+/// Only these figures are compared, because they are stable across runs on one machine.
 pub(crate) const COMPARED: [&str; 9] = [
     "requests/s",
     "moved/s",
@@ -16,7 +16,7 @@ pub(crate) const COMPARED: [&str; 9] = [
     "resident MiB",
 ];
 
-/// A figure then and now.
+/// The median of a figure in the baseline (`then`) and in the current results (`now`).
 #[derive(Debug, PartialEq)]
 pub(crate) struct Change {
     pub(crate) load: String,
@@ -27,22 +27,22 @@ pub(crate) struct Change {
 }
 
 impl Change {
-    /// None of what was nothing then.
+    /// Returns `now / then`, or `None` if the baseline is zero.
     pub(crate) fn ratio(&self) -> Option<f64> {
         Some(self.now / self.then).filter(|ratio| ratio.is_finite())
     }
 }
 
-/// All medians that both results have, of servers with the same label.
+/// Pairs the medians that both results contain. Servers are matched by label.
 pub(crate) fn changes(then: &Results, now: &Results) -> Vec<Change> {
     let mut changes = Vec::new();
     for load in now.loads() {
         let compared = COMPARED.into_iter();
-        for figure in compared.filter(|figure| *figure != "moved/s" || decides(load, figure)) {
-            for (place, server) in now.programs.iter().enumerate() {
+        for figure in compared.filter(|figure| *figure != "moved/s" || has_target(load, figure)) {
+            for (index, server) in now.programs.iter().enumerate() {
                 let earlier = then.programs.iter().position(|one| one.label == server.label);
                 let then = earlier.and_then(|earlier| then.spread(earlier, load, figure));
-                let Some((then, now)) = then.zip(now.spread(place, load, figure)) else { continue };
+                let Some((then, now)) = then.zip(now.spread(index, load, figure)) else { continue };
                 changes.push(Change {
                     load: load.to_owned(),
                     figure,
@@ -72,14 +72,14 @@ mod tests {
     }
 
     #[test]
-    fn what_was_nothing_has_no_ratio() {
+    fn a_zero_baseline_has_no_ratio() {
         let changes = changes(&results(&[(0.0, 0.0)]), &results(&[(1.0, 0.0)]));
         assert!(changes.iter().all(|change| change.ratio().is_none()));
         assert_eq!(changes.len(), 2);
     }
 
     #[test]
-    fn what_only_one_of_them_has_is_left_out() {
+    fn a_load_missing_from_either_side_is_skipped() {
         let then = results(&[(100.0, 50.0)]);
         let mut now = results(&[]);
         now.add(0, outcome("get", 10.0));

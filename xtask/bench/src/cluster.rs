@@ -1,4 +1,4 @@
-//! Members of one program on loopback, with data directories of their own.
+//! A cluster of one server program on loopback, with temporary data directories.
 
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -10,25 +10,21 @@ use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use crate::connection::Connection;
-use crate::control::Control;
+use crate::admin_client::AdminClient;
 use crate::program::Program;
-use crate::usage::{Usage, resident_bytes};
-use crate::{syncs, wire};
+use crate::resource_usage::{Usage, resident_bytes};
+use crate::tonic_connection::TonicConnection;
+use crate::{kv_requests, syncs};
 
-/// Within this time a member must serve.
-const READY: Duration = Duration::from_secs(120);
-/// Between two questions whether it does.
-const PROBE: Duration = Duration::from_millis(5);
-/// Within this time members must agree on a leader.
-const LEADER: Duration = Duration::from_secs(30);
+const START_TIMEOUT: Duration = Duration::from_secs(120);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Whether somebody looks at the members' system calls.
+/// Whether the members run under strace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Watched {
-    /// They run undisturbed.
-    Not,
-    /// Each sync of the disk is written down, at some cost.
+pub(crate) enum Tracing {
+    Off,
+    /// strace logs each disk sync, which slows the syncs down.
     Syncs,
 }
 
@@ -36,7 +32,7 @@ pub(crate) enum Watched {
 pub(crate) struct Cluster {
     members: Vec<Member>,
     program: Program,
-    home: TempDir,
+    directory: TempDir,
 }
 
 struct Member {
@@ -44,7 +40,7 @@ struct Member {
     client: SocketAddr,
     data: PathBuf,
     log: PathBuf,
-    /// Where its syncs are written down.
+    /// The output file of strace.
     trace: Option<PathBuf>,
     process: Child,
 }
@@ -52,29 +48,30 @@ struct Member {
 impl Cluster {
     /// Starts `size` members in fresh directories under `scratch` and waits until each serves.
     pub(crate) async fn start(program: &Program, size: usize, scratch: &Path) -> Result<Cluster> {
-        Cluster::start_watched(program, size, scratch, Watched::Not).await
+        Cluster::start_with_tracing(program, size, scratch, Tracing::Off).await
     }
 
-    /// The same, with somebody looking.
-    pub(crate) async fn start_watched(
+    /// Like [`Cluster::start`], but can run the members under strace.
+    pub(crate) async fn start_with_tracing(
         program: &Program,
         size: usize,
         scratch: &Path,
-        watched: Watched,
+        tracing: Tracing,
     ) -> Result<Cluster> {
         fs::create_dir_all(scratch)?;
-        let home = TempDir::with_prefix_in("bench-", scratch)?;
+        let directory = TempDir::with_prefix_in("bench-", scratch)?;
         let ports = free_ports(size * 2)?;
         let peers: Vec<String> =
             ports[size..].iter().map(|port| format!("http://127.0.0.1:{port}")).collect();
-        let names = peers.iter().enumerate().map(|(at, url)| format!("m{at}={url}"));
+        let names = peers.iter().enumerate().map(|(index, url)| format!("m{index}={url}"));
         let initial = names.collect::<Vec<_>>().join(",");
         let mut members = Vec::with_capacity(size);
-        for (at, peer) in peers.iter().enumerate() {
-            let client = SocketAddr::from((Ipv4Addr::LOCALHOST, ports[at]));
-            let (data, log) = (home.path().join(format!("m{at}")), home.path().join("log"));
+        for (index, peer) in peers.iter().enumerate() {
+            let client = SocketAddr::from((Ipv4Addr::LOCALHOST, ports[index]));
+            let (data, log) =
+                (directory.path().join(format!("m{index}")), directory.path().join("log"));
             let arguments = vec![
-                format!("--name=m{at}"),
+                format!("--name=m{index}"),
                 format!("--data-dir={}", data.display()),
                 format!("--listen-client-urls=http://{client}"),
                 format!("--advertise-client-urls=http://{client}"),
@@ -84,20 +81,20 @@ impl Cluster {
                 "--log-level=warn".to_owned(),
                 "--quota-backend-bytes=8589934592".to_owned(),
             ];
-            let trace = match watched {
-                Watched::Not => None,
-                Watched::Syncs => Some(home.path().join(format!("m{at}.trace"))),
+            let trace = match tracing {
+                Tracing::Off => None,
+                Tracing::Syncs => Some(directory.path().join(format!("m{index}.trace"))),
             };
             let process = spawn(&program.path, &arguments, &log, trace.as_deref())?;
             members.push(Member { arguments, client, data, log, trace, process });
         }
-        let mut cluster = Cluster { members, program: program.clone(), home };
+        let mut cluster = Cluster { members, program: program.clone(), directory };
         cluster.wait_until_serving().await?;
         Ok(cluster)
     }
 
-    /// Stops all members gently, starts them again, and answers how long it took from the start of
-    /// the processes to the first answer of each.
+    /// Stops all members with SIGTERM and restarts them. Returns the time from spawning the
+    /// processes until every member has served a read.
     pub(crate) async fn restart(&mut self) -> Result<Duration> {
         for member in &mut self.members {
             let process = Pid::from_child(&member.process);
@@ -114,34 +111,37 @@ impl Cluster {
     }
 
     async fn wait_until_serving(&mut self) -> Result<()> {
-        let deadline = Instant::now() + READY;
-        for at in 0..self.members.len() {
-            while !is_serving(self.members[at].client).await {
-                let member = &mut self.members[at];
+        let deadline = Instant::now() + START_TIMEOUT;
+        for index in 0..self.members.len() {
+            while !is_serving(self.members[index].client).await {
+                let member = &mut self.members[index];
                 if let Some(status) = member.process.try_wait()? {
                     let log = fs::read_to_string(&member.log).unwrap_or_default();
                     bail!("{} ended with {status}:\n{log}", self.program.path.display());
                 }
                 if Instant::now() > deadline {
-                    bail!("{} does not serve within {READY:?}", self.program.path.display());
+                    bail!(
+                        "{} does not serve within {START_TIMEOUT:?}",
+                        self.program.path.display()
+                    );
                 }
-                tokio::time::sleep(PROBE).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         }
         Ok(())
     }
 
-    /// Where clients reach the members.
+    /// Returns the members' client addresses.
     pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
         self.members.iter().map(|member| member.client).collect()
     }
 
-    /// What the members' processes used so far.
+    /// Returns the members' total resource usage so far.
     pub(crate) fn usage(&self) -> Result<Usage> {
         Usage::of_all(self.processes())
     }
 
-    /// How often the members made the disk sync, when that is watched.
+    /// Returns the members' total number of disk syncs, or 0 without tracing.
     pub(crate) fn syncs(&self) -> Result<u64> {
         let traces = self.members.iter().filter_map(|member| member.trace.as_deref());
         traces
@@ -153,37 +153,36 @@ impl Cluster {
             .sum()
     }
 
-    /// The process of the member that leads.
+    /// Waits for a leader and returns its process ID.
     pub(crate) async fn leader(&self) -> Result<u32> {
-        let deadline = Instant::now() + LEADER;
+        let deadline = Instant::now() + LEADER_TIMEOUT;
         loop {
             for member in &self.members {
-                let status = Control::of(member.client)?.status().await?;
+                let status = AdminClient::new(member.client)?.status().await?;
                 if status.header.is_some_and(|header| header.member_id == status.leader) {
                     return Ok(member.process.id());
                 }
             }
-            anyhow::ensure!(Instant::now() < deadline, "no member leads within {LEADER:?}");
-            tokio::time::sleep(PROBE).await;
+            anyhow::ensure!(Instant::now() < deadline, "no member leads within {LEADER_TIMEOUT:?}");
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Resident bytes of each member.
     pub(crate) fn resident_bytes_of_each(&self) -> Result<Vec<u64>> {
         self.processes().map(resident_bytes).collect()
     }
 
-    /// Bytes of all files of each member's data.
+    /// Returns the size of each member's data directory.
     pub(crate) fn disk_bytes_of_each(&self) -> Result<Vec<u64>> {
-        self.members.iter().map(|member| folder_bytes(&member.data)).collect()
+        self.members.iter().map(|member| directory_bytes(&member.data)).collect()
     }
 
-    /// Resident bytes of the member that has most.
+    /// Returns the largest resident set size of any member.
     pub(crate) fn resident_bytes(&self) -> Result<u64> {
         Ok(self.resident_bytes_of_each()?.into_iter().max().unwrap_or(0))
     }
 
-    /// Bytes of all files of the members' data.
+    /// Returns the total size of the data directories.
     pub(crate) fn disk_bytes(&self) -> Result<u64> {
         Ok(self.disk_bytes_of_each()?.into_iter().sum())
     }
@@ -196,17 +195,20 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         for member in &mut self.members {
-            // One that has ended by itself needs no killing; the folder goes with `home`.
+            // The process may have exited already. Dropping `directory` removes the files.
             let _ = member.process.kill();
             let _ = member.process.wait();
         }
-        let _ = self.home.path();
+        let _ = self.directory.path();
     }
 }
 
 async fn is_serving(address: SocketAddr) -> bool {
-    let Ok(connection) = Connection::open(address).await else { return false };
-    wire::kv(&connection).range(wire::get(b"ready", wire::Freshness::Linearizable)).await.is_ok()
+    let Ok(connection) = TonicConnection::open(address).await else { return false };
+    kv_requests::kv(&connection)
+        .range(kv_requests::get(b"ready", kv_requests::Consistency::Linearizable))
+        .await
+        .is_ok()
 }
 
 fn spawn(program: &Path, arguments: &[String], log: &Path, trace: Option<&Path>) -> Result<Child> {
@@ -224,7 +226,7 @@ fn spawn(program: &Path, arguments: &[String], log: &Path, trace: Option<&Path>)
         .with_context(|| format!("starting {}", program.display()))
 }
 
-/// Ports of loopback that nothing listens on, all different.
+/// Returns `count` distinct unused loopback ports.
 fn free_ports(count: usize) -> Result<Vec<u16>> {
     let listeners: Vec<TcpListener> = (0..count)
         .map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))
@@ -235,13 +237,13 @@ fn free_ports(count: usize) -> Result<Vec<u16>> {
         .collect::<Result<_, std::io::Error>>()?)
 }
 
-fn folder_bytes(folder: &Path) -> Result<u64> {
+fn directory_bytes(directory: &Path) -> Result<u64> {
     let mut bytes = 0;
-    for entry in fs::read_dir(folder)? {
-        // A file may go while its folder is read.
+    for entry in fs::read_dir(directory)? {
+        // A file may be deleted while its directory is listed.
         let entry = entry?;
         match entry.metadata() {
-            Ok(metadata) if metadata.is_dir() => bytes += folder_bytes(&entry.path())?,
+            Ok(metadata) if metadata.is_dir() => bytes += directory_bytes(&entry.path())?,
             Ok(metadata) => bytes += metadata.len(),
             Err(_) => {}
         }

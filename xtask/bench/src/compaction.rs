@@ -1,62 +1,61 @@
-//! Puts while a compaction of many revisions runs, beside the same puts before it.
+//! The `compaction` scenario: compares puts before and during a large compaction.
 
 use std::time::Instant;
 
 use anyhow::{Context, Result};
 use indicatif::ProgressBar;
 
+use crate::admin_client::{AdminClient, Wait};
 use crate::cluster::Cluster;
-use crate::control::{Control, Wait};
 use crate::fill::fill;
 use crate::keys::{Keys, Order};
-use crate::load::{Crowd, measure};
+use crate::load::{LoadConfig, measure};
 use crate::outcome::Measured;
 use crate::program::Program;
-use crate::sends::Puts;
-use crate::size::Size;
+use crate::run_config::RunConfig;
+use crate::workloads::Puts;
 
-/// Clients that put.
 const CLIENTS: usize = 64;
 
-/// Runs it once: every key is put twice, so that half of all records go.
+/// Runs the scenario once. Every key is put twice, so the compaction removes half of the records.
 pub(crate) async fn run(
     program: &Program,
-    size: &Size,
+    config: &RunConfig,
     progress: &ProgressBar,
 ) -> Result<Measured> {
-    let cluster = Cluster::start(program, 1, &size.scratch).await?;
+    let cluster = Cluster::start(program, 1, &config.scratch).await?;
     progress.set_message("fill");
     for _ in 0..2 {
-        fill(&cluster.addresses(), size.keys / 2, size.value_bytes, progress).await?;
+        fill(&cluster.addresses(), config.keys / 2, config.value_bytes, progress).await?;
     }
-    let crowd = Crowd {
-        connections: size.connections.min(CLIENTS),
+    let load_config = LoadConfig {
+        connections: config.connections.min(CLIENTS),
         clients: CLIENTS,
-        warm_up: size.warm_up,
-        duration: size.duration,
+        warm_up: config.warm_up,
+        duration: config.duration,
         rate: None,
     };
     let puts = Puts {
-        keys: Keys { count: size.keys / 2, order: Order::Random },
+        keys: Keys { count: config.keys / 2, order: Order::Random },
         clients: CLIENTS as u64,
-        value_bytes: size.value_bytes,
+        value_bytes: config.value_bytes,
     };
     progress.set_message("put before the compaction");
-    let before = measure(&cluster, crowd, puts.clone()).await?;
+    let before = measure(&cluster, load_config, puts.clone()).await?;
     progress.set_message("put during the compaction");
-    let compaction = tokio::spawn(compact(Control::of(cluster.addresses()[0])?));
-    let mut during = measure(&cluster, crowd, puts).await?;
+    let compaction = tokio::spawn(compact(AdminClient::new(cluster.addresses()[0])?));
+    let mut during = measure(&cluster, load_config, puts).await?;
     during.set("compaction s", compaction.await??);
     let rates = before.get("requests/s").zip(during.get("requests/s"));
-    let (rate_before, rate_during) = rates.context("a measurement has a rate")?;
+    let (rate_before, rate_during) = rates.context("the measurement has no rate")?;
     during.set("of before", rate_during / rate_before);
     Ok(vec![("put before compaction", before), ("put during compaction", during)])
 }
 
-/// Compacts all that is there, down to the disk; answers how many seconds that took.
-async fn compact(control: Control) -> Result<f64> {
-    let revision = control.revision().await?;
+/// Runs a physical compaction up to the current revision. Returns its duration in seconds.
+async fn compact(admin: AdminClient) -> Result<f64> {
+    let revision = admin.revision().await?;
     let begin = Instant::now();
-    control.compact(revision, Wait::UntilDone).await?;
+    admin.compact(revision, Wait::UntilPhysical).await?;
     Ok(begin.elapsed().as_secs_f64())
 }

@@ -1,5 +1,5 @@
-//! What a Kubernetes control plane asks, all of it together: nodes' leases and pods are updated,
-//! lists go page by page, single objects are read, and API servers watch meanwhile.
+//! The `control-plane` scenario: the request mix of Kubernetes. Clients update node leases and
+//! pods, list pages and get single objects, while API servers watch.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -13,76 +13,73 @@ use rand::rngs::SmallRng;
 use tonic::Status;
 
 use crate::cluster::Cluster;
-use crate::connection::Connection;
 use crate::keys::value;
-use crate::load::{AsyncSend, Phase, Turn, measure_beside};
+use crate::kv_requests::{self, Consistency};
+use crate::load::{Phase, RequestContext, Workload, measure_with_phase};
 use crate::outcome::Measured;
-use crate::pairs::Shape;
 use crate::program::Program;
-use crate::sends::{range, update};
-use crate::size::Size;
-use crate::tally::milliseconds;
-use crate::watchers::{Epoch, TIME_BYTES, Watchers, watcher};
-use crate::wire::{self, Freshness};
+use crate::range_counter::ResponseKind;
+use crate::request_stats::milliseconds;
+use crate::run_config::RunConfig;
+use crate::tonic_connection::TonicConnection;
+use crate::watchers::{Epoch, TIMESTAMP_BYTES, Watchers, watcher};
+use crate::workloads::{range, update};
 
-/// Objects for each client, which nobody else updates.
-const LEASES_A_CLIENT: usize = 5;
-const PODS_A_CLIENT: usize = 10;
-/// Bytes of an object.
+/// Each client owns its objects: no other client updates them.
+const LEASES_PER_CLIENT: usize = 5;
+const PODS_PER_CLIENT: usize = 10;
 const LEASE_BYTES: usize = 300;
 const POD_BYTES: usize = 2 << 10;
-/// Keys of a page.
-const PAGE: i64 = 500;
-/// Puts in one transaction, as many as servers take by default.
+const PAGE_KEYS: i64 = 500;
+/// Puts per transaction: the default of `--max-txn-ops`.
 const TXN_PUTS: usize = 128;
 
-/// What a request is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum RequestKind {
     Heartbeat,
     PodUpdate,
     Get,
     Page,
 }
 
-use Kind::{Get, Heartbeat, Page, PodUpdate};
+use RequestKind::{Get, Heartbeat, Page, PodUpdate};
 
-/// What each client does in turn; every client begins at another place.
-const ROUND: [Kind; 20] = [
+/// Each client repeats this sequence, starting at an offset given by its number.
+const REQUEST_CYCLE: [RequestKind; 20] = [
     Heartbeat, Get, PodUpdate, Heartbeat, Get, Heartbeat, PodUpdate, Heartbeat, Get, Page,
     Heartbeat, Get, PodUpdate, Heartbeat, Get, PodUpdate, Heartbeat, Get, PodUpdate, Heartbeat,
 ];
 
-fn kind(client: u64, number: u64) -> Kind {
-    ROUND[((client + number) % ROUND.len() as u64) as usize]
+fn kind(client: u64, number: u64) -> RequestKind {
+    REQUEST_CYCLE[((client + number) % REQUEST_CYCLE.len() as u64) as usize]
 }
 
-/// Runs it once.
+/// Runs the scenario once.
 pub(crate) async fn run(
     program: &Program,
-    size: &Size,
+    config: &RunConfig,
     progress: &ProgressBar,
 ) -> Result<Measured> {
-    let cluster = Cluster::start(program, 3, &size.scratch).await?;
+    let cluster = Cluster::start(program, 3, &config.scratch).await?;
     let (epoch, phase) = (Epoch::now(), Phase::new());
     progress.set_message("create objects");
-    let connection = Connection::open(cluster.addresses()[0]).await?;
+    let connection = TonicConnection::open(cluster.addresses()[0]).await?;
     let mut leases = Objects::new("/registry/leases/kube-node-lease/node-", LEASE_BYTES);
     let mut pods = Objects::new("/registry/pods/default/pod-", POD_BYTES);
-    leases.create(&connection, size.clients * LEASES_A_CLIENT, epoch).await?;
-    pods.create(&connection, size.clients * PODS_A_CLIENT, epoch).await?;
+    leases.create(&connection, config.clients * LEASES_PER_CLIENT, epoch).await?;
+    pods.create(&connection, config.clients * PODS_PER_CLIENT, epoch).await?;
     progress.set_message("control plane");
     // Each member has an API server that watches pods and leases, each on a stream.
     let addresses = cluster.addresses();
     let plans = addresses.iter().flat_map(|_| [vec![pods.watcher()], vec![leases.watcher()]]);
     let watchers = Watchers::open(&addresses, plans.collect(), epoch, phase.clone()).await?;
     let requests =
-        Requests { leases: Arc::new(leases), pods: Arc::new(pods), clients: size.clients, epoch };
-    let crowd = size.crowd(size.clients);
-    let mut figures = measure_beside(&cluster, crowd, phase, requests).await?;
-    let seen = watchers.close()?;
-    figures.set("events/s", seen.events as f64 / crowd.duration.as_secs_f64());
-    figures.set("event p99 ms", milliseconds(&seen.microseconds, 0.99));
+        Requests { leases: Arc::new(leases), pods: Arc::new(pods), clients: config.clients, epoch };
+    let load_config = config.load_config(config.clients);
+    let mut figures = measure_with_phase(&cluster, load_config, phase, requests).await?;
+    let stats = watchers.close()?;
+    figures.set("events/s", stats.events as f64 / load_config.duration.as_secs_f64());
+    figures.set("event p99 ms", milliseconds(&stats.microseconds, 0.99));
     Ok(vec![("control plane", figures)])
 }
 
@@ -99,7 +96,12 @@ impl Objects {
         Objects { prefix, value_bytes, revisions: Vec::new() }
     }
 
-    async fn create(&mut self, connection: &Connection, count: usize, epoch: Epoch) -> Result<()> {
+    async fn create(
+        &mut self,
+        connection: &TonicConnection,
+        count: usize,
+        epoch: Epoch,
+    ) -> Result<()> {
         let mut random: SmallRng = rand::make_rng();
         while self.revisions.len() < count {
             let first = self.revisions.len();
@@ -108,8 +110,9 @@ impl Objects {
                 .clone()
                 .map(|number| (self.key(number), self.value(&mut random, epoch)))
                 .collect();
-            let answer = wire::kv(connection).txn(wire::puts(pairs)).await?.into_inner();
-            let revision = answer.header.context("an answer has a header")?.revision;
+            let response =
+                kv_requests::kv(connection).txn(kv_requests::puts(pairs)).await?.into_inner();
+            let revision = response.header.context("the response has no header")?.revision;
             self.revisions.extend(numbers.map(|_| AtomicI64::new(revision)));
         }
         Ok(())
@@ -119,27 +122,25 @@ impl Objects {
         Bytes::from(format!("{}{number:06}", self.prefix))
     }
 
-    /// Behind the last object.
-    fn end(&self) -> Bytes {
+    fn range_end(&self) -> Bytes {
         Bytes::from(format!("{}~", self.prefix))
     }
 
     fn value(&self, random: &mut SmallRng, epoch: Epoch) -> Bytes {
-        let rest = value(random, self.value_bytes - TIME_BYTES);
-        Bytes::from([&epoch.stamp()[..], &rest].concat())
+        let rest = value(random, self.value_bytes - TIMESTAMP_BYTES);
+        Bytes::from([&epoch.timestamp()[..], &rest].concat())
     }
 
-    /// A watcher as API servers make it.
+    /// Returns a watch request with the options that kube-apiserver uses.
     fn watcher(&self) -> WatchCreateRequest {
         WatchCreateRequest {
             prev_kv: true,
             progress_notify: true,
-            ..watcher(self.prefix.as_bytes(), &self.end())
+            ..watcher(self.prefix.as_bytes(), &self.range_end())
         }
     }
 
-    /// Any of them.
-    fn some(&self, random: &mut SmallRng) -> Bytes {
+    fn random_key(&self, random: &mut SmallRng) -> Bytes {
         self.key(random.random_range(0..self.revisions.len()))
     }
 }
@@ -154,18 +155,20 @@ struct Requests {
 
 impl Requests {
     /// Updates one of the client's own objects.
-    async fn update(&self, objects: &Objects, turn: Turn<'_>) -> Result<u64, Status> {
-        let own = objects.revisions.len() / self.clients;
-        let number = turn.client as usize + self.clients * turn.random.random_range(0..own);
-        let known = &objects.revisions[number];
-        let value = objects.value(turn.random, self.epoch);
-        let txn = wire::guarded_put(objects.key(number), value, known.load(Ordering::Relaxed));
-        known.store(update(turn.line, &txn).await?, Ordering::Relaxed);
+    async fn update(&self, objects: &Objects, context: RequestContext<'_>) -> Result<u64, Status> {
+        let per_client = objects.revisions.len() / self.clients;
+        let number =
+            context.client as usize + self.clients * context.random.random_range(0..per_client);
+        let revision = &objects.revisions[number];
+        let value = objects.value(context.random, self.epoch);
+        let txn =
+            kv_requests::guarded_put(objects.key(number), value, revision.load(Ordering::Relaxed));
+        revision.store(update(context.connection, &txn).await?, Ordering::Relaxed);
         Ok(1)
     }
 }
 
-impl AsyncSend for Requests {
+impl Workload for Requests {
     const KINDS: &'static [&'static str] =
         &["heartbeat p99 ms", "pod update p99 ms", "get p99 ms", "page p99 ms"];
 
@@ -173,22 +176,23 @@ impl AsyncSend for Requests {
         kind(client, number) as usize
     }
 
-    async fn send(&self, turn: Turn<'_>) -> Result<u64, Status> {
-        match kind(turn.client, turn.number) {
-            Heartbeat => self.update(&self.leases, turn).await,
-            PodUpdate => self.update(&self.pods, turn).await,
+    async fn send(&self, context: RequestContext<'_>) -> Result<u64, Status> {
+        match kind(context.client, context.number) {
+            Heartbeat => self.update(&self.leases, context).await,
+            PodUpdate => self.update(&self.pods, context).await,
             Get => {
-                let key = self.pods.some(turn.random);
-                let get = wire::get(&key, Freshness::Linearizable);
-                let pairs = range(turn.line, &get, Shape::Answer).await?;
+                let key = self.pods.random_key(context.random);
+                let get = kv_requests::get(&key, Consistency::Linearizable);
+                let pairs = range(context.connection, &get, ResponseKind::Unary).await?;
                 if pairs.count == 1 { Ok(1) } else { Err(Status::not_found("no such pod")) }
             }
             Page => {
-                let mut page = wire::list(self.pods.some(turn.random), PAGE);
-                page.range_end = self.pods.end();
-                let pairs = range(turn.line, &page, Shape::Answer).await?;
-                let whole = pairs.count > 0 && pairs.count == pairs.told.min(PAGE as u64);
-                if whole { Ok(pairs.count) } else { Err(Status::internal("keys are missing")) }
+                let mut page = kv_requests::list(self.pods.random_key(context.random), PAGE_KEYS);
+                page.range_end = self.pods.range_end();
+                let pairs = range(context.connection, &page, ResponseKind::Unary).await?;
+                let complete =
+                    pairs.count > 0 && pairs.count == pairs.reported_count.min(PAGE_KEYS as u64);
+                if complete { Ok(pairs.count) } else { Err(Status::internal("keys are missing")) }
             }
         }
     }

@@ -1,11 +1,11 @@
-//! Named numbers of one measurement, and what several of them say together.
+//! The named figures of one measurement, and statistics over several runs.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// What one measurement found, by name and unit.
+/// The values of one measurement. A name includes the unit, as in "p99 ms".
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct Figures(BTreeMap<Cow<'static, str>, f64>);
@@ -24,7 +24,7 @@ impl Figures {
     }
 }
 
-/// Least, middle and greatest of some numbers.
+/// The minimum, median and maximum of a set of numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub(crate) struct Spread {
     pub(crate) least: f64,
@@ -33,7 +33,7 @@ pub(crate) struct Spread {
 }
 
 impl Spread {
-    /// Of at least one number.
+    /// Returns `None` if there are no numbers.
     pub(crate) fn of(numbers: impl IntoIterator<Item = f64>) -> Option<Spread> {
         let mut numbers: Vec<f64> = numbers.into_iter().collect();
         numbers.sort_by(f64::total_cmp);
@@ -52,15 +52,15 @@ impl Spread {
 pub(crate) struct Ratio {
     /// The quotient of the medians.
     pub(crate) of_medians: f64,
-    /// The least quotient of two runs that followed each other.
+    /// The lowest ratio within a pair of consecutive runs.
     pub(crate) from: f64,
-    /// The greatest one.
+    /// The highest ratio within a pair of consecutive runs.
     pub(crate) to: f64,
 }
 
 impl Ratio {
-    /// Of runs in pairs: the first of one with the first of the other, and so on. There is none
-    /// without a pair, nor where the other's median is zero.
+    /// Pairs the runs by index. Returns `None` if there is no pair or if the median of `theirs` is
+    /// zero.
     pub(crate) fn of(ours: &[Option<f64>], theirs: &[Option<f64>]) -> Option<Ratio> {
         let median = |runs: &[Option<f64>]| Spread::of(runs.iter().copied().flatten());
         let of_medians = median(ours)?.median / median(theirs)?.median;
@@ -93,14 +93,14 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_lacks_the_figure_is_no_pair() {
+    fn a_run_without_the_figure_is_not_paired() {
         let ratio = Ratio::of(&[Some(10.0), None], &[Some(5.0), Some(1.0)]);
         assert_eq!(ratio, Some(Ratio { of_medians: 10.0 / 3.0, from: 2.0, to: 2.0 }));
         assert_eq!(Ratio::of(&[None], &[Some(5.0)]), None);
     }
 
     #[test]
-    fn nothing_is_divided_by_zero() {
+    fn a_zero_divisor_gives_no_ratio() {
         assert_eq!(Ratio::of(&[Some(1.0)], &[Some(0.0)]), None);
     }
 }

@@ -10,13 +10,13 @@ use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use tokio::task::JoinSet;
 
-use crate::connection::Connection;
 use crate::keys::{key, value};
-use crate::wire;
+use crate::kv_requests;
+use crate::tonic_connection::TonicConnection;
 
-/// Puts in one transaction, as many as servers take by default.
+/// Puts per transaction: the default of `--max-txn-ops`.
 const TXN_PUTS: u64 = 128;
-/// Transactions under way.
+/// The number of concurrent transactions.
 const CLIENTS: usize = 8;
 
 /// Puts the keys with the numbers below `count`, each with a value of `value_bytes`.
@@ -30,7 +30,7 @@ pub(crate) async fn fill(
     let mut clients = JoinSet::new();
     progress.set_length(count);
     progress.set_position(0);
-    for connection in Connection::open_many(addresses, CLIENTS).await? {
+    for connection in TonicConnection::open_many(addresses, CLIENTS).await? {
         let (next, progress) = (next.clone(), progress.clone());
         clients.spawn(async move {
             loop {
@@ -42,7 +42,7 @@ pub(crate) async fn fill(
                 let numbers = first..count.min(first + TXN_PUTS);
                 let done = numbers.end - numbers.start;
                 let pairs = numbers.map(|number| (key(number), value(&mut random, value_bytes)));
-                wire::kv(&connection).txn(wire::puts(pairs)).await?;
+                kv_requests::kv(&connection).txn(kv_requests::puts(pairs)).await?;
                 progress.inc(done);
             }
         });

@@ -1,15 +1,15 @@
-//! HTTP/2 frames (RFC 9113, section 4 and 6): heads, and the few that a client of services writes.
+//! HTTP/2 frames (RFC 9113, sections 4 and 6): the frame header, and the control frames that a gRPC
+//! client writes.
 
-/// What a connection begins with.
+/// The client's connection preface.
 pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// Bytes of a frame's head.
-pub(crate) const HEAD_BYTES: usize = 9;
-/// What a frame may carry as long as its receiver has not said otherwise.
+pub(crate) const HEADER_BYTES: usize = 9;
+/// The initial value of SETTINGS_MAX_FRAME_SIZE.
 pub(crate) const DEFAULT_FRAME_BYTES: usize = 16 << 10;
-/// What may be sent on a stream or a connection before its receiver has said otherwise.
+/// The initial flow-control window of a stream or a connection.
 pub(crate) const DEFAULT_WINDOW_BYTES: i64 = 65_535;
 
-/// Kinds of frames.
+/// Frame types.
 pub(crate) mod kind {
     pub(crate) const DATA: u8 = 0;
     pub(crate) const HEADERS: u8 = 1;
@@ -22,21 +22,21 @@ pub(crate) mod kind {
     pub(crate) const CONTINUATION: u8 = 9;
 }
 
-/// Flags of frames.
+/// Frame flags.
 pub(crate) mod flag {
-    /// Of SETTINGS and PING.
+    /// Valid on SETTINGS and PING.
     pub(crate) const ACK: u8 = 0x1;
-    /// Of DATA and HEADERS.
+    /// Valid on DATA and HEADERS.
     pub(crate) const END_STREAM: u8 = 0x1;
-    /// Of HEADERS and CONTINUATION.
+    /// Valid on HEADERS and CONTINUATION.
     pub(crate) const END_HEADERS: u8 = 0x4;
-    /// Of DATA and HEADERS.
+    /// Valid on DATA and HEADERS.
     pub(crate) const PADDED: u8 = 0x8;
-    /// Of HEADERS.
+    /// Valid on HEADERS.
     pub(crate) const PRIORITY: u8 = 0x20;
 }
 
-/// Names of settings.
+/// Identifiers of SETTINGS parameters.
 pub(crate) mod setting {
     pub(crate) const HEADER_TABLE_SIZE: u16 = 1;
     pub(crate) const ENABLE_PUSH: u16 = 2;
@@ -45,27 +45,26 @@ pub(crate) mod setting {
     pub(crate) const MAX_FRAME_SIZE: u16 = 5;
 }
 
-/// RST_STREAM's reason of a caller that went away.
+/// The RST_STREAM error code for a call that its caller dropped.
 pub(crate) const CANCEL: u32 = 8;
 
-/// What stands before each frame's payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Head {
+pub(crate) struct FrameHeader {
     pub(crate) payload_bytes: usize,
     pub(crate) kind: u8,
     pub(crate) flags: u8,
     pub(crate) stream: u32,
 }
 
-impl Head {
-    /// Reads the head at the beginning of `bytes`, if all of it is there.
-    pub(crate) fn read(bytes: &[u8]) -> Option<Head> {
-        let bytes: &[u8; HEAD_BYTES] = bytes.first_chunk()?;
-        Some(Head {
+impl FrameHeader {
+    /// Parses the header at the start of `bytes`. Returns `None` if it is incomplete.
+    pub(crate) fn read(bytes: &[u8]) -> Option<FrameHeader> {
+        let bytes: &[u8; HEADER_BYTES] = bytes.first_chunk()?;
+        Some(FrameHeader {
             payload_bytes: u32::from_be_bytes([0, bytes[0], bytes[1], bytes[2]]) as usize,
             kind: bytes[3],
             flags: bytes[4],
-            stream: number(&bytes[5..]) & 0x7fff_ffff,
+            stream: read_u32(&bytes[5..]) & 0x7fff_ffff,
         })
     }
 
@@ -81,14 +80,14 @@ impl Head {
     }
 }
 
-/// The number in the first four of at least four bytes.
-pub(crate) fn number(bytes: &[u8]) -> u32 {
+/// Reads a big-endian `u32`. Panics if there are fewer than four bytes.
+pub(crate) fn read_u32(bytes: &[u8]) -> u32 {
     u32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]])
 }
 
 pub(crate) fn write_settings(out: &mut Vec<u8>, settings: &[(u16, u32)]) {
     let payload_bytes = settings.len() * 6;
-    Head { payload_bytes, kind: kind::SETTINGS, flags: 0, stream: 0 }.write(out);
+    FrameHeader { payload_bytes, kind: kind::SETTINGS, flags: 0, stream: 0 }.write(out);
     for (name, value) in settings {
         out.extend_from_slice(&name.to_be_bytes());
         out.extend_from_slice(&value.to_be_bytes());
@@ -96,23 +95,23 @@ pub(crate) fn write_settings(out: &mut Vec<u8>, settings: &[(u16, u32)]) {
 }
 
 pub(crate) fn write_settings_ack(out: &mut Vec<u8>) {
-    Head { payload_bytes: 0, kind: kind::SETTINGS, flags: flag::ACK, stream: 0 }.write(out);
+    FrameHeader { payload_bytes: 0, kind: kind::SETTINGS, flags: flag::ACK, stream: 0 }.write(out);
 }
 
 pub(crate) fn write_ping_ack(out: &mut Vec<u8>, payload: &[u8]) {
     let payload_bytes = payload.len();
-    Head { payload_bytes, kind: kind::PING, flags: flag::ACK, stream: 0 }.write(out);
+    FrameHeader { payload_bytes, kind: kind::PING, flags: flag::ACK, stream: 0 }.write(out);
     out.extend_from_slice(payload);
 }
 
-/// Lets the other side send `bytes` more on the stream, or with 0 on all streams together.
+/// Grows the peer's send window by `bytes`. Stream 0 means the connection's window.
 pub(crate) fn write_window_update(out: &mut Vec<u8>, stream: u32, bytes: u32) {
-    Head { payload_bytes: 4, kind: kind::WINDOW_UPDATE, flags: 0, stream }.write(out);
+    FrameHeader { payload_bytes: 4, kind: kind::WINDOW_UPDATE, flags: 0, stream }.write(out);
     out.extend_from_slice(&bytes.to_be_bytes());
 }
 
 pub(crate) fn write_reset(out: &mut Vec<u8>, stream: u32, reason: u32) {
-    Head { payload_bytes: 4, kind: kind::RST_STREAM, flags: 0, stream }.write(out);
+    FrameHeader { payload_bytes: 4, kind: kind::RST_STREAM, flags: 0, stream }.write(out);
     out.extend_from_slice(&reason.to_be_bytes());
 }
 
@@ -121,11 +120,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_head_reads_as_it_was_written() {
-        let head = Head { payload_bytes: 70_000, kind: kind::DATA, flags: 9, stream: 0x7fff_fffd };
+    fn a_frame_header_round_trips() {
+        let header =
+            FrameHeader { payload_bytes: 70_000, kind: kind::DATA, flags: 9, stream: 0x7fff_fffd };
         let mut bytes = Vec::new();
-        head.write(&mut bytes);
-        assert_eq!(Head::read(&bytes), Some(head));
-        assert_eq!(Head::read(&bytes[..8]), None);
+        header.write(&mut bytes);
+        assert_eq!(FrameHeader::read(&bytes), Some(header));
+        assert_eq!(FrameHeader::read(&bytes[..8]), None);
     }
 }

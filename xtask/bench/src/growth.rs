@@ -1,118 +1,123 @@
-//! The same loads on one member that holds more and more keys: what they cost must not grow.
+//! The `growth` scenario: repeats the same loads on one member as its store grows. Their cost must
+//! not grow with it.
 
 use anyhow::Result;
 use etcd_proto::etcdserverpb::compare::CompareResult;
 use indicatif::ProgressBar;
 use tonic::Status;
 
-use crate::fields::number;
 use crate::figures::Figures;
 use crate::keys::{Keys, Order, value};
-use crate::load::{AsyncSend, Turn};
+use crate::kv_requests::{self, Consistency};
+use crate::load::{RequestContext, Workload};
 use crate::outcome::{Chart, Outcome, Point};
 use crate::program::Program;
+use crate::protobuf_fields::number;
 use crate::request_headers::Method;
-use crate::sends::{Gets, Lists, Puts};
-use crate::size::Size;
-use crate::stage::{Effect, Stage};
-use crate::wire::{self, Freshness};
+use crate::run_config::RunConfig;
+use crate::scenario_run::{Effect, ScenarioRun};
+use crate::workloads::{Gets, Lists, Puts};
 
-/// Keys at which it is looked at.
+/// The key counts at which the loads are measured, with their labels.
 const STEPS: [(u64, &str); 4] =
     [(10_000, "10 k"), (100_000, "100 k"), (1_000_000, "1 M"), (10_000_000, "10 M")];
-/// The loads at each of them.
+/// The loads that run at each step.
 pub(crate) const LOADS: [&str; 5] = ["page", "one page", "get", "txn", "put"];
-/// Bytes of a value: it is the number of keys that grows.
+/// Values are small, because the scenario is about the number of keys.
 const VALUE_BYTES: usize = 32;
-/// Keys of a page.
-const PAGE: i64 = 500;
-/// Clients that ask for pages all the time: more than a few processors serve at once. The latency of
-/// a page, without the time that it waits for others, is that of a single client's.
+const PAGE_KEYS: i64 = 500;
+/// The clients of the "page" load: more than a few CPUs serve at once. The "one page" load has a
+/// single client, and so measures latency without queueing.
 const PAGE_CLIENTS: usize = 10;
 
-/// The numbers of keys that are reached.
+/// Returns the steps up to `growth_to` keys.
 pub(crate) fn steps(growth_to: u64) -> impl Iterator<Item = (u64, &'static str)> {
     STEPS.into_iter().filter(move |(keys, _)| *keys <= growth_to)
 }
 
-/// Runs it once. What only reads goes first at each number of keys, for the writes leave revisions.
-pub(crate) async fn run(program: &Program, size: &Size, progress: &ProgressBar) -> Result<Outcome> {
-    let mut stage = Stage::open(program, 1, size, progress).await?;
+/// Runs the scenario once. At each step the reads run first, because the writes add revisions.
+pub(crate) async fn run(
+    program: &Program,
+    config: &RunConfig,
+    progress: &ProgressBar,
+) -> Result<Outcome> {
+    let mut run = ScenarioRun::start(program, 1, config, progress).await?;
     let mut first: Option<Vec<(&str, Figures)>> = None;
     let mut kept = Figures::default();
-    for (count, name) in steps(size.growth_to) {
-        stage.fill(count, VALUE_BYTES).await?;
-        let mut here = Vec::new();
+    for (count, name) in steps(config.growth_to) {
+        run.fill(count, VALUE_BYTES).await?;
+        let mut current = Vec::new();
         for load in LOADS {
-            if !size.wants(load) {
+            if !config.selects(load) {
                 continue;
             }
-            let Some(mut figures) = take(&stage, load, count).await? else { continue };
+            let Some(mut figures) = measure_load(&run, load, count).await? else { continue };
             figures.set("keys", count as f64);
-            here.push((load, figures.clone()));
+            current.push((load, figures.clone()));
             let point = Point { chart: Chart::Growth, curve: load.to_owned() };
-            stage.found_point(format!("{load} at {name}"), point, figures);
+            run.record_point(format!("{load} at {name}"), point, figures);
         }
-        let first = first.get_or_insert_with(|| here.clone());
-        kept = compare(first, &here);
+        let first = first.get_or_insert_with(|| current.clone());
+        kept = compare(first, &current);
     }
-    stage.found("growth", kept);
-    Ok(stage.end())
+    run.record("growth", kept);
+    Ok(run.finish())
 }
 
-async fn take(stage: &Stage<'_>, load: &str, count: u64) -> Result<Option<Figures>> {
-    let size = stage.size;
+async fn measure_load(run: &ScenarioRun<'_>, load: &str, count: u64) -> Result<Option<Figures>> {
+    let config = run.config;
     let keys = Keys { count, order: Order::Random };
-    let (clients, crowd) = (size.clients as u64, size.crowd(size.clients));
+    let (clients, load_config) = (config.clients as u64, config.load_config(config.clients));
     match load {
         "page" | "one page" => {
-            let pages = Lists { keys, limit: PAGE };
+            let pages = Lists { keys, limit: PAGE_KEYS };
             let clients = if load == "page" { PAGE_CLIENTS } else { 1 };
-            stage.take(load, Effect::Reads, size.crowd(clients), pages).await
+            run.measure(load, Effect::Reads, config.load_config(clients), pages).await
         }
         "get" => {
-            let gets = Gets { keys, clients, freshness: Freshness::Linearizable };
-            stage.take(load, Effect::Reads, crowd, gets).await
+            let gets = Gets { keys, clients, consistency: Consistency::Linearizable };
+            run.measure(load, Effect::Reads, load_config, gets).await
         }
         "txn" => {
             let updates = Updates { keys, clients };
-            stage.take(load, Effect::Writes, crowd, updates).await
+            run.measure(load, Effect::Writes, load_config, updates).await
         }
         _ => {
             let puts = Puts { keys, clients, value_bytes: VALUE_BYTES };
-            stage.take(load, Effect::Writes, crowd, puts).await
+            run.measure(load, Effect::Writes, load_config, puts).await
         }
     }
 }
 
-/// Updates of any of the keys: it is put if it is there, and read if not. The clients of guarded
-/// puts know their objects' revisions, which takes too much memory for so many objects.
+/// Transactions that put a random key if it exists, and get it otherwise. Guarded puts would need
+/// the revision of every key, which takes too much memory at these sizes.
 #[derive(Clone)]
 struct Updates {
     keys: Keys,
     clients: u64,
 }
 
-impl AsyncSend for Updates {
-    async fn send(&self, turn: Turn<'_>) -> Result<u64, Status> {
-        let key = self.keys.next(turn.random, turn.client, self.clients, turn.number);
-        let mut txn = wire::guarded_put(key, value(turn.random, VALUE_BYTES), 0);
-        // A key that is not there has the revision 0.
+impl Workload for Updates {
+    async fn send(&self, context: RequestContext<'_>) -> Result<u64, Status> {
+        let key = self.keys.next(context.random, context.client, self.clients, context.number);
+        let mut txn = kv_requests::guarded_put(key, value(context.random, VALUE_BYTES), 0);
+        // A missing key has mod revision 0.
         txn.compare[0].result = CompareResult::NotEqual as i32;
-        let answer = turn.line.ask(Method::Txn, &txn).await?;
+        let response = context.connection.unary(Method::Txn, &txn).await?;
         // TxnResponse: succeeded 2.
-        match number(answer.message(), 2)? {
+        match number(response.message(), 2)? {
             0 => Err(Status::not_found("a key that was stored is not there")),
             _ => Ok(1),
         }
     }
 }
 
-/// What is left of the speed with the fewest keys: 1 is all of it.
+/// Returns each load's speed at the last step as a fraction of its speed at the first.
 fn compare(first: &[(&str, Figures)], last: &[(&str, Figures)]) -> Figures {
     let mut kept = Figures::default();
     for ((load, first), (_, last)) in first.iter().zip(last) {
-        let quotient = |above: Option<f64>, below: Option<f64>| Some(above? / below?);
+        let quotient =
+            |numerator: Option<f64>, denominator: Option<f64>| Some(numerator? / denominator?);
         let (name, share) = match *load {
             "page" => ("page kept", quotient(first.get("p50 ms"), last.get("p50 ms"))),
             "one page" => ("one page kept", quotient(first.get("p50 ms"), last.get("p50 ms"))),
@@ -147,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_is_not_grown_further_than_wished() {
+    fn steps_stop_at_the_requested_key_count() {
         let reached: Vec<u64> = steps(1_000_000).map(|(keys, _)| keys).collect();
         assert_eq!(reached, [10_000, 100_000, 1_000_000]);
     }

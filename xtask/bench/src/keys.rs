@@ -1,17 +1,17 @@
-//! Which keys a load touches.
+//! Generates the keys and values of a load.
 
 use bytes::Bytes;
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt};
 
-/// How the keys follow each other.
+/// The order in which a load accesses keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Order {
-    /// Each client goes through keys of its own, upwards.
+    /// Each client goes through its own keys in ascending order.
     Sequential,
-    /// Any of them.
+    /// Each request picks a key uniformly at random.
     Random,
-    /// All clients the same one.
+    /// All clients use the same key.
     One,
 }
 
@@ -23,16 +23,16 @@ pub(crate) struct Keys {
 }
 
 impl Keys {
-    /// The key of a client's next request, the client's `turn`-th one.
+    /// Returns the key for a client's `request`-th request.
     pub(crate) fn next(
         &self,
         random: &mut SmallRng,
         client: u64,
         clients: u64,
-        turn: u64,
+        request: u64,
     ) -> Bytes {
         let number = match self.order {
-            Order::Sequential => (turn * clients + client) % self.count,
+            Order::Sequential => (request * clients + client) % self.count,
             Order::Random => random.random_range(0..self.count),
             Order::One => 0,
         };
@@ -40,20 +40,19 @@ impl Keys {
     }
 }
 
-/// The key with this number, of eight bytes: numbers and keys sort alike. It begins with a letter,
-/// so that 0 is no special key.
+/// Encodes a number as an eight-byte key that sorts like the number. The key starts with a letter,
+/// so that 0 does not become a special key.
 pub(crate) fn key(number: u64) -> Bytes {
     let mut bytes = number.to_be_bytes();
     bytes[0] = b'k';
     Bytes::copy_from_slice(&bytes)
 }
 
-/// A value of letters and other printable characters, six bits of chance in each: it does not
-/// compress to nothing.
+/// Returns a random printable value. Each byte has six bits of entropy, so it compresses little.
 pub(crate) fn value(random: &mut SmallRng, bytes: usize) -> Bytes {
     let mut value = Vec::with_capacity(bytes);
     while value.len() < bytes {
-        // Eight characters at once, from '0' on.
+        // Generates eight characters at once, each in the 64 that start at '0'.
         let eight = (random.next_u64() & 0x3f3f_3f3f_3f3f_3f3f) + 0x3030_3030_3030_3030;
         let part = eight.to_ne_bytes();
         value.extend_from_slice(&part[..part.len().min(bytes - value.len())]);

@@ -1,4 +1,4 @@
-//! Many clients that send requests, and what it took.
+//! Runs a workload on many concurrent clients and measures it.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -14,52 +14,52 @@ use tokio::task::JoinSet;
 use tonic::Status;
 
 use crate::cluster::Cluster;
-use crate::crew::Crew;
 use crate::figures::Figures;
-use crate::line::Line;
-use crate::pacing::Pace;
-use crate::tally::Tally;
-use crate::usage::Usage;
+use crate::load_connection::LoadConnection;
+use crate::load_threads::LoadThreads;
+use crate::pacing::Pacer;
+use crate::request_stats::RequestStats;
+use crate::resource_usage::Usage;
 
-/// Who sends, for how long, and how hard.
+/// The concurrency, duration and rate of a load.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Crowd {
+pub(crate) struct LoadConfig {
     pub(crate) connections: usize,
-    /// Each sends one request at a time.
+    /// Each client has one request in flight at a time.
     pub(crate) clients: usize,
-    /// Before anything is counted.
+    /// The time before the measurement starts.
     pub(crate) warm_up: Duration,
     pub(crate) duration: Duration,
-    /// Requests a second of all together; without one, each client sends as soon as it was
-    /// answered. Latency then counts from when a request should have been sent, so that a server
-    /// that stalls cannot hide the requests it held up.
+    /// Total requests per second. Latency then counts from when a request was due, which avoids
+    /// coordinated omission. With `None`, each client sends as soon as it has its last response.
     pub(crate) rate: Option<f64>,
 }
 
-/// One request to be sent: by whom, and their how-manieth it is.
-pub(crate) struct Turn<'c> {
-    pub(crate) line: &'c Line,
+/// What a workload needs to send one request. `number` counts the requests of this `client`.
+pub(crate) struct RequestContext<'c> {
+    pub(crate) connection: &'c LoadConnection,
     pub(crate) random: &'c mut SmallRng,
     pub(crate) client: u64,
     pub(crate) number: u64,
 }
 
-/// What a client does again and again.
-pub(crate) trait AsyncSend: Clone + Send + 'static {
-    /// The names of figures that tell how late the slowest hundredth of each kind of requests was
-    /// answered, in milliseconds; none if all are of one kind.
+/// The requests that each client sends in a loop.
+pub(crate) trait Workload: Clone + Send + 'static {
+    /// The name of the p99 latency figure (in ms) for each kind of request. Empty if there is only
+    /// one kind.
     const KINDS: &'static [&'static str] = &[];
 
-    /// Which of them a client's request is, the client's `number`-th one.
+    /// Returns the index in `KINDS` of a client's `number`-th request.
     fn kind(&self, _client: u64, _number: u64) -> usize {
         0
     }
 
-    /// Makes one request and answers what it moved: bytes, keys or events.
-    fn send(&self, turn: Turn<'_>) -> impl Future<Output = Result<u64, Status>> + Send;
+    /// Sends one request and returns how much it transferred, in bytes, keys or events.
+    fn send(&self, context: RequestContext<'_>)
+    -> impl Future<Output = Result<u64, Status>> + Send;
 }
 
-/// How far a load is; clones share it.
+/// Whether a load is warming up, being counted, or over. Clones share the state.
 #[derive(Debug, Clone)]
 pub(crate) struct Phase(Arc<AtomicU8>);
 
@@ -85,99 +85,107 @@ impl Phase {
     }
 }
 
-/// A crowd at work.
-pub(crate) struct Running {
+pub(crate) struct RunningLoad {
     phase: Phase,
     clients: JoinSet<Result<()>>,
-    /// One for each thread of the crew.
-    tallies: Vec<Arc<Mutex<Tally>>>,
-    paces: Vec<Pace>,
+    thread_stats: Vec<Arc<Mutex<RequestStats>>>,
+    pacers: Vec<Pacer>,
     kinds: &'static [&'static str],
-    /// Last, because nothing runs without it.
-    _crew: Crew,
+    /// Declared last so that it is dropped last: the clients run on these threads.
+    _load_threads: LoadThreads,
 }
 
-impl Running {
-    /// Sets the crowd to work.
-    pub(crate) async fn start<S: AsyncSend>(
+impl RunningLoad {
+    /// Opens the connections and starts the clients.
+    pub(crate) async fn start<S: Workload>(
         addresses: &[SocketAddr],
-        crowd: Crowd,
-        send: S,
-    ) -> Result<Running> {
-        Running::start_in(addresses, crowd, Phase::new(), send).await
+        load_config: LoadConfig,
+        workload: S,
+    ) -> Result<RunningLoad> {
+        RunningLoad::start_with_phase(addresses, load_config, Phase::new(), workload).await
     }
 
-    async fn start_in<S: AsyncSend>(
+    async fn start_with_phase<S: Workload>(
         addresses: &[SocketAddr],
-        crowd: Crowd,
+        load_config: LoadConfig,
         phase: Phase,
-        send: S,
-    ) -> Result<Running> {
-        let crew = Crew::start(crowd.connections)?;
-        let threads = crew.runtimes().len();
+        workload: S,
+    ) -> Result<RunningLoad> {
+        let load_threads = LoadThreads::start(load_config.connections)?;
+        let threads = load_threads.runtimes().len();
         let mut clients = JoinSet::new();
-        let (mut tallies, mut paces) = (Vec::new(), Vec::new());
-        for (thread, runtime) in crew.runtimes().enumerate() {
-            let share = |whole: usize| whole / threads + usize::from(thread < whole % threads);
-            let turned = thread % addresses.len();
-            let addresses = [&addresses[turned..], &addresses[..turned]].concat();
-            let connections = share(crowd.connections);
-            let open = async move { Line::open_many(&addresses, connections).await };
-            let lines = runtime.spawn(open).await??;
-            let tally = Arc::new(Mutex::new(Tally::new(S::KINDS.len())?));
-            let pace = crowd.rate.map(|rate| Pace::start(rate / threads as f64)).transpose()?;
-            for (client, line) in lines.iter().cycle().take(share(crowd.clients)).enumerate() {
+        let (mut thread_stats, mut pacers) = (Vec::new(), Vec::new());
+        for (thread, runtime) in load_threads.runtimes().enumerate() {
+            let share = |total: usize| total / threads + usize::from(thread < total % threads);
+            let offset = thread % addresses.len();
+            let addresses = [&addresses[offset..], &addresses[..offset]].concat();
+            let count = share(load_config.connections);
+            let open = async move { LoadConnection::open_many(&addresses, count).await };
+            let connections = runtime.spawn(open).await??;
+            let stats = Arc::new(Mutex::new(RequestStats::new(S::KINDS.len())?));
+            let pacer =
+                load_config.rate.map(|rate| Pacer::start(rate / threads as f64)).transpose()?;
+            for (client, connection) in
+                connections.iter().cycle().take(share(load_config.clients)).enumerate()
+            {
                 let worker = Worker {
-                    line: line.clone(),
+                    connection: connection.clone(),
                     phase: phase.clone(),
                     client: (client * threads + thread) as u64,
-                    tally: tally.clone(),
-                    pace: pace.clone(),
+                    stats: stats.clone(),
+                    pacer: pacer.clone(),
                 };
-                clients.spawn_on(worker.run(send.clone()), runtime);
+                clients.spawn_on(worker.run(workload.clone()), runtime);
             }
-            tallies.push(tally);
-            paces.extend(pace);
+            thread_stats.push(stats);
+            pacers.extend(pacer);
         }
-        Ok(Running { phase, clients, tallies, paces, kinds: S::KINDS, _crew: crew })
+        Ok(RunningLoad {
+            phase,
+            clients,
+            thread_stats,
+            pacers,
+            kinds: S::KINDS,
+            _load_threads: load_threads,
+        })
     }
 
-    /// From now on answers count.
-    pub(crate) fn count(&self) {
+    /// Ends the warm-up.
+    pub(crate) fn start_counting(&self) {
         self.phase.set(COUNTING);
     }
 
-    /// Lets each client finish its request and sums up.
-    pub(crate) async fn finish(mut self) -> Result<Tally> {
+    /// Lets each client finish its request, then merges the statistics of all threads.
+    pub(crate) async fn finish(mut self) -> Result<RequestStats> {
         self.phase.set(OVER);
-        self.paces.iter().for_each(Pace::stop);
+        self.pacers.iter().for_each(Pacer::stop);
         while let Some(client) = self.clients.join_next().await {
             client??;
         }
-        let mut sum = Tally::new(self.kinds.len())?;
-        for tally in &self.tallies {
-            sum.add(&tally.lock())?;
+        let mut sum = RequestStats::new(self.kinds.len())?;
+        for stats in &self.thread_stats {
+            sum.add(&stats.lock())?;
         }
         Ok(sum)
     }
 }
 
 struct Worker {
-    line: Line,
+    connection: LoadConnection,
     phase: Phase,
     client: u64,
-    tally: Arc<Mutex<Tally>>,
-    pace: Option<Pace>,
+    stats: Arc<Mutex<RequestStats>>,
+    pacer: Option<Pacer>,
 }
 
 impl Worker {
-    async fn run<S: AsyncSend>(self, send: S) -> Result<()> {
+    async fn run<S: Workload>(self, workload: S) -> Result<()> {
         let mut random = SmallRng::seed_from_u64(self.client);
         let mut last = Instant::now();
         for number in 0.. {
-            let begin = match &self.pace {
+            let begin = match &self.pacer {
                 None => last,
-                Some(pace) => match pace.next().await {
+                Some(pacer) => match pacer.next().await {
                     Some(due) => due,
                     None => break,
                 },
@@ -185,47 +193,53 @@ impl Worker {
             if self.phase.is_over() {
                 break;
             }
-            let turn = Turn { line: &self.line, random: &mut random, client: self.client, number };
-            let outcome = send.send(turn).await;
+            let context = RequestContext {
+                connection: &self.connection,
+                random: &mut random,
+                client: self.client,
+                number,
+            };
+            let outcome = workload.send(context).await;
             last = Instant::now();
             if self.phase.is_counting() {
-                let kind = send.kind(self.client, number);
+                let kind = workload.kind(self.client, number);
                 let latency = last.saturating_duration_since(begin);
-                self.tally.lock().record(outcome, kind, latency)?;
+                self.stats.lock().record(outcome, kind, latency)?;
             }
         }
         Ok(())
     }
 }
 
-/// Lets the crowd work on the cluster and takes all figures of it.
-pub(crate) async fn measure<S: AsyncSend>(
+/// Runs the workload on the cluster and returns its throughput, latency and resource usage.
+pub(crate) async fn measure<S: Workload>(
     cluster: &Cluster,
-    crowd: Crowd,
-    send: S,
+    load_config: LoadConfig,
+    workload: S,
 ) -> Result<Figures> {
-    measure_beside(cluster, crowd, Phase::new(), send).await
+    measure_with_phase(cluster, load_config, Phase::new(), workload).await
 }
 
-/// The same, where others want to know when the counting begins and ends.
-pub(crate) async fn measure_beside<S: AsyncSend>(
+/// Like [`measure`], but publishes in `phase` when the measurement starts and ends.
+pub(crate) async fn measure_with_phase<S: Workload>(
     cluster: &Cluster,
-    crowd: Crowd,
+    load_config: LoadConfig,
     phase: Phase,
-    send: S,
+    workload: S,
 ) -> Result<Figures> {
-    let running = Running::start_in(&cluster.addresses(), crowd, phase, send).await?;
-    tokio::time::sleep(crowd.warm_up).await;
+    let running =
+        RunningLoad::start_with_phase(&cluster.addresses(), load_config, phase, workload).await?;
+    tokio::time::sleep(load_config.warm_up).await;
     let (servers, own, begin) = (cluster.usage()?, Usage::own()?, Instant::now());
-    running.count();
-    tokio::time::sleep(crowd.duration).await;
+    running.start_counting();
+    tokio::time::sleep(load_config.duration).await;
     let seconds = begin.elapsed().as_secs_f64();
     let (servers, own) = (cluster.usage()? - servers, Usage::own()? - own);
-    let tally = running.finish().await?;
-    let mut figures = tally.figures(seconds, S::KINDS)?;
-    tally.costs(&mut figures, servers, own);
+    let stats = running.finish().await?;
+    let mut figures = stats.figures(seconds, S::KINDS)?;
+    stats.add_costs(&mut figures, servers, own);
     figures.set("resident MiB", cluster.resident_bytes()? as f64 / f64::from(1 << 20));
-    if let Some(rate) = crowd.rate {
+    if let Some(rate) = load_config.rate {
         figures.set("rate", rate);
     }
     Ok(figures)

@@ -1,4 +1,4 @@
-//! What the figures were taken on.
+//! Describes the hardware and kernel that the benchmark runs on.
 
 use std::fs;
 

@@ -1,52 +1,52 @@
-//! `cargo xtask bench`: loads on this server, and on another etcd in turn, and one table.
+//! `cargo xtask bench`: benchmarks this server, optionally alternating with another etcd.
 //!
-//! Clients, members and other server share the machine, so that only ratios of the same run count,
-//! and what the clients themselves use is told beside.
+//! Clients and servers share the machine, so only ratios within one invocation are meaningful. The
+//! tables also report the clients' own CPU usage.
 
 mod program;
-mod usage;
+mod resource_usage;
 mod machine;
 mod syncs;
 mod stacks;
 mod figures;
 mod keys;
-mod connection;
-mod wire;
-mod control;
+mod tonic_connection;
+mod kv_requests;
+mod admin_client;
 mod cluster;
 mod frames;
 mod request_headers;
 mod response_headers;
 mod streams;
-mod arriving;
-mod messages;
-mod fields;
-mod pairs;
-mod line;
-mod crew;
+mod incoming_frames;
+mod grpc_messages;
+mod protobuf_fields;
+mod range_counter;
+mod load_connection;
+mod load_threads;
 mod pacing;
-mod tally;
+mod request_stats;
 mod load;
-mod sends;
+mod workloads;
 mod watchers;
 mod fill;
-mod size;
+mod run_config;
 mod outcome;
-mod recording;
-mod stage;
-mod pulse;
-mod watching;
+mod profiler;
+mod scenario_run;
+mod stall_tracker;
+mod watch_fanout;
 mod control_plane;
-mod renewing;
+mod lease_keep_alive;
 mod compaction;
 mod growth;
-mod offered;
-mod looks;
+mod load_curve;
+mod sampler;
 mod soak;
 mod overload;
-mod etcds_tool;
+mod etcd_benchmark;
 mod scenario;
-mod agenda;
+mod schedule;
 mod progress;
 mod targets;
 mod results;
@@ -62,29 +62,29 @@ use std::time::Instant;
 use anyhow::{Context, Result, bail};
 use clap::Parser;
 
-use agenda::{Agenda, Step};
 use arguments::Arguments;
 use program::Program;
 use progress::Progress;
-use results::{Described, Results};
-use size::Purpose;
+use results::{ProgramInfo, Results};
+use run_config::Purpose;
+use schedule::{Schedule, Step};
 
-/// The load's own share of the processors is what the servers cannot have.
+/// A fast allocator leaves more CPU time to the servers.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 #[tokio::main]
 async fn main() -> Result<()> {
     let arguments = Arguments::parse();
-    // What cannot go well shall not fail after an hour.
+    // Reads the baseline first, so that a bad file fails now and not after an hour of runs.
     let baseline = arguments.baseline.as_deref().map(Results::read).transpose()?;
     let programs = arguments.programs();
-    let mut results = Results::of(programs.iter().map(describe).collect::<Result<_>>()?);
+    let mut results = Results::new(programs.iter().map(describe).collect::<Result<_>>()?);
     results.date = humantime::format_rfc3339_seconds(std::time::SystemTime::now()).to_string();
     results.machine = machine::describe();
-    results.command = arguments::spoken(std::env::args().skip(1));
-    let agenda = arguments.agenda(&mut results.notes)?;
-    let failed = run(agenda, &programs, &mut results).await?;
+    results.command = arguments::portable_command_line(std::env::args().skip(1));
+    let schedule = arguments.schedule(&mut results.notes)?;
+    let failed = run(schedule, &programs, &mut results).await?;
     show(&results, baseline.as_ref())?;
     if let Some(path) = &arguments.json {
         results.write(path)?;
@@ -92,8 +92,8 @@ async fn main() -> Result<()> {
     if let Some(path) = &arguments.results {
         report::write(path, &results)?;
     }
-    if let Some(folder) = &arguments.plot {
-        plot::draw(folder, &results)?;
+    if let Some(directory) = &arguments.plot {
+        plot::draw(directory, &results)?;
     }
     match failed {
         0 => Ok(()),
@@ -101,30 +101,31 @@ async fn main() -> Result<()> {
     }
 }
 
-fn describe(program: &Program) -> Result<Described> {
-    Ok(Described { label: program.label.clone(), version: program.version()? })
+fn describe(program: &Program) -> Result<ProgramInfo> {
+    Ok(ProgramInfo { label: program.label.clone(), version: program.version()? })
 }
 
-/// Runs all steps; one that fails does not take the others' results away. Answers how many failed.
-async fn run(mut agenda: Agenda, programs: &[Program], results: &mut Results) -> Result<usize> {
+/// Runs all steps, continuing after failures. Returns the number of failed steps.
+async fn run(mut schedule: Schedule, programs: &[Program], results: &mut Results) -> Result<usize> {
     let mut progress = Progress::new()?;
-    progress.say(&format!("It will take about {}.", progress::words(agenda.left())))?;
+    progress
+        .log(&format!("It will take about {}.", progress::format_duration(schedule.remaining())))?;
     let mut failed = 0;
-    while let Some(step) = agenda.next() {
+    while let Some(step) = schedule.next() {
         let program = &programs[step.program];
         let name = name(&step, program);
-        progress.begin(&name, step.forecast, agenda.left());
+        progress.begin(&name, step.estimate, schedule.remaining());
         let begin = Instant::now();
-        let outcome = step.scenario.run(program, &step.size, &progress.step).await;
-        agenda.learn(&step, begin.elapsed());
+        let outcome = step.scenario.run(program, &step.config, &progress.step).await;
+        schedule.update_estimates(&step, begin.elapsed());
         match outcome {
             Ok(outcome) => {
                 results.add(step.program, outcome);
-                progress.say(&format!("{name}: {}", progress::words(begin.elapsed())))?;
+                progress.log(&format!("{name}: {}", progress::format_duration(begin.elapsed())))?;
             }
             Err(error) => {
                 let note = format!("{name} failed: {error:#}");
-                progress.say(&note)?;
+                progress.log(&note)?;
                 results.notes.push(note);
                 failed += 1;
             }
@@ -135,7 +136,7 @@ async fn run(mut agenda: Agenda, programs: &[Program], results: &mut Results) ->
 }
 
 fn name(step: &Step, program: &Program) -> String {
-    let purpose = match step.size.purpose {
+    let purpose = match step.config.purpose {
         Purpose::Measure => "",
         Purpose::CountSyncs => ", counting syncs",
         Purpose::Profile(_) => ", with perf",
@@ -149,8 +150,7 @@ fn show(results: &Results, baseline: Option<&Results>) -> Result<()> {
     for program in &results.programs {
         writeln!(out, "{}: {}", program.label, program.version)?;
     }
-    let tables =
-        [table::targets(results), Some(table::everything(results)), table::others(results)];
+    let tables = [table::targets(results), Some(table::all_loads(results)), table::others(results)];
     for table in tables.into_iter().flatten() {
         writeln!(out, "\n{table}")?;
     }
@@ -158,7 +158,7 @@ fn show(results: &Results, baseline: Option<&Results>) -> Result<()> {
         writeln!(out, "\nThen: {}", baseline.date)?;
         match table::baseline(baseline, results) {
             Some(table) => writeln!(out, "{table}")?,
-            None => writeln!(out, "No load was taken both then and now.")?,
+            None => writeln!(out, "The baseline has no load in common with this run.")?,
         }
     }
     for note in &results.notes {

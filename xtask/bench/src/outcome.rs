@@ -1,49 +1,49 @@
-//! What a scenario found on one program.
+//! The results of one run of a scenario on one program.
 
 use serde::{Deserialize, Serialize};
 
 use crate::figures::Figures;
 
-/// What a load found, by the load's name.
+/// The figures of each load, by the load's name.
 pub(crate) type Measured = Vec<(&'static str, Figures)>;
 
-/// All that one run of a scenario found.
+/// The results of one run of a scenario.
 #[derive(Debug, Default)]
 pub(crate) struct Outcome {
     pub(crate) measurements: Vec<Measurement>,
     pub(crate) timeline: Option<Timeline>,
 }
 
-/// What one load found.
+/// The results of one load.
 #[derive(Debug)]
 pub(crate) struct Measurement {
     pub(crate) load: String,
-    /// Where it belongs when it is one point of a curve.
+    /// Set if the measurement is a point of a curve.
     pub(crate) point: Option<Point>,
     pub(crate) figures: Figures,
 }
 
-/// Of which curve a load is one point.
+/// Identifies the curve that a measurement belongs to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Point {
     pub(crate) chart: Chart,
-    /// What the curve is called.
+    /// The name of the curve.
     pub(crate) curve: String,
 }
 
-/// What curves are drawn over.
+/// The kind of a chart, which determines its x axis.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Chart {
-    /// Over the keys that are stored.
+    /// The x axis is the number of stored keys.
     Growth,
-    /// Over the requests that are offered a second.
+    /// The x axis is the offered request rate.
     Offered,
 }
 
 impl Chart {
-    /// The figure that tells where on the curve a point stands.
-    pub(crate) fn place(self) -> &'static str {
+    /// Returns the name of the figure that is a point's x coordinate.
+    pub(crate) fn x_figure(self) -> &'static str {
         match self {
             Chart::Growth => "keys",
             Chart::Offered => "rate",
@@ -51,24 +51,24 @@ impl Chart {
     }
 }
 
-/// What was seen second by second.
+/// The samples of a run, one per second.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Timeline {
     pub(crate) samples: Vec<Sample>,
 }
 
-/// One look at the members under load.
+/// The state of the members at one moment under load.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Sample {
-    /// Since the load began.
+    /// The time since the load started.
     pub(crate) seconds: f64,
-    /// Answers since then.
+    /// The number of responses since the load started.
     pub(crate) answers: u64,
-    /// Of each member.
+    /// One entry per member.
     pub(crate) resident_bytes: Vec<u64>,
-    /// Of each member.
+    /// One entry per member.
     pub(crate) disk_bytes: Vec<u64>,
-    /// The id of the leader, as each member sees it; 0 is none, as when a member says nothing.
+    /// The leader ID that each member reports; 0 if it has no leader or did not respond.
     pub(crate) leaders: Vec<u64>,
 }
 

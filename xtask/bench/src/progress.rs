@@ -1,4 +1,4 @@
-//! What the person sees while it runs: what is done now, and how long everything will still take.
+//! Progress bars that show the current step and the estimated remaining time.
 
 use std::io::{IsTerminal, Write};
 use std::time::{Duration, Instant};
@@ -7,14 +7,14 @@ use anyhow::Result;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use tokio::task::AbortHandle;
 
-/// Between two changes of the time that is left.
+/// How often the remaining time is refreshed.
 const TICK: Duration = Duration::from_millis(500);
 
-/// Two lines: the whole, and the step that runs.
+/// Two bars: the overall progress and the current step.
 pub(crate) struct Progress {
     lines: MultiProgress,
-    whole: ProgressBar,
-    /// For the scenarios to tell what they do.
+    overall: ProgressBar,
+    /// Scenarios report their progress on this bar.
     pub(crate) step: ProgressBar,
     begin: Instant,
     ticking: Option<AbortHandle>,
@@ -23,37 +23,37 @@ pub(crate) struct Progress {
 impl Progress {
     pub(crate) fn new() -> Result<Progress> {
         let lines = MultiProgress::new();
-        let whole = ProgressStyle::with_template("{elapsed_precise} {wide_bar} {msg}")?;
+        let overall = ProgressStyle::with_template("{elapsed_precise} {wide_bar} {msg}")?;
         let step =
             ProgressStyle::with_template("{prefix}: {msg} {wide_bar} {human_pos}/{human_len}")?;
-        let whole = lines.add(ProgressBar::new(1).with_style(whole));
+        let overall = lines.add(ProgressBar::new(1).with_style(overall));
         let step = lines.add(ProgressBar::new(0).with_style(step));
-        Ok(Progress { lines, whole, step, begin: Instant::now(), ticking: None })
+        Ok(Progress { lines, overall, step, begin: Instant::now(), ticking: None })
     }
 
-    /// A step begins that takes about `forecast`, and what follows it `left`.
-    pub(crate) fn begin(&mut self, step: &str, forecast: Duration, left: Duration) {
+    /// Starts a step that takes about `estimate`. The steps after it take about `left`.
+    pub(crate) fn begin(&mut self, step: &str, estimate: Duration, left: Duration) {
         self.stop_ticking();
         self.step.set_length(0);
         self.step.set_position(0);
         self.step.set_prefix(step.to_owned());
         self.step.set_message("");
-        let (whole, begin, now) = (self.whole.clone(), self.begin, Instant::now());
+        let (overall, begin, now) = (self.overall.clone(), self.begin, Instant::now());
         let ticking = tokio::spawn(async move {
             loop {
-                let remaining = left + forecast.saturating_sub(now.elapsed());
+                let remaining = left + estimate.saturating_sub(now.elapsed());
                 let passed = begin.elapsed();
-                whole.set_length((passed + remaining).as_secs());
-                whole.set_position(passed.as_secs());
-                whole.set_message(format!("about {} left", words(remaining)));
+                overall.set_length((passed + remaining).as_secs());
+                overall.set_position(passed.as_secs());
+                overall.set_message(format!("about {} left", format_duration(remaining)));
                 tokio::time::sleep(TICK).await;
             }
         });
         self.ticking = Some(ticking.abort_handle());
     }
 
-    /// A line above the bars; where nobody sees bars it is the only news.
-    pub(crate) fn say(&self, line: &str) -> Result<()> {
+    /// Prints a line above the bars. Without a terminal, these lines are the only progress output.
+    pub(crate) fn log(&self, line: &str) -> Result<()> {
         if std::io::stderr().is_terminal() {
             self.lines.println(line)?;
         } else {
@@ -80,8 +80,8 @@ impl Drop for Progress {
     }
 }
 
-/// A time as `1h 2m`, without seconds once there are minutes enough.
-pub(crate) fn words(time: Duration) -> String {
+/// Formats a duration like `1h 2m`. Seconds are omitted from ten minutes up.
+pub(crate) fn format_duration(time: Duration) -> String {
     let seconds = match time.as_secs() {
         seconds @ 600.. => seconds / 60 * 60,
         seconds => seconds,
@@ -94,9 +94,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn long_times_are_told_in_minutes() {
-        assert_eq!(words(Duration::from_millis(59_900)), "59s");
-        assert_eq!(words(Duration::from_secs(90)), "1m 30s");
-        assert_eq!(words(Duration::from_secs(3725)), "1h 2m");
+    fn long_durations_omit_seconds() {
+        assert_eq!(format_duration(Duration::from_millis(59_900)), "59s");
+        assert_eq!(format_duration(Duration::from_secs(90)), "1m 30s");
+        assert_eq!(format_duration(Duration::from_secs(3725)), "1h 2m");
     }
 }

@@ -1,4 +1,4 @@
-//! The results as a page of text, between two marks: what people wrote around them stays.
+//! Writes the results into a Markdown file between two markers, and keeps the text around them.
 
 use std::fmt::Write;
 use std::fs;
@@ -12,7 +12,7 @@ use crate::table;
 const BEGIN: &str = "<!-- Written by `cargo xtask bench --results`: begin -->";
 const END: &str = "<!-- Written by `cargo xtask bench --results`: end -->";
 
-/// Puts the results into the page, which is made when there is none.
+/// Writes the results into the file. Creates the file if it is missing.
 pub(crate) fn write(path: &Path, results: &Results) -> Result<()> {
     let before = match fs::read_to_string(path) {
         Ok(text) => text,
@@ -23,20 +23,22 @@ pub(crate) fn write(path: &Path, results: &Results) -> Result<()> {
     };
     let after = replace(&before, &page(results)?)
         .with_context(|| format!("{} stays as it was", path.display()))?;
-    if let Some(folder) = path.parent() {
-        fs::create_dir_all(folder)?;
+    if let Some(directory) = path.parent() {
+        fs::create_dir_all(directory)?;
     }
     fs::write(path, after).with_context(|| format!("writing {}", path.display()))
 }
 
-/// The text with other words between its marks.
-fn replace(text: &str, words: &str) -> Result<String> {
+/// Replaces the text between the markers with `content`.
+fn replace(text: &str, content: &str) -> Result<String> {
     if text.matches(BEGIN).count() != 1 || text.matches(END).count() != 1 {
-        bail!("the text has not one line {BEGIN} and one line {END}");
+        bail!("the text must have exactly one line {BEGIN} and one line {END}");
     }
-    let (before, rest) = text.split_once(BEGIN).context("the beginning was counted")?;
-    let Some((_, after)) = rest.split_once(END) else { bail!("the marks are in the wrong order") };
-    Ok(format!("{before}{BEGIN}\n\n{}\n\n{END}{after}", words.trim()))
+    let (before, rest) = text.split_once(BEGIN).context("the begin marker is missing")?;
+    let Some((_, after)) = rest.split_once(END) else {
+        bail!("the markers are in the wrong order")
+    };
+    Ok(format!("{before}{BEGIN}\n\n{}\n\n{END}{after}", content.trim()))
 }
 
 fn page(results: &Results) -> Result<String> {
@@ -51,7 +53,7 @@ fn page(results: &Results) -> Result<String> {
     if let Some(targets) = table::targets(results) {
         writeln!(page, "\n## Targets\n\n{targets}")?;
     }
-    writeln!(page, "\n## Everything\n\n{}", table::everything(results))?;
+    writeln!(page, "\n## Everything\n\n{}", table::all_loads(results))?;
     if let Some(others) = table::others(results) {
         writeln!(page, "\n{others}")?;
     }
@@ -70,9 +72,9 @@ mod tests {
     use crate::results::tests::results;
 
     #[test]
-    fn what_stands_around_the_marks_survives() -> Result<()> {
-        let folder = tempfile::tempdir()?;
-        let path = folder.path().join("new/RESULTS.md");
+    fn text_around_the_markers_is_kept() -> Result<()> {
+        let directory = tempfile::tempdir()?;
+        let path = directory.path().join("new/RESULTS.md");
         write(&path, &results(&[(20.0, 10.0)]))?;
         let first = fs::read_to_string(&path)?;
         fs::write(&path, format!("Before.\n{first}After.\n"))?;
@@ -85,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_page_without_marks_or_with_too_many_is_left_alone() {
+    fn missing_misordered_or_repeated_markers_are_rejected() {
         for text in [
             "prose".to_owned(),
             format!("{BEGIN}\n"),

@@ -1,4 +1,5 @@
-//! Header blocks of requests: after the first of each method nothing but indexes (RFC 7541).
+//! An HPACK encoder (RFC 7541) for request headers. After a method's first request, its header
+//! block consists only of indexes.
 
 /// Methods that loads call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,43 +27,44 @@ impl Method {
     }
 }
 
-/// Entries of the static table: whole fields, and fields of which only the name counts.
+/// Indexes in the static table. The first two are complete fields; the others supply only a name.
 const METHOD_POST: usize = 3;
 const SCHEME_HTTP: usize = 6;
 const AUTHORITY: usize = 1;
 const PATH: usize = 4;
 const CONTENT_TYPE: usize = 31;
 const USER_AGENT: usize = 58;
-/// Entries of the static table together: the dynamic table's come behind them.
-const STATIC: usize = 61;
-/// What an entry of the table counts beside its name and value.
-const ENTRY_BYTES: usize = 32;
-/// The table is never larger, whatever the server allows: it is what both sides begin with.
+/// The length of the static table. Indexes of the dynamic table follow it.
+const STATIC_ENTRIES: usize = 61;
+/// The size that an entry takes in addition to its name and value.
+const ENTRY_OVERHEAD_BYTES: usize = 32;
+/// The initial size of the dynamic table. The encoder never uses more, even if the server allows
+/// it.
 const TABLE_BYTES: usize = 4096;
 
-/// First bits of the representations of a field, and how many bits an integer has beside them.
+/// The bit pattern of each representation, and the number of bits in its integer prefix.
 const INDEXED: (u8, u8) = (0x80, 7);
-const ADDED: (u8, u8) = (0x40, 6);
-const PLAIN: (u8, u8) = (0x00, 4);
-const NEW_SIZE: (u8, u8) = (0x20, 5);
+const LITERAL_WITH_INDEXING: (u8, u8) = (0x40, 6);
+const LITERAL_WITHOUT_INDEXING: (u8, u8) = (0x00, 4);
+const TABLE_SIZE_UPDATE: (u8, u8) = (0x20, 5);
 
-/// A name that stands in the static table, or one that does not.
+/// A header name: an index in the static table, or a literal.
 #[derive(Debug, Clone, Copy)]
 enum Name {
     Static(usize),
     New(&'static str),
 }
 
-/// Writes header blocks, and knows the table that the server's decoder has.
+/// Encodes header blocks, and mirrors the dynamic table of the server's decoder.
 #[derive(Debug)]
 pub(crate) struct RequestHeaders {
     authority: String,
-    /// The fields in the table, oldest first, by what they were asked for with. It only grows
-    /// until the server wants another size: a handful of fields fits.
+    /// The values in the dynamic table, oldest first. The few fields fit, so nothing is evicted
+    /// until the server changes the table size.
     added: Vec<String>,
     table_bytes: usize,
     limit_bytes: usize,
-    /// The next block has to say that the table was emptied and is as large as it is now.
+    /// Whether the next block must start with size updates that clear and resize the table.
     resized: bool,
 }
 
@@ -77,7 +79,7 @@ impl RequestHeaders {
         }
     }
 
-    /// Takes the server's wish for the table.
+    /// Applies the server's SETTINGS_HEADER_TABLE_SIZE.
     pub(crate) fn limit_table(&mut self, bytes: u32) {
         let limit_bytes = TABLE_BYTES.min(bytes as usize);
         if limit_bytes != self.limit_bytes {
@@ -92,8 +94,8 @@ impl RequestHeaders {
     pub(crate) fn write(&mut self, method: Method, out: &mut Vec<u8>) {
         if self.resized {
             self.resized = false;
-            integer(out, NEW_SIZE, 0);
-            integer(out, NEW_SIZE, self.limit_bytes);
+            integer(out, TABLE_SIZE_UPDATE, 0);
+            integer(out, TABLE_SIZE_UPDATE, self.limit_bytes);
         }
         integer(out, INDEXED, METHOD_POST);
         integer(out, INDEXED, SCHEME_HTTP);
@@ -106,10 +108,10 @@ impl RequestHeaders {
         self.field(out, Name::Static(USER_AGENT), "grpc-xtask-bench/1.0");
     }
 
-    /// No two fields have the same value, so that the value finds the entry.
+    /// Encodes one field. No two fields have the same value, so the value identifies the entry.
     fn field(&mut self, out: &mut Vec<u8>, name: Name, value: &str) {
-        if let Some(place) = self.added.iter().position(|added| added == value) {
-            return integer(out, INDEXED, STATIC + self.added.len() - place);
+        if let Some(position) = self.added.iter().position(|added| added == value) {
+            return integer(out, INDEXED, STATIC_ENTRIES + self.added.len() - position);
         }
         let name_bytes = match name {
             Name::Static(AUTHORITY) => ":authority".len(),
@@ -118,13 +120,13 @@ impl RequestHeaders {
             Name::Static(_) => "user-agent".len(),
             Name::New(name) => name.len(),
         };
-        let entry_bytes = name_bytes + value.len() + ENTRY_BYTES;
+        let entry_bytes = name_bytes + value.len() + ENTRY_OVERHEAD_BYTES;
         let form = if self.table_bytes + entry_bytes <= self.limit_bytes {
             self.table_bytes += entry_bytes;
             self.added.push(value.to_owned());
-            ADDED
+            LITERAL_WITH_INDEXING
         } else {
-            PLAIN
+            LITERAL_WITHOUT_INDEXING
         };
         match name {
             Name::Static(index) => integer(out, form, index),
@@ -137,14 +139,14 @@ impl RequestHeaders {
     }
 }
 
-/// An integer behind the first bits of a representation (RFC 7541, section 5.1).
+/// Encodes a prefixed integer (RFC 7541, section 5.1).
 fn integer(out: &mut Vec<u8>, (first, bits): (u8, u8), value: usize) {
-    let most = (1 << bits) - 1;
-    if value < most {
+    let prefix_max = (1 << bits) - 1;
+    if value < prefix_max {
         return out.push(first | value as u8);
     }
-    out.push(first | most as u8);
-    let mut rest = value - most;
+    out.push(first | prefix_max as u8);
+    let mut rest = value - prefix_max;
     while rest >= 0x80 {
         out.push(rest as u8 | 0x80);
         rest >>= 7;
@@ -152,7 +154,7 @@ fn integer(out: &mut Vec<u8>, (first, bits): (u8, u8), value: usize) {
     out.push(rest as u8);
 }
 
-/// A string as it is, without Huffman's code.
+/// Encodes a string literal without Huffman coding.
 fn string(out: &mut Vec<u8>, text: &str) {
     integer(out, (0, 7), text.len());
     out.extend_from_slice(text.as_bytes());
@@ -165,7 +167,7 @@ mod tests {
 
     fn decoded(decoder: &mut Decoder, mut block: Vec<u8>) -> Vec<(String, String)> {
         let mut fields = Vec::new();
-        decoder.decode(&mut block, &mut fields).expect("a block of ours");
+        decoder.decode(&mut block, &mut fields).expect("valid HPACK");
         let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("text");
         fields.into_iter().map(|(name, value, _)| (text(name), text(value))).collect()
     }
@@ -203,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_may_want_a_smaller_table_or_none_at_any_time() {
+    fn the_server_may_resize_the_table_at_any_time() {
         let mut headers = RequestHeaders::new("127.0.0.1:2379".to_owned());
         let mut decoder = Decoder::default();
         for limit in [4096, 100, 0, 300, 1 << 20] {

@@ -1,59 +1,59 @@
-//! What the header blocks of answers say: whether a call went well.
+//! Decodes response headers and trailers into the status of a call.
 
 use anyhow::{Context, Result};
 use httlib_hpack::Decoder;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use tonic::{Code, Status};
 
-/// Blocks that are remembered: an answer's first and its last, of a few sorts.
-const REMEMBERED: usize = 8;
+/// Enough for the headers and trailers of a few kinds of response.
+const CACHED_BLOCKS: usize = 8;
 
-/// What a header block of an answer means.
+/// What a header block says about its call.
 #[derive(Debug, Clone)]
-pub(crate) enum Meaning {
-    /// An answer follows.
+pub(crate) enum HeaderBlockKind {
+    /// Response headers: messages follow.
     Accepted,
-    /// The call has ended, well or not.
+    /// Trailers: the call has ended with this status.
     Ended(Result<(), Status>),
-    /// Whatever answered does not speak gRPC.
-    Foreign(Status),
+    /// The response is not a gRPC response.
+    NotGrpc(Status),
 }
 
-/// Reads the header blocks of one connection, each in the order of their arrival, because each may
-/// change the table that the following ones refer to.
+/// Decodes the header blocks of one connection. They must be read in order of arrival, because each
+/// may change the HPACK table that later ones refer to.
 pub(crate) struct ResponseHeaders {
     decoder: Decoder<'static>,
-    /// Blocks that leave the table as it is, and what they mean as long as it stays so.
-    known: Vec<(Vec<u8>, Meaning)>,
+    /// Decoded blocks that do not change the table. They are valid until the table changes.
+    cached: Vec<(Vec<u8>, HeaderBlockKind)>,
 }
 
 impl ResponseHeaders {
     pub(crate) fn new() -> ResponseHeaders {
-        ResponseHeaders { decoder: Decoder::default(), known: Vec::new() }
+        ResponseHeaders { decoder: Decoder::default(), cached: Vec::new() }
     }
 
-    pub(crate) fn read(&mut self, block: &[u8]) -> Result<Meaning> {
-        if let Some((_, meaning)) = self.known.iter().find(|(known, _)| known == block) {
-            return Ok(meaning.clone());
+    pub(crate) fn read(&mut self, block: &[u8]) -> Result<HeaderBlockKind> {
+        if let Some((_, kind)) = self.cached.iter().find(|(cached, _)| cached == block) {
+            return Ok(kind.clone());
         }
         let mut fields = Vec::new();
         self.decoder.decode(&mut block.to_vec(), &mut fields).context("decoding headers")?;
         let added = fields.iter().any(|(_, _, form)| *form == Decoder::WITH_INDEXING);
         let fields = fields.into_iter().map(|(name, value, _)| (name, value));
-        let meaning = meaning(fields)?;
-        // A new size of the table stands at the beginning of a block (RFC 7541, section 4.2).
+        let kind = classify(fields)?;
+        // A table size update comes at the start of a block (RFC 7541, section 4.2).
         let resized = block.first().is_some_and(|byte| byte & 0xe0 == 0x20);
         if added || resized {
-            self.known.clear();
+            self.cached.clear();
         } else {
-            self.known.truncate(REMEMBERED - 1);
-            self.known.insert(0, (block.to_vec(), meaning.clone()));
+            self.cached.truncate(CACHED_BLOCKS - 1);
+            self.cached.insert(0, (block.to_vec(), kind.clone()));
         }
-        Ok(meaning)
+        Ok(kind)
     }
 }
 
-fn meaning(fields: impl Iterator<Item = (Vec<u8>, Vec<u8>)>) -> Result<Meaning> {
+fn classify(fields: impl Iterator<Item = (Vec<u8>, Vec<u8>)>) -> Result<HeaderBlockKind> {
     let mut http_status = None;
     let mut headers = HeaderMap::new();
     for (name, value) in fields {
@@ -65,15 +65,15 @@ fn meaning(fields: impl Iterator<Item = (Vec<u8>, Vec<u8>)>) -> Result<Meaning> 
     }
     if let Some(status) = Status::from_header_map(&headers) {
         let outcome = if status.code() == Code::Ok { Ok(()) } else { Err(status) };
-        return Ok(Meaning::Ended(outcome));
+        return Ok(HeaderBlockKind::Ended(outcome));
     }
     Ok(match http_status.as_deref() {
-        Some(b"200") => Meaning::Accepted,
+        Some(b"200") => HeaderBlockKind::Accepted,
         Some(other) => {
             let text = format!("HTTP status {}", String::from_utf8_lossy(other));
-            Meaning::Foreign(Status::unknown(text))
+            HeaderBlockKind::NotGrpc(Status::unknown(text))
         }
-        None => Meaning::Foreign(Status::unknown("trailers without grpc-status")),
+        None => HeaderBlockKind::NotGrpc(Status::unknown("trailers without grpc-status")),
     })
 }
 
@@ -94,12 +94,12 @@ mod tests {
     const INDEXED: u8 = Encoder::WITH_INDEXING | Encoder::BEST_FORMAT;
 
     #[test]
-    fn a_remembered_block_is_forgotten_when_the_table_changes() {
+    fn the_cache_is_cleared_when_the_table_changes() {
         let (mut encoder, mut headers) = (Encoder::default(), ResponseHeaders::new());
         let mut seen = Vec::new();
         for code in ["0", "0", "0", "5", "0", "5", "5"] {
             let block = block(&mut encoder, &[("grpc-status", code)], INDEXED);
-            let Meaning::Ended(outcome) = headers.read(&block).expect("a block") else {
+            let HeaderBlockKind::Ended(outcome) = headers.read(&block).expect("a block") else {
                 panic!("{code} ends a call");
             };
             seen.push(outcome.err().map(|status| status.code()));
@@ -113,16 +113,16 @@ mod tests {
         let (mut encoder, mut headers) = (Encoder::default(), ResponseHeaders::new());
         let fields = [(":status", "200"), ("grpc-status", "8"), ("grpc-message", "no%20space")];
         let block = block(&mut encoder, &fields, INDEXED);
-        let Meaning::Ended(Err(status)) = headers.read(&block).expect("a block") else {
+        let HeaderBlockKind::Ended(Err(status)) = headers.read(&block).expect("a block") else {
             panic!("a failure");
         };
         assert_eq!((status.code(), status.message()), (Code::ResourceExhausted, "no space"));
     }
 
     #[test]
-    fn another_status_of_http_is_no_answer() {
+    fn an_http_error_status_is_not_grpc() {
         let (mut encoder, mut headers) = (Encoder::default(), ResponseHeaders::new());
         let block = block(&mut encoder, &[(":status", "404")], INDEXED);
-        assert!(matches!(headers.read(&block), Ok(Meaning::Foreign(_))));
+        assert!(matches!(headers.read(&block), Ok(HeaderBlockKind::NotGrpc(_))));
     }
 }

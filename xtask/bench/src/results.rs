@@ -1,4 +1,4 @@
-//! All runs of all scenarios, and what they say of two servers.
+//! The results of all runs of all scenarios, and the ratios between two servers.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -16,49 +16,48 @@ use crate::outcome::{Measurement, Outcome, Point, Timeline};
 pub(crate) struct Results {
     /// When the runs began.
     pub(crate) date: String,
-    /// What the machine is.
+    /// The hardware and kernel.
     pub(crate) machine: String,
-    /// What the person said on the command line.
+    /// The command line.
     pub(crate) command: String,
     /// The programs, this project's first.
-    pub(crate) programs: Vec<Described>,
+    pub(crate) programs: Vec<ProgramInfo>,
     /// What went wrong or could not be measured.
     pub(crate) notes: Vec<String>,
     loads: Vec<Load>,
-    timelines: Vec<Seen>,
+    timelines: Vec<ProgramTimeline>,
 }
 
-/// A program as the tables name it.
+/// The label and version of a program.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Described {
+pub(crate) struct ProgramInfo {
     pub(crate) label: String,
     pub(crate) version: String,
 }
 
-/// What was found of one load.
+/// The results of one load.
 #[derive(Debug, Serialize, Deserialize)]
 struct Load {
     name: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     point: Option<Point>,
-    /// By program, then by run.
+    /// Indexed by program, then by run.
     runs: Vec<Vec<Figures>>,
 }
 
-/// A timeline, and of which program it is.
+/// A timeline with the index of its program.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Seen {
+pub(crate) struct ProgramTimeline {
     pub(crate) program: usize,
     pub(crate) timeline: Timeline,
 }
 
 impl Results {
-    /// Of these programs, without any run yet.
-    pub(crate) fn of(programs: Vec<Described>) -> Results {
+    pub(crate) fn new(programs: Vec<ProgramInfo>) -> Results {
         Results { programs, ..Results::default() }
     }
 
-    /// Adds what one run of the program with this place found.
+    /// Adds the outcome of one run. `program` is an index into `programs`.
     pub(crate) fn add(&mut self, program: usize, outcome: Outcome) {
         for Measurement { load, point, figures } in outcome.measurements {
             let load = self.load_mut(load, point);
@@ -67,17 +66,17 @@ impl Results {
             }
             load.runs[program].push(figures);
         }
-        let seen = outcome.timeline.map(|timeline| Seen { program, timeline });
-        self.timelines.extend(seen);
+        let tagged = outcome.timeline.map(|timeline| ProgramTimeline { program, timeline });
+        self.timelines.extend(tagged);
     }
 
     fn load_mut(&mut self, name: String, point: Option<Point>) -> &mut Load {
-        let place = self.loads.iter().position(|load| load.name == name && load.point == point);
-        let place = place.unwrap_or_else(|| {
+        let index = self.loads.iter().position(|load| load.name == name && load.point == point);
+        let index = index.unwrap_or_else(|| {
             self.loads.push(Load { name, point, runs: Vec::new() });
             self.loads.len() - 1
         });
-        &mut self.loads[place]
+        &mut self.loads[index]
     }
 
     /// A figure of a load over all runs of a program.
@@ -102,7 +101,7 @@ impl Results {
         self.loads.iter().map(|load| load.name.as_str())
     }
 
-    /// The loads that are points of curves, with these.
+    /// Returns the loads that are points of a curve, each with its point.
     pub(crate) fn points(&self) -> impl Iterator<Item = (&str, &Point)> {
         self.loads.iter().filter_map(|load| Some((load.name.as_str(), load.point.as_ref()?)))
     }
@@ -113,8 +112,7 @@ impl Results {
         runs.flat_map(|load| load.runs.iter().flatten()).flat_map(Figures::names).collect()
     }
 
-    /// What was seen second by second.
-    pub(crate) fn timelines(&self) -> &[Seen] {
+    pub(crate) fn timelines(&self) -> &[ProgramTimeline] {
         &self.timelines
     }
 
@@ -131,7 +129,7 @@ impl Results {
         let mut file = BufWriter::new(file);
         serde_json::to_writer_pretty(
             &mut file,
-            &Written { results: self, summary: self.summary() },
+            &ResultsFile { results: self, summary: self.summary() },
         )?;
         file.write_all(b"\n")?;
         file.flush().with_context(|| format!("writing {}", path.display()))
@@ -151,18 +149,18 @@ impl Results {
 }
 
 #[derive(Serialize)]
-struct Written<'r> {
+struct ResultsFile<'r> {
     #[serde(flatten)]
     results: &'r Results,
     summary: Vec<Summary<'r>>,
 }
 
-/// What all runs say of one figure.
+/// The statistics of one figure over all runs.
 #[derive(Serialize)]
 struct Summary<'r> {
     load: &'r str,
     figure: &'r str,
-    /// By program.
+    /// Indexed by program.
     spreads: Vec<Option<Spread>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     ratio: Option<Ratio>,

@@ -1,4 +1,4 @@
-//! What several runs say together, and whether it survives a file.
+//! Tests how results are aggregated, saved and loaded.
 
 use super::*;
 
@@ -9,8 +9,8 @@ pub(crate) fn outcome(load: &'static str, rate: f64) -> Outcome {
 }
 
 pub(crate) fn results(runs: &[(f64, f64)]) -> Results {
-    let described = |label: &str| Described { label: label.to_owned(), ..Described::default() };
-    let mut results = Results::of(vec![described("this"), described("other")]);
+    let described = |label: &str| ProgramInfo { label: label.to_owned(), ..ProgramInfo::default() };
+    let mut results = Results::new(vec![described("this"), described("other")]);
     for (ours, theirs) in runs {
         // Which of the two goes first changes from run to run.
         results.add(1, outcome("put", *theirs));
@@ -44,9 +44,9 @@ fn loads_keep_their_order() {
 }
 
 #[test]
-fn a_file_gives_back_what_was_written() -> Result<()> {
-    let folder = tempfile::tempdir()?;
-    let path = folder.path().join("results.json");
+fn results_round_trip_through_a_file() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let path = directory.path().join("results.json");
     let written = results(&[(20.0, 10.0)]);
     written.write(&path)?;
     let read = Results::read(&path)?;

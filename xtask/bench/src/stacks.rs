@@ -1,10 +1,9 @@
-//! Folded stacks, as flame graphs are made of, summed up by function.
+//! Sums folded stacks, the input of flame graphs, by function.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
-/// Functions that the lists name.
-const LISTED: usize = 40;
+const TOP_FUNCTIONS: usize = 40;
 
 /// How often each function was seen at the top of a stack, and how often anywhere in one.
 #[derive(Debug, Default)]
@@ -15,8 +14,8 @@ pub(crate) struct Stacks<'t> {
 }
 
 impl<'t> Stacks<'t> {
-    /// Of lines like `thread;outer;inner 42`. What is no such line does not count.
-    pub(crate) fn of(folded: &'t str) -> Stacks<'t> {
+    /// Parses lines like `thread;outer;inner 42`. Skips malformed lines.
+    pub(crate) fn parse(folded: &'t str) -> Stacks<'t> {
         let mut stacks = Stacks::default();
         for line in folded.lines() {
             let Some((frames, count)) = line.rsplit_once(' ') else { continue };
@@ -27,7 +26,7 @@ impl<'t> Stacks<'t> {
             if let Some(top) = functions.last() {
                 *stacks.own.entry(top).or_default() += count;
             }
-            // One that calls itself was still seen once.
+            // A recursive function counts once per stack.
             for function in functions.into_iter().collect::<BTreeSet<_>>() {
                 *stacks.inclusive.entry(function).or_default() += count;
             }
@@ -39,18 +38,18 @@ impl<'t> Stacks<'t> {
         self.samples
     }
 
-    /// The functions that took most, themselves and with what they call.
-    pub(crate) fn lists(&self) -> String {
+    /// Lists the top functions by self time and by inclusive time.
+    pub(crate) fn report(&self) -> String {
         let mut text = format!("{} samples\n", self.samples);
         for (title, counts) in
             [("by their own time", &self.own), ("with what they call", &self.inclusive)]
         {
             let mut counts: Vec<(&str, u64)> =
                 counts.iter().map(|(function, count)| (*function, *count)).collect();
-            // The names' order decides between equals, so that the same stacks give the same text.
+            // The sort is stable, so ties stay in name order and the output is deterministic.
             counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
             let _ = writeln!(text, "\nFunctions {title}:");
-            for (function, count) in counts.into_iter().take(LISTED) {
+            for (function, count) in counts.into_iter().take(TOP_FUNCTIONS) {
                 let share = count as f64 * 100.0 / self.samples as f64;
                 let _ = writeln!(text, "{share:6.2} %  {function}");
             }
@@ -64,8 +63,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn own_and_inclusive_times_are_told_apart() {
-        let text = Stacks::of("worker;main;run;read 30\nworker;main;run 10\n").lists();
+    fn self_and_inclusive_times_are_listed_separately() {
+        let text = Stacks::parse("worker;main;run;read 30\nworker;main;run 10\n").report();
         let lines: Vec<&str> = text.lines().collect();
         assert_eq!(
             lines,
@@ -86,13 +85,13 @@ mod tests {
 
     #[test]
     fn a_function_that_calls_itself_counts_once() {
-        let stacks = Stacks::of("worker;walk;walk;walk 5\n");
+        let stacks = Stacks::parse("worker;walk;walk;walk 5\n");
         assert_eq!(stacks.inclusive.get("walk"), Some(&5));
     }
 
     #[test]
     fn names_may_have_spaces_and_broken_lines_are_left_out() {
-        let stacks = Stacks::of("worker;<A as B>::c 3\nnothing\n");
+        let stacks = Stacks::parse("worker;<A as B>::c 3\nnothing\n");
         assert_eq!(stacks.samples(), 3);
         assert_eq!(stacks.own.get("<A as B>::c"), Some(&3));
     }

@@ -1,4 +1,4 @@
-//! All calls of one connection: what to send for them, and what came for each. Knows no socket.
+//! The state of all HTTP/2 streams of one connection, without any I/O.
 
 use std::collections::{HashMap, VecDeque};
 use std::task::Waker;
@@ -6,15 +6,15 @@ use std::task::Waker;
 use prost::Message;
 use tonic::Status;
 
-use crate::frames::{self, Head, flag, kind, setting};
+use crate::frames::{self, FrameHeader, flag, kind, setting};
 use crate::request_headers::{Method, RequestHeaders};
 use crate::response_headers::ResponseHeaders;
 
-/// Room for answers on the way: lists of many keys must not wait for the client's permission.
+/// The receive window. It is large so that flow control does not throttle big ranges.
 const WINDOW_BYTES: u32 = 8 << 20;
-/// Taken bytes after which the server hears that there is room again.
-pub(crate) const UPDATE_BYTES: u32 = WINDOW_BYTES / 2;
-/// The length and the flag of compression before each message.
+/// A WINDOW_UPDATE is sent after this many bytes have been received.
+pub(crate) const WINDOW_UPDATE_BYTES: u32 = WINDOW_BYTES / 2;
+/// The size of a gRPC message's prefix: the compression flag and the length.
 pub(crate) const PREFIX_BYTES: usize = 5;
 
 /// Whether more messages follow on a call.
@@ -27,13 +27,14 @@ pub(crate) enum End {
 /// What a caller waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Awaited {
-    /// Some bytes of the answer, or its end.
+    /// Any response data, or the end of the call.
     Bytes,
-    /// The end.
+    /// The end of the call.
     End,
 }
 
-/// The state of one connection. What callers do is here, what the server does in `arriving`.
+/// The state of one connection. Callers' operations are here; `incoming_frames` handles the
+/// server's frames.
 pub(crate) struct Streams {
     /// What is to be written to the socket.
     pub(crate) out: Vec<u8>,
@@ -41,52 +42,51 @@ pub(crate) struct Streams {
     next_id: u32,
     pub(crate) requests: RequestHeaders,
     pub(crate) responses: ResponseHeaders,
-    /// What the server allows: bytes on a new call, bytes on all together, bytes of a frame, calls.
+    /// The server's limits: initial stream window, connection window, frame size, concurrent
+    /// streams.
     pub(crate) call_window: i64,
     pub(crate) send_window: i64,
     pub(crate) frame_bytes: usize,
     pub(crate) max_calls: usize,
-    /// Calls of which at least one side has not ended.
+    /// The number of streams that are open or half-closed.
     open: usize,
-    /// Messages that wait for the server's permission, in order.
-    held: VecDeque<Held>,
-    /// Callers that wait for another call's end.
+    /// Messages that are blocked by flow control, in order.
+    blocked: VecDeque<BlockedMessage>,
+    /// Callers that wait because `max_calls` is reached.
     waiting: VecDeque<Waker>,
-    /// Bytes that arrived since the server last heard of room.
-    pub(crate) taken: u32,
-    /// A header block of which more frames come.
-    pub(crate) block: Option<Block>,
-    /// The server's settings have arrived.
-    pub(crate) settled: bool,
-    /// No call can begin any more.
+    /// Bytes received since the connection's last WINDOW_UPDATE.
+    pub(crate) unreleased_bytes: u32,
+    pub(crate) block: Option<PartialHeaderBlock>,
+    pub(crate) settings_received: bool,
+    /// Once this is set, new calls fail with it.
     closed: Option<Status>,
 }
 
-/// A call that its caller has not forgotten.
+/// A call that its caller has not dropped.
 pub(crate) struct Call {
-    /// Bytes that the server still allows.
+    /// The stream's send window.
     pub(crate) window: i64,
-    /// Bytes that arrived since the server last heard of room for this call.
-    pub(crate) taken: u32,
-    /// Messages of it that wait.
-    held: usize,
+    /// Bytes received since the stream's last WINDOW_UPDATE.
+    pub(crate) unreleased_bytes: u32,
+    /// The number of this call's messages in `Streams::blocked`.
+    blocked: usize,
     /// The last message has not been sent.
     sending: bool,
-    /// What the caller has not taken yet.
-    pub(crate) inbox: Vec<u8>,
+    /// Response data that the caller has not taken yet.
+    pub(crate) received: Vec<u8>,
     pub(crate) outcome: Option<Result<(), Status>>,
     pub(crate) waker: Option<(Waker, Awaited)>,
 }
 
-struct Held {
+struct BlockedMessage {
     stream: u32,
     bytes: Vec<u8>,
     sent: usize,
     end: End,
 }
 
-/// A header block of which the end has not come.
-pub(crate) struct Block {
+/// A header block that waits for CONTINUATION frames.
+pub(crate) struct PartialHeaderBlock {
     pub(crate) stream: u32,
     pub(crate) ends_stream: bool,
     pub(crate) bytes: Vec<u8>,
@@ -97,8 +97,8 @@ impl Streams {
         let mut out = frames::PREFACE.to_vec();
         let settings = [(setting::ENABLE_PUSH, 0), (setting::INITIAL_WINDOW_SIZE, WINDOW_BYTES)];
         frames::write_settings(&mut out, &settings);
-        let more = WINDOW_BYTES - frames::DEFAULT_WINDOW_BYTES as u32;
-        frames::write_window_update(&mut out, 0, more);
+        let increment = WINDOW_BYTES - frames::DEFAULT_WINDOW_BYTES as u32;
+        frames::write_window_update(&mut out, 0, increment);
         Streams {
             out,
             calls: HashMap::new(),
@@ -110,17 +110,22 @@ impl Streams {
             frame_bytes: frames::DEFAULT_FRAME_BYTES,
             max_calls: usize::MAX,
             open: 0,
-            held: VecDeque::new(),
+            blocked: VecDeque::new(),
             waiting: VecDeque::new(),
-            taken: 0,
+            unreleased_bytes: 0,
             block: None,
-            settled: false,
+            settings_received: false,
             closed: None,
         }
     }
 
-    /// Begins a call, if the server allows one more; else `waker` hears of it.
-    pub(crate) fn begin(&mut self, method: Method, waker: &Waker) -> Result<Option<u32>, Status> {
+    /// Opens a stream and returns its ID. At the server's stream limit, returns `None` and wakes
+    /// `waker` when a stream closes.
+    pub(crate) fn start_call(
+        &mut self,
+        method: Method,
+        waker: &Waker,
+    ) -> Result<Option<u32>, Status> {
         if let Some(status) = &self.closed {
             return Err(status.clone());
         }
@@ -131,19 +136,20 @@ impl Streams {
         let stream = self.next_id;
         self.next_id += 2;
         self.open += 1;
-        let at = self.out.len();
-        let head = Head { payload_bytes: 0, kind: kind::HEADERS, flags: flag::END_HEADERS, stream };
-        head.write(&mut self.out);
+        let start = self.out.len();
+        let header =
+            FrameHeader { payload_bytes: 0, kind: kind::HEADERS, flags: flag::END_HEADERS, stream };
+        header.write(&mut self.out);
         self.requests.write(method, &mut self.out);
-        let payload_bytes = self.out.len() - at - frames::HEAD_BYTES;
-        // A block is some hundred bytes, so that its length is in the last two of three bytes.
-        self.out[at + 1..at + 3].copy_from_slice(&(payload_bytes as u16).to_be_bytes());
+        let payload_bytes = self.out.len() - start - frames::HEADER_BYTES;
+        // A block has at most a few hundred bytes, so the low 16 bits of the length suffice.
+        self.out[start + 1..start + 3].copy_from_slice(&(payload_bytes as u16).to_be_bytes());
         let call = Call {
             window: self.call_window,
-            taken: 0,
-            held: 0,
+            unreleased_bytes: 0,
+            blocked: 0,
             sending: true,
-            inbox: Vec::new(),
+            received: Vec::new(),
             outcome: None,
             waker: None,
         };
@@ -151,30 +157,30 @@ impl Streams {
         Ok(Some(stream))
     }
 
-    /// Sends a message on a call, as soon as the server allows.
+    /// Sends a message on a call, or queues it until flow control allows.
     pub(crate) fn send(&mut self, stream: u32, message: &impl Message, end: End) {
         let Some(call) = self.calls.get_mut(&stream) else { return };
         let message_bytes = message.encoded_len();
         let bytes = PREFIX_BYTES + message_bytes;
         let allowed = call.window.min(self.send_window);
-        if call.held > 0 || bytes as i64 > allowed || bytes > self.frame_bytes {
-            call.held += 1;
-            let mut whole = Vec::with_capacity(bytes);
-            write_message(&mut whole, message, message_bytes);
-            self.held.push_back(Held { stream, bytes: whole, sent: 0, end });
-            return self.send_held();
+        if call.blocked > 0 || bytes as i64 > allowed || bytes > self.frame_bytes {
+            call.blocked += 1;
+            let mut encoded = Vec::with_capacity(bytes);
+            write_message(&mut encoded, message, message_bytes);
+            self.blocked.push_back(BlockedMessage { stream, bytes: encoded, sent: 0, end });
+            return self.send_blocked();
         }
         call.window -= bytes as i64;
         self.send_window -= bytes as i64;
         call.sending = end == End::More;
         let flags = if call.sending { 0 } else { flag::END_STREAM };
-        Head { payload_bytes: bytes, kind: kind::DATA, flags, stream }.write(&mut self.out);
+        FrameHeader { payload_bytes: bytes, kind: kind::DATA, flags, stream }.write(&mut self.out);
         write_message(&mut self.out, message, message_bytes);
     }
 
-    /// Puts what arrived for the call into `bytes`, which must be empty. `None` means that what is
-    /// awaited has not come yet.
-    pub(crate) fn take(
+    /// Moves the call's received data into `bytes`, which must be empty. Returns `None` and
+    /// registers `waker` if `awaited` has not arrived yet.
+    pub(crate) fn take_received(
         &mut self,
         stream: u32,
         bytes: &mut Vec<u8>,
@@ -182,46 +188,46 @@ impl Streams {
         waker: &Waker,
     ) -> Option<Result<End, Status>> {
         let Some(call) = self.calls.get_mut(&stream) else {
-            return Some(Err(Status::internal("the call was ended before")));
+            return Some(Err(Status::internal("the call has already ended")));
         };
         if let Some(outcome) = &call.outcome {
-            std::mem::swap(&mut call.inbox, bytes);
+            std::mem::swap(&mut call.received, bytes);
             return Some(outcome.clone().map(|()| End::Last));
         }
-        if awaited == Awaited::Bytes && !call.inbox.is_empty() {
-            std::mem::swap(&mut call.inbox, bytes);
+        if awaited == Awaited::Bytes && !call.received.is_empty() {
+            std::mem::swap(&mut call.received, bytes);
             return Some(Ok(End::More));
         }
         call.waker = Some((waker.clone(), awaited));
         None
     }
 
-    /// The caller wants nothing more of the call.
-    pub(crate) fn forget(&mut self, stream: u32) {
+    /// Removes the call, and resets its stream if that is still open.
+    pub(crate) fn drop_call(&mut self, stream: u32) {
         let Some(call) = self.calls.remove(&stream) else { return };
         if call.outcome.is_none() || call.sending {
             if self.closed.is_none() {
                 frames::write_reset(&mut self.out, stream, frames::CANCEL);
             }
-            self.leave();
+            self.release_slot();
         }
-        if call.held > 0 {
-            self.held.retain(|held| held.stream != stream);
+        if call.blocked > 0 {
+            self.blocked.retain(|blocked| blocked.stream != stream);
         }
     }
 
-    /// No call will be answered any more.
+    /// Fails all pending and future calls with `status`.
     pub(crate) fn close(&mut self, status: Status) {
-        self.held.clear();
-        self.farewell(0, &status);
+        self.blocked.clear();
+        self.fail_calls_above(0, &status);
     }
 
-    /// Sends of the messages that wait as much as the server allows.
-    pub(crate) fn send_held(&mut self) {
-        let mut held = std::mem::take(&mut self.held);
-        // Calls whose own window is used up: their later messages wait as well.
+    /// Sends as much of the blocked messages as flow control allows.
+    pub(crate) fn send_blocked(&mut self) {
+        let mut blocked = std::mem::take(&mut self.blocked);
+        // Streams whose window is exhausted. Their later messages must wait too.
         let mut stuck = Vec::new();
-        held.retain_mut(|message| {
+        blocked.retain_mut(|message| {
             let Some(call) = self.calls.get_mut(&message.stream) else { return false };
             if call.outcome.is_some() {
                 return false;
@@ -235,54 +241,54 @@ impl Streams {
                     return true;
                 }
                 let last = message.end == End::Last && part.len() == rest.len();
-                let head = Head {
+                let header = FrameHeader {
                     payload_bytes: part.len(),
                     kind: kind::DATA,
                     flags: if last { flag::END_STREAM } else { 0 },
                     stream: message.stream,
                 };
-                head.write(&mut self.out);
+                header.write(&mut self.out);
                 self.out.extend_from_slice(part);
                 message.sent += part.len();
                 call.window -= part.len() as i64;
                 self.send_window -= part.len() as i64;
             }
-            call.held -= 1;
+            call.blocked -= 1;
             if message.end == End::Last {
                 call.sending = false;
             }
             false
         });
-        self.held = held;
+        self.blocked = blocked;
     }
 
-    /// The server has ended the call and will not take what it was still to be sent.
-    pub(crate) fn cut(&mut self, stream: u32, status: Status) {
+    /// Closes both directions of a call. It fails with `status` unless it already has an outcome.
+    pub(crate) fn abort(&mut self, stream: u32, status: Status) {
         if let Some(call) = self.calls.get_mut(&stream)
             && std::mem::take(&mut call.sending)
             && call.outcome.is_some()
         {
-            return self.leave();
+            return self.release_slot();
         }
         self.finish(stream, Err(status));
     }
 
-    /// No call can begin any more, and those above `last` were not taken.
-    pub(crate) fn farewell(&mut self, last: u32, status: &Status) {
+    /// Fails future calls and those with a stream ID above `last`, as GOAWAY requires.
+    pub(crate) fn fail_calls_above(&mut self, last: u32, status: &Status) {
         self.closed.get_or_insert_with(|| status.clone());
         let lost: Vec<u32> = self.calls.keys().copied().filter(|stream| *stream > last).collect();
         for stream in lost {
-            self.cut(stream, status.clone());
+            self.abort(stream, status.clone());
         }
         self.wake_waiting();
     }
 
-    /// The server allows other numbers of calls, or none.
+    /// Wakes all callers that wait for a stream, after the limit changed or the connection closed.
     pub(crate) fn wake_waiting(&mut self) {
         self.waiting.drain(..).for_each(Waker::wake);
     }
 
-    /// The server has ended the call.
+    /// Records the outcome of a call that the server has ended, and wakes its caller.
     pub(crate) fn finish(&mut self, stream: u32, outcome: Result<(), Status>) {
         let Some(call) = self.calls.get_mut(&stream) else { return };
         if call.outcome.is_some() {
@@ -293,12 +299,12 @@ impl Streams {
             waker.wake();
         }
         if !call.sending {
-            self.leave();
+            self.release_slot();
         }
     }
 
-    /// One call fewer is open.
-    fn leave(&mut self) {
+    /// Counts a stream as closed, and wakes one caller that waits for a stream.
+    fn release_slot(&mut self) {
         self.open -= 1;
         if let Some(waker) = self.waiting.pop_front() {
             waker.wake();
@@ -309,5 +315,5 @@ impl Streams {
 fn write_message(out: &mut Vec<u8>, message: &impl Message, message_bytes: usize) {
     out.push(0);
     out.extend_from_slice(&(message_bytes as u32).to_be_bytes());
-    message.encode(out).expect("a vector has room");
+    message.encode(out).expect("a Vec grows as needed");
 }

@@ -1,38 +1,37 @@
-//! How often members make the disk sync, counted by strace: nothing else tells it of one process.
+//! Counts the members' disk syncs with strace, because no per-process counter exists.
 //!
-//! Only these calls stop for it (a filter in the kernel lets all others pass), but they do stop. So
-//! it happens in members of its own, on which nothing else is measured.
+//! A seccomp filter stops the process only at these system calls, but that still slows them down.
+//! Syncs are therefore counted in separate runs that measure nothing else.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// The calls that count.
-const CALLS: [&str; 3] = ["fsync", "fdatasync", "msync"];
+const SYSCALLS: [&str; 3] = ["fsync", "fdatasync", "msync"];
 
-/// Whether strace is there.
+/// Whether strace is installed.
 pub(crate) fn can_be_counted() -> bool {
     let version = Command::new("strace").arg("--version").stdout(Stdio::null()).status();
     version.is_ok_and(|status| status.success())
 }
 
-/// The program with each of its syncs written to `trace`. It stays a child of this process:
-/// strace stands beside it and ends with it.
+/// Returns a command that runs the program and logs its syncs to `trace`. With `-D` the program
+/// stays a direct child of this process, and strace exits with it.
 pub(crate) fn traced(program: &Path, trace: &Path) -> Command {
     let mut command = Command::new("strace");
     command.args(["-D", "-f", "--seccomp-bpf", "-qq", "-o"]).arg(trace);
-    command.arg("-e").arg(format!("trace={}", CALLS.join(","))).arg("--").arg(program);
+    command.arg("-e").arg(format!("trace={}", SYSCALLS.join(","))).arg("--").arg(program);
     command
 }
 
-/// The syncs that strace wrote down. A call during which another thread was seen stands in two
-/// lines, of which the second one says "resumed" and does not count.
+/// Counts the syncs in strace's output. A call that overlaps with another thread's takes two lines;
+/// the second one says "resumed" and is not counted.
 pub(crate) fn count(trace: &str) -> u64 {
     let calls = trace.lines().filter_map(|line| {
         let (process, call) = line.split_once(' ')?;
         process.parse::<u32>().ok()?;
         call.trim_start().split_once('(').map(|(name, _)| name)
     });
-    calls.filter(|name| CALLS.contains(name)).count() as u64
+    calls.filter(|name| SYSCALLS.contains(name)).count() as u64
 }
 
 #[cfg(test)]
@@ -40,7 +39,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sync_in_two_lines_is_one() {
+    fn a_resumed_sync_counts_once() {
         let trace = "\
 17937 fdatasync(16)                     = 0
 17937 fdatasync(16 <unfinished ...>
@@ -53,7 +52,7 @@ mod tests {
     }
 
     #[test]
-    fn other_lines_are_no_syncs() {
+    fn other_lines_are_ignored() {
         let trace = "\
 17931 +++ killed by SIGKILL +++
 17931 --- SIGTERM {si_signo=SIGTERM} ---

@@ -1,14 +1,14 @@
-//! Results as tables for a person.
+//! Formats the results as Markdown tables.
 
 use comfy_table::{Cell, CellAlignment, Table, presets};
 
 use crate::baseline::{Change, changes};
 use crate::figures::{Ratio, Spread};
 use crate::results::Results;
-use crate::targets::{TARGETS, decides};
+use crate::targets::{TARGETS, has_target};
 
-/// Figures of each load in the table of everything, and what its columns call them.
-const SHOWN: [(&str, &str); 11] = [
+/// The figures in the table of all loads, with their column titles.
+const COLUMNS: [(&str, &str); 11] = [
     ("requests/s", "requests/s"),
     ("p50 ms", "p50 ms"),
     ("p90 ms", "p90"),
@@ -22,7 +22,7 @@ const SHOWN: [(&str, &str); 11] = [
     ("fsyncs/1000", "fsyncs/1000"),
 ];
 
-/// The table that decides: each target with the medians, their ratio and its spread.
+/// Builds the table of targets, each with the medians, their ratio and its spread.
 pub(crate) fn targets(results: &Results) -> Option<Table> {
     let mut table = new();
     let mut header = vec!["load", "figure"];
@@ -32,7 +32,7 @@ pub(crate) fn targets(results: &Results) -> Option<Table> {
     for target in TARGETS {
         let Some(own) = results.spread(0, target.load, target.figure) else { continue };
         let ratio = results.ratio(target.load, target.figure);
-        let holds = target.wanted.holds(ratio.map(|ratio| ratio.of_medians), own.median);
+        let holds = target.threshold.holds(ratio.map(|ratio| ratio.of_medians), own.median);
         let mut row = vec![Cell::new(target.load), Cell::new(target.figure)];
         for program in 0..results.programs.len() {
             row.push(median(results.spread(program, target.load, target.figure)));
@@ -42,7 +42,7 @@ pub(crate) fn targets(results: &Results) -> Option<Table> {
             value(ratio.map(|ratio| ratio.from)),
             value(ratio.map(|ratio| ratio.to)),
         ]);
-        row.push(Cell::new(target.wanted));
+        row.push(Cell::new(target.threshold));
         row.push(Cell::new(match holds {
             Some(true) => "holds",
             Some(false) => "misses",
@@ -53,11 +53,11 @@ pub(crate) fn targets(results: &Results) -> Option<Table> {
     (!table.is_empty()).then_some(table)
 }
 
-/// The medians of all loads, and what is between two servers: the ratio of medians, with the least
-/// and the greatest ratio of a pair of runs.
-pub(crate) fn everything(results: &Results) -> Table {
+/// Builds the table of all loads' medians. With two servers it adds the ratio of the medians, and
+/// the lowest and highest ratio within a pair of runs.
+pub(crate) fn all_loads(results: &Results) -> Table {
     let mut table = new();
-    let columns: Vec<_> = SHOWN
+    let columns: Vec<_> = COLUMNS
         .into_iter()
         .filter(|(figure, _)| results.loads().any(|load| has(results, load, figure)))
         .collect();
@@ -80,15 +80,17 @@ pub(crate) fn everything(results: &Results) -> Table {
     table
 }
 
-/// The figures that are only of some loads, one in a line.
+/// Builds the table of figures that only some loads have, one per row.
 pub(crate) fn others(results: &Results) -> Option<Table> {
     let mut table = new();
     let has_other = results.programs.len() > 1;
     let header = ["load", "figure"].into_iter().chain(labels(results));
     table.set_header(header.chain(has_other.then_some("ratio")));
     for load in results.loads() {
-        for figure in
-            results.figures(load).into_iter().filter(|figure| is_news(results, load, figure))
+        for figure in results
+            .figures(load)
+            .into_iter()
+            .filter(|figure| is_extra_figure(results, load, figure))
         {
             let mut row = vec![Cell::new(load), Cell::new(figure)];
             let programs = 0..results.programs.len();
@@ -100,20 +102,20 @@ pub(crate) fn others(results: &Results) -> Option<Table> {
     (!table.is_empty()).then_some(table)
 }
 
-/// Whether a figure says what neither the table of everything nor the load's name does.
-fn is_news(results: &Results, load: &str, figure: &str) -> bool {
+/// Whether a figure adds information to the table of all loads and to the load's name.
+fn is_extra_figure(results: &Results, load: &str, figure: &str) -> bool {
     let mut spreads =
         (0..results.programs.len()).filter_map(|program| results.spread(program, load, figure));
     match figure {
         "keys" | "rate" => false,
         "failed" => spreads.any(|spread| spread.greatest > 0.0),
-        // Of most loads it is only another name of their requests.
-        "moved/s" => decides(load, figure),
-        _ => SHOWN.iter().all(|(shown, _)| *shown != figure),
+        // For most loads this figure is proportional to the request rate.
+        "moved/s" => has_target(load, figure),
+        _ => COLUMNS.iter().all(|(shown, _)| *shown != figure),
     }
 }
 
-/// Earlier medians beside these.
+/// Builds the table that compares the current medians with the baseline's.
 pub(crate) fn baseline(then: &Results, now: &Results) -> Option<Table> {
     let mut table = new();
     table.set_header(["load", "figure", "server", "then", "now", "now / then"]);
@@ -163,7 +165,7 @@ fn value(value: Option<f64>) -> Cell {
     Cell::new(value.map_or_else(String::new, digits)).set_alignment(CellAlignment::Right)
 }
 
-/// Three digits that count, and no more than are there.
+/// Formats a number with about three significant digits and at most three decimals.
 fn digits(value: f64) -> String {
     match value.abs() {
         100.0.. => format!("{value:.0}"),
@@ -186,7 +188,7 @@ mod tests {
 
     #[test]
     fn a_load_has_a_line_for_each_server_and_one_for_the_ratio() {
-        let table = everything(&results(&[(20.0, 10.0), (60.0, 20.0), (40.0, 40.0)])).to_string();
+        let table = all_loads(&results(&[(20.0, 10.0), (60.0, 20.0), (40.0, 40.0)])).to_string();
         let lines: Vec<_> = table.lines().map(cells).collect();
         assert_eq!(lines[0], ["load", "server", "requests/s"]);
         assert_eq!(lines[2], ["put", "this", "40.0"]);
@@ -205,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn only_figures_that_say_something_more_are_listed() {
+    fn only_extra_figures_are_listed() {
         let mut results = results(&[]);
         let mut add = |load, figure, value| {
             let mut figures = Figures::default();
@@ -223,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_baseline_shows_what_became_of_it() {
+    fn the_baseline_table_shows_both_medians_and_their_ratio() {
         let table = baseline(&results(&[(20.0, 10.0)]), &results(&[(30.0, 10.0)]));
         let table = table.map(|table| table.to_string()).unwrap_or_default();
         let lines: Vec<_> = table.lines().map(cells).collect();

@@ -1,20 +1,17 @@
-//! What is to be reached: ratios to the other server, or to this one under easier conditions.
+//! Performance targets: ratios to the other server, or to this one under easier conditions.
 
-/// One line of the table that decides.
+/// A threshold for one figure of one load.
 pub(crate) struct Target {
-    /// The load that is looked at.
     pub(crate) load: &'static str,
-    /// The figure of it.
     pub(crate) figure: &'static str,
-    pub(crate) wanted: Wanted,
+    pub(crate) threshold: Threshold,
 }
 
-/// What a figure has to hold.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) enum Wanted {
-    /// This server's is at least so many times the other's.
+pub(crate) enum Threshold {
+    /// The minimum ratio of this server's value to the other's.
     AtLeast(f64),
-    /// This server's is at most so many times the other's.
+    /// The maximum ratio of this server's value to the other's.
     AtMost(f64),
     /// This server's own value is at least this.
     OwnAtLeast(f64),
@@ -22,59 +19,58 @@ pub(crate) enum Wanted {
     OwnAtMost(f64),
 }
 
-impl Wanted {
-    /// Whether it holds, of the ratio and this server's own value.
+impl Threshold {
+    /// Whether the threshold is met. Returns `None` if it needs a ratio and there is none.
     pub(crate) fn holds(self, ratio: Option<f64>, own: f64) -> Option<bool> {
         match self {
-            Wanted::AtLeast(least) => ratio.map(|ratio| ratio >= least),
-            Wanted::AtMost(most) => ratio.map(|ratio| ratio <= most),
-            Wanted::OwnAtLeast(least) => Some(own >= least),
-            Wanted::OwnAtMost(most) => Some(own <= most),
+            Threshold::AtLeast(min) => ratio.map(|ratio| ratio >= min),
+            Threshold::AtMost(max) => ratio.map(|ratio| ratio <= max),
+            Threshold::OwnAtLeast(min) => Some(own >= min),
+            Threshold::OwnAtMost(max) => Some(own <= max),
         }
     }
 }
 
-impl std::fmt::Display for Wanted {
+impl std::fmt::Display for Threshold {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Wanted::AtLeast(ratio) => write!(formatter, "≥ {ratio} ×"),
-            Wanted::AtMost(ratio) => write!(formatter, "≤ {ratio} ×"),
-            Wanted::OwnAtLeast(value) => write!(formatter, "≥ {value}"),
-            Wanted::OwnAtMost(value) => write!(formatter, "≤ {value}"),
+            Threshold::AtLeast(ratio) => write!(formatter, "≥ {ratio} ×"),
+            Threshold::AtMost(ratio) => write!(formatter, "≤ {ratio} ×"),
+            Threshold::OwnAtLeast(value) => write!(formatter, "≥ {value}"),
+            Threshold::OwnAtMost(value) => write!(formatter, "≤ {value}"),
         }
     }
 }
 
-const fn target(load: &'static str, figure: &'static str, wanted: Wanted) -> Target {
-    Target { load, figure, wanted }
+const fn target(load: &'static str, figure: &'static str, threshold: Threshold) -> Target {
+    Target { load, figure, threshold }
 }
 
-/// Whether the table that decides has this figure of the load.
-pub(crate) fn decides(load: &str, figure: &str) -> bool {
+pub(crate) fn has_target(load: &str, figure: &str) -> bool {
     TARGETS.iter().any(|target| target.load == load && target.figure == figure)
 }
 
-/// All of them, in the order of the table.
+/// The targets, in table order.
 pub(crate) const TARGETS: &[Target] = &[
-    target("put", "requests/s", Wanted::AtLeast(4.0)),
-    target("put, one client", "requests/s", Wanted::AtLeast(1.6)),
-    target("put", "server CPU s/1000", Wanted::AtMost(0.25)),
-    target("put", "written KiB/1000", Wanted::AtMost(1.2)),
-    target("txn", "requests/s", Wanted::AtLeast(4.0)),
-    target("get", "requests/s", Wanted::AtLeast(3.0)),
-    target("get, serializable", "requests/s", Wanted::AtLeast(3.0)),
-    target("get while putting", "p99 ms", Wanted::AtMost(0.15)),
-    target("list", "moved/s", Wanted::AtLeast(5.0)),
-    target("list, streamed", "moved/s", Wanted::AtLeast(5.0)),
-    target("page", "requests/s", Wanted::AtLeast(100.0)),
-    target("watch", "events/s", Wanted::AtLeast(2.5)),
-    target("keep alive", "requests/s", Wanted::AtLeast(4.0)),
-    target("filled", "resident MiB", Wanted::AtMost(0.15)),
-    target("idle", "resident MiB", Wanted::AtMost(0.5)),
-    target("start", "start ms", Wanted::AtMost(0.3)),
-    target("put during compaction", "of before", Wanted::OwnAtLeast(0.9)),
-    target("put during compaction", "max ms", Wanted::OwnAtMost(50.0)),
-    target("growth", "put kept", Wanted::OwnAtLeast(0.7)),
-    target("growth", "page kept", Wanted::OwnAtLeast(0.7)),
-    target("growth", "one page kept", Wanted::OwnAtLeast(0.7)),
+    target("put", "requests/s", Threshold::AtLeast(4.0)),
+    target("put, one client", "requests/s", Threshold::AtLeast(1.6)),
+    target("put", "server CPU s/1000", Threshold::AtMost(0.25)),
+    target("put", "written KiB/1000", Threshold::AtMost(1.2)),
+    target("txn", "requests/s", Threshold::AtLeast(4.0)),
+    target("get", "requests/s", Threshold::AtLeast(3.0)),
+    target("get, serializable", "requests/s", Threshold::AtLeast(3.0)),
+    target("get while putting", "p99 ms", Threshold::AtMost(0.15)),
+    target("list", "moved/s", Threshold::AtLeast(5.0)),
+    target("list, streamed", "moved/s", Threshold::AtLeast(5.0)),
+    target("page", "requests/s", Threshold::AtLeast(100.0)),
+    target("watch", "events/s", Threshold::AtLeast(2.5)),
+    target("keep alive", "requests/s", Threshold::AtLeast(4.0)),
+    target("filled", "resident MiB", Threshold::AtMost(0.15)),
+    target("idle", "resident MiB", Threshold::AtMost(0.5)),
+    target("start", "start ms", Threshold::AtMost(0.3)),
+    target("put during compaction", "of before", Threshold::OwnAtLeast(0.9)),
+    target("put during compaction", "max ms", Threshold::OwnAtMost(50.0)),
+    target("growth", "put kept", Threshold::OwnAtLeast(0.7)),
+    target("growth", "page kept", Threshold::OwnAtLeast(0.7)),
+    target("growth", "one page kept", Threshold::OwnAtLeast(0.7)),
 ];

@@ -1,6 +1,6 @@
-//! Watch streams that stay open beside a load: how many events come, and how late.
+//! Watch streams that stay open during a load, and measure the number and latency of events.
 //!
-//! Whoever puts what is watched writes the time of the put into the value's first eight bytes.
+//! Writers of watched keys must put a timestamp into the first eight bytes of the value.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,18 +15,17 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tonic::Status;
 
-use crate::crew::Crew;
-use crate::fields::{Fields, Value, bytes, number};
-use crate::line::{Call, Line};
+use crate::grpc_messages::MessageReader;
 use crate::load::Phase;
-use crate::messages::Messages;
+use crate::load_connection::{Call, LoadConnection};
+use crate::load_threads::LoadThreads;
+use crate::protobuf_fields::{Fields, Value, bytes, number};
 use crate::request_headers::Method;
 use crate::streams::{Awaited, End};
 
-/// Bytes of a time in a value.
-pub(crate) const TIME_BYTES: usize = 8;
+pub(crate) const TIMESTAMP_BYTES: usize = 8;
 
-/// When everything that is timed began; the times in values count from it.
+/// The instant from which the timestamps in values count.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Epoch(Instant);
 
@@ -35,78 +34,78 @@ impl Epoch {
         Epoch(Instant::now())
     }
 
-    /// What a value begins with that is put now.
-    pub(crate) fn stamp(self) -> [u8; TIME_BYTES] {
+    /// Encodes the current time as the prefix of a value.
+    pub(crate) fn timestamp(self) -> [u8; TIMESTAMP_BYTES] {
         (self.0.elapsed().as_nanos() as u64).to_be_bytes()
     }
 
-    fn since(self, stamp: [u8; TIME_BYTES]) -> Duration {
-        self.0.elapsed().saturating_sub(Duration::from_nanos(u64::from_be_bytes(stamp)))
+    fn since(self, timestamp: [u8; TIMESTAMP_BYTES]) -> Duration {
+        self.0.elapsed().saturating_sub(Duration::from_nanos(u64::from_be_bytes(timestamp)))
     }
 }
 
-/// What the streams saw while it counted.
+/// The events received during the measurement.
 #[derive(Clone)]
-pub(crate) struct Seen {
+pub(crate) struct EventStats {
     pub(crate) events: u64,
-    /// From the put to the event's arrival.
+    /// The latency from sending the put to receiving the event.
     pub(crate) microseconds: Histogram<u64>,
 }
 
-/// Streams at work.
+/// A set of open watch streams.
 pub(crate) struct Watchers {
     streams: JoinSet<Result<()>>,
-    seen: Arc<Mutex<Seen>>,
-    /// Last, because nothing runs without it.
-    _crew: Crew,
+    stats: Arc<Mutex<EventStats>>,
+    /// Declared last so that it is dropped last: the streams run on these threads.
+    _load_threads: LoadThreads,
 }
 
 impl Watchers {
-    /// Opens a stream on a connection of its own for each of `plans`, with a watcher for each range
-    /// in it, and waits until all watch.
+    /// Opens one connection and one stream for each entry of `plans`, sends the entry's create
+    /// requests, and waits until all watchers are created.
     pub(crate) async fn open(
         addresses: &[SocketAddr],
         plans: Vec<Vec<WatchCreateRequest>>,
         epoch: Epoch,
         phase: Phase,
     ) -> Result<Watchers> {
-        let crew = Crew::start(plans.len())?;
-        let runtimes: Vec<_> = crew.runtimes().cloned().collect();
-        let seen = Seen { events: 0, microseconds: Histogram::new(3)? };
-        let seen = Arc::new(Mutex::new(seen));
+        let load_threads = LoadThreads::start(plans.len())?;
+        let runtimes: Vec<_> = load_threads.runtimes().cloned().collect();
+        let stats = EventStats { events: 0, microseconds: Histogram::new(3)? };
+        let stats = Arc::new(Mutex::new(stats));
         let mut streams = JoinSet::new();
-        let places = addresses.iter().cycle().zip(runtimes.iter().cycle());
-        for (plan, (address, runtime)) in plans.into_iter().zip(places) {
+        let assignments = addresses.iter().cycle().zip(runtimes.iter().cycle());
+        for (plan, (address, runtime)) in plans.into_iter().zip(assignments) {
             let stream = runtime.spawn(Stream::open(*address, plan)).await??;
-            streams.spawn_on(stream.receive(seen.clone(), epoch, phase.clone()), runtime);
+            streams.spawn_on(stream.receive(stats.clone(), epoch, phase.clone()), runtime);
         }
-        Ok(Watchers { streams, seen, _crew: crew })
+        Ok(Watchers { streams, stats, _load_threads: load_threads })
     }
 
-    /// Ends all streams. Answers what they saw, if none ended before.
-    pub(crate) fn close(mut self) -> Result<Seen> {
+    /// Closes all streams and returns their statistics. Fails if a stream ended early.
+    pub(crate) fn close(mut self) -> Result<EventStats> {
         if let Some(ended) = self.streams.try_join_next() {
             ended?.context("watching")?;
         }
-        Ok(self.seen.lock().clone())
+        Ok(self.stats.lock().clone())
     }
 }
 
 struct Stream {
     call: Call,
-    arrived: Vec<u8>,
-    messages: Messages,
+    received: Vec<u8>,
+    messages: MessageReader,
 }
 
 impl Stream {
     async fn open(address: SocketAddr, plan: Vec<WatchCreateRequest>) -> Result<Stream> {
-        let call = Line::open(address).await?.call(Method::Watch).await?;
+        let call = LoadConnection::open(address).await?.call(Method::Watch).await?;
         let watchers = plan.len();
         for create in plan {
             let request_union = Some(RequestUnion::CreateRequest(create));
             call.send(&WatchRequest { request_union }, End::More);
         }
-        let mut stream = Stream { call, arrived: Vec::new(), messages: Messages::default() };
+        let mut stream = Stream { call, received: Vec::new(), messages: MessageReader::default() };
         let mut created = 0;
         while created < watchers {
             // WatchResponse: created 3.
@@ -120,16 +119,19 @@ impl Stream {
         Ok(stream)
     }
 
-    /// Waits for responses and gives them to `take`.
-    async fn next(&mut self, mut take: impl FnMut(&[u8]) -> Result<(), Status>) -> Result<()> {
-        let end = self.call.take(&mut self.arrived, Awaited::Bytes).await?;
-        self.messages.each(&self.arrived, |response| {
+    /// Waits for responses and passes each to `on_response`.
+    async fn next(
+        &mut self,
+        mut on_response: impl FnMut(&[u8]) -> Result<(), Status>,
+    ) -> Result<()> {
+        let end = self.call.receive(&mut self.received, Awaited::Bytes).await?;
+        self.messages.feed(&self.received, |response| {
             // WatchResponse: canceled 4, cancel_reason 6.
             if number(response, 4)? != 0 {
                 let reason = String::from_utf8_lossy(bytes(response, 6)?).into_owned();
                 return Err(Status::cancelled(reason));
             }
-            take(response)
+            on_response(response)
         })?;
         if end == End::Last {
             bail!("the stream has ended");
@@ -137,11 +139,16 @@ impl Stream {
         Ok(())
     }
 
-    async fn receive(mut self, seen: Arc<Mutex<Seen>>, epoch: Epoch, phase: Phase) -> Result<()> {
+    async fn receive(
+        mut self,
+        stats: Arc<Mutex<EventStats>>,
+        epoch: Epoch,
+        phase: Phase,
+    ) -> Result<()> {
         loop {
             self.next(|response| {
                 if phase.is_counting() {
-                    seen.lock().take(response, epoch)?;
+                    stats.lock().record(response, epoch)?;
                 }
                 Ok(())
             })
@@ -150,23 +157,24 @@ impl Stream {
     }
 }
 
-impl Seen {
-    fn take(&mut self, response: &[u8], epoch: Epoch) -> Result<(), Status> {
-        for field in Fields::of(response) {
+impl EventStats {
+    fn record(&mut self, response: &[u8], epoch: Epoch) -> Result<(), Status> {
+        for field in Fields::new(response) {
             // WatchResponse: events 11. Event: kv 2. KeyValue: value 5.
             let (11, Value::Bytes(event)) = field? else { continue };
             self.events += 1;
-            let stamp = bytes(bytes(event, 2)?, 5)?.first_chunk::<TIME_BYTES>();
-            let stamp = stamp.ok_or_else(|| Status::internal("a value has no time"))?;
-            let late = epoch.since(*stamp).as_micros() as u64;
-            let recorded = self.microseconds.record(late);
-            recorded.map_err(|_| Status::internal("an event is ages late"))?;
+            let timestamp = bytes(bytes(event, 2)?, 5)?.first_chunk::<TIMESTAMP_BYTES>();
+            let timestamp =
+                timestamp.ok_or_else(|| Status::internal("a value has no timestamp"))?;
+            let latency = epoch.since(*timestamp).as_micros() as u64;
+            let recorded = self.microseconds.record(latency);
+            recorded.map_err(|_| Status::internal("an event's latency is out of range"))?;
         }
         Ok(())
     }
 }
 
-/// A watcher of all keys from `key` on to `range_end`, or only of `key` without one.
+/// Returns a request to watch `[key, range_end)`, or only `key` if `range_end` is empty.
 pub(crate) fn watcher(key: &[u8], range_end: &[u8]) -> WatchCreateRequest {
     WatchCreateRequest {
         key: Bytes::copy_from_slice(key),

@@ -1,4 +1,4 @@
-//! The requests that loads are made of.
+//! Builds the KV requests that the workloads send.
 
 use bytes::Bytes;
 use etcd_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -6,17 +6,16 @@ use etcd_proto::etcdserverpb::kv_client::KvClient;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{Compare, PutRequest, RangeRequest, RequestOp, TxnRequest};
 
-use crate::connection::Connection;
+use crate::tonic_connection::TonicConnection;
 
-/// Whether a read asks the cluster or only the member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Freshness {
+pub(crate) enum Consistency {
     Linearizable,
     Serializable,
 }
 
-/// The service KV on a connection.
-pub(crate) fn kv(connection: &Connection) -> KvClient<Connection> {
+/// Returns a KV client without a limit on the response size.
+pub(crate) fn kv(connection: &TonicConnection) -> KvClient<TonicConnection> {
     KvClient::with_origin(connection.clone(), connection.origin())
         .max_decoding_message_size(usize::MAX)
 }
@@ -25,15 +24,15 @@ pub(crate) fn put(key: Bytes, value: Bytes) -> PutRequest {
     PutRequest { key, value, ..PutRequest::default() }
 }
 
-pub(crate) fn get(key: &[u8], freshness: Freshness) -> RangeRequest {
+pub(crate) fn get(key: &[u8], consistency: Consistency) -> RangeRequest {
     RangeRequest {
         key: Bytes::copy_from_slice(key),
-        serializable: freshness == Freshness::Serializable,
+        serializable: consistency == Consistency::Serializable,
         ..RangeRequest::default()
     }
 }
 
-/// Everything from `key` on, at most `limit` (0: all).
+/// Returns a range from `key` to the end of the key space. A `limit` of 0 means no limit.
 pub(crate) fn list(key: Bytes, limit: i64) -> RangeRequest {
     let range_end = Bytes::from_static(&[0]);
     RangeRequest { key, range_end, limit, ..RangeRequest::default() }

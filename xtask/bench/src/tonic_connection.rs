@@ -1,5 +1,5 @@
-//! A connection for whole messages and any method: for what is asked before and beside a load. The
-//! load itself goes over a `Line`.
+//! An HTTP/2 connection for tonic's clients, used for setup requests. The measured load uses a
+//! `LoadConnection`.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -15,18 +15,18 @@ use tokio::net::TcpStream;
 use tonic::body::Body;
 use tower_service::Service;
 
-/// Room for answers on the way: lists of many keys must not wait for the client's permission.
+/// The receive window. It is large so that flow control does not throttle big ranges.
 const WINDOW_BYTES: u32 = 8 << 20;
 
 /// A connection; clones share it.
 #[derive(Clone)]
-pub(crate) struct Connection {
+pub(crate) struct TonicConnection {
     sender: SendRequest<Body>,
     origin: Uri,
 }
 
-impl Connection {
-    pub(crate) async fn open(address: SocketAddr) -> Result<Connection> {
+impl TonicConnection {
+    pub(crate) async fn open(address: SocketAddr) -> Result<TonicConnection> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         let (sender, connection) = Builder::new(TokioExecutor::new())
@@ -35,31 +35,31 @@ impl Connection {
             .handshake(TokioIo::new(stream))
             .await?;
         tokio::spawn(async move {
-            // Whoever sends on it learns of its end.
+            // Senders get the error when the connection closes.
             let _ = connection.await;
         });
-        Ok(Connection { sender, origin: format!("http://{address}").parse()? })
+        Ok(TonicConnection { sender, origin: format!("http://{address}").parse()? })
     }
 
-    /// `count` connections, in turn to each of the addresses.
+    /// Opens `count` connections, round-robin over the addresses.
     pub(crate) async fn open_many(
         addresses: &[SocketAddr],
         count: usize,
-    ) -> Result<Vec<Connection>> {
+    ) -> Result<Vec<TonicConnection>> {
         let mut connections = Vec::with_capacity(count);
         for address in addresses.iter().cycle().take(count) {
-            connections.push(Connection::open(*address).await?);
+            connections.push(TonicConnection::open(*address).await?);
         }
         Ok(connections)
     }
 
-    /// What requests' paths are appended to.
+    /// Returns the base URI of requests.
     pub(crate) fn origin(&self) -> Uri {
         self.origin.clone()
     }
 }
 
-impl Service<Request<Body>> for Connection {
+impl Service<Request<Body>> for TonicConnection {
     type Response = Response<Incoming>;
     type Error = hyper::Error;
     type Future = Pin<Box<dyn Future<Output = Result<Self::Response, hyper::Error>> + Send>>;

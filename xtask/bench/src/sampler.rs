@@ -1,62 +1,63 @@
-//! Looks at members at work: who leads, what memory and disk they take.
+//! Samples the members under load: their leader, memory and disk usage.
 
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use futures_util::future::join_all;
 
+use crate::admin_client::AdminClient;
 use crate::cluster::Cluster;
-use crate::control::Control;
 use crate::outcome::{Sample, Timeline};
 
-/// Between two looks.
-pub(crate) const LOOK: Duration = Duration::from_secs(1);
+pub(crate) const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// All looks so far.
-pub(crate) struct Looks<'c> {
+/// Collects samples into a timeline.
+pub(crate) struct Sampler<'c> {
     cluster: &'c Cluster,
-    controls: Vec<Control>,
-    begin: Instant,
+    admins: Vec<AdminClient>,
+    start: Instant,
     timeline: Timeline,
 }
 
-impl<'c> Looks<'c> {
-    pub(crate) fn begin(cluster: &'c Cluster) -> Result<Looks<'c>> {
-        let controls = cluster.addresses().into_iter().map(Control::of).collect::<Result<_>>()?;
-        Ok(Looks { cluster, controls, begin: Instant::now(), timeline: Timeline::default() })
+impl<'c> Sampler<'c> {
+    pub(crate) fn start(cluster: &'c Cluster) -> Result<Sampler<'c>> {
+        let admins =
+            cluster.addresses().into_iter().map(AdminClient::new).collect::<Result<_>>()?;
+        Ok(Sampler { cluster, admins, start: Instant::now(), timeline: Timeline::default() })
     }
 
-    /// Looks when the next look is due; `answers` tells how many there were until then.
-    pub(crate) async fn next(&mut self, answers: impl FnOnce() -> u64) -> Result<()> {
-        let due = self.begin + LOOK * (self.timeline.samples.len() as u32 + 1);
+    /// Waits until the next sample is due and takes it. `responses` returns the response count so
+    /// far.
+    pub(crate) async fn sample(&mut self, responses: impl FnOnce() -> u64) -> Result<()> {
+        let due = self.start + SAMPLE_INTERVAL * (self.timeline.samples.len() as u32 + 1);
         tokio::time::sleep_until(due.into()).await;
-        let leaders = join_all(self.controls.iter().map(|control| async {
-            // A member that does not answer at once sees no leader.
-            let status = tokio::time::timeout(LOOK / 2, control.status()).await;
+        let leaders = join_all(self.admins.iter().map(|admin| async {
+            // A member that does not respond in time counts as having no leader.
+            let status = tokio::time::timeout(SAMPLE_INTERVAL / 2, admin.status()).await;
             status.ok().and_then(Result::ok).map_or(0, |status| status.leader)
         }));
         self.timeline.samples.push(Sample {
             leaders: leaders.await,
-            seconds: self.begin.elapsed().as_secs_f64(),
-            answers: answers(),
+            seconds: self.start.elapsed().as_secs_f64(),
+            answers: responses(),
             resident_bytes: self.cluster.resident_bytes_of_each()?,
             disk_bytes: self.cluster.disk_bytes_of_each()?,
         });
         Ok(())
     }
 
-    /// Of the first member.
-    pub(crate) fn control(&self) -> &Control {
-        &self.controls[0]
+    /// Returns the client of the first member.
+    pub(crate) fn admin(&self) -> &AdminClient {
+        &self.admins[0]
     }
 
-    pub(crate) fn end(self) -> Timeline {
+    pub(crate) fn finish(self) -> Timeline {
         self.timeline
     }
 }
 
-/// How often one leader followed another. A time without any is none; several members that see the
-/// same change see one.
+/// Counts leader changes. A period without a leader is not a change, and a change that several
+/// members observe counts once.
 pub(crate) fn leader_changes(timeline: &Timeline) -> usize {
     let seen = timeline.samples.iter().filter_map(|sample| {
         let first = *sample.leaders.iter().find(|leader| **leader != 0)?;
@@ -71,7 +72,7 @@ pub(crate) fn leader_changes(timeline: &Timeline) -> usize {
 pub(crate) mod tests {
     use super::*;
 
-    /// One look a second at three members, the first of which takes a MiB more each time.
+    /// Builds one sample per second. The first member's memory grows by 1 MiB with each sample.
     pub(crate) fn timeline(leaders: &[[u64; 3]]) -> Timeline {
         let samples = leaders.iter().enumerate().map(|(second, leaders)| Sample {
             seconds: second as f64,

@@ -1,4 +1,4 @@
-//! What the clients of a load count together, and the figures that it makes.
+//! Latency histograms and failure counts of a load, and the figures computed from them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,35 +8,40 @@ use hdrhistogram::Histogram;
 use tonic::Status;
 
 use crate::figures::Figures;
-use crate::usage::Usage;
+use crate::resource_usage::Usage;
 
-/// Digits of a latency that are kept.
+/// The precision of the histograms.
 const SIGNIFICANT_DIGITS: u8 = 3;
-/// More failed requests than this share of all make a measurement void.
-const MAX_FAILED: f64 = 0.001;
+/// A measurement is invalid if a larger fraction of its requests failed.
+const MAX_FAILURE_RATIO: f64 = 0.001;
 
-/// What the clients of a crowd counted together.
-pub(crate) struct Tally {
+/// The statistics of a group of clients.
+pub(crate) struct RequestStats {
     microseconds: Histogram<u64>,
-    /// Of each kind, if there are kinds.
+    /// One histogram per kind of request, if the workload has several kinds.
     kinds: Vec<Histogram<u64>>,
-    /// How many failed, by the status that they got.
+    /// The number of failures by status.
     failures: BTreeMap<String, u64>,
-    /// What the requests themselves counted.
+    /// The total that the requests transferred, in bytes, keys or events.
     moved: u64,
 }
 
-/// How a request went, with what it moved.
-type Done = Result<u64, Status>;
+/// The amount that a request transferred, or its error.
+type RequestResult = Result<u64, Status>;
 
-impl Tally {
-    pub(crate) fn new(kinds: usize) -> Result<Tally> {
+impl RequestStats {
+    pub(crate) fn new(kinds: usize) -> Result<RequestStats> {
         let microseconds = Histogram::new(SIGNIFICANT_DIGITS)?;
         let kinds = vec![microseconds.clone(); kinds];
-        Ok(Tally { microseconds, kinds, failures: BTreeMap::new(), moved: 0 })
+        Ok(RequestStats { microseconds, kinds, failures: BTreeMap::new(), moved: 0 })
     }
 
-    pub(crate) fn record(&mut self, outcome: Done, kind: usize, latency: Duration) -> Result<()> {
+    pub(crate) fn record(
+        &mut self,
+        outcome: RequestResult,
+        kind: usize,
+        latency: Duration,
+    ) -> Result<()> {
         match outcome {
             Ok(moved) => {
                 let microseconds = latency.as_micros() as u64;
@@ -54,7 +59,7 @@ impl Tally {
         Ok(())
     }
 
-    pub(crate) fn add(&mut self, other: &Tally) -> Result<()> {
+    pub(crate) fn add(&mut self, other: &RequestStats) -> Result<()> {
         self.microseconds.add(&other.microseconds)?;
         for (kind, other) in self.kinds.iter_mut().zip(&other.kinds) {
             kind.add(other)?;
@@ -71,19 +76,24 @@ impl Tally {
         &self.failures
     }
 
-    /// The figures, of what was counted within so many seconds with the names of the kinds. An error
-    /// when more than a few requests failed.
+    /// Computes the figures of a measurement that lasted `seconds`. `kinds` names the figure of
+    /// each kind of request. Fails if no request succeeded or more than [`MAX_FAILURE_RATIO`]
+    /// failed.
     pub(crate) fn figures(&self, seconds: f64, kinds: &[&'static str]) -> Result<Figures> {
         let requests = self.microseconds.len() as f64;
         let failed = self.failed();
-        if requests == 0.0 || failed / (requests + failed) > MAX_FAILED {
+        if requests == 0.0 || failed / (requests + failed) > MAX_FAILURE_RATIO {
             bail!("{failed} requests failed and {requests} did not: {:?}", self.failures);
         }
-        Ok(self.figures_of_answers(seconds, kinds))
+        Ok(self.figures_ignoring_failures(seconds, kinds))
     }
 
-    /// The same, however many failed.
-    pub(crate) fn figures_of_answers(&self, seconds: f64, kinds: &[&'static str]) -> Figures {
+    /// Like [`RequestStats::figures`], but accepts any number of failures.
+    pub(crate) fn figures_ignoring_failures(
+        &self,
+        seconds: f64,
+        kinds: &[&'static str],
+    ) -> Figures {
         let mut figures = Figures::default();
         figures.set("requests/s", self.microseconds.len() as f64 / seconds);
         figures.set("moved/s", self.moved as f64 / seconds);
@@ -104,8 +114,8 @@ impl Tally {
         self.failures.values().sum::<u64>() as f64
     }
 
-    /// Adds to the figures what a thousand requests cost.
-    pub(crate) fn costs(&self, figures: &mut Figures, servers: Usage, own: Usage) {
+    /// Adds the CPU time and disk writes per 1000 requests to the figures.
+    pub(crate) fn add_costs(&self, figures: &mut Figures, servers: Usage, own: Usage) {
         let thousands = self.microseconds.len() as f64 / 1000.0;
         figures.set("server CPU s/1000", servers.cpu_seconds / thousands);
         figures.set("client CPU s/1000", own.cpu_seconds / thousands);
@@ -113,7 +123,7 @@ impl Tally {
     }
 }
 
-/// A latency that this share of all did not exceed.
+/// Returns the latency at `quantile` in milliseconds.
 pub(crate) fn milliseconds(microseconds: &Histogram<u64>, quantile: f64) -> f64 {
     microseconds.value_at_quantile(quantile) as f64 / 1000.0
 }
@@ -122,23 +132,23 @@ pub(crate) fn milliseconds(microseconds: &Histogram<u64>, quantile: f64) -> f64 
 mod tests {
     use super::*;
 
-    fn tally(fine: u64, failed: u64) -> Tally {
-        let mut tally = Tally::new(2).expect("digits");
-        for number in 0..fine {
+    fn stats(succeeded: u64, failed: u64) -> RequestStats {
+        let mut stats = RequestStats::new(2).expect("digits");
+        for number in 0..succeeded {
             let latency = Duration::from_millis(number + 1);
-            tally.record(Ok(3), (number % 2) as usize, latency).expect("a latency");
+            stats.record(Ok(3), (number % 2) as usize, latency).expect("a latency");
         }
         for _ in 0..failed {
             let failure = Err(Status::unavailable("gone"));
-            tally.record(failure, 0, Duration::ZERO).expect("a failure");
+            stats.record(failure, 0, Duration::ZERO).expect("a failure");
         }
-        tally
+        stats
     }
 
     #[test]
-    fn clients_sum_up_and_kinds_are_told_apart() {
-        let mut sum = tally(10, 0);
-        sum.add(&tally(10, 0)).expect("the same digits");
+    fn stats_are_merged_by_kind() {
+        let mut sum = stats(10, 0);
+        sum.add(&stats(10, 0)).expect("the same digits");
         let figures = sum.figures(2.0, &["even", "odd"]).expect("no failures");
         let figure = |name| figures.get(name).map(f64::round);
         assert_eq!(figure("requests/s"), Some(10.0));
@@ -147,10 +157,10 @@ mod tests {
     }
 
     #[test]
-    fn a_measurement_with_more_than_a_few_failures_is_void() {
-        assert!(tally(9999, 1).figures(1.0, &[]).is_ok());
-        let void = tally(10, 1).figures(1.0, &[]).expect_err("one of eleven failed");
-        assert!(void.to_string().contains("gone"));
-        assert!(tally(0, 0).figures(1.0, &[]).is_err());
+    fn a_measurement_with_too_many_failures_is_invalid() {
+        assert!(stats(9999, 1).figures(1.0, &[]).is_ok());
+        let error = stats(10, 1).figures(1.0, &[]).expect_err("one of eleven failed");
+        assert!(error.to_string().contains("gone"));
+        assert!(stats(0, 0).figures(1.0, &[]).is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! What is asked of a member beside the load.
+//! A client for requests that are not part of the measured load, such as status and compaction.
 
 use std::net::SocketAddr;
 
@@ -11,33 +11,32 @@ use etcd_proto::etcdserverpb::{
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
 
-/// For what a compaction is waited.
+/// When a compaction request returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Wait {
-    /// That it will happen; members do the work at leisure.
-    UntilAgreed,
-    /// That the old records have left the member's store.
-    UntilDone,
+    /// The compaction is committed; the members remove the records in the background.
+    UntilCommitted,
+    /// The member has removed the old records from its store.
+    UntilPhysical,
 }
 
 /// A client of one member, which connects when it is first needed.
 #[derive(Clone)]
-pub(crate) struct Control(Channel);
+pub(crate) struct AdminClient(Channel);
 
-impl Control {
-    pub(crate) fn of(address: SocketAddr) -> Result<Control> {
-        Ok(Control(Endpoint::from_shared(format!("http://{address}"))?.connect_lazy()))
+impl AdminClient {
+    pub(crate) fn new(address: SocketAddr) -> Result<AdminClient> {
+        Ok(AdminClient(Endpoint::from_shared(format!("http://{address}"))?.connect_lazy()))
     }
 
-    /// How the member is, and who leads.
     pub(crate) async fn status(&self) -> Result<StatusResponse> {
-        let answer = MaintenanceClient::new(self.0.clone()).status(StatusRequest {}).await?;
-        Ok(answer.into_inner())
+        let response = MaintenanceClient::new(self.0.clone()).status(StatusRequest {}).await?;
+        Ok(response.into_inner())
     }
 
     /// The revision of the member's store.
     pub(crate) async fn revision(&self) -> Result<i64> {
-        Ok(self.status().await?.header.context("an answer has a header")?.revision)
+        Ok(self.status().await?.header.context("the response has no header")?.revision)
     }
 
     /// Stores a single key.
@@ -50,15 +49,15 @@ impl Control {
 
     /// Compacts up to `revision`.
     pub(crate) async fn compact(&self, revision: i64, wait: Wait) -> Result<()> {
-        let request = CompactionRequest { revision, physical: wait == Wait::UntilDone };
+        let request = CompactionRequest { revision, physical: wait == Wait::UntilPhysical };
         KvClient::new(self.0.clone()).compact(request).await?;
         Ok(())
     }
 
-    /// Whether the member has lists as streams: servers before 3.7 do not.
-    pub(crate) async fn streams_lists(&self) -> bool {
+    /// Whether the member implements `RangeStream`. Servers before 3.7 do not.
+    pub(crate) async fn supports_range_stream(&self) -> bool {
         let request = RangeRequest { key: b"ready"[..].into(), ..RangeRequest::default() };
-        let answer = KvClient::new(self.0.clone()).range_stream(request).await;
-        answer.map_or_else(|status| status.code() != Code::Unimplemented, |_| true)
+        let response = KvClient::new(self.0.clone()).range_stream(request).await;
+        response.map_or_else(|status| status.code() != Code::Unimplemented, |_| true)
     }
 }

@@ -1,8 +1,8 @@
-//! A connection that costs its process little: one task reads and writes for all callers together.
+//! A gRPC connection with a low CPU cost: one task reads and writes for all callers.
 //!
-//! The load's own processor time is taken from the servers' on a small machine, and the ratio of
-//! two servers drowns in it. So many requests go out in one write, one read completes many calls,
-//! and an answer is left as bytes for whoever wants something of it.
+//! On a small machine the load generator competes with the servers for CPU, which hides the
+//! difference between two servers. Therefore one write carries many requests, one read completes
+//! many calls, and responses are not decoded.
 
 use std::future::poll_fn;
 use std::net::SocketAddr;
@@ -17,16 +17,16 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tonic::Status;
 
-use crate::messages::Answer;
+use crate::grpc_messages::UnaryResponse;
 use crate::request_headers::Method;
 use crate::streams::{Awaited, End, Streams};
 
-/// Bytes of a read, at most.
+/// The size of the read buffer.
 const READ_BYTES: usize = 64 << 10;
 
-/// A connection; clones share it. It ends when the last of them, and of its calls, has gone.
+/// A connection; clones share it. It closes when all clones and all calls have been dropped.
 #[derive(Clone)]
-pub(crate) struct Line {
+pub(crate) struct LoadConnection {
     shared: Arc<Shared>,
 }
 
@@ -36,7 +36,7 @@ struct Shared {
 
 impl Drop for Shared {
     fn drop(&mut self) {
-        // The task has nobody left to read and write for.
+        // Wakes the driver task so that it exits.
         self.state.get_mut().wake_task();
     }
 }
@@ -45,7 +45,7 @@ struct State {
     streams: Streams,
     /// Wakes the task that reads and writes.
     task: Option<Waker>,
-    /// It has been woken and will look for what is to be written.
+    /// Whether the task has been woken and has not run yet.
     woken: bool,
 }
 
@@ -60,9 +60,9 @@ impl State {
     }
 }
 
-impl Line {
-    /// Connects, and waits for what the server allows. The runtime of the caller reads and writes.
-    pub(crate) async fn open(address: SocketAddr) -> Result<Line> {
+impl LoadConnection {
+    /// Connects and waits for the server's SETTINGS. Spawns the driver on the caller's runtime.
+    pub(crate) async fn open(address: SocketAddr) -> Result<LoadConnection> {
         let socket = TcpStream::connect(address).await?;
         socket.set_nodelay(true)?;
         let streams = Streams::new(address.to_string());
@@ -78,70 +78,78 @@ impl Line {
         };
         poll_fn(|context| match driver.poll(context) {
             Poll::Ready(outcome) => Poll::Ready(outcome),
-            Poll::Pending if shared.state.lock().streams.settled => Poll::Ready(Ok(())),
+            Poll::Pending if shared.state.lock().streams.settings_received => Poll::Ready(Ok(())),
             Poll::Pending => Poll::Pending,
         })
         .await?;
         tokio::spawn(async move { driver.run().await });
-        Ok(Line { shared })
+        Ok(LoadConnection { shared })
     }
 
-    /// `count` connections, in turn to each of the addresses.
-    pub(crate) async fn open_many(addresses: &[SocketAddr], count: usize) -> Result<Vec<Line>> {
-        let mut lines = Vec::with_capacity(count);
+    /// Opens `count` connections, round-robin over the addresses.
+    pub(crate) async fn open_many(
+        addresses: &[SocketAddr],
+        count: usize,
+    ) -> Result<Vec<LoadConnection>> {
+        let mut connections = Vec::with_capacity(count);
         for address in addresses.iter().cycle().take(count) {
-            lines.push(Line::open(*address).await?);
+            connections.push(LoadConnection::open(*address).await?);
         }
-        Ok(lines)
+        Ok(connections)
     }
 
-    /// Begins a call of which the server may answer more than once.
+    /// Starts a call, which may stream in both directions.
     pub(crate) async fn call(&self, method: Method) -> Result<Call, Status> {
         let begin = |context: &mut Context<'_>| {
             let mut state = self.shared.state.lock();
-            match state.streams.begin(method, context.waker()).transpose() {
+            match state.streams.start_call(method, context.waker()).transpose() {
                 Some(stream) => Poll::Ready(stream),
                 None => Poll::Pending,
             }
         };
         let stream = poll_fn(begin).await?;
-        Ok(Call { line: self.clone(), stream })
+        Ok(Call { connection: self.clone(), stream })
     }
 
-    /// Sends one message, and answers with the bytes of the one that comes back.
-    pub(crate) async fn ask(
+    /// Makes a unary call and returns the encoded response.
+    pub(crate) async fn unary(
         &self,
         method: Method,
         message: &impl Message,
-    ) -> Result<Answer, Status> {
+    ) -> Result<UnaryResponse, Status> {
         let call = self.call(method).await?;
         call.send(message, End::Last);
         let mut bytes = Vec::new();
-        call.take(&mut bytes, Awaited::End).await?;
-        Answer::of(bytes)
+        call.receive(&mut bytes, Awaited::End).await?;
+        UnaryResponse::new(bytes)
     }
 }
 
-/// A call under way. It is cancelled when it is dropped before its end.
+/// A call in flight. Dropping it before it has ended cancels it.
 pub(crate) struct Call {
-    line: Line,
+    connection: LoadConnection,
     stream: u32,
 }
 
 impl Call {
     pub(crate) fn send(&self, message: &impl Message, end: End) {
-        let mut state = self.line.shared.state.lock();
+        let mut state = self.connection.shared.state.lock();
         state.streams.send(self.stream, message, end);
         state.wake_task();
     }
 
-    /// Waits, and puts into `bytes` what has arrived since. Messages stand in it one behind the
-    /// other, and the last one may be cut. [`End::Last`] says that nothing follows.
-    pub(crate) async fn take(&self, bytes: &mut Vec<u8>, awaited: Awaited) -> Result<End, Status> {
+    /// Waits, then replaces `bytes` with the data received since the last time: length-prefixed
+    /// messages, of which the last may be incomplete. Returns [`End::Last`] when the call has
+    /// ended.
+    pub(crate) async fn receive(
+        &self,
+        bytes: &mut Vec<u8>,
+        awaited: Awaited,
+    ) -> Result<End, Status> {
         bytes.clear();
         poll_fn(|context| {
-            let mut state = self.line.shared.state.lock();
-            match state.streams.take(self.stream, bytes, awaited, context.waker()) {
+            let mut state = self.connection.shared.state.lock();
+            match state.streams.take_received(self.stream, bytes, awaited, context.waker()) {
                 Some(outcome) => Poll::Ready(outcome),
                 None => Poll::Pending,
             }
@@ -152,20 +160,20 @@ impl Call {
 
 impl Drop for Call {
     fn drop(&mut self) {
-        let mut state = self.line.shared.state.lock();
-        state.streams.forget(self.stream);
+        let mut state = self.connection.shared.state.lock();
+        state.streams.drop_call(self.stream);
         if !state.streams.out.is_empty() {
             state.wake_task();
         }
     }
 }
 
-/// Reads and writes.
+/// The task that reads from and writes to the socket.
 struct Driver {
     socket: TcpStream,
     shared: Weak<Shared>,
     buffer: Box<[u8]>,
-    /// Bytes at the buffer's beginning that are no whole frame yet.
+    /// The length of the incomplete frame at the start of `buffer`.
     filled: usize,
     out: Vec<u8>,
     written: usize,
@@ -180,7 +188,8 @@ impl Driver {
         }
     }
 
-    /// Ready when the connection has ended, well if nobody wants it any more.
+    /// Returns `Ready(Ok)` when all handles have been dropped, and `Ready(Err)` if the connection
+    /// fails.
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Result<()>> {
         let Some(shared) = self.shared.upgrade() else { return Poll::Ready(Ok(())) };
         {
@@ -195,7 +204,7 @@ impl Driver {
             Err(error) => return Poll::Ready(Err(error)),
         };
         match received {
-            // Who was answered now goes first, so that what they send next goes out in one write.
+            // Yields to the callers that got a response, so that their next requests share a write.
             Received::Frames => {
                 let mut state = shared.state.lock();
                 if !state.streams.out.is_empty() || !self.out.is_empty() {
@@ -213,17 +222,17 @@ impl Driver {
     fn read(&mut self, shared: &Shared, context: &mut Context<'_>) -> Result<Received> {
         let mut received = Received::Nothing;
         loop {
-            let mut room = ReadBuf::new(&mut self.buffer[self.filled..]);
-            match Pin::new(&mut self.socket).poll_read(context, &mut room) {
+            let mut unfilled = ReadBuf::new(&mut self.buffer[self.filled..]);
+            match Pin::new(&mut self.socket).poll_read(context, &mut unfilled) {
                 Poll::Pending => return Ok(received),
                 Poll::Ready(outcome) => outcome.context("reading")?,
             }
-            let bytes = room.filled().len();
+            let bytes = unfilled.filled().len();
             ensure!(bytes > 0, "the server closed it");
             self.filled += bytes;
-            let taken = shared.state.lock().streams.receive(&self.buffer[..self.filled])?;
-            self.buffer.copy_within(taken..self.filled, 0);
-            self.filled -= taken;
+            let consumed = shared.state.lock().streams.receive(&self.buffer[..self.filled])?;
+            self.buffer.copy_within(consumed..self.filled, 0);
+            self.filled -= consumed;
             received = Received::Frames;
         }
     }
@@ -254,5 +263,5 @@ enum Received {
 }
 
 #[cfg(test)]
-#[path = "line_tests.rs"]
+#[path = "load_connection_tests.rs"]
 mod tests;

@@ -1,43 +1,42 @@
-//! Counts keys and bytes of a range's answer while it arrives, however long it is.
+//! Counts the keys and bytes of a range response as it arrives, without buffering it.
 
 use anyhow::Result;
 use tonic::Status;
 
 use crate::streams::PREFIX_BYTES;
 
-/// Which messages arrive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Shape {
+pub(crate) enum ResponseKind {
     /// A RangeResponse.
-    Answer,
+    Unary,
     /// RangeStreamResponses, with a RangeResponse in each.
-    Chunks,
+    Streamed,
 }
 
-/// Fields by the messages that they are in.
+/// Protobuf field numbers.
 mod field {
-    /// Of RangeStreamResponse.
+    /// In RangeStreamResponse.
     pub(super) const RANGE_RESPONSE: u64 = 1;
-    /// Of RangeResponse.
+    /// In RangeResponse.
     pub(super) const KVS: u64 = 2;
     pub(super) const COUNT: u64 = 4;
-    /// Of KeyValue.
+    /// In KeyValue.
     pub(super) const KEY: u64 = 1;
     pub(super) const VALUE: u64 = 5;
 }
 
-/// A message inside others.
+/// The type of a message that is being parsed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
+enum MessageKind {
     Chunk,
     Range,
     Pair,
 }
 
-/// What comes next.
+/// The parser's state: what it expects next.
 #[derive(Debug, Clone, Copy)]
 enum Next {
-    /// The prefix of a message, with so many of its bytes read.
+    /// The gRPC prefix of a message, of which `read` bytes have been read.
     Prefix {
         read: usize,
     },
@@ -53,49 +52,49 @@ enum Next {
     },
 }
 
-/// Counts what has arrived so far.
-pub(crate) struct Pairs {
-    shape: Shape,
+/// An incremental parser that keeps only totals.
+pub(crate) struct RangeCounter {
+    response_kind: ResponseKind,
     next: Next,
     /// Messages that are open, outermost first, and where each ends.
-    open: Vec<(Kind, u64)>,
+    open: Vec<(MessageKind, u64)>,
     /// How many bytes were read.
-    at: u64,
-    /// The beginning of an integer, and of a message's length.
+    offset: u64,
+    /// The partly read varint or message length.
     number: u64,
     shift: u32,
-    /// Whole pairs and begun ones.
+    /// The number of key-value pairs, including a partly received one.
     pub(crate) count: u64,
-    /// Keys and values, in bytes.
+    /// The total size of keys and values.
     pub(crate) bytes: u64,
-    /// What the server says how many there are.
-    pub(crate) told: u64,
+    /// The `count` field of the response.
+    pub(crate) reported_count: u64,
     messages: u64,
 }
 
-impl Pairs {
-    pub(crate) fn new(shape: Shape) -> Pairs {
-        Pairs {
-            shape,
+impl RangeCounter {
+    pub(crate) fn new(response_kind: ResponseKind) -> RangeCounter {
+        RangeCounter {
+            response_kind,
             next: Next::Prefix { read: 0 },
             open: Vec::with_capacity(3),
-            at: 0,
+            offset: 0,
             number: 0,
             shift: 0,
             count: 0,
             bytes: 0,
-            told: 0,
+            reported_count: 0,
             messages: 0,
         }
     }
 
-    /// Takes what arrived next.
+    /// Parses the next bytes of the response.
     pub(crate) fn feed(&mut self, mut bytes: &[u8]) -> Result<(), Status> {
         while let Some((&byte, rest)) = bytes.split_first() {
             if let Next::Skip { bytes: left } = self.next {
                 let part = left.min(bytes.len() as u64);
                 bytes = &bytes[part as usize..];
-                self.at += part;
+                self.offset += part;
                 self.next = Next::Skip { bytes: left - part };
                 if left == part {
                     self.end_of_field()?;
@@ -103,7 +102,7 @@ impl Pairs {
                 continue;
             }
             bytes = rest;
-            self.at += 1;
+            self.offset += 1;
             if let Next::Prefix { read } = self.next {
                 self.prefix(read, byte)?;
                 continue;
@@ -122,13 +121,13 @@ impl Pairs {
         Ok(())
     }
 
-    /// Nothing more comes: whether everything came whole.
+    /// Checks, at the end of the call, that the response is complete.
     pub(crate) fn finish(&self) -> Result<(), Status> {
-        let whole = matches!(self.next, Next::Prefix { read: 0 });
-        if whole && (self.messages == 1 || self.shape == Shape::Chunks) {
+        let complete = matches!(self.next, Next::Prefix { read: 0 });
+        if complete && (self.messages == 1 || self.response_kind == ResponseKind::Streamed) {
             Ok(())
         } else {
-            Err(Status::internal("the answer is cut"))
+            Err(Status::internal("the response is truncated"))
         }
     }
 
@@ -142,8 +141,12 @@ impl Pairs {
         if read + 1 == PREFIX_BYTES {
             let length = std::mem::take(&mut self.number);
             self.messages += 1;
-            let kind = if self.shape == Shape::Answer { Kind::Range } else { Kind::Chunk };
-            self.open.push((kind, self.at + length));
+            let kind = if self.response_kind == ResponseKind::Unary {
+                MessageKind::Range
+            } else {
+                MessageKind::Chunk
+            };
+            self.open.push((kind, self.offset + length));
             self.end_of_field()?;
         }
         Ok(())
@@ -165,36 +168,37 @@ impl Pairs {
             }
             Next::Length { field } => {
                 let inner = match (kind, field) {
-                    (Kind::Chunk, field::RANGE_RESPONSE) => Some(Kind::Range),
-                    (Kind::Range, field::KVS) => Some(Kind::Pair),
+                    (MessageKind::Chunk, field::RANGE_RESPONSE) => Some(MessageKind::Range),
+                    (MessageKind::Range, field::KVS) => Some(MessageKind::Pair),
                     _ => None,
                 };
                 if let Some(inner) = inner {
-                    self.count += u64::from(inner == Kind::Pair);
-                    self.open.push((inner, self.at.saturating_add(number)));
+                    self.count += u64::from(inner == MessageKind::Pair);
+                    self.open.push((inner, self.offset.saturating_add(number)));
                 } else if number > 0 {
-                    let counts = kind == Kind::Pair && matches!(field, field::KEY | field::VALUE);
+                    let counts =
+                        kind == MessageKind::Pair && matches!(field, field::KEY | field::VALUE);
                     self.bytes += if counts { number } else { 0 };
                     self.next = Next::Skip { bytes: number };
                     return Ok(());
                 }
             }
-            Next::Number { field } if kind == Kind::Range && field == field::COUNT => {
-                self.told = number;
+            Next::Number { field } if kind == MessageKind::Range && field == field::COUNT => {
+                self.reported_count = number;
             }
             _ => {}
         }
         self.end_of_field()
     }
 
-    /// Leaves the messages that end here.
+    /// Closes the messages that end at the current offset.
     fn end_of_field(&mut self) -> Result<(), Status> {
         while let Some((_, end)) = self.open.last() {
-            if *end > self.at {
+            if *end > self.offset {
                 self.next = Next::Field;
                 return Ok(());
             }
-            if *end < self.at {
+            if *end < self.offset {
                 return Err(malformed());
             }
             self.open.pop();
@@ -205,7 +209,7 @@ impl Pairs {
 }
 
 fn malformed() -> Status {
-    Status::internal("the answer is no range")
+    Status::internal("the range response is malformed")
 }
 
 #[cfg(test)]
@@ -216,11 +220,11 @@ mod tests {
     use etcd_proto::mvccpb::KeyValue;
     use prost::Message;
 
-    fn answer(count: usize) -> RangeResponse {
-        let pair = |at: usize| KeyValue {
-            key: Bytes::from(vec![b'k'; at % 3 + 1]),
-            value: Bytes::from(vec![b'v'; at * 40]),
-            mod_revision: 1 << (at % 60),
+    fn response(count: usize) -> RangeResponse {
+        let pair = |index: usize| KeyValue {
+            key: Bytes::from(vec![b'k'; index % 3 + 1]),
+            value: Bytes::from(vec![b'v'; index * 40]),
+            mod_revision: 1 << (index % 60),
             lease: -1,
             ..KeyValue::default()
         };
@@ -238,43 +242,50 @@ mod tests {
         [&[0][..], &length, &encoded].concat()
     }
 
-    fn moved(answer: &RangeResponse) -> u64 {
-        answer.kvs.iter().map(|pair| (pair.key.len() + pair.value.len()) as u64).sum()
+    fn moved(response: &RangeResponse) -> u64 {
+        response.kvs.iter().map(|pair| (pair.key.len() + pair.value.len()) as u64).sum()
     }
 
     #[test]
-    fn an_answer_counts_the_same_in_pieces_of_any_size() {
-        let answer = answer(12);
-        let bytes = framed(&answer);
+    fn a_response_counts_the_same_in_pieces_of_any_size() {
+        let response = response(12);
+        let bytes = framed(&response);
         for piece in [1, 2, 3, 7, 100, 5000] {
-            let mut pairs = Pairs::new(Shape::Answer);
+            let mut counter = RangeCounter::new(ResponseKind::Unary);
             for part in bytes.chunks(piece) {
-                assert!(pairs.finish().is_err());
-                pairs.feed(part).expect("an answer");
+                assert!(counter.finish().is_err());
+                counter.feed(part).expect("a response");
             }
-            pairs.finish().expect("whole");
-            assert_eq!((pairs.count, pairs.bytes, pairs.told), (12, moved(&answer), 1000));
+            counter.finish().expect("a complete message");
+            assert_eq!(
+                (counter.count, counter.bytes, counter.reported_count),
+                (12, moved(&response), 1000)
+            );
         }
     }
 
     #[test]
-    fn chunks_count_together() {
-        let chunks = [answer(3), answer(0), answer(5)];
-        let mut pairs = Pairs::new(Shape::Chunks);
+    fn chunks_are_summed() {
+        let chunks = [response(3), response(0), response(5)];
+        let mut counter = RangeCounter::new(ResponseKind::Streamed);
         for chunk in &chunks {
             let chunk = RangeStreamResponse { range_response: Some(chunk.clone()) };
-            pairs.feed(&framed(&chunk)).expect("a chunk");
+            counter.feed(&framed(&chunk)).expect("a chunk");
         }
-        pairs.feed(&framed(&RangeStreamResponse::default())).expect("an empty chunk");
-        pairs.finish().expect("whole");
-        assert_eq!((pairs.count, pairs.bytes), (8, chunks.iter().map(moved).sum()));
+        counter.feed(&framed(&RangeStreamResponse::default())).expect("an empty chunk");
+        counter.finish().expect("a complete message");
+        assert_eq!((counter.count, counter.bytes), (8, chunks.iter().map(moved).sum()));
     }
 
     #[test]
-    fn what_is_no_range_is_noticed() {
-        // A pair that is longer than the answer it stands in.
-        assert!(Pairs::new(Shape::Answer).feed(b"\0\0\0\0\x04\x12\x05\x0a\x03abc").is_err());
-        assert!(Pairs::new(Shape::Answer).feed(b"\x01").is_err());
-        assert!(Pairs::new(Shape::Answer).finish().is_err());
+    fn a_malformed_response_is_an_error() {
+        // The pair is longer than the response that contains it.
+        assert!(
+            RangeCounter::new(ResponseKind::Unary)
+                .feed(b"\0\0\0\0\x04\x12\x05\x0a\x03abc")
+                .is_err()
+        );
+        assert!(RangeCounter::new(ResponseKind::Unary).feed(b"\x01").is_err());
+        assert!(RangeCounter::new(ResponseKind::Unary).finish().is_err());
     }
 }

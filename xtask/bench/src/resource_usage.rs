@@ -1,35 +1,33 @@
-//! What processes have used, as the kernel counts it.
+//! Reads the CPU time, disk writes and memory of processes from `/proc`.
 
 use std::fs;
 use std::ops::Sub;
 
 use anyhow::{Context, Result};
 
-/// Sums over some processes, since they started.
+/// The total resource usage of some processes since they started.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(crate) struct Usage {
-    /// Seconds on a processor, in user and kernel mode.
+    /// User and system time.
     pub(crate) cpu_seconds: f64,
-    /// Bytes that went to the disk, file system and its cache's late writes included.
+    /// Bytes sent to the storage layer, including delayed writeback from the page cache.
     pub(crate) written_bytes: u64,
 }
 
 impl Usage {
-    /// Of one process.
     pub(crate) fn of(process: u32) -> Result<Usage> {
         let stat = read(process, "stat")?;
-        // The fields follow the program's name, which stands in parentheses.
+        // The fields follow the command name, which is in parentheses.
         let fields = stat.rsplit(") ").next().unwrap_or_default();
         let ticks = fields.split_whitespace().skip(11).take(2).map(str::parse::<u64>);
         let ticks: u64 = ticks.sum::<Result<_, _>>().context("reading a process's times")?;
         let io = read(process, "io")?;
         let written = io.lines().find_map(|line| line.strip_prefix("write_bytes: "));
         let written_bytes = written.context("the kernel counts no written bytes")?.parse()?;
-        let ticks_a_second = rustix::param::clock_ticks_per_second() as f64;
-        Ok(Usage { cpu_seconds: ticks as f64 / ticks_a_second, written_bytes })
+        let ticks_per_second = rustix::param::clock_ticks_per_second() as f64;
+        Ok(Usage { cpu_seconds: ticks as f64 / ticks_per_second, written_bytes })
     }
 
-    /// Of several.
     pub(crate) fn of_all(processes: impl IntoIterator<Item = u32>) -> Result<Usage> {
         let mut sum = Usage::default();
         for process in processes {
@@ -40,7 +38,7 @@ impl Usage {
         Ok(sum)
     }
 
-    /// Of this process, the one that makes the load.
+    /// Returns the usage of this process, the load generator.
     pub(crate) fn own() -> Result<Usage> {
         Usage::of(std::process::id())
     }
@@ -62,7 +60,7 @@ pub(crate) fn resident_bytes(process: u32) -> Result<u64> {
     let status = read(process, "status")?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
     let kibibytes = line.and_then(|line| line.split_whitespace().next());
-    let kibibytes: u64 = kibibytes.context("the process has no memory")?.parse()?;
+    let kibibytes: u64 = kibibytes.context("the process status has no VmRSS")?.parse()?;
     Ok(kibibytes << 10)
 }
 

@@ -1,5 +1,5 @@
-//! Threads that make the load, each with a runtime of its own: what runs on one of them never
-//! waits for a lock or wakes another thread.
+//! The threads that generate load. Each has its own runtime, so its tasks never wait for a lock or
+//! wake another thread.
 
 use std::thread::{self, JoinHandle};
 
@@ -7,11 +7,11 @@ use anyhow::Result;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
-/// The share of the processors that load needs at most.
-const PROCESSORS_A_THREAD: usize = 4;
+/// One load thread for this many CPUs is enough to saturate the servers.
+const CPUS_PER_THREAD: usize = 4;
 
-/// The threads. They end when it is dropped, and with them all that runs on them.
-pub(crate) struct Crew {
+/// Dropping this stops the threads and cancels their tasks.
+pub(crate) struct LoadThreads {
     threads: Vec<Thread>,
 }
 
@@ -22,15 +22,14 @@ struct Thread {
     thread: Option<JoinHandle<()>>,
 }
 
-impl Crew {
-    /// As many as it takes to keep servers busy on this machine, but no more than `most`.
-    pub(crate) fn start(most: usize) -> Result<Crew> {
+impl LoadThreads {
+    /// Starts enough threads to saturate the servers on this machine, but at most `max_threads`.
+    pub(crate) fn start(max_threads: usize) -> Result<LoadThreads> {
         let processors = thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        let count = (processors / PROCESSORS_A_THREAD).clamp(1, most.max(1));
-        Ok(Crew { threads: (0..count).map(|_| Thread::start()).collect::<Result<_>>()? })
+        let count = (processors / CPUS_PER_THREAD).clamp(1, max_threads.max(1));
+        Ok(LoadThreads { threads: (0..count).map(|_| Thread::start()).collect::<Result<_>>()? })
     }
 
-    /// Where to spawn, for each thread.
     pub(crate) fn runtimes(&self) -> impl ExactSizeIterator<Item = &Handle> {
         self.threads.iter().map(|thread| &thread.runtime)
     }
@@ -42,7 +41,7 @@ impl Thread {
         let handle = runtime.handle().clone();
         let (stop, stopped) = oneshot::channel::<()>();
         let thread = thread::Builder::new().name("load".to_owned()).spawn(move || {
-            // The other end says nothing, it only goes away.
+            // The sender never sends; dropping it is the signal to stop.
             let _ = runtime.block_on(stopped);
         })?;
         Ok(Thread { runtime: handle, stop: Some(stop), thread: Some(thread) })
@@ -53,7 +52,7 @@ impl Drop for Thread {
     fn drop(&mut self) {
         self.stop = None;
         if let Some(thread) = self.thread.take() {
-            thread.join().expect("what runs on it does not panic outside its tasks");
+            thread.join().expect("the runtime catches the panics of its tasks");
         }
     }
 }

@@ -1,28 +1,27 @@
-//! How big everything is, and what it is for.
+//! The parameters of a benchmark run.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::load::Crowd;
+use crate::load::LoadConfig;
 
-/// How big everything is.
 #[derive(Debug, Clone)]
-pub(crate) struct Size {
+pub(crate) struct RunConfig {
     /// How long each load is measured.
     pub(crate) duration: Duration,
     pub(crate) warm_up: Duration,
     pub(crate) clients: usize,
     pub(crate) connections: usize,
-    /// Requests a second, if not as many as are answered.
+    /// Requests per second; `None` means a closed loop.
     pub(crate) rate: Option<f64>,
     pub(crate) value_bytes: usize,
-    /// Keys of the large store.
+    /// The number of keys in the large store.
     pub(crate) keys: u64,
-    /// To how many keys a store is grown.
+    /// The number of keys at which the `growth` scenario stops.
     pub(crate) growth_to: u64,
     /// Where members keep their data.
     pub(crate) scratch: PathBuf,
-    /// Only loads with these names; all when there is none.
+    /// The names of the loads to run. Empty means all.
     pub(crate) loads: Vec<String>,
     pub(crate) purpose: Purpose,
 }
@@ -30,22 +29,22 @@ pub(crate) struct Size {
 /// What a run is for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// All figures that do not disturb the members.
+    /// Measures all figures that need no tracing of the members.
     Measure,
-    /// How often the disk is made to sync, of loads that write.
+    /// Counts the disk syncs of the loads that write.
     CountSyncs,
-    /// Where the leader's time goes, written to this folder.
+    /// Profiles the leader and writes the profile to this directory.
     Profile(PathBuf),
 }
 
-impl Size {
-    /// Whether the load with this name shall be measured.
-    pub(crate) fn wants(&self, load: &str) -> bool {
+impl RunConfig {
+    /// Whether the load with this name is to be measured.
+    pub(crate) fn selects(&self, load: &str) -> bool {
         self.loads.is_empty() || self.loads.iter().any(|wanted| wanted == load)
     }
 
-    pub(crate) fn crowd(&self, clients: usize) -> Crowd {
-        Crowd {
+    pub(crate) fn load_config(&self, clients: usize) -> LoadConfig {
+        LoadConfig {
             connections: self.connections.min(clients),
             clients,
             warm_up: self.warm_up,
@@ -54,8 +53,8 @@ impl Size {
         }
     }
 
-    /// How long one load takes, with its warming up.
-    pub(crate) fn load(&self) -> Duration {
+    /// Returns the duration of one load, including its warm-up.
+    pub(crate) fn load_duration(&self) -> Duration {
         self.warm_up + self.duration
     }
 }

@@ -1,4 +1,4 @@
-//! Where a member's processor time goes: perf looks while a load runs, a flame graph shows it.
+//! Profiles a member's CPU usage with perf during a load, and draws a flame graph.
 
 use std::fs::{self, File};
 use std::io::{BufReader, BufWriter};
@@ -11,17 +11,16 @@ use inferno::collapse::perf::{Folder, Options};
 use inferno::flamegraph;
 use tokio::process::Command;
 
-use crate::load::Crowd;
+use crate::load::LoadConfig;
 use crate::stacks::Stacks;
 
-/// Looks a second. Not a round number, so that nothing that happens every millisecond is hit always
-/// or never.
+/// Samples per second. An odd rate avoids sampling in lockstep with millisecond timers.
 const FREQUENCY: &str = "499";
-/// How stacks are walked: through the debugger's tables, of as much of each stack as perf can keep.
-/// Those of asynchronous code are deep; with a quarter of it every second one was cut off.
+/// Unwinds with DWARF from the largest stack dump that perf allows. Async stacks are deep: a
+/// quarter of this size truncates half of them.
 const CALL_GRAPH: &str = "dwarf,65528";
 
-/// Says what is missing when perf cannot be used.
+/// Fails with installation advice if perf is missing.
 pub(crate) fn check() -> Result<()> {
     let version = std::process::Command::new("perf").arg("--version").output();
     ensure!(
@@ -31,14 +30,19 @@ pub(crate) fn check() -> Result<()> {
     Ok(())
 }
 
-/// Looks at a process in the middle of the time in which a crowd is counted, and writes to
-/// `folder` what it saw: `LOAD.svg`, `LOAD.txt`, and perf's own `LOAD.perf`.
-pub(crate) async fn record(process: u32, crowd: Crowd, folder: &Path, load: &str) -> Result<()> {
+/// Profiles a process during the middle 80% of a load's measurement. Writes `LOAD.svg`, `LOAD.txt`
+/// and the raw `LOAD.perf` to `directory`.
+pub(crate) async fn record(
+    process: u32,
+    load_config: LoadConfig,
+    directory: &Path,
+    load: &str,
+) -> Result<()> {
     let name = file_name(load);
-    fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))?;
-    let data = folder.join(format!("{name}.perf"));
-    tokio::time::sleep(crowd.warm_up + crowd.duration / 10).await;
-    let seconds = (crowd.duration * 8 / 10).as_secs_f64();
+    fs::create_dir_all(directory).with_context(|| format!("creating {}", directory.display()))?;
+    let data = directory.join(format!("{name}.perf"));
+    tokio::time::sleep(load_config.warm_up + load_config.duration / 10).await;
+    let seconds = (load_config.duration * 8 / 10).as_secs_f64();
     let output = Command::new("perf")
         .args(["record", "-F", FREQUENCY, "--call-graph", CALL_GRAPH, "-p", &process.to_string()])
         .arg("-o")
@@ -48,21 +52,21 @@ pub(crate) async fn record(process: u32, crowd: Crowd, folder: &Path, load: &str
         .await
         .context("running perf record")?;
     if !output.status.success() {
-        let words = String::from_utf8_lossy(&output.stderr);
-        bail!("perf record failed (is kernel.perf_event_paranoid too high?): {words}");
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        bail!("perf record failed (is kernel.perf_event_paranoid too high?): {stderr}");
     }
-    let (data, folder, load) = (data.clone(), folder.to_path_buf(), load.to_owned());
-    tokio::task::spawn_blocking(move || draw(&data, &folder, &load)).await?
+    let (data, directory, load) = (data.clone(), directory.to_path_buf(), load.to_owned());
+    tokio::task::spawn_blocking(move || draw(&data, &directory, &load)).await?
 }
 
-/// The name of a load's files.
+/// Converts a load's name to a file name without extension.
 pub(crate) fn file_name(load: &str) -> String {
     let words = load.split(|letter: char| !letter.is_alphanumeric());
     words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join("-").to_lowercase()
 }
 
-fn draw(data: &Path, folder: &Path, load: &str) -> Result<()> {
-    // Inlined functions are left in their callers: perf takes minutes to tell them apart.
+fn draw(data: &Path, directory: &Path, load: &str) -> Result<()> {
+    // Inlined functions count towards their callers, because perf takes minutes to resolve them.
     let mut script = std::process::Command::new("perf")
         .args(["script", "--no-inline", "-F", "comm,pid,tid,time,event,ip,sym,dso", "-i"])
         .arg(data)
@@ -76,12 +80,12 @@ fn draw(data: &Path, folder: &Path, load: &str) -> Result<()> {
     let status = script.wait()?;
     ensure!(status.success(), "perf script failed: {status}");
     let folded = String::from_utf8_lossy(&folded);
-    let stacks = Stacks::of(&folded);
-    ensure!(stacks.samples() > 0, "perf saw nothing of the process");
+    let stacks = Stacks::parse(&folded);
+    ensure!(stacks.samples() > 0, "perf recorded no samples of the process");
 
     let name = file_name(load);
-    fs::write(folder.join(format!("{name}.txt")), stacks.lists())?;
-    let graph = BufWriter::new(File::create(folder.join(format!("{name}.svg")))?);
+    fs::write(directory.join(format!("{name}.txt")), stacks.report())?;
+    let graph = BufWriter::new(File::create(directory.join(format!("{name}.svg")))?);
     let mut options = flamegraph::Options::default();
     options.title = format!("The leader's processor time: {load}");
     flamegraph::from_lines(&mut options, folded.lines(), graph)?;
@@ -93,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_loads_name_becomes_a_files() {
+    fn a_load_name_becomes_a_file_name() {
         assert_eq!(file_name("put, 1 KiB, random keys"), "put-1-kib-random-keys");
         assert_eq!(file_name("get"), "get");
     }

@@ -1,5 +1,5 @@
-//! Single fields of encoded messages, without making the messages: of most answers a load needs
-//! one number.
+//! Reads single protobuf fields without decoding the message. A load needs only one number from
+//! most responses.
 
 use tonic::Status;
 
@@ -11,22 +11,22 @@ pub(crate) enum Value<'b> {
     Bytes(&'b [u8]),
 }
 
-/// The fields of a message, in its order.
+/// Iterates over the fields of a message in wire order.
 pub(crate) struct Fields<'b>(&'b [u8]);
 
 impl<'b> Fields<'b> {
-    pub(crate) fn of(message: &'b [u8]) -> Fields<'b> {
+    pub(crate) fn new(message: &'b [u8]) -> Fields<'b> {
         Fields(message)
     }
 
     /// The next field's number and value.
     fn field(&mut self) -> Option<(u64, Value<'b>)> {
-        let key = self.number()?;
+        let key = self.varint()?;
         let value = match key & 7 {
-            0 => Value::Number(self.number()?),
+            0 => Value::Number(self.varint()?),
             1 => Value::Bytes(self.bytes(8)?),
             2 => {
-                let length = self.number()?;
+                let length = self.varint()?;
                 Value::Bytes(self.bytes(usize::try_from(length).ok()?)?)
             }
             5 => Value::Bytes(self.bytes(4)?),
@@ -35,7 +35,7 @@ impl<'b> Fields<'b> {
         Some((key >> 3, value))
     }
 
-    fn number(&mut self) -> Option<u64> {
+    fn varint(&mut self) -> Option<u64> {
         let mut number = 0;
         for shift in (0..64).step_by(7) {
             let (byte, rest) = self.0.split_first()?;
@@ -66,15 +66,15 @@ impl<'b> Iterator for Fields<'b> {
         if field.is_none() {
             self.0 = &[];
         }
-        Some(field.ok_or_else(|| Status::internal("the answer is no message")))
+        Some(field.ok_or_else(|| Status::internal("the response is not valid protobuf")))
     }
 }
 
-/// The number in the field, or 0 if it is not there.
+/// Returns the value of a varint field, or 0 if the field is absent.
 pub(crate) fn number(message: &[u8], field: u64) -> Result<u64, Status> {
     let mut found = 0;
-    for one in Fields::of(message) {
-        if let (number, Value::Number(value)) = one?
+    for entry in Fields::new(message) {
+        if let (number, Value::Number(value)) = entry?
             && number == field
         {
             found = value;
@@ -83,10 +83,10 @@ pub(crate) fn number(message: &[u8], field: u64) -> Result<u64, Status> {
     Ok(found)
 }
 
-/// The bytes in the first such field, or none if it is not there.
+/// Returns the first occurrence of a length-delimited field, or an empty slice if it is absent.
 pub(crate) fn bytes(message: &[u8], field: u64) -> Result<&[u8], Status> {
-    for one in Fields::of(message) {
-        if let (number, Value::Bytes(value)) = one?
+    for entry in Fields::new(message) {
+        if let (number, Value::Bytes(value)) = entry?
             && number == field
         {
             return Ok(value);
@@ -103,15 +103,15 @@ mod tests {
     use prost::Message;
 
     #[test]
-    fn fields_are_found_in_what_was_encoded() {
+    fn fields_are_read_from_an_encoded_message() {
         let value = Bytes::from_static(b"v");
         let pair = KeyValue { mod_revision: -1, lease: 300, value, ..KeyValue::default() };
         let message = pair.encode_to_vec();
-        assert_eq!(number(&message, 3).expect("whole"), u64::MAX);
-        assert_eq!(number(&message, 6).expect("whole"), 300);
-        assert_eq!(number(&message, 4).expect("whole"), 0);
-        assert_eq!(bytes(&message, 5).expect("whole"), b"v");
-        assert_eq!(bytes(&message, 1).expect("whole"), b"");
+        assert_eq!(number(&message, 3).expect("a complete message"), u64::MAX);
+        assert_eq!(number(&message, 6).expect("a complete message"), 300);
+        assert_eq!(number(&message, 4).expect("a complete message"), 0);
+        assert_eq!(bytes(&message, 5).expect("a complete message"), b"v");
+        assert_eq!(bytes(&message, 1).expect("a complete message"), b"");
         assert!(number(&message[..message.len() - 1], 6).is_err());
     }
 }
