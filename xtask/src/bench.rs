@@ -1,4 +1,4 @@
-//! `cargo xtask bench`: hands over to the crate beside this one, built as the server is for use.
+//! `cargo xtask bench`: builds and runs the xtask-bench crate in release mode.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -8,26 +8,26 @@ use anyhow::Result;
 use crate::cargo::{self, Profile};
 use crate::checkout::Checkout;
 
-/// Builds the server and the loads, and runs them with what the person said.
+/// Builds the server and benchmarks it with the user's arguments.
 pub(crate) fn run(checkout: &Checkout, arguments: &[String]) -> Result<()> {
     let server = cargo::build_server(&checkout.root, Profile::Release)?;
     let arguments: Vec<OsString> = arguments.iter().map(OsString::from).collect();
-    put_load_on(checkout, &server, &arguments)
+    run_benchmark(checkout, &server, &arguments)
 }
 
-/// Builds the loads, and puts them on a server.
-pub(crate) fn put_load_on(
+/// Builds the benchmark and runs it against `server`.
+pub(crate) fn run_benchmark(
     checkout: &Checkout,
     server: &Path,
     arguments: &[OsString],
 ) -> Result<()> {
     let scratch = checkout.target.join("bench");
-    let mut words: Vec<OsString> =
+    let mut cargo_arguments: Vec<OsString> =
         ["run", "--release", "--quiet", "--package", "xtask-bench", "--"]
             .map(OsString::from)
             .into();
-    words.extend([OsString::from("--server"), server.into()]);
-    words.extend([OsString::from("--scratch"), scratch.into_os_string()]);
-    words.extend(arguments.iter().cloned());
-    cargo::run(&checkout.root, &words)
+    cargo_arguments.extend([OsString::from("--server"), server.into()]);
+    cargo_arguments.extend([OsString::from("--scratch"), scratch.into_os_string()]);
+    cargo_arguments.extend(arguments.iter().cloned());
+    cargo::run(&checkout.root, &cargo_arguments)
 }

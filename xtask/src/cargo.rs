@@ -1,4 +1,4 @@
-//! Running cargo, and reading what it knows of the workspace.
+//! Runs cargo and reads the workspace's metadata.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::native_config;
 
-/// What `cargo metadata` says; only the parts that are used here.
+/// The parts of the output of `cargo metadata` that xtask uses.
 #[derive(Deserialize)]
 pub(crate) struct Metadata {
     pub(crate) packages: Vec<Package>,
@@ -30,13 +30,13 @@ pub(crate) struct Package {
     pub(crate) dependencies: Vec<Dependency>,
 }
 
-/// One line of a package's dependencies, of any kind.
+/// A normal, dev or build dependency of a package.
 #[derive(Deserialize)]
 pub(crate) struct Dependency {
     pub(crate) name: String,
 }
 
-/// The graph after features were chosen.
+/// The dependency graph after feature resolution.
 #[derive(Deserialize)]
 pub(crate) struct Resolve {
     pub(crate) nodes: Vec<Node>,
@@ -49,43 +49,44 @@ pub(crate) struct Node {
     pub(crate) features: Vec<String>,
 }
 
-/// Cargo, in `folder`, in the environment that the person has outside of `cargo xtask`.
-pub(crate) fn command(folder: &Path) -> Command {
+/// Returns a cargo command that runs in `directory`, with the environment that the user has outside
+/// of `cargo xtask`.
+pub(crate) fn command(directory: &Path) -> Command {
     let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let mut command = Command::new(program);
-    command.current_dir(folder);
-    // `cargo run` adds variables about xtask itself. Some build scripts watch them, and would run
-    // again each time that a person changes between `cargo xtask` and plain `cargo`.
+    command.current_dir(directory);
+    // `cargo run` sets variables that describe xtask itself. Some build scripts depend on them, and
+    // would rerun whenever the user switches between `cargo xtask` and plain `cargo`.
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
             command.env_remove(&name);
         }
     }
-    // From `.cargo/native.toml`, which may be written anew while this process runs.
-    if native_config::is_applied(folder) {
+    // These variables come from `.cargo/native.toml`, which this process may rewrite.
+    if native_config::is_applied(directory) {
         command.env_remove("ROCKSDB_LIB_DIR").env_remove("ROCKSDB_STATIC");
     }
     command
 }
 
-/// Cargo's target folder for the workspace at `root`.
-pub(crate) fn target_folder(root: &Path) -> Result<PathBuf> {
+/// Cargo's target directory for the workspace at `root`.
+pub(crate) fn target_directory(root: &Path) -> Result<PathBuf> {
     Ok(read_metadata(root, &["--no-deps"])?.target_directory)
 }
 
-/// The packages of the workspace alone.
+/// Returns the workspace's packages without their dependencies.
 pub(crate) fn workspace(root: &Path) -> Result<Metadata> {
     read_metadata(root, &["--no-deps"])
 }
 
-/// The whole graph as this machine builds it.
+/// Returns the full dependency graph for the host platform.
 pub(crate) fn graph(root: &Path) -> Result<Metadata> {
     let target = host_target()?;
     read_metadata(root, &["--filter-platform", &target])
 }
 
-/// The whole graph of another workspace.
+/// Returns the full dependency graph for all platforms. Used for other workspaces.
 pub(crate) fn metadata(root: &Path) -> Result<Metadata> {
     read_metadata(root, &[])
 }
@@ -100,10 +101,10 @@ fn read_metadata(root: &Path, arguments: &[&str]) -> Result<Metadata> {
     if !output.status.success() {
         bail!("cargo metadata failed: {}", output.status);
     }
-    serde_json::from_slice(&output.stdout).context("reading what cargo metadata says")
+    serde_json::from_slice(&output.stdout).context("parsing the output of cargo metadata")
 }
 
-/// The target that this machine's compiler builds for, as `x86_64-unknown-linux-gnu`.
+/// Returns the host's target triple, such as `x86_64-unknown-linux-gnu`.
 pub(crate) fn host_target() -> Result<String> {
     let output = Command::new("rustc").arg("-vV").output().context("running rustc")?;
     let text = String::from_utf8_lossy(&output.stdout);
@@ -113,12 +114,12 @@ pub(crate) fn host_target() -> Result<String> {
         .context("rustc -vV names no host")
 }
 
-/// Runs cargo with everything it prints visible.
+/// Runs cargo with inherited stdout and stderr.
 pub(crate) fn run(root: &Path, arguments: &[impl AsRef<OsStr>]) -> Result<()> {
     run_with(root, arguments, &BTreeMap::new())
 }
 
-/// The same, with more in the environment.
+/// Like [`run`], with additional environment variables.
 pub(crate) fn run_with(
     root: &Path,
     arguments: &[impl AsRef<OsStr>],
@@ -127,8 +128,9 @@ pub(crate) fn run_with(
     let status =
         command(root).args(arguments).envs(environment).status().context("running cargo")?;
     if !status.success() {
-        let words: Vec<_> = arguments.iter().map(|word| word.as_ref().to_string_lossy()).collect();
-        bail!("`cargo {}` failed: {status}", words.join(" "));
+        let arguments: Vec<_> =
+            arguments.iter().map(|argument| argument.as_ref().to_string_lossy()).collect();
+        bail!("`cargo {}` failed: {status}", arguments.join(" "));
     }
     Ok(())
 }
@@ -136,13 +138,13 @@ pub(crate) fn run_with(
 /// The profile that the server is built in.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Profile {
-    /// For tests: it shares what they compile anyway, and checks arithmetic as it runs.
+    /// For tests: it shares their build artifacts and has overflow checks.
     Dev,
-    /// For use.
+    /// The optimized production build.
     Release,
 }
 
-/// Builds the server's binary and says where it is. Cargo shows its own progress.
+/// Builds the server's binary and returns its path. Cargo shows its own progress.
 pub(crate) fn build_server(root: &Path, profile: Profile) -> Result<PathBuf> {
     let profile = match profile {
         Profile::Dev => "dev",

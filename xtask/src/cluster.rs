@@ -1,28 +1,28 @@
-//! A cluster of real server processes on this machine, for a person to play with.
+//! A local development cluster of real server processes.
 //!
-//! Everything it keeps is in `target/cluster`: `cluster.json` says which members there are, and
-//! each member has a folder with its data and its log.
+//! Its state is in `target/cluster`: `cluster.json` lists the members, and each member has a
+//! directory with its data and its log.
 
 mod member;
 mod certificates;
-mod shape;
-mod record;
-mod files;
+mod topology;
+mod state_file;
+mod config_files;
 mod plan;
 mod process;
 mod client;
 mod report;
-mod wait;
+mod readiness;
 mod up;
-mod control;
+mod commands;
 
-pub(crate) use control::{down, kill, restart, status};
-pub(crate) use plan::Up;
+pub(crate) use commands::{down, kill, restart, status};
+pub(crate) use plan::UpOptions;
 pub(crate) use up::up;
 
 use anyhow::{Context, Result};
 
-/// Runs what talks to members. One thread is plenty.
+/// Runs a future on a single-threaded runtime.
 fn block_on<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -1,4 +1,4 @@
-//! `cargo xtask codegen`: hands over to the crate beside this one, which alone needs the heavy
+//! `cargo xtask codegen`: runs xtask-codegen, a separate crate because only it needs the heavy
 //! protobuf libraries.
 
 use anyhow::Result;
@@ -6,12 +6,12 @@ use anyhow::Result;
 use crate::cargo;
 use crate::checkout::Checkout;
 
-/// Makes the code anew.
+/// Regenerates the code.
 pub(crate) fn generate(checkout: &Checkout) -> Result<()> {
     cargo::run(&checkout.root, &["run", "--quiet", "--package", "xtask-codegen"])
 }
 
-/// Fails when the committed code is not what would be made now.
+/// Fails if the committed code is out of date.
 pub(crate) fn check(checkout: &Checkout) -> Result<()> {
     cargo::run(&checkout.root, &["run", "--quiet", "--package", "xtask-codegen", "--", "--check"])
 }

@@ -1,27 +1,28 @@
-//! `cargo xtask deploy-check`: proves that what is in `deploy/` works: manifests against Kubernetes'
-//! schemas, rules and dashboard against what members expose, and every command line by running it.
+//! `cargo xtask deploy-check`: tests the contents of `deploy/`. It validates the manifests against
+//! Kubernetes' schemas, checks the alert rules and the dashboard against the exposed metrics, and
+//! runs every command line.
 //!
-//! Members run as their containers or their unit would run them: in a root of their own with the
-//! image's files alone, as the user they are given, and each in a network namespace that has the
-//! address and the names it would have. So no path and no address of a manifest is replaced.
+//! Members run as they would in a container or under systemd: in a root file system with only the
+//! image's files, as the configured user, and in a network namespace with their real address and
+//! host names. No path or address in a manifest has to be replaced.
 
-mod run;
+mod subprocess;
 mod tools;
-mod documents;
+mod yaml_documents;
 mod schemas;
 mod metrics;
 mod dockerfile;
-mod root;
+mod image;
 mod network;
-mod contained;
+mod sandbox;
 mod client;
 mod certificates;
 mod pod;
-mod unit;
-mod notify;
+mod systemd_unit;
+mod notify_socket;
 mod stateful_set;
 mod static_pod;
-mod service;
+mod systemd_service;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -32,25 +33,27 @@ use crate::cargo::{self, Profile};
 use crate::checkout::Checkout;
 use crate::timings::Timings;
 use crate::{host, rocksdb};
-use documents::Documents;
-use root::Image;
+use image::Image;
 use tools::Tools;
+use yaml_documents::Documents;
 
 /// Options of `deploy-check`.
 #[derive(clap::Args, Default)]
 pub(crate) struct Options {
-    /// A server that is built already, with etcdutl beside it; else both are built as for tests.
+    /// A prebuilt server, with etcdutl in the same directory. By default both are built in the dev
+    /// profile.
     #[arg(long)]
     pub(crate) server: Option<PathBuf>,
-    /// Take the image's files together without building the image, even where docker or podman could.
+    /// Assemble the image's files without building the image, even if docker or podman is
+    /// available.
     #[arg(long)]
     pub(crate) without_image: bool,
-    /// Render with a kustomize that is built from its sources, even where kubectl could.
+    /// Render with a kustomize built from source, even if kubectl is available.
     #[arg(long)]
     pub(crate) without_kubectl: bool,
 }
 
-/// Everything that can be applied, below `deploy/`.
+/// All kustomizations that users can apply, relative to `deploy/`.
 const KUSTOMIZATIONS: [&str; 4] = [
     "kubernetes/base",
     "kubernetes/overlays/tls-cert-manager",
@@ -58,55 +61,56 @@ const KUSTOMIZATIONS: [&str; 4] = [
     "kubernetes/overlays/monitoring",
 ];
 
-/// What is checked, and with what.
-struct Setting {
-    /// The folder `deploy`.
+/// The directories, tools and image that all checks share.
+struct RunContext {
+    /// The directory `deploy`.
     deploy: PathBuf,
-    /// A folder that is empty at the start.
+    /// A directory that is empty at the start.
     scratch: PathBuf,
     tools: Tools,
     image: Image,
 }
 
-/// Checks everything, and says how long each part took.
+/// Runs all checks and prints how long each took.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
-    Timings::tell(|timings| parts(checkout, options, timings))
+    Timings::run_and_report(|timings| parts(checkout, options, timings))
 }
 
 fn parts(checkout: &Checkout, options: &Options, timings: &mut Timings) -> Result<()> {
     if !rustix::process::geteuid().is_root() {
         bail!("members run in namespaces here, which only root may make: run it with sudo");
     }
-    let home = checkout.target.join("deploy-check");
-    let scratch = home.join("scratch");
+    let work_directory = checkout.target.join("deploy-check");
+    let scratch = work_directory.join("scratch");
     clear(&scratch)?;
     let deploy = checkout.root.join("deploy");
     let tools = timings.part("tools", || {
         host::provide(host::DEPLOY)?;
-        Tools::provide(checkout, &home, options)
+        Tools::provide(checkout, &work_directory, options)
     })?;
     let server = timings.part("server", || server(checkout, options))?;
     let image = timings.part("image", || Image::provide(checkout, &scratch, &server, options))?;
-    let setting = Setting { deploy, scratch, tools, image };
-    let rendered = timings.part("manifests", || manifests(&setting))?;
+    let context = RunContext { deploy, scratch, tools, image };
+    let rendered = timings.part("manifests", || manifests(&context))?;
     let [base, with_tls, with_secrets, _] = &rendered;
-    let wanted = timings.part("rules and dashboard", || metrics::read(&setting.deploy))?;
-    timings.part("unit", || service::run(&setting))?;
-    timings.part("static pod", || static_pod::run(&setting))?;
-    timings.part("stateful set", || stateful_set::run(&setting, base).map(|_| ()))?;
+    let required = timings.part("rules and dashboard", || metrics::read(&context.deploy))?;
+    timings.part("unit", || systemd_service::run(&context))?;
+    timings.part("static pod", || static_pod::run(&context))?;
+    timings.part("stateful set", || stateful_set::run(&context, base).map(|_| ()))?;
     let exposed = timings.part("stateful set with TLS", || {
         stateful_set::check_same(with_tls, with_secrets)?;
-        stateful_set::run(&setting, with_tls)
+        stateful_set::run(&context, with_tls)
     })?;
-    timings.part("metrics", || metrics::check(&wanted, &exposed))?;
-    clear(&setting.scratch)
+    timings.part("metrics", || metrics::check(&required, &exposed))?;
+    clear(&context.scratch)
 }
 
-fn clear(folder: &Path) -> Result<()> {
-    if folder.exists() {
-        fs::remove_dir_all(folder).with_context(|| format!("removing {}", folder.display()))?;
+fn clear(directory: &Path) -> Result<()> {
+    if directory.exists() {
+        fs::remove_dir_all(directory)
+            .with_context(|| format!("removing {}", directory.display()))?;
     }
-    fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))
+    fs::create_dir_all(directory).with_context(|| format!("creating {}", directory.display()))
 }
 
 fn server(checkout: &Checkout, options: &Options) -> Result<PathBuf> {
@@ -120,15 +124,15 @@ fn server(checkout: &Checkout, options: &Options) -> Result<PathBuf> {
 }
 
 /// Renders each kustomization and checks it and the other manifests against their schemas.
-fn manifests(setting: &Setting) -> Result<[Documents; KUSTOMIZATIONS.len()]> {
-    let mut schemas = schemas::Schemas::read(&setting.tools)?;
+fn manifests(context: &RunContext) -> Result<[Documents; KUSTOMIZATIONS.len()]> {
+    let mut schemas = schemas::Schemas::read(&context.tools)?;
     let mut rendered = KUSTOMIZATIONS.map(|_| Documents::default());
-    for (place, name) in rendered.iter_mut().zip(KUSTOMIZATIONS) {
-        let text = setting.tools.render(&setting.deploy.join(name))?;
-        *place = Documents::parse(&text).with_context(|| format!("reading deploy/{name}"))?;
-        schemas.check(setting, name, place)?;
+    for (documents, name) in rendered.iter_mut().zip(KUSTOMIZATIONS) {
+        let text = context.tools.render(&context.deploy.join(name))?;
+        *documents = Documents::parse(&text).with_context(|| format!("reading deploy/{name}"))?;
+        schemas.check(context, name, documents)?;
     }
     let pod = static_pod::FILE;
-    schemas.check(setting, pod, &Documents::read(&setting.deploy.join(pod))?)?;
+    schemas.check(context, pod, &Documents::read(&context.deploy.join(pod))?)?;
     Ok(rendered)
 }

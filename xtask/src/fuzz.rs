@@ -1,4 +1,4 @@
-//! `cargo xtask fuzz`: the fuzzer of requests, with a build of its own.
+//! `cargo xtask fuzz`: builds the request fuzzer with coverage instrumentation and runs it.
 
 use std::fs;
 use std::process::Command;
@@ -11,13 +11,13 @@ use crate::checkout::Checkout;
 /// Options of `fuzz`.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// How long.
+    /// How long to fuzz.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
 }
 
-/// What makes the compiler count which code was reached: stable Rust has no flag of its own for it.
-const COUNTING: &[&str] = &[
+/// Enables coverage instrumentation through LLVM, because stable Rust has no flag for it.
+const COVERAGE_FLAGS: &[&str] = &[
     "-Cpasses=sancov-module",
     "-Cllvm-args=-sanitizer-coverage-level=4",
     "-Cllvm-args=-sanitizer-coverage-inline-8bit-counters",
@@ -26,28 +26,31 @@ const COUNTING: &[&str] = &[
     "--cfg=fuzzing",
 ];
 
-/// The longest input in bytes: deep txns fit, and large values teach nothing.
-const MOST_BYTES: &str = "-max_len=4096";
+/// Limits the input size. Deeply nested txns fit, and large values add no coverage.
+const MAX_LEN_FLAG: &str = "-max_len=4096";
 
-/// Builds the fuzzer, gives it the seeds and lets it run. What it learned stays for the next time.
+/// Builds the fuzzer and runs it on the seeds. The corpus is kept for the next run.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
-    let home = checkout.target.join("fuzz");
-    let (corpus, seeds, findings) =
-        (home.join("corpus"), home.join("seeds"), home.join("findings"));
-    for folder in [&corpus, &findings] {
-        fs::create_dir_all(folder)
-            .with_context(|| format!("making the folder {}", folder.display()))?;
+    let work_directory = checkout.target.join("fuzz");
+    let (corpus, seeds, findings) = (
+        work_directory.join("corpus"),
+        work_directory.join("seeds"),
+        work_directory.join("findings"),
+    );
+    for directory in [&corpus, &findings] {
+        fs::create_dir_all(directory)
+            .with_context(|| format!("creating {}", directory.display()))?;
     }
-    let words = ["run", "--quiet", "--package", "etcd-fuzz", "--example", "seeds", "--"];
-    let status = cargo::command(&checkout.root).args(words).arg(&seeds).status()?;
+    let arguments = ["run", "--quiet", "--package", "etcd-fuzz", "--example", "seeds", "--"];
+    let status = cargo::command(&checkout.root).args(arguments).arg(&seeds).status()?;
     if !status.success() {
         bail!("writing the seeds failed: {status}");
     }
     let target = cargo::host_target()?;
-    let build = home.join("build");
+    let build = work_directory.join("build");
     build_fuzzer(checkout, &target, &build)?;
     let mut fuzzer = Command::new(build.join(&target).join("debug/fuzz-requests"));
-    // Every few thousand inputs get new members, whose files need not outlive anything.
+    // The fuzzer starts new members every few thousand inputs, and their files need not be durable.
     if let Some(memory) = Some("/dev/shm").filter(|path| fs::metadata(path).is_ok()) {
         fuzzer.env("TMPDIR", memory);
     }
@@ -55,7 +58,7 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
         .args([&corpus, &seeds])
         .arg(format!("-artifact_prefix={}/", findings.display()))
         .arg(format!("-max_total_time={}", options.seconds))
-        .args([MOST_BYTES, "-print_final_stats=1"])
+        .args([MAX_LEN_FLAG, "-print_final_stats=1"])
         .status()
         .context("running the fuzzer")?;
     if !status.success() {
@@ -64,18 +67,18 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     Ok(())
 }
 
-fn build_fuzzer(checkout: &Checkout, target: &str, folder: &std::path::Path) -> Result<()> {
+fn build_fuzzer(checkout: &Checkout, target: &str, directory: &std::path::Path) -> Result<()> {
     // These replace the flags of `.cargo/config.toml`, which RocksDB's build relies on.
     let mut flags = vec!["-Ctarget-cpu=x86-64-v2", "-Ctarget-feature=+pclmulqdq"];
     if !target.starts_with("x86_64") {
         flags.clear();
     }
-    flags.extend(COUNTING);
+    flags.extend(COVERAGE_FLAGS);
     let status = cargo::command(&checkout.root)
         .args(["build", "--package", "etcd-fuzz", "--features", "fuzzer", "--bin", "fuzz-requests"])
-        // With a target, build scripts and macros are spared the counting.
+        // With an explicit target, build scripts and proc macros are not instrumented.
         .args(["--target", target])
-        .env("CARGO_TARGET_DIR", folder)
+        .env("CARGO_TARGET_DIR", directory)
         .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}"))
         .env("CARGO_PROFILE_DEV_OPT_LEVEL", "1")
         .status()

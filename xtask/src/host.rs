@@ -1,5 +1,5 @@
-//! What this machine must have beside Rust, and how it gets it: with apt-get where that is allowed,
-//! otherwise by naming what is missing.
+//! The system packages that the commands need. Missing ones are installed with apt-get where that
+//! is permitted, and reported otherwise.
 
 use std::collections::BTreeSet;
 use std::ffi::OsStr;
@@ -10,94 +10,129 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail};
 
-/// Something that is needed, and the Debian and Ubuntu package it comes in.
-pub(crate) struct Need {
-    what: What,
+/// A required tool or library, and its Debian and Ubuntu package.
+pub(crate) struct Prerequisite {
+    kind: Kind,
     package: &'static str,
     /// Completes the sentence "needed …".
     purpose: &'static str,
 }
 
-enum What {
+enum Kind {
     /// A program on the search path.
     Program(&'static str),
     /// The shared library that bindgen loads, with the compiler's own headers.
     Libclang,
-    /// A Python that can make environments, which Debian has in a package of its own.
-    PythonEnvironments,
+    /// Python's `venv` support, which Debian packages separately.
+    PythonVenv,
 }
 
-/// To build the server.
-pub(crate) const BUILD: &[Need] = &[
-    Need { what: What::Program("g++"), package: "g++", purpose: "to compile RocksDB" },
-    Need { what: What::Program("make"), package: "make", purpose: "to build jemalloc" },
-    Need { what: What::Libclang, package: "libclang-dev", purpose: "to read RocksDB's header" },
+/// Needed to build the server.
+pub(crate) const BUILD: &[Prerequisite] = &[
+    Prerequisite { kind: Kind::Program("g++"), package: "g++", purpose: "to compile RocksDB" },
+    Prerequisite { kind: Kind::Program("make"), package: "make", purpose: "to build jemalloc" },
+    Prerequisite {
+        kind: Kind::Libclang,
+        package: "libclang-dev",
+        purpose: "to read RocksDB's header",
+    },
 ];
 
-/// To run the tests.
-pub(crate) const TESTS: &[Need] = &[
-    Need {
-        what: What::Program("etcdctl"),
+/// Needed to run the tests.
+pub(crate) const TESTS: &[Prerequisite] = &[
+    Prerequisite {
+        kind: Kind::Program("etcdctl"),
         package: "etcd-client",
         purpose: "as a client in tests",
     },
-    Need { what: What::Program("etcd"), package: "etcd-server", purpose: "to compare with" },
-    Need { what: What::Program("ip"), package: "iproute2", purpose: "for network namespaces" },
-    Need { what: What::Program("mkfs.ext4"), package: "e2fsprogs", purpose: "for small disks" },
-    Need { what: What::Program("go"), package: "golang-go", purpose: "to build etcd" },
+    Prerequisite {
+        kind: Kind::Program("etcd"),
+        package: "etcd-server",
+        purpose: "to compare with",
+    },
+    Prerequisite {
+        kind: Kind::Program("ip"),
+        package: "iproute2",
+        purpose: "for network namespaces",
+    },
+    Prerequisite {
+        kind: Kind::Program("mkfs.ext4"),
+        package: "e2fsprogs",
+        purpose: "for small disks",
+    },
+    Prerequisite { kind: Kind::Program("go"), package: "golang-go", purpose: "to build etcd" },
 ];
 
-/// To run other people's suites.
-pub(crate) const SUITES: &[Need] = &[
-    Need {
-        what: What::Program("etcdctl"),
+/// Needed to run the test suites of third-party clients.
+pub(crate) const SUITES: &[Prerequisite] = &[
+    Prerequisite {
+        kind: Kind::Program("etcdctl"),
         package: "etcd-client",
         purpose: "to prepare servers, and for a suite's own use",
     },
-    Need { what: What::Program("ip"), package: "iproute2", purpose: "for network namespaces" },
-    Need {
-        what: What::Program("protoc"),
+    Prerequisite {
+        kind: Kind::Program("ip"),
+        package: "iproute2",
+        purpose: "for network namespaces",
+    },
+    Prerequisite {
+        kind: Kind::Program("protoc"),
         package: "protobuf-compiler",
         purpose: "to build the crate etcd-client",
     },
-    Need { what: What::Program("python3"), package: "python3-venv", purpose: "for etcd3's tests" },
+    Prerequisite {
+        kind: Kind::Program("python3"),
+        package: "python3-venv",
+        purpose: "for etcd3's tests",
+    },
 ];
 
-/// To check what is in `deploy/`.
-pub(crate) const DEPLOY: &[Need] = &[
-    Need { what: What::Program("ip"), package: "iproute2", purpose: "for network namespaces" },
-    Need { what: What::Program("curl"), package: "curl", purpose: "to ask what probes ask" },
-    Need { what: What::Program("go"), package: "golang-go", purpose: "to fetch tools and schemas" },
-    Need {
-        what: What::PythonEnvironments,
+/// Needed by `deploy-check`.
+pub(crate) const DEPLOY: &[Prerequisite] = &[
+    Prerequisite {
+        kind: Kind::Program("ip"),
+        package: "iproute2",
+        purpose: "for network namespaces",
+    },
+    Prerequisite { kind: Kind::Program("curl"), package: "curl", purpose: "to run HTTP probes" },
+    Prerequisite {
+        kind: Kind::Program("go"),
+        package: "golang-go",
+        purpose: "to fetch tools and schemas",
+    },
+    Prerequisite {
+        kind: Kind::PythonVenv,
         package: "python3-venv",
         purpose: "to check manifests against Kubernetes' schemas",
     },
 ];
 
-/// To see where processor time goes.
-pub(crate) const PROFILE: &[Need] = &[Need {
-    what: What::Program("perf"),
+/// Needed by `profile`.
+pub(crate) const PROFILE: &[Prerequisite] = &[Prerequisite {
+    kind: Kind::Program("perf"),
     package: "linux-perf",
-    purpose: "to look at the server while it works",
+    purpose: "to profile the server",
 }];
 
 /// Installs what is missing, or fails and names it.
-pub(crate) fn provide(needs: &[Need]) -> Result<()> {
-    let missing: Vec<_> = needs.iter().filter(|need| !need.what.is_here()).collect();
+pub(crate) fn provide(prerequisites: &[Prerequisite]) -> Result<()> {
+    let missing: Vec<_> =
+        prerequisites.iter().filter(|prerequisite| !prerequisite.kind.is_installed()).collect();
     if missing.is_empty() {
         return Ok(());
     }
-    for need in &missing {
-        say!("Missing: {} ({})", need.package, need.purpose);
+    for prerequisite in &missing {
+        say!("Missing: {} ({})", prerequisite.package, prerequisite.purpose);
     }
-    let packages: Vec<_> = missing.iter().map(|need| need.package).collect();
+    let packages: Vec<_> = missing.iter().map(|prerequisite| prerequisite.package).collect();
     match Installer::find() {
         Some(installer) => installer.install(&packages)?,
         None => bail!("{}", advice(&packages)),
     }
-    match missing.iter().find(|need| !need.what.is_here()) {
-        Some(need) => bail!("{} is installed, but what it is for is still missing", need.package),
+    match missing.iter().find(|prerequisite| !prerequisite.kind.is_installed()) {
+        Some(prerequisite) => {
+            bail!("{} is installed, but its files were not found", prerequisite.package)
+        }
         None => Ok(()),
     }
 }
@@ -111,35 +146,36 @@ fn advice(packages: &[&str]) -> String {
     )
 }
 
-impl What {
-    fn is_here(&self) -> bool {
+impl Kind {
+    fn is_installed(&self) -> bool {
         match self {
-            What::Program(name) => {
+            Kind::Program(name) => {
                 find_program(name, std::env::var_os("PATH").as_deref()).is_some()
             }
-            What::PythonEnvironments => {
+            Kind::PythonVenv => {
                 let import =
                     Command::new("python3").args(["-c", "import ensurepip, venv"]).output();
                 import.is_ok_and(|output| output.status.success())
             }
-            What::Libclang => {
-                let folders = libclang_folders();
-                let told = ["LIBCLANG_PATH", "BINDGEN_EXTRA_CLANG_ARGS"]
+            Kind::Libclang => {
+                let directories = libclang_directories();
+                let overridden = ["LIBCLANG_PATH", "BINDGEN_EXTRA_CLANG_ARGS"]
                     .iter()
                     .any(|variable| std::env::var_os(variable).is_some());
-                folders.iter().any(|folder| has_libclang(folder))
-                    && (told || folders.iter().any(|folder| has_clang_headers(folder)))
+                directories.iter().any(|directory| has_libclang(directory))
+                    && (overridden
+                        || directories.iter().any(|directory| has_clang_headers(directory)))
             }
         }
     }
 }
 
 fn find_program(name: &str, path: Option<&OsStr>) -> Option<PathBuf> {
-    // The administrator's folders hold `ip`, and are not on everybody's path.
-    let folders = path.into_iter().flat_map(std::env::split_paths);
-    folders
+    // `ip` is in the sbin directories, which are not on every user's `PATH`.
+    let directories = path.into_iter().flat_map(std::env::split_paths);
+    directories
         .chain([PathBuf::from("/usr/sbin"), PathBuf::from("/sbin")])
-        .map(|folder| folder.join(name))
+        .map(|directory| directory.join(name))
         .find(|file| {
             let metadata = fs::metadata(file);
             metadata.is_ok_and(|m| m.is_file() && m.permissions().mode() & 0o111 != 0)
@@ -147,27 +183,27 @@ fn find_program(name: &str, path: Option<&OsStr>) -> Option<PathBuf> {
 }
 
 /// Where bindgen looks for libclang.
-fn libclang_folders() -> Vec<PathBuf> {
-    if let Some(folder) = std::env::var_os("LIBCLANG_PATH") {
-        return vec![folder.into()];
+fn libclang_directories() -> Vec<PathBuf> {
+    if let Some(directory) = std::env::var_os("LIBCLANG_PATH") {
+        return vec![directory.into()];
     }
-    let mut folders: Vec<PathBuf> =
+    let mut directories: Vec<PathBuf> =
         ["/usr/lib64", "/usr/lib", "/usr/local/lib"].iter().map(PathBuf::from).collect();
     for entry in fs::read_dir("/usr/lib").into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
         if name.starts_with("llvm") {
-            folders.push(entry.path().join("lib"));
+            directories.push(entry.path().join("lib"));
         } else if name.ends_with("-linux-gnu") {
-            folders.push(entry.path());
+            directories.push(entry.path());
         }
     }
-    folders
+    directories
 }
 
-/// Whether bindgen would take a library of this folder: `libclang.so` or `libclang-14.so.1`, but
-/// not the C++ interface `libclang-cpp.so`.
-fn has_libclang(folder: &Path) -> bool {
-    fs::read_dir(folder).into_iter().flatten().flatten().any(|entry| {
+/// Whether the directory has a library that bindgen accepts: `libclang.so` or `libclang-14.so.1`,
+/// but not the C++ interface `libclang-cpp.so`.
+fn has_libclang(directory: &Path) -> bool {
+    fs::read_dir(directory).into_iter().flatten().flatten().any(|entry| {
         let name = entry.file_name().to_string_lossy().into_owned();
         let named = name.starts_with("libclang.so") || name.starts_with("libclang-");
         named && name.contains(".so") && !name.starts_with("libclang-cpp")
@@ -176,12 +212,12 @@ fn has_libclang(folder: &Path) -> bool {
 
 /// Whether the compiler's own headers are here, as `clang/14/include/stddef.h`. Some packages of
 /// the library come without them.
-fn has_clang_headers(folder: &Path) -> bool {
-    let versions = fs::read_dir(folder.join("clang")).into_iter().flatten().flatten();
+fn has_clang_headers(directory: &Path) -> bool {
+    let versions = fs::read_dir(directory.join("clang")).into_iter().flatten().flatten();
     versions.into_iter().any(|version| version.path().join("include/stddef.h").is_file())
 }
 
-/// How apt-get can be run here.
+/// Runs apt-get as root.
 struct Installer {
     /// `sudo -n`, or nothing for root.
     prefix: &'static [&'static str],
@@ -201,24 +237,24 @@ impl Installer {
     }
 
     fn command(&self, program: &str) -> Command {
-        let mut words = self.prefix.iter().copied().chain([program]);
-        let mut command = Command::new(words.next().expect("at least the program is there"));
-        command.args(words);
+        let mut arguments = self.prefix.iter().copied().chain([program]);
+        let mut command = Command::new(arguments.next().expect("at least the program is there"));
+        command.args(arguments);
         command
     }
 
     fn install(&self, packages: &[&str]) -> Result<()> {
         say!("Installing {}", packages.join(" "));
         let before = running("etcd");
-        // A machine that was never updated knows no packages at all.
+        // A fresh machine has no package lists.
         if let Err(error) = self.apt(&["update", "-qq"]) {
-            say!("{error:#}; going on with the packages that were known before");
+            say!("{error:#}; continuing with the existing package lists");
         }
         let arguments = ["install", "-y", "-qq", "--no-install-recommends"];
         let policy = Policy::forbid_services(self)?;
         let result = self.apt(&[&arguments, packages].concat());
-        policy.lift(self)?;
-        // Debian's package starts a server where the policy is not asked.
+        policy.restore(self)?;
+        // Debian's package starts a server on systems that ignore `policy-rc.d`.
         for process in running("etcd").difference(&before) {
             say!("Stopping the etcd that the package started (process {process})");
             self.run("kill", &["-TERM", &process.to_string()])?;
@@ -227,7 +263,7 @@ impl Installer {
     }
 
     fn apt(&self, arguments: &[&str]) -> Result<()> {
-        // `env` and not the process's own environment: sudo drops that.
+        // Sets the variables with `env`, because sudo drops the caller's environment.
         let fixed = ["DEBIAN_FRONTEND=noninteractive", "RUNLEVEL=1", "apt-get"];
         self.run("env", &[&fixed, arguments].concat())
     }
@@ -249,32 +285,32 @@ impl Installer {
 
 const POLICY: &str = "/usr/sbin/policy-rc.d";
 
-/// Debian's own way to keep a package from starting a service: a program that says no.
+/// The `policy-rc.d` script, Debian's way to keep packages from starting services.
 enum Policy {
-    Ours,
-    /// The machine has one of its own, which stays as it is.
-    TheMachines,
+    Temporary,
+    /// The machine already has a script, which is left unchanged.
+    Preexisting,
 }
 
 impl Policy {
     fn forbid_services(installer: &Installer) -> Result<Policy> {
         if Path::new(POLICY).exists() {
-            return Ok(Policy::TheMachines);
+            return Ok(Policy::Preexisting);
         }
         let script = format!("printf '#!/bin/sh\\nexit 101\\n' > {POLICY} && chmod 755 {POLICY}");
         installer.run("sh", &["-c", &script])?;
-        Ok(Policy::Ours)
+        Ok(Policy::Temporary)
     }
 
-    fn lift(self, installer: &Installer) -> Result<()> {
+    fn restore(self, installer: &Installer) -> Result<()> {
         match self {
-            Policy::Ours => installer.run("rm", &[POLICY]),
-            Policy::TheMachines => Ok(()),
+            Policy::Temporary => installer.run("rm", &[POLICY]),
+            Policy::Preexisting => Ok(()),
         }
     }
 }
 
-/// The processes of this name.
+/// Returns the IDs of the processes with this name.
 fn running(name: &str) -> BTreeSet<u32> {
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
     processes
@@ -292,10 +328,10 @@ mod tests {
 
     #[test]
     fn a_program_is_found_only_when_it_can_run() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("some-tool");
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("some-tool");
         fs::write(&file, "").unwrap();
-        let path = Some(folder.path().as_os_str());
+        let path = Some(directory.path().as_os_str());
         assert_eq!(find_program("some-tool", path), None);
         fs::set_permissions(&file, fs::Permissions::from_mode(0o755)).unwrap();
         assert_eq!(find_program("some-tool", path), Some(file));
@@ -305,9 +341,9 @@ mod tests {
     #[test]
     fn libclang_is_not_taken_for_its_cpp_interface() {
         let check = |name: &str| {
-            let folder = tempfile::tempdir().unwrap();
-            fs::write(folder.path().join(name), "").unwrap();
-            has_libclang(folder.path())
+            let directory = tempfile::tempdir().unwrap();
+            fs::write(directory.path().join(name), "").unwrap();
+            has_libclang(directory.path())
         };
         assert!(check("libclang.so"));
         assert!(check("libclang-14.so.1"));
@@ -317,12 +353,12 @@ mod tests {
 
     #[test]
     fn headers_are_found_below_any_version() {
-        let folder = tempfile::tempdir().unwrap();
-        let include = folder.path().join("clang/14.0.6/include");
+        let directory = tempfile::tempdir().unwrap();
+        let include = directory.path().join("clang/14.0.6/include");
         fs::create_dir_all(&include).unwrap();
-        assert!(!has_clang_headers(folder.path()));
+        assert!(!has_clang_headers(directory.path()));
         fs::write(include.join("stddef.h"), "").unwrap();
-        assert!(has_clang_headers(folder.path()));
+        assert!(has_clang_headers(directory.path()));
     }
 
     #[test]

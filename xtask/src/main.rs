@@ -1,7 +1,7 @@
-//! The project's own commands: everything that a person or CI runs here is `cargo xtask …`.
+//! The project's automation: every command that developers or CI run is `cargo xtask …`.
 
 #[macro_use]
-mod say;
+mod output;
 mod native_config;
 mod cargo;
 mod checkout;
@@ -11,7 +11,7 @@ mod timings;
 mod tidy;
 mod codegen;
 mod deploy_check;
-mod suite;
+mod test_all;
 mod bench;
 mod profile;
 mod parity;
@@ -39,54 +39,54 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     /// Build the server and run a cluster of it on this machine.
-    ClusterUp(cluster::Up),
+    ClusterUp(cluster::UpOptions),
     /// Show the members of the cluster.
     ClusterStatus,
-    /// Stop a member the hard way (SIGKILL), as a crash would.
+    /// Kill a member with SIGKILL, to simulate a crash.
     ClusterKill {
         /// The member's number, from 1, or its name.
         member: String,
     },
-    /// Start a member again; one that runs is stopped gently first.
+    /// Restart a member; a running one is stopped gracefully first.
     ClusterRestart {
         /// The member's number, from 1, or its name.
         member: String,
     },
-    /// Stop the cluster gently; its data stays.
+    /// Stop the cluster gracefully and keep its data.
     ClusterDown,
     /// Run every check and every test.
-    Test(suite::Options),
-    /// Check the layout of the workspace and the rules of style that no compiler knows.
+    Test(test_all::Options),
+    /// Check the workspace's layout and the style rules that the compiler does not enforce.
     Tidy,
-    /// Make etcd-proto's Rust code from the .proto files.
+    /// Generate etcd-proto's Rust code from the .proto files.
     Codegen {
-        /// Only check that the committed code is fresh.
+        /// Only check that the committed code is up to date.
         #[arg(long)]
         check: bool,
     },
-    /// Put load on this server, and on another etcd in turn (`--help` for more).
+    /// Benchmark this server, optionally against another etcd (`--help` for more).
     #[command(disable_help_flag = true)]
     Bench {
         /// See `cargo xtask bench --help`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Show where the leader's processor time goes under one load, with perf.
+    /// Profile the leader's CPU usage under one load, with perf.
     Profile(profile::Options),
-    /// Hold this server against a real etcd by random operations (`--help` for more).
+    /// Compare this server with a real etcd on random operations (`--help` for more).
     #[command(disable_help_flag = true)]
     Parity {
-        /// See `cargo xtask parity --help`; `--release` takes the server as it is built for use.
+        /// See `cargo xtask parity --help`; `--release` uses a release build of the server.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Let a fuzzer make up requests, and members serve them.
+    /// Fuzz members with generated requests.
     Fuzz(fuzz::Options),
     /// Check that programs written against the first release still compile: before each release.
     Compatibility(compatibility::Options),
-    /// Run the own tests of other people's clients (they are fetched first).
+    /// Fetch third-party clients and run their test suites.
     Suites(suites::Options),
-    /// Prove that what is in `deploy/` works: manifests, image, unit, alerts, dashboard.
+    /// Test the contents of `deploy/`: manifests, image, unit, alerts, dashboard.
     DeployCheck(deploy_check::Options),
     /// Build the RocksDB library of this machine, if there is none yet.
     Rocksdb,
@@ -110,7 +110,7 @@ fn run(command: Command) -> Result<()> {
         Command::ClusterKill { member } => cluster::kill(&checkout, &member),
         Command::ClusterRestart { member } => cluster::restart(&checkout, &member),
         Command::ClusterDown => cluster::down(&checkout),
-        Command::Test(options) => suite::run(&checkout, &options),
+        Command::Test(options) => test_all::run(&checkout, &options),
         Command::Tidy => tidy::run(&checkout),
         Command::Codegen { check: false } => codegen::generate(&checkout),
         Command::Codegen { check: true } => codegen::check(&checkout),

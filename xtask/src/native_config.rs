@@ -6,17 +6,17 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
-/// The folder of the library, if the file names one.
-pub(crate) fn library_folder(root: &Path) -> Option<PathBuf> {
+/// The directory of the library, if the file names one.
+pub(crate) fn library_directory(root: &Path) -> Option<PathBuf> {
     let text = fs::read_to_string(path(root)).ok()?;
     let value = text.lines().find_map(|line| line.strip_prefix("ROCKSDB_LIB_DIR = "))?;
     serde_json::from_str::<String>(value).ok().map(PathBuf::from)
 }
 
-/// Writes the file for the library in `folder`.
-pub(crate) fn write(root: &Path, folder: &Path) -> Result<()> {
-    let folder = folder.to_str().context("the cache's path is not UTF-8")?;
-    let variables = BTreeMap::from([("ROCKSDB_LIB_DIR", folder), ("ROCKSDB_STATIC", "1")]);
+/// Writes the file for the library in `directory`.
+pub(crate) fn write(root: &Path, directory: &Path) -> Result<()> {
+    let directory = directory.to_str().context("the cache's path is not UTF-8")?;
+    let variables = BTreeMap::from([("ROCKSDB_LIB_DIR", directory), ("ROCKSDB_STATIC", "1")]);
     let mut text = String::from(
         "# Written by `cargo xtask`: links the RocksDB library that was built for this machine.\n\
          [env]\n",
@@ -29,10 +29,10 @@ pub(crate) fn write(root: &Path, folder: &Path) -> Result<()> {
 }
 
 /// Whether `ROCKSDB_LIB_DIR` in this process's environment comes from this file, and not from the
-/// person.
+/// user.
 pub(crate) fn is_applied(root: &Path) -> bool {
     let variable = std::env::var_os("ROCKSDB_LIB_DIR").map(PathBuf::from);
-    variable.is_some() && variable == library_folder(root)
+    variable.is_some() && variable == library_directory(root)
 }
 
 fn path(root: &Path) -> PathBuf {
@@ -44,12 +44,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_file_names_the_folder_that_was_written() {
+    fn the_library_directory_round_trips() {
         let root = tempfile::tempdir().unwrap();
         fs::create_dir(root.path().join(".cargo")).unwrap();
-        assert_eq!(library_folder(root.path()), None);
-        let folder = Path::new("/a \"b\"/c");
-        write(root.path(), folder).unwrap();
-        assert_eq!(library_folder(root.path()).as_deref(), Some(folder));
+        assert_eq!(library_directory(root.path()), None);
+        let directory = Path::new("/a \"b\"/c");
+        write(root.path(), directory).unwrap();
+        assert_eq!(library_directory(root.path()).as_deref(), Some(directory));
     }
 }

@@ -1,5 +1,5 @@
-//! `cargo xtask parity`: builds the server and the program of etcd-tests that holds it against a real
-//! etcd, and hands over.
+//! `cargo xtask parity`: builds the server and runs the `parity` binary of etcd-tests, which
+//! compares it with a real etcd.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -10,16 +10,16 @@ use crate::cargo::{self, Profile};
 use crate::checkout::Checkout;
 use crate::{host, rocksdb};
 
-/// Asks for a server as it is built for use.
+/// Selects a release build of the server.
 const RELEASE: &str = "--release";
 
-/// Moves data between an etcd and the server, which takes another program.
+/// Migrates data between etcd and this server, which needs etcdutl.
 const MIGRATE: &str = "--migrate";
 
 /// Tells etcd-tests which server to run.
 const SERVER: &str = "ETCD_SERVER";
 
-/// Builds both, and runs the program with what the person said.
+/// Builds both programs and runs `parity` with the user's arguments.
 pub(crate) fn run(checkout: &Checkout, arguments: &[String]) -> Result<()> {
     host::provide(host::BUILD)?;
     host::provide(host::TESTS)?;
@@ -30,8 +30,10 @@ pub(crate) fn run(checkout: &Checkout, arguments: &[String]) -> Result<()> {
     if arguments.iter().any(|argument| argument == MIGRATE) {
         cargo::run(&checkout.root, &["build", "--package", "etcdutl"])?;
     }
-    let mut words = vec!["run", "--quiet", "--package", "etcd-tests", "--bin", "parity", "--"];
-    words.extend(arguments.iter().map(String::as_str).filter(|argument| *argument != RELEASE));
+    let mut cargo_arguments =
+        vec!["run", "--quiet", "--package", "etcd-tests", "--bin", "parity", "--"];
+    cargo_arguments
+        .extend(arguments.iter().map(String::as_str).filter(|argument| *argument != RELEASE));
     let environment = BTreeMap::from([(SERVER, OsString::from(server))]);
-    cargo::run_with(&checkout.root, &words, &environment)
+    cargo::run_with(&checkout.root, &cargo_arguments, &environment)
 }

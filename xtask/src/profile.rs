@@ -1,4 +1,4 @@
-//! `cargo xtask profile`: where the leader's processor time goes under one load.
+//! `cargo xtask profile`: profiles the leader's CPU usage under one load.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -14,27 +14,27 @@ use crate::{bench, host};
 pub(crate) struct Options {
     /// A load as `cargo xtask bench` names it, such as "put" or "get, serializable".
     load: String,
-    /// Seconds that the load runs; perf looks in the middle of them.
+    /// Seconds that the load runs; perf records the middle 80%.
     #[arg(long, default_value_t = 10)]
     seconds: u64,
-    /// A server that is built already.
+    /// A prebuilt server.
     #[arg(long, hide = true)]
     server: Option<PathBuf>,
 }
 
-/// Builds the server, puts the load on it while perf looks, and says where the pictures are.
+/// Builds the server, runs the load under perf, and prints where the profile is.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     host::provide(host::PROFILE)?;
     let server = match &options.server {
         Some(server) => std::path::absolute(server)?,
         None => cargo::build_server(&checkout.root, Profile::Release)?,
     };
-    let folder = checkout.target.join("profile");
+    let directory = checkout.target.join("profile");
     let seconds = options.seconds.to_string();
-    let words = ["--runs", "1", "--load", &options.load, "--duration", &seconds, "--profile"];
-    let mut words: Vec<OsString> = words.map(OsString::from).into();
-    words.push(folder.clone().into_os_string());
-    bench::put_load_on(checkout, &server, &words)?;
-    say!("A flame graph (.svg) and lists of functions (.txt) are in {}", folder.display());
+    let arguments = ["--runs", "1", "--load", &options.load, "--duration", &seconds, "--profile"];
+    let mut arguments: Vec<OsString> = arguments.map(OsString::from).into();
+    arguments.push(directory.clone().into_os_string());
+    bench::run_benchmark(checkout, &server, &arguments)?;
+    say!("A flame graph (.svg) and lists of functions (.txt) are in {}", directory.display());
     Ok(())
 }

@@ -1,10 +1,10 @@
-//! The RocksDB library, built once a machine: its C++ takes longer than everything else together.
+//! Builds the RocksDB library once per machine. Its C++ takes longer than everything else together.
 //!
-//! The build script of librocksdb-sys compiles 343 files, which include the same headers over and over. The same
-//! sources take a quarter of the time as a few files that include them.
+//! The build script of librocksdb-sys compiles 343 files, which all include the same headers. A
+//! unity build of the same sources takes a quarter of the time.
 //!
-//! The library stands in the cache under a name made from all that shapes it. `.cargo/native.toml`,
-//! which the checkout's Cargo configuration includes, tells librocksdb-sys to link it.
+//! The library is cached under a name derived from its build configuration. `.cargo/native.toml`,
+//! which the checkout's Cargo configuration includes, makes librocksdb-sys link it.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -21,53 +21,53 @@ use crate::checkout::Checkout;
 use crate::{cargo, native_config};
 
 const LIBRARY: &str = "librocksdb.a";
-/// Beside the library: what it was built from.
+/// The file next to the library that records its build configuration.
 const KEY: &str = "key";
-/// Into how many files the sources are gathered: enough for the processors of most machines, and few enough to share
-/// the headers.
+/// The number of unity files: enough to occupy the CPUs of most machines, and few enough that
+/// headers are rarely parsed again.
 const UNITY_FILES: usize = 12;
 /// The list of C++ files that the build script reads.
 const SOURCES: &str = "rocksdb_lib_sources.txt";
-/// What the build script compiles from another list.
+/// The build script compiles this file separately.
 const GENERATED: &str = "util/build_version.cc";
 /// How often the progress bar looks for new object files.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Makes sure that cargo, run in this checkout, finds the machine's RocksDB library.
 pub(crate) fn provide(checkout: &Checkout) -> Result<()> {
-    let named = native_config::library_folder(&checkout.root);
-    if let Some(folder) = std::env::var_os("ROCKSDB_LIB_DIR").map(PathBuf::from)
-        && Some(&folder) != named.as_ref()
+    let configured = native_config::library_directory(&checkout.root);
+    if let Some(directory) = std::env::var_os("ROCKSDB_LIB_DIR").map(PathBuf::from)
+        && Some(&directory) != configured.as_ref()
     {
-        say!("RocksDB: the library in ROCKSDB_LIB_DIR, {}", folder.display());
+        say!("RocksDB: the library in ROCKSDB_LIB_DIR, {}", directory.display());
         return Ok(());
     }
-    let recipe = Recipe::read(checkout)?;
-    if named.is_some_and(|folder| holds(&folder, &recipe)) {
+    let config = BuildConfig::read(checkout)?;
+    if configured.is_some_and(|directory| is_cached(&directory, &config)) {
         return Ok(());
     }
-    let folder = checkout.cache.join(format!("rocksdb-{}", recipe.digest()));
+    let directory = checkout.cache.join(format!("rocksdb-{}", config.digest()));
     fs::create_dir_all(&checkout.cache)?;
     let lock = lock(&checkout.cache.join("rocksdb.lock"))?;
-    if !holds(&folder, &recipe) {
-        build(checkout, &recipe, &folder)?;
+    if !is_cached(&directory, &config) {
+        build(checkout, &config, &directory)?;
     }
     drop(lock);
-    native_config::write(&checkout.root, &folder)
+    native_config::write(&checkout.root, &directory)
 }
 
-/// All that shapes the library.
-struct Recipe {
+/// All inputs that affect the library.
+struct BuildConfig {
     version: String,
     features: Vec<String>,
     target: String,
     rustflags: String,
-    /// The folder of librocksdb-sys's own sources.
+    /// The directory of librocksdb-sys's own sources.
     package: PathBuf,
 }
 
-impl Recipe {
-    fn read(checkout: &Checkout) -> Result<Recipe> {
+impl BuildConfig {
+    fn read(checkout: &Checkout) -> Result<BuildConfig> {
         let graph = cargo::graph(&checkout.root)?;
         let package = graph
             .packages
@@ -79,14 +79,15 @@ impl Recipe {
             .into_iter()
             .find(|node| node.id == package.id)
             .context("librocksdb-sys is not in the resolved graph")?;
-        let folder = package.manifest_path.parent().context("a manifest is in a folder")?;
+        let directory =
+            package.manifest_path.parent().context("a manifest has no parent directory")?;
         let configuration = fs::read_to_string(checkout.root.join(".cargo/config.toml"))?;
-        Ok(Recipe {
+        Ok(BuildConfig {
             version: package.version.clone(),
             features: node.features,
             target: cargo::host_target()?,
             rustflags: std::env::var("RUSTFLAGS").unwrap_or_else(|_| rustflags(&configuration)),
-            package: folder.to_owned(),
+            package: directory.to_owned(),
         })
     }
 
@@ -106,7 +107,7 @@ impl Recipe {
         format!("{}-{short}", self.version)
     }
 
-    /// A package whose only purpose is to have librocksdb-sys built from the folder beside it.
+    /// Returns the manifest of a dummy package that only builds the local copy of librocksdb-sys.
     fn manifest(&self) -> String {
         let features: Vec<_> = self.features.iter().map(|name| format!("{name:?}")).collect();
         format!(
@@ -124,9 +125,9 @@ fn rustflags(configuration: &str) -> String {
     lines.collect::<Vec<_>>().join("; ")
 }
 
-fn holds(folder: &Path, recipe: &Recipe) -> bool {
-    let key = fs::read_to_string(folder.join(KEY));
-    folder.join(LIBRARY).is_file() && key.is_ok_and(|key| key == recipe.key())
+fn is_cached(directory: &Path, config: &BuildConfig) -> bool {
+    let key = fs::read_to_string(directory.join(KEY));
+    directory.join(LIBRARY).is_file() && key.is_ok_and(|key| key == config.key())
 }
 
 /// Waits until no other process builds the library.
@@ -139,17 +140,17 @@ fn lock(path: &Path) -> Result<File> {
     Ok(file)
 }
 
-fn build(checkout: &Checkout, recipe: &Recipe, folder: &Path) -> Result<()> {
-    say!("RocksDB {}: building the library, once for this machine", recipe.version);
+fn build(checkout: &Checkout, config: &BuildConfig, directory: &Path) -> Result<()> {
+    say!("RocksDB {}: building the library, once for this machine", config.version);
     let work = checkout.cache.join("rocksdb-build");
     fs::create_dir_all(work.join("src"))?;
-    fs::write(work.join("Cargo.toml"), recipe.manifest())?;
+    fs::write(work.join("Cargo.toml"), config.manifest())?;
     fs::write(work.join("src/lib.rs"), "")?;
-    gather_sources(&recipe.package, &work.join("librocksdb-sys"))?;
-    // The same versions of what librocksdb-sys builds with; cargo drops the rest of the file.
+    prepare_unity_build(&config.package, &work.join("librocksdb-sys"))?;
+    // Pins the dependencies of librocksdb-sys to the same versions; cargo drops the other entries.
     fs::copy(checkout.root.join("Cargo.lock"), work.join("Cargo.lock"))?;
     let log = work.join("build.log");
-    // Cargo runs in the checkout, so that the checkout's compiler flags hold.
+    // Cargo runs in the checkout, so that the checkout's compiler flags apply.
     let mut build = cargo::command(&checkout.root)
         .args(["build", "--release", "--message-format=json", "--manifest-path"])
         .arg(work.join("Cargo.toml"))
@@ -161,19 +162,19 @@ fn build(checkout: &Checkout, recipe: &Recipe, folder: &Path) -> Result<()> {
         .spawn()
         .context("running cargo build")?;
     let objects = work.join("target/release/build");
-    let messages = watch(&mut build, &objects)?;
+    let messages = show_progress(&mut build, &objects)?;
     if !build.wait()?.success() {
         let text = fs::read_to_string(&log).unwrap_or_default();
         bail!("building RocksDB failed; {} ends with\n{}", log.display(), tail(&text, 30));
     }
-    let out = out_folder(&messages).context("cargo names no folder of librocksdb-sys's output")?;
-    install(&out.join(LIBRARY), folder, recipe)?;
+    let out = out_directory(&messages).context("cargo reported no OUT_DIR for librocksdb-sys")?;
+    install(&out.join(LIBRARY), directory, config)?;
     // The sources and object files take half a gigabyte.
     fs::remove_dir_all(&work).context("removing RocksDB's object files")
 }
 
 /// Copies the package, and has its build script compile a few files that include all others.
-fn gather_sources(package: &Path, copy: &Path) -> Result<()> {
+fn prepare_unity_build(package: &Path, copy: &Path) -> Result<()> {
     if copy.exists() {
         fs::remove_dir_all(copy).with_context(|| format!("removing {}", copy.display()))?;
     }
@@ -193,7 +194,7 @@ fn gather_sources(package: &Path, copy: &Path) -> Result<()> {
     fs::write(&list, names.join("\n")).with_context(|| format!("writing {}", list.display()))
 }
 
-/// The texts of files that include all listed sources, in their order.
+/// Returns the contents of the unity files, which include all listed sources in order.
 fn unity_files(sources: &str) -> Vec<String> {
     let sources: Vec<_> =
         sources.lines().map(str::trim).filter(|file| !["", GENERATED].contains(file)).collect();
@@ -202,8 +203,8 @@ fn unity_files(sources: &str) -> Vec<String> {
     sources.chunks(size).map(|files| files.iter().map(include).collect()).collect()
 }
 
-/// Shows how many object files there are until the build ends, and returns what it printed.
-fn watch(build: &mut Child, objects: &Path) -> Result<String> {
+/// Shows the number of object files until the build exits, and returns the build's stdout.
+fn show_progress(build: &mut Child, objects: &Path) -> Result<String> {
     let before = ProgressStyle::with_template("{spinner} compiling what RocksDB needs, {elapsed}")?;
     let counted = "{spinner} compiling RocksDB [{wide_bar}] {pos}/{len} files, {elapsed}{msg}";
     let counted = ProgressStyle::with_template(counted)?;
@@ -215,7 +216,7 @@ fn watch(build: &mut Child, objects: &Path) -> Result<String> {
         output.read_to_string(&mut text).map(|_| text)
     });
     let mut first = None;
-    let mut told = 0;
+    let mut reported = 0;
     while build.try_wait()?.is_none() {
         let count = count_objects(objects).min(total);
         if count > 0 {
@@ -223,23 +224,23 @@ fn watch(build: &mut Child, objects: &Path) -> Result<String> {
                 bar.set_style(counted.clone());
                 (Instant::now(), count)
             });
-            bar.set_message(to_go(start.elapsed(), count - before, total - count));
+            bar.set_message(format_eta(start.elapsed(), count - before, total - count));
         }
-        // Where no bar can be drawn, a line now and then shows that something happens.
-        if bar.is_hidden() && count > told {
+        // Without a terminal, progress is printed as lines.
+        if bar.is_hidden() && count > reported {
             say!("RocksDB: {count} of {total} files");
-            told = count;
+            reported = count;
         }
         bar.set_position(count);
         bar.tick();
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     }
     bar.finish_and_clear();
     Ok(reader.join().expect("reading does not panic")?)
 }
 
-/// How long the remaining files take if they are like those so far.
-fn to_go(elapsed: Duration, done: u64, remaining: u64) -> String {
+/// Estimates the remaining time from the average time per file so far.
+fn format_eta(elapsed: Duration, done: u64, remaining: u64) -> String {
     if done < 2 {
         return String::new();
     }
@@ -248,7 +249,7 @@ fn to_go(elapsed: Duration, done: u64, remaining: u64) -> String {
 }
 
 fn count_objects(build: &Path) -> u64 {
-    let entries = |folder: PathBuf| fs::read_dir(folder).into_iter().flatten().flatten();
+    let entries = |directory: PathBuf| fs::read_dir(directory).into_iter().flatten().flatten();
     entries(build.to_path_buf())
         .filter(|entry| entry.file_name().to_string_lossy().starts_with("librocksdb-sys-"))
         .flat_map(|entry| entries(entry.path().join("out")))
@@ -257,7 +258,7 @@ fn count_objects(build: &Path) -> u64 {
 }
 
 /// Where librocksdb-sys's build script put the library.
-fn out_folder(messages: &str) -> Option<PathBuf> {
+fn out_directory(messages: &str) -> Option<PathBuf> {
     messages.lines().find_map(|line| {
         let message: Value = serde_json::from_str(line).ok()?;
         let package = message.get("package_id")?.as_str()?;
@@ -267,13 +268,13 @@ fn out_folder(messages: &str) -> Option<PathBuf> {
     })
 }
 
-/// Puts the library into the cache; the key comes last and says that the library is whole.
-fn install(library: &Path, folder: &Path, recipe: &Recipe) -> Result<()> {
-    fs::create_dir_all(folder)?;
-    let part = folder.join("librocksdb.a.part");
-    fs::copy(library, &part).with_context(|| format!("copying {}", library.display()))?;
-    fs::rename(&part, folder.join(LIBRARY))?;
-    fs::write(folder.join(KEY), recipe.key())?;
+/// Copies the library into the cache. The key is written last and marks the entry as complete.
+fn install(library: &Path, directory: &Path, config: &BuildConfig) -> Result<()> {
+    fs::create_dir_all(directory)?;
+    let temporary = directory.join("librocksdb.a.part");
+    fs::copy(library, &temporary).with_context(|| format!("copying {}", library.display()))?;
+    fs::rename(&temporary, directory.join(LIBRARY))?;
+    fs::write(directory.join(KEY), config.key())?;
     Ok(())
 }
 
@@ -288,8 +289,8 @@ mod tests {
     use super::*;
     use expect_test::expect;
 
-    fn recipe() -> Recipe {
-        Recipe {
+    fn config() -> BuildConfig {
+        BuildConfig {
             version: "0.19.0+11.8.1".into(),
             features: vec!["lz4".into(), "zstd".into()],
             target: "x86_64-unknown-linux-gnu".into(),
@@ -299,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn the_manifest_asks_for_these_features() {
+    fn the_manifest_enables_the_configured_features() {
         expect![[r#"
             [package]
             name = "rocksdb-library"
@@ -311,19 +312,19 @@ mod tests {
 
             [workspace]
         "#]]
-        .assert_eq(&recipe().manifest());
+        .assert_eq(&config().manifest());
     }
 
     #[test]
-    fn whatever_shapes_the_library_changes_its_folder() {
-        let same = recipe().digest();
-        let mut other = recipe();
+    fn the_digest_depends_on_the_build_inputs() {
+        let same = config().digest();
+        let mut other = config();
         other.features.pop();
         assert_ne!(other.digest(), same);
-        let mut other = recipe();
+        let mut other = config();
         other.rustflags = "rustflags = [\"-Ctarget-cpu=native\"]".into();
         assert_ne!(other.digest(), same);
-        let mut other = recipe();
+        let mut other = config();
         other.package = PathBuf::new();
         assert_eq!(other.digest(), same);
     }
@@ -339,36 +340,36 @@ mod tests {
     }
 
     #[test]
-    fn only_a_whole_library_of_the_same_recipe_is_taken() {
-        let folder = tempfile::tempdir().unwrap();
-        let library = folder.path().join("built.a");
+    fn only_a_complete_library_with_the_same_config_is_reused() {
+        let directory = tempfile::tempdir().unwrap();
+        let library = directory.path().join("built.a");
         fs::write(&library, "archive").unwrap();
-        let place = folder.path().join("place");
-        assert!(!holds(&place, &recipe()));
-        install(&library, &place, &recipe()).unwrap();
-        assert!(holds(&place, &recipe()));
-        let mut other = recipe();
+        let cache = directory.path().join("place");
+        assert!(!is_cached(&cache, &config()));
+        install(&library, &cache, &config()).unwrap();
+        assert!(is_cached(&cache, &config()));
+        let mut other = config();
         other.version = "0.20.0".into();
-        assert!(!holds(&place, &other));
-        fs::remove_file(place.join(LIBRARY)).unwrap();
-        assert!(!holds(&place, &recipe()));
+        assert!(!is_cached(&cache, &other));
+        fs::remove_file(cache.join(LIBRARY)).unwrap();
+        assert!(!is_cached(&cache, &config()));
     }
 
     #[test]
-    fn the_output_folder_is_read_from_cargos_messages() {
+    fn the_output_directory_is_read_from_cargos_messages() {
         let messages = r#"
 {"reason":"compiler-artifact","package_id":"x#librocksdb-sys@1"}
 {"reason":"build-script-executed","package_id":"x#zstd-sys@1","out_dir":"/z"}
 not json
 {"reason":"build-script-executed","package_id":"x#librocksdb-sys@1","out_dir":"/o"}"#;
-        assert_eq!(out_folder(messages), Some(PathBuf::from("/o")));
-        assert_eq!(out_folder(""), None);
+        assert_eq!(out_directory(messages), Some(PathBuf::from("/o")));
+        assert_eq!(out_directory(""), None);
     }
 
     #[test]
-    fn the_time_to_go_is_told_once_there_is_something_to_judge_by() {
-        assert_eq!(to_go(Duration::from_secs(30), 1, 11), "");
-        assert_eq!(to_go(Duration::from_secs(100), 50, 300), ", about 10 minutes to go");
+    fn the_eta_needs_two_finished_files() {
+        assert_eq!(format_eta(Duration::from_secs(30), 1, 11), "");
+        assert_eq!(format_eta(Duration::from_secs(100), 50, 300), ", about 10 minutes to go");
     }
 
     #[test]

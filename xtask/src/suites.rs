@@ -1,8 +1,9 @@
-//! `cargo xtask suites`: the own tests of other people's clients, unchanged, against this server.
+//! `cargo xtask suites`: runs the unmodified test suites of third-party clients against this
+//! server.
 //!
-//! They come from the registries of Rust and Python, at one version each whose checksum is known,
-//! and are kept in the target folder. They talk to localhost:2379, so each server runs in a network
-//! of its own.
+//! The clients come from crates.io and PyPI, pinned by version and checksum, and are cached in the
+//! target directory. They connect to localhost:2379, so each suite runs in its own network
+//! namespace.
 
 mod network;
 mod server;
@@ -21,47 +22,47 @@ use crate::host;
 /// Options of `suites`.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Another server than this one: with a real etcd, what fails is the suite's own fault.
+    /// Test this server instead. A failure with a real etcd is the suite's own fault.
     #[arg(long)]
     server: Option<PathBuf>,
-    /// Only this suite.
+    /// Run only this suite.
     #[arg(long)]
     only: Option<Suite>,
 }
 
-/// Whose tests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Suite {
-    /// The crate etcd-client's.
+    /// The tests of the crate etcd-client.
     Rust,
-    /// The package etcd3's.
+    /// The tests of the package etcd3.
     Python,
 }
 
-/// What all suites have in common.
-pub(crate) struct Setting {
-    /// The server's program.
+/// The paths that all suites share.
+pub(crate) struct RunContext {
+    /// The server's executable.
     pub(crate) server: PathBuf,
     /// Where the suites and their servers' data are kept.
-    pub(crate) home: PathBuf,
+    pub(crate) work_directory: PathBuf,
 }
 
-/// Fetches and runs the suites; fails when a test does that passes with a real etcd.
+/// Fetches and runs the suites. Tests that also fail with a real etcd are skipped.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     host::provide(host::SUITES)?;
     let server = match &options.server {
         Some(server) => server.clone(),
         None => cargo::build_server(&checkout.root, Profile::Dev)?,
     };
-    let home = checkout.target.join("suites");
-    std::fs::create_dir_all(&home).with_context(|| format!("making {}", home.display()))?;
-    let setting = Setting { server, home };
+    let work_directory = checkout.target.join("suites");
+    std::fs::create_dir_all(&work_directory)
+        .with_context(|| format!("creating {}", work_directory.display()))?;
+    let context = RunContext { server, work_directory };
     let mut failures = Vec::new();
     for (suite, run) in
-        [(Suite::Rust, rust::run as fn(&Setting) -> Result<()>), (Suite::Python, python::run)]
+        [(Suite::Rust, rust::run as fn(&RunContext) -> Result<()>), (Suite::Python, python::run)]
     {
         if options.only.is_none_or(|only| only == suite)
-            && let Err(error) = run(&setting)
+            && let Err(error) = run(&context)
         {
             say!("{suite:?}: {error:#}");
             failures.push(format!("{suite:?}"));
@@ -73,8 +74,8 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// Runs a command to its end with all that it prints visible.
-fn succeed(command: &mut Command) -> Result<()> {
+/// Runs a command with inherited output. Fails unless it exits successfully.
+fn run_checked(command: &mut Command) -> Result<()> {
     let status = command.status().with_context(|| format!("running {command:?}"))?;
     if !status.success() {
         bail!("{} failed: {status}", Path::new(command.get_program()).display());

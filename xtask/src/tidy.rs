@@ -1,33 +1,33 @@
-//! `cargo xtask tidy`: the rules of the house that no compiler knows.
+//! `cargo xtask tidy`: checks the layout and style rules that the compiler does not enforce.
 
-mod tree;
+mod file_tree;
 mod layout;
-mod text;
+mod source_text;
 mod manifests;
-mod borders;
-mod floors;
-mod modules;
-mod circles;
+mod confined_libraries;
+mod crate_layering;
+mod module_graph;
+mod module_cycles;
 
 use anyhow::{Result, bail};
 
 use crate::cargo;
 use crate::checkout::Checkout;
-use tree::Tree;
+use file_tree::Tree;
 
-/// Checks all rules; fails and lists every place that breaks one.
+/// Checks all rules, and fails with a list of the violations.
 pub(crate) fn run(checkout: &Checkout) -> Result<()> {
     let tree = Tree::read(&checkout.root)?;
     let packages = cargo::workspace(&checkout.root)?.packages;
     let mut problems = layout::check(&tree);
-    problems.extend(text::check(&tree));
-    problems.extend(text::check_machine(&tree, &checkout.root));
+    problems.extend(source_text::check(&tree));
+    problems.extend(source_text::check_machine(&tree, &checkout.root));
     problems.extend(manifests::check(&tree));
-    problems.extend(borders::check(&tree));
-    problems.extend(circles::check(&tree));
-    problems.extend(floors::check(&tree, &packages));
+    problems.extend(confined_libraries::check(&tree));
+    problems.extend(module_cycles::check(&tree));
+    problems.extend(crate_layering::check(&tree, &packages));
     if !problems.is_empty() {
-        bail!("the house is not tidy:\n{}", problems.join("\n"));
+        bail!("tidy found problems:\n{}", problems.join("\n"));
     }
     Ok(())
 }

@@ -11,8 +11,8 @@ pub(crate) struct Timings {
 }
 
 impl Timings {
-    /// Runs all parts, and says how long each took, also when one has failed.
-    pub(crate) fn tell(parts: impl FnOnce(&mut Timings) -> Result<()>) -> Result<()> {
+    /// Runs all parts and prints how long each took, even if one fails.
+    pub(crate) fn run_and_report(parts: impl FnOnce(&mut Timings) -> Result<()>) -> Result<()> {
         let mut timings = Timings::default();
         let result = parts(&mut timings);
         say!("\n{}", timings.report());
@@ -28,14 +28,14 @@ impl Timings {
         result
     }
 
-    /// The parts with their seconds, one a line.
+    /// Formats one line per part with its duration.
     fn report(&self) -> String {
         let width = self.parts.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
         let total: Duration = self.parts.iter().map(|(_, time)| *time).sum();
         self.parts
             .iter()
             .map(|(name, time)| (name.as_str(), *time))
-            .chain([("together", total)])
+            .chain([("total", total)])
             .map(|(name, time)| format!("{name:width$}  {:7.1} s\n", time.as_secs_f64()))
             .collect()
     }
@@ -53,6 +53,6 @@ mod tests {
         timings.part("second", || -> Result<()> { bail!("no") }).unwrap_err();
         let names: Vec<_> =
             timings.report().lines().map(|l| l.split(' ').next().unwrap().to_owned()).collect();
-        assert_eq!(names, ["first", "second", "together"]);
+        assert_eq!(names, ["first", "second", "total"]);
     }
 }

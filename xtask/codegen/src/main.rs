@@ -1,4 +1,5 @@
-//! Makes etcd-proto's Rust code and descriptors from the .proto files, or checks that they are fresh.
+//! Generates etcd-proto's Rust code and descriptors from the .proto files, or checks that they are
+//! up to date.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -7,7 +8,7 @@ use anyhow::{Context, Result, bail};
 use prost::Message;
 use prost_types::FileDescriptorSet;
 
-/// The files that nothing else imports; the others come along.
+/// The files that no other file imports. The rest are compiled as their imports.
 const ROOTS: [&str; 11] = [
     "etcdserverpb/raft_internal.proto",
     "etcdserverpb/v2_request.proto",
@@ -22,7 +23,7 @@ const ROOTS: [&str; 11] = [
     "walpb/record.proto",
 ];
 
-/// Messages with passwords or tokens: etcd-proto says by hand how they are printed.
+/// Messages with passwords or tokens. etcd-proto has its own `Debug` implementations for them.
 const SECRETS: [&str; 6] = [
     ".authpb.User",
     ".etcdserverpb.AuthenticateRequest",
@@ -35,36 +36,36 @@ const SECRETS: [&str; 6] = [
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let fresh = generate(&checkout().join("proto"))?;
-    let folder = checkout().join("crates/etcd-proto/src/gen");
+    let directory = checkout().join("crates/etcd-proto/src/gen");
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        [] => write(&folder, &fresh),
-        ["--check"] => check(&folder, &fresh),
+        [] => write(&directory, &fresh),
+        ["--check"] => check(&directory, &fresh),
         _ => bail!("usage: cargo xtask codegen [--check]"),
     }
 }
 
 fn checkout() -> PathBuf {
     let manifest = Path::new(env!("CARGO_MANIFEST_DIR"));
-    manifest.ancestors().nth(2).expect("this crate stands two folders below the top").to_path_buf()
+    manifest.ancestors().nth(2).expect("this crate is two levels below the root").to_path_buf()
 }
 
 /// The generated files by name.
 type Files = BTreeMap<String, Vec<u8>>;
 
-/// What the messages look like, for those who learn it at run time.
+/// The encoded descriptors, for reflection at run time.
 const DESCRIPTORS: &str = "descriptors.bin";
 
 fn generate(proto: &Path) -> Result<Files> {
     let mut descriptors = protox::compile(ROOTS, [proto]).context("compiling the .proto files")?;
     let mut files = Files::from([(DESCRIPTORS.to_owned(), without_sources(&descriptors))]);
     rename_fields(&mut descriptors);
-    let scratch = tempfile::tempdir().context("making a scratch folder")?;
+    let scratch = tempfile::tempdir().context("creating a temporary directory")?;
     tonic_prost_build::configure()
         .bytes(".")
         .skip_debug(SECRETS)
-        // etcd-proto has it: the usual one begins with far too large buffers.
+        // Uses etcd-proto's codec, because the default one starts with far too large buffers.
         .codec_path("crate::codec::FittingCodec")
-        // Connections are etcd-transport's business: a client stub takes a channel.
+        // etcd-transport makes the connections; a client stub only takes a channel.
         .build_transport(false)
         .emit_rerun_if_changed(false)
         .out_dir(scratch.path())
@@ -83,8 +84,8 @@ fn without_sources(descriptors: &FileDescriptorSet) -> Vec<u8> {
     descriptors.encode_to_vec()
 }
 
-/// Lets a field such as `peerURLs` become `peer_urls` in Rust, not `peer_ur_ls`. Names are no part
-/// of the binary wire format, and the .proto files keep the ones that JSON needs.
+/// Makes a field such as `peerURLs` become `peer_urls` in Rust, not `peer_ur_ls`. Names are not
+/// part of the binary wire format, and the .proto files keep the ones that JSON needs.
 fn rename_fields(descriptors: &mut FileDescriptorSet) {
     let messages = descriptors.file.iter_mut().flat_map(|file| &mut file.message_type);
     for field in messages.flat_map(|message| &mut message.field) {
@@ -94,13 +95,13 @@ fn rename_fields(descriptors: &mut FileDescriptorSet) {
     }
 }
 
-fn read(folder: &Path) -> Result<Files> {
+fn read(directory: &Path) -> Result<Files> {
     let mut files = Files::new();
-    let entries = std::fs::read_dir(folder)
-        .with_context(|| format!("reading the folder {}", folder.display()))?;
+    let entries =
+        std::fs::read_dir(directory).with_context(|| format!("reading {}", directory.display()))?;
     for entry in entries {
         let path = entry?.path();
-        let name = path.file_name().expect("a folder's entry has a name").to_string_lossy();
+        let name = path.file_name().expect("a directory entry has a name").to_string_lossy();
         let content =
             std::fs::read(&path).with_context(|| format!("reading {}", path.display()))?;
         files.insert(name.into_owned(), content);
@@ -108,21 +109,21 @@ fn read(folder: &Path) -> Result<Files> {
     Ok(files)
 }
 
-fn write(folder: &Path, fresh: &Files) -> Result<()> {
-    std::fs::create_dir_all(folder)?;
-    let present = read(folder)?;
+fn write(directory: &Path, fresh: &Files) -> Result<()> {
+    std::fs::create_dir_all(directory)?;
+    let present = read(directory)?;
     for stale in present.keys().filter(|name| !fresh.contains_key(*name)) {
-        std::fs::remove_file(folder.join(stale))?;
+        std::fs::remove_file(directory.join(stale))?;
     }
-    // A file that stays as it is keeps its time, so that nothing compiles again for it.
+    // Unchanged files keep their modification time, so that they cause no rebuild.
     for (name, file) in fresh.iter().filter(|(name, file)| present.get(*name) != Some(file)) {
-        std::fs::write(folder.join(name), file)?;
+        std::fs::write(directory.join(name), file)?;
     }
     Ok(())
 }
 
-fn check(folder: &Path, fresh: &Files) -> Result<()> {
-    let present = read(folder)?;
+fn check(directory: &Path, fresh: &Files) -> Result<()> {
+    let present = read(directory)?;
     let names = present.keys().chain(fresh.keys().filter(|name| !present.contains_key(*name)));
     let stale: Vec<_> =
         names.filter(|name| present.get(*name) != fresh.get(*name)).map(String::as_str).collect();
@@ -130,7 +131,7 @@ fn check(folder: &Path, fresh: &Files) -> Result<()> {
         bail!(
             "generated code is stale: {} in {}; run `cargo xtask codegen`",
             stale.join(", "),
-            folder.display()
+            directory.display()
         );
     }
     Ok(())
@@ -145,32 +146,32 @@ mod tests {
     }
 
     #[test]
-    fn a_written_folder_is_fresh_and_holds_nothing_else() {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("old.rs"), "gone").unwrap();
+    fn writing_leaves_exactly_the_generated_files() {
+        let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("old.rs"), "gone").unwrap();
         let fresh = files(&[("a.rs", "one"), ("b.rs", "two")]);
-        write(folder.path(), &fresh).unwrap();
-        check(folder.path(), &fresh).unwrap();
-        assert_eq!(read(folder.path()).unwrap(), fresh);
+        write(directory.path(), &fresh).unwrap();
+        check(directory.path(), &fresh).unwrap();
+        assert_eq!(read(directory.path()).unwrap(), fresh);
     }
 
     #[test]
-    fn a_changed_a_missing_and_a_left_over_file_are_each_named() {
-        let folder = tempfile::tempdir().unwrap();
-        write(folder.path(), &files(&[("changed.rs", "one"), ("left.rs", "two")])).unwrap();
+    fn changed_missing_and_extra_files_are_reported() {
+        let directory = tempfile::tempdir().unwrap();
+        write(directory.path(), &files(&[("changed.rs", "one"), ("left.rs", "two")])).unwrap();
         let fresh = files(&[("changed.rs", "other"), ("missing.rs", "three")]);
-        let error = check(folder.path(), &fresh).unwrap_err().to_string();
+        let error = check(directory.path(), &fresh).unwrap_err().to_string();
         for name in ["changed.rs", "missing.rs", "left.rs"] {
             assert!(error.contains(name), "{error}");
         }
     }
 
     #[test]
-    fn a_field_of_urls_keeps_the_word_whole() {
+    fn urls_stays_one_word_in_field_names() {
         let generated = generate(&checkout().join("proto")).unwrap();
         let text = String::from_utf8_lossy(&generated["etcdserverpb.rs"]);
         assert!(text.contains("pub peer_urls:"));
-        // Names are part of JSON.
+        // The descriptors keep the original name, because JSON uses it.
         let descriptors = String::from_utf8_lossy(&generated[DESCRIPTORS]);
         assert!(descriptors.contains("peerURLs"));
     }

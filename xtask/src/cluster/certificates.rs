@@ -1,4 +1,4 @@
-//! A certificate authority of the cluster's own, and certificates for its members and a client.
+//! Generates the cluster's CA, and certificates for its members and a client.
 
 use std::fs;
 use std::io::Write;
@@ -13,26 +13,26 @@ use rcgen::{
 
 use super::member::Identity;
 
-/// What the members' certificates are valid for: they listen on loopback.
+/// The subject alternative names. Members listen only on loopback.
 const HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
-/// Makes an authority and one certificate for each name in `folder`, unless all of them are there.
-/// A member uses its certificate towards clients and, in both directions, towards its peers.
-pub(crate) fn provide(folder: &Path, names: &[&str]) -> Result<()> {
+/// Generates a CA and one certificate for each name in `directory`, unless all of them exist. A
+/// member uses its certificate to serve clients, and on both sides of peer connections.
+pub(crate) fn provide(directory: &Path, names: &[&str]) -> Result<()> {
     let complete = names.iter().all(|name| {
-        let files = identity(folder, name);
+        let files = identity(directory, name);
         files.authority.is_file() && files.certificate.is_file() && files.key.is_file()
     });
     if complete {
         return Ok(());
     }
-    fs::create_dir_all(folder).with_context(|| format!("creating {}", folder.display()))?;
+    fs::create_dir_all(directory).with_context(|| format!("creating {}", directory.display()))?;
     let authority = authority().context("making the certificate authority")?;
-    fs::write(folder.join("ca.pem"), authority.pem())?;
+    fs::write(directory.join("ca.pem"), authority.pem())?;
     for name in names {
         let key = KeyPair::generate()?;
         let certificate = parameters(name)?.signed_by(&key, &authority)?;
-        let files = identity(folder, name);
+        let files = identity(directory, name);
         fs::write(&files.certificate, certificate.pem())?;
         write_secret(&files.key, &key.serialize_pem())?;
     }
@@ -40,11 +40,11 @@ pub(crate) fn provide(folder: &Path, names: &[&str]) -> Result<()> {
 }
 
 /// The files that `provide` makes for a name.
-pub(crate) fn identity(folder: &Path, name: &str) -> Identity {
+pub(crate) fn identity(directory: &Path, name: &str) -> Identity {
     Identity {
-        authority: folder.join("ca.pem"),
-        certificate: folder.join(format!("{name}.pem")),
-        key: folder.join(format!("{name}-key.pem")),
+        authority: directory.join("ca.pem"),
+        certificate: directory.join(format!("{name}.pem")),
+        key: directory.join(format!("{name}-key.pem")),
     }
 }
 
@@ -66,7 +66,7 @@ fn parameters(name: &str) -> Result<CertificateParams> {
     Ok(parameters)
 }
 
-/// A private key is for its owner alone.
+/// Writes a file that only its owner can read.
 fn write_secret(path: &Path, text: &str) -> Result<()> {
     let mut file = fs::OpenOptions::new()
         .create(true)
@@ -85,33 +85,33 @@ mod tests {
 
     #[test]
     fn certificates_are_made_once_and_kept() {
-        let folder = tempfile::tempdir().unwrap();
-        provide(folder.path(), &["m1", "client"]).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        provide(directory.path(), &["m1", "client"]).unwrap();
         let read = |name: &str| {
-            let files = identity(folder.path(), name);
+            let files = identity(directory.path(), name);
             [files.authority, files.certificate, files.key].map(|file| fs::read(file).unwrap())
         };
         let first = read("m1");
-        provide(folder.path(), &["m1", "client"]).unwrap();
+        provide(directory.path(), &["m1", "client"]).unwrap();
         assert_eq!(read("m1"), first);
         assert_ne!(read("client")[1], first[1]);
     }
 
     #[test]
-    fn another_member_gets_certificates_of_one_authority_with_the_others() {
-        let folder = tempfile::tempdir().unwrap();
-        provide(folder.path(), &["m1"]).unwrap();
-        let alone = fs::read(folder.path().join("m1.pem")).unwrap();
-        provide(folder.path(), &["m1", "m2"]).unwrap();
-        // The first authority's key is gone, so that all certificates are new.
-        assert_ne!(fs::read(folder.path().join("m1.pem")).unwrap(), alone);
+    fn adding_a_member_reissues_all_certificates() {
+        let directory = tempfile::tempdir().unwrap();
+        provide(directory.path(), &["m1"]).unwrap();
+        let alone = fs::read(directory.path().join("m1.pem")).unwrap();
+        provide(directory.path(), &["m1", "m2"]).unwrap();
+        // The first CA's key was not saved, so all certificates are reissued.
+        assert_ne!(fs::read(directory.path().join("m1.pem")).unwrap(), alone);
     }
 
     #[test]
-    fn nobody_else_can_read_a_key() {
-        let folder = tempfile::tempdir().unwrap();
-        provide(folder.path(), &["m1"]).unwrap();
-        let mode = fs::metadata(folder.path().join("m1-key.pem")).unwrap().permissions().mode();
+    fn only_the_owner_can_read_a_key() {
+        let directory = tempfile::tempdir().unwrap();
+        provide(directory.path(), &["m1"]).unwrap();
+        let mode = fs::metadata(directory.path().join("m1-key.pem")).unwrap().permissions().mode();
         assert_eq!(mode & 0o777, 0o600);
     }
 }

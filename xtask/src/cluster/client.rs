@@ -1,4 +1,4 @@
-//! Asking a running member who it is.
+//! Requests the status and the member list from a running member.
 
 use std::fs;
 use std::path::Path;
@@ -12,22 +12,22 @@ use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 
 use super::member::Member;
 
-/// How long one question may take.
+/// The timeout for connecting and for each request.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// What the member knows of itself.
 pub(crate) async fn status(member: &Member) -> Result<pb::StatusResponse> {
-    let answer = MaintenanceClient::new(connect(member).await?).status(pb::StatusRequest {}).await;
-    Ok(answer.with_context(|| format!("asking {} for its status", member.name))?.into_inner())
+    let response =
+        MaintenanceClient::new(connect(member).await?).status(pb::StatusRequest {}).await;
+    Ok(response.with_context(|| format!("asking {} for its status", member.name))?.into_inner())
 }
 
-/// All members, as this one knows them.
+/// Returns this member's view of the member list.
 pub(crate) async fn members(member: &Member) -> Result<Vec<pb::Member>> {
-    // Without a quorum nobody could answer for the cluster, and a person who asks wants an answer.
+    // A serializable read also works without a quorum.
     let request = pb::MemberListRequest { linearizable: false };
-    let answer = ClusterClient::new(connect(member).await?).member_list(request).await;
-    let answer = answer.with_context(|| format!("asking {} for the members", member.name))?;
-    Ok(answer.into_inner().members)
+    let response = ClusterClient::new(connect(member).await?).member_list(request).await;
+    let response = response.with_context(|| format!("asking {} for the members", member.name))?;
+    Ok(response.into_inner().members)
 }
 
 async fn connect(member: &Member) -> Result<Channel> {

@@ -1,31 +1,30 @@
-//! One member: how it is started, where it answers, and which process it is.
+//! A member's command line, addresses and process ID.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// One member of the cluster as `cluster.json` remembers it.
+/// One member, as stored in `cluster.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Member {
     pub(crate) name: String,
-    /// What follows the program's name on its command line.
     pub(crate) arguments: Vec<String>,
-    /// Where the process runs; paths in its arguments and configuration start here.
+    /// The working directory. Relative paths in the arguments and the configuration start here.
     pub(crate) directory: PathBuf,
-    /// Where this tool asks the member.
+    /// The URL that xtask connects to.
     pub(crate) client_url: String,
-    /// What a client needs when `client_url` is https.
+    /// The client's TLS files, if `client_url` is https.
     pub(crate) identity: Option<Identity>,
     /// The addresses the member will listen at.
     pub(crate) listens: Vec<SocketAddr>,
-    /// Gets what the process prints.
+    /// The file for stdout and stderr.
     pub(crate) log: PathBuf,
-    /// The process that was started last; nothing once it was stopped.
+    /// The ID of the most recently started process; `None` after the member was stopped.
     pub(crate) process: Option<u32>,
 }
 
-/// The files that let a client in.
+/// A client's CA certificate, certificate and private key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Identity {
     pub(crate) authority: PathBuf,

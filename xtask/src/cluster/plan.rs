@@ -1,4 +1,4 @@
-//! What a new cluster looks like: names, ports, files and command lines.
+//! Plans a new cluster: names, ports, files and command lines.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 
 use super::member::Member;
-use super::record::Cluster;
-use super::shape::{Security, Shape};
-use super::{certificates, files};
+use super::state_file::Cluster;
+use super::topology::{Security, Topology};
+use super::{certificates, config_files};
 
 /// The members' ports are this far apart: member 1 has 2379 and 2380, member 2 has 2389 and 2390.
 const PORT_STEP: u16 = 10;
@@ -16,8 +16,8 @@ const TOKEN: &str = "etcd-cluster";
 
 /// Options of `cluster-up`.
 #[derive(clap::Args)]
-pub(crate) struct Up {
-    /// How many members.
+pub(crate) struct UpOptions {
+    /// Number of members.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     members: u16,
     /// The first member's client port. Its peer port is the next one, and each further member
@@ -31,7 +31,7 @@ pub(crate) struct Up {
     #[arg(long, value_name = "FILE", num_args = 1..,
           conflicts_with_all = ["members", "base_port", "tls"])]
     config: Vec<PathBuf>,
-    /// Run this server instead of building the project's own, as an etcd to compare with.
+    /// Run this server instead of building the project's own, for example an etcd to compare with.
     #[arg(long, value_name = "PROGRAM")]
     pub(crate) server: Option<PathBuf>,
     /// Return when the cluster serves, and leave it running.
@@ -42,28 +42,28 @@ pub(crate) struct Up {
     pub(crate) fresh: bool,
 }
 
-impl Up {
-    /// The cluster that these options describe, in `folder`; nothing is started or written.
-    pub(crate) fn plan(&self, folder: &Path) -> Result<Cluster> {
+impl UpOptions {
+    /// Returns the cluster that these options describe. Starts and writes nothing.
+    pub(crate) fn plan(&self, directory: &Path) -> Result<Cluster> {
         if !self.config.is_empty() {
-            return files::plan(folder, &self.config);
+            return config_files::plan(directory, &self.config);
         }
         let security = if self.tls { Security::Tls } else { Security::Plain };
-        local(folder, self.members, self.base_port, security)
+        local(directory, self.members, self.base_port, security)
     }
 }
 
 /// Where the certificates of a cluster with TLS are.
-pub(crate) fn certificates_folder(folder: &Path) -> PathBuf {
-    folder.join("tls")
+pub(crate) fn certificates_directory(directory: &Path) -> PathBuf {
+    directory.join("tls")
 }
 
-/// The client's certificate is made out to this name.
+/// The common name of the client's certificate.
 pub(crate) const CLIENT: &str = "client";
 
-/// Members on loopback.
+/// Plans a cluster on loopback.
 pub(crate) fn local(
-    folder: &Path,
+    directory: &Path,
     members: u16,
     base_port: u16,
     security: Security,
@@ -83,11 +83,11 @@ pub(crate) fn local(
         .collect();
     let initial_cluster = initial_cluster.join(",");
     Ok(Cluster {
-        shape: Shape::Local { members, base_port, security },
+        shape: Topology::Local { members, base_port, security },
         program: PathBuf::new(),
         members: layout
             .iter()
-            .map(|endpoints| endpoints.member(folder, &initial_cluster))
+            .map(|endpoints| endpoints.member(directory, &initial_cluster))
             .collect(),
     })
 }
@@ -121,11 +121,11 @@ impl Endpoints {
         self.url(self.peer_port)
     }
 
-    fn member(&self, folder: &Path, initial_cluster: &str) -> Member {
-        let home = folder.join(&self.name);
+    fn member(&self, directory: &Path, initial_cluster: &str) -> Member {
+        let member_directory = directory.join(&self.name);
         let client_url = self.client_url();
         let peer_url = self.peer_url();
-        let data = home.join("data").display().to_string();
+        let data = member_directory.join("data").display().to_string();
         let mut arguments: Vec<String> = [
             ("name", self.name.as_str()),
             ("data-dir", &data),
@@ -139,7 +139,7 @@ impl Endpoints {
         ]
         .map(|(flag, value)| format!("--{flag}={value}"))
         .into();
-        let tls = certificates_folder(folder);
+        let tls = certificates_directory(directory);
         let identity = match self.security {
             Security::Plain => None,
             Security::Tls => {
@@ -151,11 +151,11 @@ impl Endpoints {
         Member {
             name: self.name.clone(),
             arguments,
-            directory: folder.to_path_buf(),
+            directory: directory.to_path_buf(),
             client_url,
             identity,
             listens: listens.map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port))).into(),
-            log: home.join("log"),
+            log: member_directory.join("log"),
             process: None,
         }
     }
@@ -183,17 +183,17 @@ mod tests {
     use expect_test::{Expect, expect};
 
     #[derive(Parser)]
-    struct Line {
+    struct CommandLine {
         #[command(flatten)]
-        up: Up,
+        up: UpOptions,
     }
 
-    fn parse(words: &[&str]) -> Result<Up, clap::Error> {
-        Line::try_parse_from([&["cluster-up"], words].concat()).map(|line| line.up)
+    fn parse(arguments: &[&str]) -> Result<UpOptions, clap::Error> {
+        CommandLine::try_parse_from([&["cluster-up"], arguments].concat()).map(|line| line.up)
     }
 
-    fn check(words: &[&str], expected: Expect) {
-        let cluster = parse(words).unwrap().plan(Path::new("/c")).unwrap();
+    fn check(arguments: &[&str], expected: Expect) {
+        let cluster = parse(arguments).unwrap().plan(Path::new("/c")).unwrap();
         let mut text = format!("{}\n", cluster.shape);
         for member in &cluster.members {
             text += &format!("{} at {}\n", member.name, member.client_url);
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn without_options_three_members_start_at_the_port_everybody_knows() {
+    fn the_default_is_three_members_from_port_2379() {
         check(
             &[],
             expect![[r#"
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn with_tls_every_listener_asks_for_a_certificate() {
+    fn with_tls_every_listener_requires_a_client_certificate() {
         check(
             &["--tls", "--members", "1", "--base-port", "12379"],
             expect![[r#"
@@ -254,19 +254,19 @@ mod tests {
     }
 
     #[test]
-    fn options_that_contradict_each_other_are_refused() {
-        for words in [
+    fn invalid_or_conflicting_options_are_rejected() {
+        for arguments in [
             &["--members", "0"][..],
             &["--members", "10"],
             &["--config", "a.conf", "--tls"],
             &["--config", "a.conf", "--members", "2"],
         ] {
-            assert!(parse(words).is_err(), "{words:?}");
+            assert!(parse(arguments).is_err(), "{arguments:?}");
         }
     }
 
     #[test]
-    fn ports_above_the_highest_are_refused() {
+    fn ports_above_65535_are_rejected() {
         assert!(local(Path::new("/c"), 3, 65514, Security::Plain).is_ok());
         assert!(local(Path::new("/c"), 3, 65515, Security::Plain).is_err());
     }

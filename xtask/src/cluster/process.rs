@@ -1,4 +1,4 @@
-//! Starting members' processes, finding them again, and stopping them.
+//! Starts, finds and stops the members' processes.
 
 use std::fs::{self, OpenOptions};
 use std::io::ErrorKind;
@@ -13,18 +13,16 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use super::member::Member;
 
-/// How long members may take to stop gently.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// How often a process is looked at that ends.
-const LOOK: Duration = Duration::from_millis(20);
+const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Fails when two of the members want to listen at the same address.
-pub(crate) fn check_apart(members: &[Member]) -> Result<()> {
+/// Fails if two members have the same listen address.
+pub(crate) fn check_address_conflicts(members: &[Member]) -> Result<()> {
     for (position, member) in members.iter().enumerate() {
         for other in &members[..position] {
             if let Some(address) = member.listens.iter().find(|a| other.listens.contains(a)) {
                 bail!(
-                    "{} and {} shall both listen at {address}: on one machine each needs \
+                    "{} and {} would both listen at {address}: on one machine each needs \
                      addresses of its own",
                     other.name,
                     member.name
@@ -35,7 +33,7 @@ pub(crate) fn check_apart(members: &[Member]) -> Result<()> {
     Ok(())
 }
 
-/// Fails when a member could not listen where it shall.
+/// Fails if one of the member's addresses cannot be bound.
 pub(crate) fn check_ports(member: &Member) -> Result<()> {
     for address in &member.listens {
         if let Err(error) = TcpListener::bind(address) {
@@ -53,11 +51,11 @@ pub(crate) fn check_ports(member: &Member) -> Result<()> {
     Ok(())
 }
 
-/// Starts the member; what it prints goes to its log. The process outlives this one, and a Ctrl-C
-/// on the terminal does not reach it.
+/// Starts the member with its output redirected to its log. The process outlives this one, and a
+/// Ctrl-C on the terminal does not reach it.
 pub(crate) fn start(program: &Path, member: &mut Member) -> Result<Child> {
-    let folder = member.log.parent().context("a log file is in a folder")?;
-    fs::create_dir_all(folder).with_context(|| format!("creating {}", folder.display()))?;
+    let directory = member.log.parent().context("a log file has no parent directory")?;
+    fs::create_dir_all(directory).with_context(|| format!("creating {}", directory.display()))?;
     let log = OpenOptions::new()
         .create(true)
         .append(true)
@@ -76,37 +74,38 @@ pub(crate) fn start(program: &Path, member: &mut Member) -> Result<Child> {
     Ok(child)
 }
 
-/// Whether the member's process runs. A process that has the number by chance does not count.
+/// Whether the member's process is running. Compares the command line, because PIDs are reused.
 pub(crate) fn is_running(member: &Member) -> bool {
     let Some(process) = member.process else { return false };
-    if has_ended(process) {
+    if has_exited(process) {
         return false;
     }
     let Ok(command_line) = fs::read(format!("/proc/{process}/cmdline")) else { return false };
     // A process that is just being started has no command line yet.
-    let words = command_line.split(|byte| *byte == 0).skip(1).filter(|word| !word.is_empty());
-    command_line.is_empty() || words.eq(member.arguments.iter().map(String::as_bytes))
+    let arguments =
+        command_line.split(|byte| *byte == 0).skip(1).filter(|argument| !argument.is_empty());
+    command_line.is_empty() || arguments.eq(member.arguments.iter().map(String::as_bytes))
 }
 
-/// Whether the process is gone, or only still listed because its parent has not asked how it ended.
-fn has_ended(process: u32) -> bool {
+/// Whether the process is gone or a zombie.
+fn has_exited(process: u32) -> bool {
     let Ok(stat) = fs::read_to_string(format!("/proc/{process}/stat")) else { return true };
-    // The state follows the program's name, which stands in parentheses and may hold some itself.
+    // The state follows the command name, which is in parentheses and may contain some itself.
     stat.rsplit(") ").next().is_some_and(|rest| rest.starts_with(['Z', 'X']))
 }
 
-/// Stops the members gently, and those hard that do not listen.
+/// Sends SIGTERM to the members, and SIGKILL to those that still run after the timeout.
 pub(crate) fn stop(members: &mut [Member]) -> Result<()> {
     for member in members.iter().filter(|member| is_running(member)) {
         signal(member, Signal::TERM)?;
     }
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + STOP_TIMEOUT;
     while members.iter().any(is_running) && Instant::now() < deadline {
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     }
     for member in members.iter_mut() {
         if is_running(member) {
-            say!("{} has not stopped within {PATIENCE:?} and is killed", member.name);
+            say!("{} has not stopped within {STOP_TIMEOUT:?} and is killed", member.name);
             kill(member)?;
         }
         member.process = None;
@@ -114,15 +113,15 @@ pub(crate) fn stop(members: &mut [Member]) -> Result<()> {
     Ok(())
 }
 
-/// Ends the member's process at once, and waits until it is gone.
+/// Sends SIGKILL to the member and waits until it has exited.
 pub(crate) fn kill(member: &mut Member) -> Result<()> {
     signal(member, Signal::KILL)?;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + STOP_TIMEOUT;
     while is_running(member) {
         if Instant::now() > deadline {
-            bail!("{} is still there {PATIENCE:?} after it was killed", member.name);
+            bail!("{} is still there {STOP_TIMEOUT:?} after it was killed", member.name);
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     }
     member.process = None;
     Ok(())
@@ -132,7 +131,7 @@ fn signal(member: &Member, signal: Signal) -> Result<()> {
     let number = member.process.and_then(|process| i32::try_from(process).ok());
     let process = number.and_then(Pid::from_raw).context("the member has no process")?;
     match kill_process(process, signal) {
-        // It has ended by itself in the meantime.
+        // ESRCH means that the process has already exited.
         Ok(()) | Err(rustix::io::Errno::SRCH) => Ok(()),
         Err(error) => Err(error)
             .with_context(|| format!("sending {signal:?} to {} (process {number:?})", member.name)),
@@ -143,22 +142,22 @@ fn signal(member: &Member, signal: Signal) -> Result<()> {
 mod tests {
     use super::*;
 
-    /// A member whose process is a program that every machine has.
-    fn member(folder: &Path, arguments: &[&str]) -> Member {
+    /// Returns a member for running a standard program such as `sleep`.
+    fn member(directory: &Path, arguments: &[&str]) -> Member {
         Member {
             name: "m1".into(),
-            arguments: arguments.iter().map(|word| (*word).to_owned()).collect(),
-            directory: folder.to_path_buf(),
+            arguments: arguments.iter().map(|argument| (*argument).to_owned()).collect(),
+            directory: directory.to_path_buf(),
             client_url: String::new(),
             identity: None,
             listens: Vec::new(),
-            log: folder.join("m1/log"),
+            log: directory.join("m1/log"),
             process: None,
         }
     }
 
-    fn running(folder: &Path, program: &str, arguments: &[&str]) -> (Member, Child) {
-        let mut member = member(folder, arguments);
+    fn running(directory: &Path, program: &str, arguments: &[&str]) -> (Member, Child) {
+        let mut member = member(directory, arguments);
         let child = start(Path::new(program), &mut member).unwrap();
         assert!(is_running(&member));
         (member, child)
@@ -166,8 +165,8 @@ mod tests {
 
     #[test]
     fn a_member_runs_until_it_is_stopped() {
-        let folder = tempfile::tempdir().unwrap();
-        let (member, mut child) = running(folder.path(), "sleep", &["1000"]);
+        let directory = tempfile::tempdir().unwrap();
+        let (member, mut child) = running(directory.path(), "sleep", &["1000"]);
         let mut members = [member];
         stop(&mut members).unwrap();
         assert_eq!(members[0].process, None);
@@ -177,27 +176,27 @@ mod tests {
     #[test]
     fn a_killed_member_is_gone() {
         use std::os::unix::process::ExitStatusExt;
-        let folder = tempfile::tempdir().unwrap();
-        let (mut member, mut child) = running(folder.path(), "sleep", &["1001"]);
+        let directory = tempfile::tempdir().unwrap();
+        let (mut member, mut child) = running(directory.path(), "sleep", &["1001"]);
         kill(&mut member).unwrap();
         assert_eq!(child.wait().unwrap().signal(), Some(9));
         assert!(!is_running(&member));
     }
 
     #[test]
-    fn another_process_with_the_same_number_is_not_the_member() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut stranger = member(folder.path(), &["--name=m1"]);
-        stranger.process = Some(std::process::id());
-        assert!(!is_running(&stranger));
-        stop(&mut [stranger]).unwrap();
+    fn a_reused_pid_is_not_the_member() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut stale = member(directory.path(), &["--name=m1"]);
+        stale.process = Some(std::process::id());
+        assert!(!is_running(&stale));
+        stop(&mut [stale]).unwrap();
     }
 
     #[test]
-    fn a_taken_port_is_named() {
-        let folder = tempfile::tempdir().unwrap();
+    fn a_port_in_use_is_reported() {
+        let directory = tempfile::tempdir().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let mut member = member(folder.path(), &[]);
+        let mut member = member(directory.path(), &[]);
         member.listens = vec![listener.local_addr().unwrap()];
         let error = check_ports(&member).unwrap_err().to_string();
         assert!(error.contains(&member.listens[0].to_string()), "{error}");
@@ -207,21 +206,21 @@ mod tests {
     }
 
     #[test]
-    fn members_that_get_in_each_others_way_are_named() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut members = [member(folder.path(), &[]), member(folder.path(), &[])];
+    fn conflicting_addresses_are_reported() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut members = [member(directory.path(), &[]), member(directory.path(), &[])];
         members[1].name = "m2".into();
         members[0].listens = vec!["127.0.0.1:1".parse().unwrap()];
-        check_apart(&members).unwrap();
+        check_address_conflicts(&members).unwrap();
         members[1].listens = members[0].listens.clone();
-        let error = check_apart(&members).unwrap_err().to_string();
-        assert!(error.starts_with("m1 and m2 shall both listen at 127.0.0.1:1"), "{error}");
+        let error = check_address_conflicts(&members).unwrap_err().to_string();
+        assert!(error.starts_with("m1 and m2 would both listen at 127.0.0.1:1"), "{error}");
     }
 
     #[test]
-    fn what_a_member_prints_is_in_its_log() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut member = member(folder.path(), &["hello"]);
+    fn output_goes_to_the_log() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut member = member(directory.path(), &["hello"]);
         start(Path::new("echo"), &mut member).unwrap().wait().unwrap();
         assert_eq!(fs::read_to_string(&member.log).unwrap(), "hello\n");
     }

@@ -1,4 +1,4 @@
-//! What a person is shown: the members as a table, and commands to copy.
+//! Formats the table of members and the example commands.
 
 use anyhow::Result;
 use comfy_table::{ContentArrangement, Table, presets};
@@ -7,7 +7,7 @@ use etcd_proto::etcdserverpb as pb;
 use super::client;
 use super::member::Member;
 use super::process;
-use super::record::Cluster;
+use super::state_file::Cluster;
 
 /// One line of the table.
 struct Row {
@@ -19,7 +19,7 @@ struct Row {
     process: String,
 }
 
-/// The table of all members, with what those that run say themselves.
+/// Returns the table of all members, with the status that the running ones report.
 pub(crate) async fn table(cluster: &Cluster) -> String {
     let mut rows = Vec::new();
     let known = known_members(cluster).await;
@@ -33,7 +33,7 @@ pub(crate) async fn table(cluster: &Cluster) -> String {
     render(&rows)
 }
 
-/// The members as the first one that answers knows them.
+/// Returns the member list of the first member that responds.
 async fn known_members(cluster: &Cluster) -> Vec<pb::Member> {
     for member in cluster.members.iter().filter(|member| process::is_running(member)) {
         if let Ok(members) = client::members(member).await {
@@ -47,7 +47,7 @@ fn row(member: &Member, status: &Result<pb::StatusResponse>, known: &[pb::Member
     let known = known.iter().find(|known| known.name == member.name);
     let role = match status {
         Err(_) if !process::is_running(member) => "stopped",
-        Err(_) => "does not answer",
+        Err(_) => "does not respond",
         Ok(status) if status.leader == 0 => "sees no leader",
         Ok(status) => match &status.header {
             Some(header) if header.member_id == status.leader => "leader",
@@ -83,7 +83,7 @@ fn render(rows: &[Row]) -> String {
     table.to_string()
 }
 
-/// Commands that work on this cluster as they are, one a line.
+/// Returns example commands for this cluster, ready to paste.
 pub(crate) fn commands(cluster: &Cluster) -> Vec<String> {
     let endpoints: Vec<_> = cluster.members.iter().map(|m| m.client_url.as_str()).collect();
     let mut lines = vec![format!("export ETCDCTL_ENDPOINTS={}", endpoints.join(","))];
@@ -109,7 +109,7 @@ pub(crate) fn commands(cluster: &Cluster) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::cluster::plan;
-    use crate::cluster::shape::Security;
+    use crate::cluster::topology::Security;
     use expect_test::expect;
     use std::path::Path;
 
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_says_who_leads_and_who_is_not_there() {
+    fn the_table_shows_roles_and_stopped_members() {
         let cluster = plan::local(Path::new("/c"), 3, 2379, Security::Plain).unwrap();
         let known: Vec<_> = (1..=2)
             .map(|number| pb::Member {

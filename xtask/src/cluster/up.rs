@@ -1,4 +1,4 @@
-//! `cluster-up`: from the sources to a cluster that serves.
+//! `cluster-up`: builds the server and starts a cluster.
 
 use std::path::{Path, PathBuf};
 use std::process::Child;
@@ -7,47 +7,47 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::plan::{self, Up};
-use super::record::Cluster;
-use super::shape::{Security, Shape};
-use super::{certificates, process, report, wait};
+use super::plan::{self, UpOptions};
+use super::state_file::Cluster;
+use super::topology::{Security, Topology};
+use super::{certificates, process, readiness, report};
 use crate::cargo::Profile;
 use crate::checkout::Checkout;
 use crate::{cargo, host, rocksdb};
 
-/// How often the foreground command looks whether a member has ended.
-const LOOK: Duration = Duration::from_millis(250);
+/// How often the foreground command checks whether a member has exited.
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Builds the server, starts the members, and stays until Ctrl-C or until all have ended.
-pub(crate) fn up(checkout: &Checkout, options: &Up) -> Result<()> {
-    let folder = checkout.cluster();
-    let mut cluster = options.plan(&folder)?;
+pub(crate) fn up(checkout: &Checkout, options: &UpOptions) -> Result<()> {
+    let directory = checkout.cluster();
+    let mut cluster = options.plan(&directory)?;
     let earlier = match options.fresh {
-        // A record that cannot be read says nothing about processes, and shall go.
-        true => Cluster::find(&folder).unwrap_or_default(),
-        false => Cluster::find(&folder)?,
+        // `--fresh` ignores an unreadable state file, which is deleted below.
+        true => Cluster::find(&directory).unwrap_or_default(),
+        false => Cluster::find(&directory)?,
     };
-    earlier.iter().try_for_each(refuse_running)?;
-    process::check_apart(&cluster.members)?;
+    earlier.iter().try_for_each(check_not_running)?;
+    process::check_address_conflicts(&cluster.members)?;
     cluster.members.iter().try_for_each(process::check_ports)?;
     let earlier = match options.fresh {
-        true => clear(&folder)?,
+        true => clear(&directory)?,
         false => earlier,
     };
-    earlier.iter().try_for_each(|earlier| refuse_other(earlier, &cluster.shape))?;
+    earlier.iter().try_for_each(|earlier| check_same_topology(earlier, &cluster.shape))?;
     cluster.program = match &options.server {
-        Some(program) => find(program)?,
+        Some(program) => resolve_program(program)?,
         None => build(checkout)?,
     };
-    if let Shape::Local { security: Security::Tls, .. } = cluster.shape {
+    if let Topology::Local { security: Security::Tls, .. } = cluster.shape {
         let names: Vec<_> = cluster.members.iter().map(|member| member.name.as_str()).collect();
-        let tls = plan::certificates_folder(&folder);
+        let tls = plan::certificates_directory(&directory);
         certificates::provide(&tls, &[names, vec![plan::CLIENT]].concat())?;
     }
     if earlier.is_some() {
-        say!("Going on with the data in {}", folder.display());
+        say!("Reusing the data in {}", directory.display());
     }
-    super::block_on(run(&folder, cluster, options))
+    super::block_on(run(&directory, cluster, options))
 }
 
 fn build(checkout: &Checkout) -> Result<PathBuf> {
@@ -56,26 +56,26 @@ fn build(checkout: &Checkout) -> Result<PathBuf> {
     cargo::build_server(&checkout.root, Profile::Release)
 }
 
-/// A program given by its path, or by its name alone.
-fn find(program: &Path) -> Result<PathBuf> {
+/// Makes a path absolute. Leaves a bare name for the lookup in `PATH`.
+fn resolve_program(program: &Path) -> Result<PathBuf> {
     match program.is_file() {
-        // Members run in another folder.
+        // Members run in another directory.
         true => std::path::absolute(program).context("finding the working directory"),
         false => Ok(program.to_path_buf()),
     }
 }
 
-/// Deletes what an earlier cluster left, and says that there is none now.
-fn clear(folder: &Path) -> Result<Option<Cluster>> {
-    match std::fs::remove_dir_all(folder) {
+/// Deletes the earlier cluster's directory. Returns `None`, since no cluster is left.
+fn clear(directory: &Path) -> Result<Option<Cluster>> {
+    match std::fs::remove_dir_all(directory) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(error).with_context(|| format!("deleting {}", folder.display()))
+            Err(error).with_context(|| format!("deleting {}", directory.display()))
         }
         _ => Ok(None),
     }
 }
 
-fn refuse_other(earlier: &Cluster, shape: &Shape) -> Result<()> {
+fn check_same_topology(earlier: &Cluster, shape: &Topology) -> Result<()> {
     if earlier.shape != *shape {
         bail!(
             "there is the data of another cluster here: {}.\n\
@@ -87,7 +87,7 @@ fn refuse_other(earlier: &Cluster, shape: &Shape) -> Result<()> {
     Ok(())
 }
 
-fn refuse_running(cluster: &Cluster) -> Result<()> {
+fn check_not_running(cluster: &Cluster) -> Result<()> {
     let running = cluster.members.iter().filter(|member| process::is_running(member));
     let names: Vec<_> = running.map(|member| member.name.as_str()).collect();
     if !names.is_empty() {
@@ -100,47 +100,47 @@ fn refuse_running(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-async fn run(folder: &Path, mut cluster: Cluster, options: &Up) -> Result<()> {
-    let started = match start(folder, &mut cluster) {
+async fn run(directory: &Path, mut cluster: Cluster, options: &UpOptions) -> Result<()> {
+    let started = match start(directory, &mut cluster) {
         Err(error) => Err(error),
         Ok(children) => tokio::select! {
-            serving = wait::until_serving(&cluster.members) => serving.map(|()| children),
-            name = told_to_end() => Err(anyhow::anyhow!("{} before the members served", name?)),
+            serving = readiness::until_serving(&cluster.members) => serving.map(|()| children),
+            name = shutdown_signal() => Err(anyhow::anyhow!("{} before the members served", name?)),
         },
     };
     let children = match started {
         Ok(children) => children,
         Err(error) => {
             process::stop(&mut cluster.members)?;
-            cluster.save(folder)?;
+            cluster.save(directory)?;
             return Err(error);
         }
     };
     say!("{}", report::table(&cluster).await);
-    say!("Logs and data are in {}. To try it:\n", folder.display());
+    say!("Logs and data are in {}. To try it:\n", directory.display());
     report::commands(&cluster).iter().for_each(|command| say!("  {command}"));
     if options.detach {
         return Ok(());
     }
     say!("\nCtrl-C stops the cluster.");
     tokio::select! {
-        result = watch(folder, children) => result,
-        name = told_to_end() => {
+        result = supervise(directory, children) => result,
+        name = shutdown_signal() => {
             say!("{}: stopping the members", name?);
-            stop(folder)
+            stop(directory)
         }
     }
 }
 
-fn start(folder: &Path, cluster: &mut Cluster) -> Result<Vec<Child>> {
+fn start(directory: &Path, cluster: &mut Cluster) -> Result<Vec<Child>> {
     let members = cluster.members.iter_mut();
     let children = members.map(|member| process::start(&cluster.program, member)).collect();
-    cluster.save(folder)?;
+    cluster.save(directory)?;
     children
 }
 
-/// Ends with the name of the first signal that asks this process to end.
-async fn told_to_end() -> Result<&'static str> {
+/// Waits for SIGINT, SIGTERM or SIGHUP and returns its name.
+async fn shutdown_signal() -> Result<&'static str> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let mut hangup = signal(SignalKind::hangup())?;
@@ -152,16 +152,16 @@ async fn told_to_end() -> Result<&'static str> {
 }
 
 /// Stops the members as they are recorded now: other commands may have restarted some.
-fn stop(folder: &Path) -> Result<()> {
-    let mut cluster = Cluster::read(folder)?;
+fn stop(directory: &Path) -> Result<()> {
+    let mut cluster = Cluster::read(directory)?;
     process::stop(&mut cluster.members)?;
-    cluster.save(folder)
+    cluster.save(directory)
 }
 
-/// Tells of members that end, until none runs any more.
-async fn watch(folder: &Path, mut children: Vec<Child>) -> Result<()> {
+/// Reports members that exit, until none is running.
+async fn supervise(directory: &Path, mut children: Vec<Child>) -> Result<()> {
     loop {
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let mut ended = Vec::new();
         for child in &mut children {
             if let Some(status) = child.try_wait()? {
@@ -169,15 +169,15 @@ async fn watch(folder: &Path, mut children: Vec<Child>) -> Result<()> {
             }
         }
         children.retain(|child| ended.iter().all(|(process, _)| *process != child.id()));
-        let cluster = Cluster::read(folder)?;
+        let cluster = Cluster::read(directory)?;
         for (process, status) in ended {
-            // Members that a command of ours has stopped are no longer recorded with a process.
+            // A member that an xtask command stopped has no recorded process ID.
             let found = cluster.members.iter().position(|m| m.process == Some(process));
             if let Some(position) = found {
                 say!(
                     "{} {}; `cargo xtask cluster-restart {}` starts it again",
                     cluster.members[position].name,
-                    wait::describe(status),
+                    readiness::describe(status),
                     position + 1
                 );
             }
@@ -193,40 +193,40 @@ async fn watch(folder: &Path, mut children: Vec<Child>) -> Result<()> {
 mod tests {
     use super::*;
 
-    fn cluster(folder: &Path, members: u16) -> Cluster {
-        plan::local(folder, members, 9, Security::Plain).unwrap()
+    fn cluster(directory: &Path, members: u16) -> Cluster {
+        plan::local(directory, members, 9, Security::Plain).unwrap()
     }
 
     #[test]
-    fn data_of_another_shape_is_not_touched() {
-        let folder = tempfile::tempdir().unwrap();
-        let earlier = cluster(folder.path(), 3);
-        refuse_other(&earlier, &earlier.shape).unwrap();
-        let other = cluster(folder.path(), 5).shape;
-        let error = refuse_other(&earlier, &other).unwrap_err().to_string();
+    fn data_of_another_topology_is_not_reused() {
+        let directory = tempfile::tempdir().unwrap();
+        let earlier = cluster(directory.path(), 3);
+        check_same_topology(&earlier, &earlier.shape).unwrap();
+        let other = cluster(directory.path(), 5).shape;
+        let error = check_same_topology(&earlier, &other).unwrap_err().to_string();
         assert!(error.contains("3 members from port 9 on") && error.contains("--fresh"), "{error}");
     }
 
     #[test]
-    fn a_running_cluster_is_in_the_way_until_it_has_ended() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut earlier = cluster(folder.path(), 1);
+    fn a_running_cluster_blocks_a_new_one() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut earlier = cluster(directory.path(), 1);
         earlier.members[0].arguments = vec!["1002".into()];
         let mut child = process::start(Path::new("sleep"), &mut earlier.members[0]).unwrap();
-        let error = refuse_running(&earlier).map_err(|error| error.to_string());
+        let error = check_not_running(&earlier).map_err(|error| error.to_string());
         child.kill().unwrap();
         child.wait().unwrap();
         assert!(error.unwrap_err().contains("cluster-down"));
-        refuse_running(&earlier).unwrap();
+        check_not_running(&earlier).unwrap();
     }
 
     #[test]
-    fn a_fresh_start_finds_nothing_left() {
-        let folder = tempfile::tempdir().unwrap();
-        let place = folder.path().join("cluster");
-        assert_eq!(clear(&place).unwrap(), None);
-        cluster(&place, 1).save(&place).unwrap();
-        assert_eq!(clear(&place).unwrap(), None);
-        assert!(!place.exists());
+    fn a_fresh_start_deletes_the_old_state() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("cluster");
+        assert_eq!(clear(&path).unwrap(), None);
+        cluster(&path, 1).save(&path).unwrap();
+        assert_eq!(clear(&path).unwrap(), None);
+        assert!(!path.exists());
     }
 }

@@ -1,4 +1,4 @@
-//! An authority for one check, and certificates as a manifest or a tool would have made them.
+//! A temporary CA that issues certificates as cert-manager or kubeadm would.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,12 +11,11 @@ use rcgen::{
 use serde_json::Value;
 
 use super::client::Identity;
-use super::documents::texts;
+use super::yaml_documents::strings;
 
-/// The authority.
 pub(crate) struct Authority(CertifiedIssuer<'static, KeyPair>);
 
-/// A certificate with what belongs to it, in PEM.
+/// A certificate with its private key and CA certificate, in PEM.
 pub(crate) struct Issued {
     pub(crate) authority: String,
     pub(crate) certificate: String,
@@ -24,7 +23,6 @@ pub(crate) struct Issued {
 }
 
 impl Authority {
-    /// A new one.
     pub(crate) fn new() -> Result<Authority> {
         let mut parameters = CertificateParams::new(Vec::new())?;
         parameters.distinguished_name.push(DnType::CommonName, "deploy-check");
@@ -33,14 +31,14 @@ impl Authority {
         Ok(Authority(CertifiedIssuer::self_signed(parameters, KeyPair::generate()?)?))
     }
 
-    /// What cert-manager would make of a Certificate.
+    /// Issues a certificate for the `spec` of a cert-manager Certificate.
     pub(crate) fn issue(&self, spec: &Value) -> Result<Issued> {
-        let names = [texts(&spec["dnsNames"]), texts(&spec["ipAddresses"])].concat();
+        let names = [strings(&spec["dnsNames"]), strings(&spec["ipAddresses"])].concat();
         let name = spec["commonName"].as_str().unwrap_or_default();
-        self.sign(name, names, &texts(&spec["usages"]))
+        self.sign(name, names, &strings(&spec["usages"]))
     }
 
-    /// One for both sides of a connection, as kubeadm makes them.
+    /// Issues a certificate for both server and client authentication, as kubeadm does.
     pub(crate) fn issue_for(&self, name: &str, names: &[&str]) -> Result<Issued> {
         let usages = ["digital signature", "key encipherment", "server auth", "client auth"];
         let names = names.iter().map(|&name| name.to_owned()).collect();
@@ -64,7 +62,7 @@ impl Authority {
                 "client auth" => {
                     parameters.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
                 }
-                other => bail!("usage {other:?} is not understood here"),
+                other => bail!("usage {other:?} is not supported by this check"),
             }
         }
         parameters.use_authority_key_identifier_extension = true;
@@ -80,10 +78,11 @@ impl Authority {
 
 impl Issued {
     /// Writes the three files for a client.
-    pub(crate) fn save(&self, folder: &Path) -> Result<Identity> {
-        fs::create_dir_all(folder).with_context(|| format!("making {}", folder.display()))?;
+    pub(crate) fn save(&self, directory: &Path) -> Result<Identity> {
+        fs::create_dir_all(directory)
+            .with_context(|| format!("creating {}", directory.display()))?;
         let write = |name: &str, text: &str| -> Result<PathBuf> {
-            let path = folder.join(name);
+            let path = directory.join(name);
             fs::write(&path, text).with_context(|| format!("writing {}", path.display()))?;
             Ok(path)
         };

@@ -1,16 +1,16 @@
-//! Clients as people have them: etcd's own, and curl.
+//! Runs etcdctl and curl inside a network namespace.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Result, ensure};
 
-use super::run::{output, succeed};
+use super::subprocess::{output, run_checked};
 
-/// Takes a file in the place of the machine's list of names, and then the program's.
-const WITH_NAMES: &str = "mount --bind \"$0\" /etc/hosts && exec \"$@\"";
+/// A shell script that mounts its first argument over `/etc/hosts` and executes the others.
+const WITH_HOSTS_FILE: &str = "mount --bind \"$0\" /etc/hosts && exec \"$@\"";
 
-/// The files with which a client shows who it is, and knows the members.
+/// A client's CA certificate, certificate and private key.
 #[derive(Clone)]
 pub(crate) struct Identity {
     pub(crate) authority: PathBuf,
@@ -22,8 +22,8 @@ pub(crate) struct Identity {
 pub(crate) struct Client<'a> {
     pub(crate) etcdctl: &'a Path,
     pub(crate) namespace: &'a str,
-    /// Names of addresses, as in `/etc/hosts`.
-    pub(crate) names: &'a Path,
+    /// The file that replaces `/etc/hosts`.
+    pub(crate) hosts_file: &'a Path,
     pub(crate) identity: Option<&'a Identity>,
 }
 
@@ -34,18 +34,21 @@ impl Client<'_> {
         self.get(endpoints, key)
     }
 
-    /// Reads through each member what was written so.
+    /// Checks that each member returns the value that `put_and_get` wrote.
     pub(crate) fn get(&self, endpoints: &[String], key: &str) -> Result<()> {
         let value = value(endpoints);
         for endpoint in endpoints.chunks(1) {
             let read = self.run(endpoint, &["get", key, "--print-value-only"])?;
-            ensure!(read.trim_end() == value, "{endpoint:?} says {read:?} instead of {value:?}");
+            ensure!(
+                read.trim_end() == value,
+                "{endpoint:?} returned {read:?} instead of {value:?}"
+            );
         }
         Ok(())
     }
 
     fn run(&self, endpoints: &[String], arguments: &[&str]) -> Result<String> {
-        let mut command = self.inside(self.etcdctl);
+        let mut command = self.command(self.etcdctl);
         command.env("ETCDCTL_ENDPOINTS", endpoints.join(","));
         if let Some(identity) = self.identity {
             command.env("ETCDCTL_CACERT", &identity.authority);
@@ -55,29 +58,29 @@ impl Client<'_> {
         output(command.args(arguments))
     }
 
-    /// What a URL answers, when that is a success.
+    /// Returns the response body. Fails on an HTTP error.
     pub(crate) fn fetch(&self, url: &str) -> Result<String> {
-        let mut command = self.inside(Path::new("curl"));
+        let mut command = self.command(Path::new("curl"));
         command.args(["--silent", "--show-error", "--fail", "--max-time", "10"]);
         output(command.args(["--noproxy", "*", url]))
     }
 
-    /// Whether a URL answers with a success.
-    pub(crate) fn is_well(&self, url: &str) -> bool {
-        let mut command = self.inside(Path::new("curl"));
-        succeed(command.args(["--silent", "--fail", "--max-time", "10", "--noproxy", "*", url]))
+    /// Whether a GET of the URL succeeds.
+    pub(crate) fn is_healthy(&self, url: &str) -> bool {
+        let mut command = self.command(Path::new("curl"));
+        run_checked(command.args(["--silent", "--fail", "--max-time", "10", "--noproxy", "*", url]))
             .is_ok()
     }
 
-    fn inside(&self, program: &Path) -> Command {
+    fn command(&self, program: &Path) -> Command {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", self.namespace, "unshare", "--mount", "sh", "-euc"]);
-        command.arg(WITH_NAMES).arg(self.names).arg(program);
+        command.arg(WITH_HOSTS_FILE).arg(self.hosts_file).arg(program);
         command
     }
 }
 
-/// What is written through the first of these members.
+/// Returns the value that `put_and_get` writes.
 fn value(endpoints: &[String]) -> String {
     format!("put through {}", endpoints[0])
 }

@@ -1,5 +1,5 @@
-//! Alert rules and the dashboard: whether they are well formed, and whether members expose every
-//! metric that they ask for.
+//! Checks that the alert rules and the dashboard are well formed, and that members expose every
+//! metric they query.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -12,12 +12,12 @@ use promql_parser::util::{ExprVisitor, walk_expr};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::documents::Documents;
+use super::yaml_documents::Documents;
 
-/// What Prometheus itself says of every target.
-const PROMETHEUS_OWN: &str = "up";
+/// Prometheus itself generates this metric for every target.
+const UP_METRIC: &str = "up";
 
-/// A file of rules; a field that Prometheus does not know is a mistake.
+/// A Prometheus rule file. Unknown fields are errors.
 #[derive(Deserialize, Serialize, PartialEq)]
 #[serde(deny_unknown_fields)]
 struct Rules {
@@ -37,24 +37,24 @@ struct Alert {
     alert: String,
     expr: String,
     #[serde(rename = "for", default)]
-    lasts: Option<String>,
+    duration: Option<String>,
     labels: BTreeMap<String, String>,
     annotations: BTreeMap<String, String>,
 }
 
-/// Who asks for a metric, by its name.
-pub(crate) type Wanted = BTreeMap<String, BTreeSet<String>>;
+/// Maps a metric's name to the alerts and panels that query it.
+pub(crate) type RequiredMetrics = BTreeMap<String, BTreeSet<String>>;
 
-/// Checks both, and returns the metrics that they want.
-pub(crate) fn read(deploy: &Path) -> Result<Wanted> {
-    let folder = deploy.join("monitoring");
+/// Validates the rules and the dashboard, and returns the metrics that they query.
+pub(crate) fn read(deploy: &Path) -> Result<RequiredMetrics> {
+    let directory = deploy.join("monitoring");
     let text = |name: &str| {
-        fs::read_to_string(folder.join(name)).with_context(|| format!("reading {name}"))
+        fs::read_to_string(directory.join(name)).with_context(|| format!("reading {name}"))
     };
-    let mut wanted = Wanted::new();
+    let mut required = RequiredMetrics::new();
     let rules: Rules =
         yaml_serde::from_str(&text("etcd-rules.yaml")?).context("etcd-rules.yaml")?;
-    check_rules(&rules, &mut wanted)?;
+    check_rules(&rules, &mut required)?;
     let resource =
         Documents::parse(&text("prometheusrule.yaml")?).context("prometheusrule.yaml")?;
     let same: Rules = serde_json::from_value(resource.only("PrometheusRule")?["spec"].clone())?;
@@ -62,62 +62,62 @@ pub(crate) fn read(deploy: &Path) -> Result<Wanted> {
         bail!("etcd-rules.yaml and prometheusrule.yaml differ");
     }
     let dashboard = serde_json::from_str(&text("etcd-dashboard.json")?);
-    check_dashboard(&dashboard.context("etcd-dashboard.json")?, &mut wanted)?;
-    say!("{} alerts and panels ask for {} metrics", asking(&wanted).len(), wanted.len());
-    Ok(wanted)
+    check_dashboard(&dashboard.context("etcd-dashboard.json")?, &mut required)?;
+    say!("{} alerts and panels query {} metrics", users(&required).len(), required.len());
+    Ok(required)
 }
 
-fn asking(wanted: &Wanted) -> BTreeSet<&String> {
-    wanted.values().flatten().collect()
+fn users(required: &RequiredMetrics) -> BTreeSet<&String> {
+    required.values().flatten().collect()
 }
 
-fn check_rules(rules: &Rules, wanted: &mut Wanted) -> Result<()> {
+fn check_rules(rules: &Rules, required: &mut RequiredMetrics) -> Result<()> {
     let mut names = BTreeSet::new();
     for alert in rules.groups.iter().flat_map(|group| &group.rules) {
-        let who = format!("alert {}", alert.alert);
+        let user = format!("alert {}", alert.alert);
         if !names.insert(&alert.alert) {
-            bail!("{who} is there twice");
+            bail!("{user} is defined twice");
         }
-        for (place, name) in [(&alert.labels, "severity"), (&alert.annotations, "summary")] {
-            if !place.contains_key(name) {
-                bail!("{who} has no {name}");
+        for (map, name) in [(&alert.labels, "severity"), (&alert.annotations, "summary")] {
+            if !map.contains_key(name) {
+                bail!("{user} has no {name}");
             }
         }
-        want(wanted, &who, &alert.expr)?;
+        require(required, &user, &alert.expr)?;
     }
     Ok(())
 }
 
-fn check_dashboard(dashboard: &Value, wanted: &mut Wanted) -> Result<()> {
+fn check_dashboard(dashboard: &Value, required: &mut RequiredMetrics) -> Result<()> {
     let panels = dashboard["panels"].as_array().context("the dashboard has no panels")?;
     let mut ids = BTreeSet::new();
     for panel in panels {
-        let who = format!("panel {}", panel["title"]);
-        let id = panel["id"].as_u64().with_context(|| format!("{who} has no id"))?;
+        let user = format!("panel {}", panel["title"]);
+        let id = panel["id"].as_u64().with_context(|| format!("{user} has no id"))?;
         if !ids.insert(id) {
-            bail!("{who} has an id that another has");
+            bail!("{user} has a duplicate id");
         }
-        let place = &panel["gridPos"];
-        let (left, width) = (place["x"].as_u64(), place["w"].as_u64());
+        let position = &panel["gridPos"];
+        let (left, width) = (position["x"].as_u64(), position["w"].as_u64());
         if left.zip(width).is_none_or(|(left, width)| left + width > 24) {
-            bail!("{who} does not fit on the dashboard's 24 columns");
+            bail!("{user} does not fit on the dashboard's 24 columns");
         }
         if panel["type"] == "row" {
             continue;
         }
         let targets = panel["targets"].as_array().filter(|targets| !targets.is_empty());
-        for target in targets.with_context(|| format!("{who} asks for nothing"))? {
-            let query = target["expr"].as_str().with_context(|| format!("{who} has no query"))?;
-            want(wanted, &who, &query.replace("$__rate_interval", "5m"))?;
+        for target in targets.with_context(|| format!("{user} has no targets"))? {
+            let query = target["expr"].as_str().with_context(|| format!("{user} has no query"))?;
+            require(required, &user, &query.replace("$__rate_interval", "5m"))?;
         }
     }
     Ok(())
 }
 
-/// Notes the metrics of a query.
-fn want(wanted: &mut Wanted, who: &str, query: &str) -> Result<()> {
-    for name in names(query).with_context(|| format!("{who}: {query}"))? {
-        wanted.entry(name).or_default().insert(who.to_owned());
+/// Records that `user`, an alert or a panel, needs the metrics in `query`.
+fn require(required: &mut RequiredMetrics, user: &str, query: &str) -> Result<()> {
+    for name in names(query).with_context(|| format!("{user}: {query}"))? {
+        required.entry(name).or_default().insert(user.to_owned());
     }
     Ok(())
 }
@@ -127,10 +127,10 @@ fn names(query: &str) -> Result<BTreeSet<String>> {
     let mut selectors = Selectors::default();
     let Ok(_) = walk_expr(&mut selectors, &query);
     if selectors.nameless {
-        bail!("it asks for series without saying of which metric");
+        bail!("a selector has no metric name");
     }
     if selectors.names.is_empty() {
-        bail!("it asks for no metric");
+        bail!("the query uses no metric");
     }
     Ok(selectors.names)
 }
@@ -160,27 +160,27 @@ impl ExprVisitor for Selectors {
     }
 }
 
-/// The names of all series in a member's answer.
-pub(crate) fn exposed(answer: &str) -> BTreeSet<String> {
-    let series = answer.lines().filter(|line| !line.starts_with('#'));
+/// Returns the names of all series in a `/metrics` response.
+pub(crate) fn exposed(body: &str) -> BTreeSet<String> {
+    let series = body.lines().filter(|line| !line.starts_with('#'));
     let names = series.filter_map(|line| line.split(['{', ' ']).next());
     names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
 }
 
-/// Fails when somebody wants a metric that is not exposed.
-pub(crate) fn check(wanted: &Wanted, exposed: &BTreeSet<String>) -> Result<()> {
-    let missing: Vec<String> = wanted
+/// Fails if a required metric is not exposed.
+pub(crate) fn check(required: &RequiredMetrics, exposed: &BTreeSet<String>) -> Result<()> {
+    let missing: Vec<String> = required
         .iter()
-        .filter(|(name, _)| *name != PROMETHEUS_OWN && !exposed.contains(*name))
-        .map(|(name, who)| {
-            let who: Vec<_> = who.iter().map(String::as_str).collect();
-            format!("{name} ({})", who.join(", "))
+        .filter(|(name, _)| *name != UP_METRIC && !exposed.contains(*name))
+        .map(|(name, user)| {
+            let user: Vec<_> = user.iter().map(String::as_str).collect();
+            format!("{name} ({})", user.join(", "))
         })
         .collect();
     if !missing.is_empty() {
         bail!("no member exposes these metrics:\n{}", missing.join("\n"));
     }
-    say!("the members expose all {} metrics", wanted.len());
+    say!("the members expose all {} metrics", required.len());
     Ok(())
 }
 
@@ -198,36 +198,33 @@ mod tests {
     }
 
     #[test]
-    fn the_metrics_of_a_query_are_found_wherever_they_stand() {
+    fn metrics_are_found_anywhere_in_a_query() {
         check_query(
             "histogram_quantile(0.99, sum by (le) (rate(a_bucket{x=\"b\"}[5m]))) / (c > bool 0)",
             expect!["a_bucket c"],
         );
         check_query("sum(", expect!["error: unclosed left parenthesis"]);
-        check_query(
-            "{job=\"etcd\"}",
-            expect!["error: it asks for series without saying of which metric"],
-        );
-        check_query("1 + 1", expect!["error: it asks for no metric"]);
+        check_query("{job=\"etcd\"}", expect!["error: a selector has no metric name"]);
+        check_query("1 + 1", expect!["error: the query uses no metric"]);
     }
 
     #[test]
-    fn a_metric_that_nobody_exposes_is_named_with_who_wants_it() {
-        let mut wanted = Wanted::new();
-        want(&mut wanted, "panel \"a\"", "here + there + up").unwrap();
+    fn a_missing_metric_is_reported_with_its_users() {
+        let mut required = RequiredMetrics::new();
+        require(&mut required, "panel \"a\"", "here + there + up").unwrap();
         let exposed = exposed("# TYPE here gauge\nhere{a=\"b\"} 1\nelsewhere 2\n");
         expect![[r#"
             no member exposes these metrics:
             there (panel "a")"#]]
-        .assert_eq(&check(&wanted, &exposed).unwrap_err().to_string());
+        .assert_eq(&check(&required, &exposed).unwrap_err().to_string());
     }
 
     #[test]
-    fn an_alert_that_is_there_twice_is_named() {
+    fn a_duplicate_alert_is_reported() {
         let alert = "{alert: A, expr: a, labels: {severity: x}, annotations: {summary: x}}";
         let rules = format!("groups: [{{name: g, rules: [{alert}, {alert}]}}]");
         let rules: Rules = yaml_serde::from_str(&rules).unwrap();
-        let error = check_rules(&rules, &mut Wanted::new()).unwrap_err();
-        assert_eq!(error.to_string(), "alert A is there twice");
+        let error = check_rules(&rules, &mut RequiredMetrics::new()).unwrap_err();
+        assert_eq!(error.to_string(), "alert A is defined twice");
     }
 }

@@ -7,48 +7,48 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
-use super::run::succeed;
+use super::subprocess::run_checked;
 
-/// Namespaces of this command are called so, with the process id and a number behind.
+/// A namespace's name is this prefix, the process ID and a number.
 const PREFIX: &str = "etcd-deploy-";
-/// The bridge's.
+/// The name of the bridge device, and the suffix of its namespace.
 const BRIDGE: &str = "bridge";
 
-/// The namespaces; they go when this is dropped.
+/// Dropping this deletes the namespaces.
 pub(crate) struct Network {
     names: Vec<String>,
 }
 
 impl Network {
-    /// One namespace for each address, all within one /24.
+    /// Creates one namespace for each address. All addresses must be in one /24.
     pub(crate) fn new(addresses: &[Ipv4Addr]) -> Result<Network> {
         remove_leftovers();
         let [first, ..] = addresses else { return Ok(Network { names: Vec::new() }) };
-        let together = addresses.iter().all(|one| one.octets()[..3] == first.octets()[..3]);
-        ensure!(together, "{addresses:?} are not within one /24");
-        let name = |of: &str| format!("{PREFIX}{}-{of}", std::process::id());
+        let same_subnet = addresses.iter().all(|one| one.octets()[..3] == first.octets()[..3]);
+        ensure!(same_subnet, "{addresses:?} are not within one /24");
+        let name = |suffix: &str| format!("{PREFIX}{}-{suffix}", std::process::id());
         let bridge = name(BRIDGE);
         let mut network = Network { names: vec![bridge.clone()] };
         ip(&["netns", "add", &bridge])?;
         ip(&["-n", &bridge, "link", "add", BRIDGE, "type", "bridge"])?;
         ip(&["-n", &bridge, "link", "set", BRIDGE, "up"])?;
         for (number, address) in addresses.iter().enumerate() {
-            let own = name(&number.to_string());
-            ip(&["netns", "add", &own])?;
-            network.names.push(own.clone());
+            let namespace = name(&number.to_string());
+            ip(&["netns", "add", &namespace])?;
+            network.names.push(namespace.clone());
             let (port, address) = (format!("port{number}"), format!("{address}/24"));
-            let cable =
-                ["link", "add", &port, "type", "veth", "peer", "name", "eth0", "netns", &own];
-            ip(&[&["-n", &bridge], &cable[..]].concat())?;
+            let veth_pair =
+                ["link", "add", &port, "type", "veth", "peer", "name", "eth0", "netns", &namespace];
+            ip(&[&["-n", &bridge], &veth_pair[..]].concat())?;
             ip(&["-n", &bridge, "link", "set", &port, "master", BRIDGE, "up"])?;
-            ip(&["-n", &own, "link", "set", "lo", "up"])?;
-            ip(&["-n", &own, "address", "add", &address, "dev", "eth0"])?;
-            ip(&["-n", &own, "link", "set", "eth0", "up"])?;
+            ip(&["-n", &namespace, "link", "set", "lo", "up"])?;
+            ip(&["-n", &namespace, "address", "add", &address, "dev", "eth0"])?;
+            ip(&["-n", &namespace, "link", "set", "eth0", "up"])?;
         }
         Ok(network)
     }
 
-    /// The name of the namespace with this address, counted from 0, for `ip netns exec`.
+    /// Returns the namespace of the address at index `number`, for `ip netns exec`.
     pub(crate) fn name(&self, number: usize) -> &str {
         &self.names[number + 1]
     }
@@ -60,7 +60,7 @@ impl Drop for Network {
     }
 }
 
-/// Deletes the namespaces of processes that are no more.
+/// Deletes the namespaces that exited processes left behind.
 fn remove_leftovers() {
     for entry in fs::read_dir("/run/netns").into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -73,10 +73,10 @@ fn remove_leftovers() {
 }
 
 fn delete(name: &str) {
-    // One that is gone already is no failure.
+    // The namespace may have been deleted already.
     let _ = Command::new("ip").args(["netns", "delete", name]).output();
 }
 
 fn ip(arguments: &[&str]) -> Result<()> {
-    succeed(Command::new("ip").args(arguments))
+    run_checked(Command::new("ip").args(arguments))
 }

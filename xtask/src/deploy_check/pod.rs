@@ -7,13 +7,11 @@ use anyhow::{Context, Result, bail};
 use serde_json::Value;
 
 use super::client::Client;
-use super::contained::Contained;
-use super::root::Image;
+use super::image::Image;
+use super::sandbox::SandboxedProcess;
 
-/// Within this time a member must be ready.
-const READY: Duration = Duration::from_secs(60);
-/// How often it is asked.
-const LOOK: Duration = Duration::from_millis(100);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// One pod with one container.
 pub(crate) struct Pod<'a> {
@@ -23,7 +21,7 @@ pub(crate) struct Pod<'a> {
 }
 
 impl<'a> Pod<'a> {
-    /// Its only container.
+    /// Returns the pod's container. Fails unless there is exactly one.
     pub(crate) fn container(&self) -> Result<&'a Value> {
         match self.spec["containers"].as_array().map(Vec::as_slice) {
             Some([container]) => Ok(container),
@@ -41,7 +39,7 @@ impl<'a> Pod<'a> {
                 (Some(value), None) => expand(value, &environment),
                 (None, Some("metadata.name")) => self.name.clone(),
                 (None, Some("metadata.namespace")) => self.namespace.clone(),
-                _ => bail!("the value of {name} is not understood here"),
+                _ => bail!("the value of {name} is not supported by this check"),
             };
             environment.insert(name.to_owned(), value);
         }
@@ -51,35 +49,35 @@ impl<'a> Pod<'a> {
     /// The command line.
     pub(crate) fn command(&self, image: &Image) -> Result<Vec<String>> {
         let (container, environment) = (self.container()?, self.environment()?);
-        let words = |name: &str| -> Vec<String> {
-            let words = super::documents::texts(&container[name]);
-            words.iter().map(|word| expand(word, &environment)).collect()
+        let arguments = |name: &str| -> Vec<String> {
+            let arguments = super::yaml_documents::strings(&container[name]);
+            arguments.iter().map(|argument| expand(argument, &environment)).collect()
         };
-        let mut command = words("command");
+        let mut command = arguments("command");
         if command.is_empty() {
             command.clone_from(&image.entrypoint);
         }
-        command.extend(words("args"));
+        command.extend(arguments("args"));
         Ok(command)
     }
 
-    /// User and group.
+    /// Returns the user ID and group ID. They default to those of the image.
     pub(crate) fn user(&self, image: &Image) -> Result<(u32, u32)> {
         let id = |name: &str, otherwise| {
-            let own = self.spec["securityContext"][name].as_u64();
-            own.map_or(Ok(otherwise), u32::try_from)
+            let configured = self.spec["securityContext"][name].as_u64();
+            configured.map_or(Ok(otherwise), u32::try_from)
         };
         Ok((id("runAsUser", image.user.0)?, id("runAsGroup", image.user.1)?))
     }
 
-    /// How long it may take to stop.
-    pub(crate) fn patience(&self) -> Duration {
-        // What Kubernetes takes when nothing is said.
+    /// Returns how long the pod may take to stop.
+    pub(crate) fn grace_period(&self) -> Duration {
+        // Kubernetes defaults to 30 seconds.
         let seconds = self.spec["terminationGracePeriodSeconds"].as_u64().unwrap_or(30);
         Duration::from_secs(seconds)
     }
 
-    /// The number of a port that the container names.
+    /// Resolves a named container port.
     pub(crate) fn port(&self, name: &str) -> Result<u64> {
         let ports = self.container()?["ports"].as_array().into_iter().flatten();
         let mut named = ports.filter(|port| port["name"] == name);
@@ -87,7 +85,7 @@ impl<'a> Pod<'a> {
         number.with_context(|| format!("{} has no port {name}", self.name))
     }
 
-    /// The URL that a probe asks.
+    /// Returns the URL of an HTTP probe.
     pub(crate) fn probe(&self, name: &str, address: &str) -> Result<String> {
         let get = &self.container()?[name]["httpGet"];
         let path = get["path"].as_str().with_context(|| format!("there is no {name} by HTTP"))?;
@@ -100,22 +98,22 @@ impl<'a> Pod<'a> {
         Ok(format!("{scheme}://{host}:{port}{path}"))
     }
 
-    /// Waits until it is ready, and sees that all its probes succeed then.
+    /// Waits until the readiness probe succeeds, then checks the startup and liveness probes.
     pub(crate) fn wait(
         &self,
-        member: &mut Contained,
+        member: &mut SandboxedProcess,
         address: &str,
         kubelet: &Client<'_>,
     ) -> Result<()> {
         let ready = self.probe("readinessProbe", address)?;
-        let deadline = Instant::now() + READY;
-        while !kubelet.is_well(&ready) {
+        let deadline = Instant::now() + READY_TIMEOUT;
+        while !kubelet.is_healthy(&ready) {
             member.check_running().with_context(|| self.name.clone())?;
             if Instant::now() > deadline {
-                let words = member.last_words();
-                bail!("{}: {ready} does not succeed within {READY:?}. {words}", self.name);
+                let log = member.log_tail();
+                bail!("{}: {ready} does not succeed within {READY_TIMEOUT:?}. {log}", self.name);
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
         for name in ["startupProbe", "livenessProbe"] {
             let url = self.probe(name, address)?;
@@ -125,8 +123,8 @@ impl<'a> Pod<'a> {
     }
 }
 
-/// Puts variables in the places of `$(NAME)`. A name that is not known stays, as does what a second
-/// dollar sign precedes.
+/// Expands `$(NAME)` as Kubernetes does: unknown names stay unchanged, and `$$` escapes a dollar
+/// sign.
 fn expand(text: &str, variables: &BTreeMap<String, String>) -> String {
     let mut expanded = String::new();
     let mut rest = text;
@@ -160,7 +158,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn variables_are_put_in_as_kubernetes_does() {
+    fn variables_are_expanded_as_in_kubernetes() {
         let variables = BTreeMap::from([("A".to_owned(), "x".to_owned())]);
         let check = |text: &str, expected: &str| assert_eq!(expand(text, &variables), expected);
         check("http://$(A).b:$(A)", "http://x.b:x");

@@ -1,6 +1,5 @@
-//! Resources against their schemas: Kubernetes' own by the program kubernetes-validate, those of
-//! cert-manager and of Prometheus' operator by the definitions that these publish. A field that a
-//! schema does not know is a mistake in either.
+//! Validates resources against their schemas: built-in resources with kubernetes-validate, and
+//! those of cert-manager and the Prometheus operator against their CRDs. Unknown fields are errors.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -10,27 +9,27 @@ use std::process::Command;
 use anyhow::{Context, Result, bail};
 use serde_json::{Map, Value, json};
 
-use super::Setting;
-use super::documents::{Documents, kind, name};
-use super::run::succeed;
+use super::RunContext;
+use super::subprocess::run_checked;
 use super::tools::Tools;
+use super::yaml_documents::{Documents, kind, name};
 
-/// Makes a pattern match in any case.
-const ANY_CASE: &str = "(?i)";
+/// The regex flag for case-insensitive matching.
+const IGNORE_CASE: &str = "(?i)";
 
-/// The schemas of resources that are not Kubernetes' own, by API version and kind.
+/// The schemas of custom resources, by API version and kind.
 pub(crate) struct Schemas {
     defined: BTreeMap<(String, String), Value>,
-    /// What was found well: kustomizations share most of their resources.
+    /// Resources that have passed already. Kustomizations share most of their resources.
     checked: BTreeSet<String>,
 }
 
 impl Schemas {
-    /// Reads all definitions.
+    /// Reads all CRDs.
     pub(crate) fn read(tools: &Tools) -> Result<Schemas> {
         let mut schemas = Schemas { defined: BTreeMap::new(), checked: BTreeSet::new() };
-        for folder in &tools.definitions {
-            for entry in fs::read_dir(folder)? {
+        for directory in &tools.definitions {
+            for entry in fs::read_dir(directory)? {
                 let file = entry?.path();
                 let documents = Documents::read(&file)?;
                 documents.of_kind("CustomResourceDefinition").for_each(|one| schemas.define(one));
@@ -49,78 +48,86 @@ impl Schemas {
         }
     }
 
-    /// Checks the resources that one place holds.
-    pub(crate) fn check(&mut self, setting: &Setting, place: &str, all: &Documents) -> Result<()> {
-        let folder = setting.scratch.join("schemas").join(place.replace('/', "-"));
-        fs::create_dir_all(&folder)?;
-        let mut own = Vec::new();
-        for document in all.iter() {
+    /// Validates the resources of one kustomization or file.
+    pub(crate) fn check(
+        &mut self,
+        context: &RunContext,
+        source: &str,
+        documents: &Documents,
+    ) -> Result<()> {
+        let directory = context.scratch.join("schemas").join(source.replace('/', "-"));
+        fs::create_dir_all(&directory)?;
+        let mut builtin = Vec::new();
+        for document in documents.iter() {
             if self.checked.contains(&document.to_string()) {
                 continue;
             }
             let key = (text(&document["apiVersion"]), kind(document).to_owned());
-            let file = folder.join(format!("{}-{}.json", kind(document), name(document)));
+            let file = directory.join(format!("{}-{}.json", kind(document), name(document)));
             fs::write(&file, serde_json::to_vec(document)?)?;
             match self.defined.get(&key) {
-                Some(schema) => check_defined(setting, &file, schema)
-                    .with_context(|| format!("deploy/{place}: {} {}", key.1, name(document)))?,
-                None => own.push(file),
+                Some(schema) => check_custom_resource(context, &file, schema)
+                    .with_context(|| format!("deploy/{source}: {} {}", key.1, name(document)))?,
+                None => builtin.push(file),
             }
         }
-        if !own.is_empty() {
-            let program = setting.tools.python.with_file_name("kubernetes-validate");
-            let validated = succeed(Command::new(program).args(["--strict", "--quiet"]).args(&own));
-            validated.with_context(|| format!("deploy/{place}"))?;
+        if !builtin.is_empty() {
+            let program = context.tools.python.with_file_name("kubernetes-validate");
+            let validated =
+                run_checked(Command::new(program).args(["--strict", "--quiet"]).args(&builtin));
+            validated.with_context(|| format!("deploy/{source}"))?;
         }
-        self.checked.extend(all.iter().map(Value::to_string));
-        say!("deploy/{place}: {} resources", all.iter().count());
+        self.checked.extend(documents.iter().map(Value::to_string));
+        say!("deploy/{source}: {} resources", documents.iter().count());
         Ok(())
     }
 }
 
-fn check_defined(setting: &Setting, file: &Path, schema: &Value) -> Result<()> {
+fn check_custom_resource(context: &RunContext, file: &Path, schema: &Value) -> Result<()> {
     let schema_file = file.with_extension("schema");
     fs::write(&schema_file, serde_json::to_vec(schema)?)?;
-    let mut validate = Command::new(&setting.tools.python);
+    let mut validate = Command::new(&context.tools.python);
     validate.args(["-W", "ignore", "-m", "jsonschema", "--instance"]).arg(file).arg(&schema_file);
-    match succeed(&mut validate) {
+    match run_checked(&mut validate) {
         Ok(()) => Ok(()),
         Err(error) => bail!("{error:#}"),
     }
 }
 
-/// The schema, with no other fields than it names. A definition says in words of its own where
-/// others are welcome; the type and the metadata of a resource are Kubernetes' to check.
+/// Returns a schema that rejects unknown fields, except where the CRD explicitly allows them.
+/// `apiVersion`, `kind` and `metadata` are left for Kubernetes to check.
 fn strict(schema: &Value) -> Value {
-    let mut schema = closed(schema);
+    let mut schema = deny_unknown_fields(schema);
     for name in ["apiVersion", "kind", "metadata"] {
         schema["properties"][name] = json!({});
     }
     schema
 }
 
-fn closed(schema: &Value) -> Value {
+fn deny_unknown_fields(schema: &Value) -> Value {
     match schema {
         Value::Object(fields) => {
-            let mut own: Map<String, Value> =
-                fields.iter().map(|(name, inner)| (name.clone(), closed(inner))).collect();
-            let welcome = fields.get("x-kubernetes-preserve-unknown-fields").is_some()
+            let mut result: Map<String, Value> = fields
+                .iter()
+                .map(|(name, inner)| (name.clone(), deny_unknown_fields(inner)))
+                .collect();
+            let allows_unknown = fields.get("x-kubernetes-preserve-unknown-fields").is_some()
                 || fields.contains_key("additionalProperties");
             if fields.get("properties").is_some_and(Value::is_object)
                 && fields.get("type").is_some_and(|kind| kind == "object")
-                && !welcome
+                && !allows_unknown
             {
-                own.insert("additionalProperties".into(), Value::Bool(false));
+                result.insert("additionalProperties".into(), Value::Bool(false));
             }
-            // Written for Go, where this may stand anywhere.
-            if let Some(Value::String(pattern)) = own.get_mut("pattern")
-                && pattern.contains(ANY_CASE)
+            // Go allows the flag anywhere in a pattern; Python allows it only at the start.
+            if let Some(Value::String(pattern)) = result.get_mut("pattern")
+                && pattern.contains(IGNORE_CASE)
             {
-                *pattern = format!("{ANY_CASE}{}", pattern.replace(ANY_CASE, ""));
+                *pattern = format!("{IGNORE_CASE}{}", pattern.replace(IGNORE_CASE, ""));
             }
-            Value::Object(own)
+            Value::Object(result)
         }
-        Value::Array(items) => Value::Array(items.iter().map(closed).collect()),
+        Value::Array(items) => Value::Array(items.iter().map(deny_unknown_fields).collect()),
         other => other.clone(),
     }
 }
@@ -134,7 +141,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_schema_is_closed_where_nothing_else_is_welcome() {
+    fn a_strict_schema_rejects_unknown_fields_unless_allowed() {
         let schema = json!({"type": "object", "properties": {
             "spec": {"type": "object", "properties": {"a": {"type": "string"}}},
             "word": {"type": "string", "pattern": "^(?i)(a)$"},

@@ -1,4 +1,5 @@
-//! The StatefulSet: its pods run as they are rendered, with the names that its service gives them.
+//! Tests the StatefulSet: runs its pods as rendered, with the DNS names that its service gives
+//! them.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -8,33 +9,33 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::Value;
 
-use super::Setting;
+use super::RunContext;
 use super::certificates::Authority;
 use super::client::{Client, Identity};
-use super::contained::{Contained, Launch, Role};
-use super::documents::{Documents, name};
+use super::image::RootFs;
 use super::metrics;
 use super::network::Network;
 use super::pod::Pod;
-use super::root::Root;
+use super::sandbox::{LaunchSpec, Role, SandboxedProcess};
+use super::yaml_documents::{Documents, name};
 
-/// Where the pods' addresses begin; the one before is a client's.
+/// The address of the first pod. The client has the address before it.
 const FIRST_ADDRESS: [u8; 4] = [10, 96, 0, 11];
 /// The secret that a client gets.
 const CLIENT_SECRET: &str = "etcd-client-tls";
-/// What a member says that has lost its data.
-const REFUSAL: &str = "has already been bootstrapped";
+/// The error that a member logs when it starts after losing its data.
+const LOST_DATA_ERROR: &str = "has already been bootstrapped";
 
-/// Fails unless the members of both are the same.
+/// Fails unless both contain the same StatefulSet.
 pub(crate) fn check_same(one: &Documents, other: &Documents) -> Result<()> {
     let same = one.only("StatefulSet")? == other.only("StatefulSet")?;
-    ensure!(same, "the members with given secrets are not those with cert-manager's");
+    ensure!(same, "tls-secret and tls-cert-manager render different StatefulSets");
     Ok(())
 }
 
 /// Runs all pods, uses them, stops and starts them, and returns the metrics that they expose.
-pub(crate) fn run(setting: &Setting, documents: &Documents) -> Result<BTreeSet<String>> {
-    let cluster = Cluster::prepare(setting, documents)?;
+pub(crate) fn run(context: &RunContext, documents: &Documents) -> Result<BTreeSet<String>> {
+    let cluster = Cluster::prepare(context, documents)?;
     let client = cluster.client();
     let mut members = Vec::new();
     for number in 0..cluster.pods.len() {
@@ -51,43 +52,50 @@ pub(crate) fn run(setting: &Setting, documents: &Documents) -> Result<BTreeSet<S
         let url = format!("http://{}:{port}/metrics", cluster.addresses[number]);
         exposed.extend(metrics::exposed(&client.fetch(&url)?));
     }
-    // As a rolling update does it: one after the other, and each comes back with its data.
+    // Simulates a rolling update: each pod in turn restarts with its data.
     for number in 0..members.len() {
-        members.remove(number).stop(cluster.pods[number].patience())?;
+        members.remove(number).stop(cluster.pods[number].grace_period())?;
         members.insert(number, cluster.start(number)?);
         cluster.wait(number, &mut members[number])?;
     }
     client.put_and_get(&endpoints, "updated")?;
     let last = members.len() - 1;
-    members.remove(last).stop(cluster.pods[last].patience())?;
-    cluster.lose_volume(last)?;
-    let log = cluster.start(last)?.fail(cluster.pods[last].patience())?;
-    ensure!(log.contains(REFUSAL), "a member without its data did not refuse to start:\n{log}");
+    members.remove(last).stop(cluster.pods[last].grace_period())?;
+    cluster.wipe_volume(last)?;
+    let log = cluster.start(last)?.wait_for_failure(cluster.pods[last].grace_period())?;
+    ensure!(
+        log.contains(LOST_DATA_ERROR),
+        "a member without its data did not refuse to start:\n{log}"
+    );
     client.put_and_get(&endpoints[..last], "degraded")?;
     for (number, member) in members.into_iter().enumerate() {
-        member.stop(cluster.pods[number].patience())?;
+        member.stop(cluster.pods[number].grace_period())?;
     }
-    say!("{} pods served, were updated one by one, and refused to forget", cluster.pods.len());
+    say!(
+        "{} pods served, survived a rolling update, and detected a lost volume",
+        cluster.pods.len()
+    );
     Ok(exposed)
 }
 
-/// The pods' surroundings.
+/// The pods with their network and file systems.
 struct Cluster<'a> {
-    setting: &'a Setting,
+    context: &'a RunContext,
     pods: Vec<Pod<'a>>,
     addresses: Vec<Ipv4Addr>,
-    roots: Vec<Root>,
+    roots: Vec<RootFs>,
     network: Network,
-    names: PathBuf,
+    hosts_file: PathBuf,
     identity: Option<Identity>,
-    folder: PathBuf,
+    directory: PathBuf,
 }
 
 impl<'a> Cluster<'a> {
-    fn prepare(setting: &'a Setting, documents: &'a Documents) -> Result<Cluster<'a>> {
+    fn prepare(context: &'a RunContext, documents: &'a Documents) -> Result<Cluster<'a>> {
         let set = documents.only("StatefulSet")?;
         let count = set["spec"]["replicas"].as_u64().context("replicas are not a number")?;
-        let namespace = set["metadata"]["namespace"].as_str().context("it has no namespace")?;
+        let namespace =
+            set["metadata"]["namespace"].as_str().context("the set has no namespace")?;
         let domain = domain(documents, set, namespace)?;
         let mut pods = Vec::new();
         for number in 0..count {
@@ -100,71 +108,71 @@ impl<'a> Cluster<'a> {
         let [a, b, c, first] = FIRST_ADDRESS;
         let addresses: Vec<_> =
             (first..).zip(&pods).map(|(d, _)| Ipv4Addr::new(a, b, c, d)).collect();
-        let own = Ipv4Addr::new(a, b, c, first - 1);
-        let network = Network::new(&[&[own], &addresses[..]].concat())?;
-        let folder = setting.scratch.join("stateful-set");
-        super::clear(&folder)?;
+        let client_address = Ipv4Addr::new(a, b, c, first - 1);
+        let network = Network::new(&[&[client_address], &addresses[..]].concat())?;
+        let directory = context.scratch.join("stateful-set");
+        super::clear(&directory)?;
         let mut text = "127.0.0.1 localhost\n".to_owned();
         for (pod, address) in pods.iter().zip(&addresses) {
             let full = format!("{}.{domain}", pod.name);
             text.push_str(&format!("{address} {full}.cluster.local {full}\n"));
         }
-        let names = folder.join("hosts");
-        fs::write(&names, &text)?;
+        let hosts_file = directory.join("hosts");
+        fs::write(&hosts_file, &text)?;
         let authority = Authority::new()?;
         let identity = match secret(documents, CLIENT_SECRET) {
-            Some(certificate) => Some(authority.issue(&certificate["spec"])?.save(&folder)?),
+            Some(certificate) => Some(authority.issue(&certificate["spec"])?.save(&directory)?),
             None => None,
         };
         let mut roots = Vec::new();
         for pod in &pods {
-            let root = setting.image.root(&folder.join(&pod.name))?;
-            root.file("/etc/hosts", &text, (0, 0), 0o644)?;
+            let root = context.image.root(&directory.join(&pod.name))?;
+            root.write_file("/etc/hosts", &text, (0, 0), 0o644)?;
             mount(&root, documents, pod, &authority)?;
             roots.push(root);
         }
-        Ok(Cluster { setting, pods, addresses, roots, network, names, identity, folder })
+        Ok(Cluster { context, pods, addresses, roots, network, hosts_file, identity, directory })
     }
 
     fn client(&self) -> Client<'_> {
         Client {
-            etcdctl: &self.setting.tools.etcdctl,
+            etcdctl: &self.context.tools.etcdctl,
             namespace: self.network.name(0),
-            names: &self.names,
+            hosts_file: &self.hosts_file,
             identity: self.identity.as_ref(),
         }
     }
 
-    fn start(&self, number: usize) -> Result<Contained> {
-        let (pod, image) = (&self.pods[number], &self.setting.image);
-        let launch = Launch {
+    fn start(&self, number: usize) -> Result<SandboxedProcess> {
+        let (pod, image) = (&self.pods[number], &self.context.image);
+        let launch = LaunchSpec {
             role: Role::Container,
             namespace: self.network.name(number + 1),
-            root: &self.roots[number].place,
-            folder: &image.folder,
+            root: &self.roots[number].host_path,
+            directory: &image.directory,
             user: pod.user(image)?,
             command: &pod.command(image)?,
             environment: &pod.environment()?,
         };
-        Contained::start(&launch, &self.folder.join(format!("{}.log", pod.name)))
+        SandboxedProcess::start(&launch, &self.directory.join(format!("{}.log", pod.name)))
     }
 
-    /// Probes come from the pod's own machine, here from its own network.
-    fn wait(&self, number: usize, member: &mut Contained) -> Result<()> {
+    /// Waits until a pod is ready. Kubelets probe from the pod's node; here, from its namespace.
+    fn wait(&self, number: usize, member: &mut SandboxedProcess) -> Result<()> {
         let kubelet = Client { namespace: self.network.name(number + 1), ..self.client() };
         self.pods[number].wait(member, &self.addresses[number].to_string(), &kubelet)
     }
 
-    /// Where the members say that clients reach them.
+    /// Returns the advertised client URLs.
     fn endpoints(&self) -> Result<Vec<String>> {
         let urls = self.pods.iter().map(|pod| {
             let urls = pod.environment()?.remove("ETCD_ADVERTISE_CLIENT_URLS");
-            urls.with_context(|| format!("{} does not say where clients reach it", pod.name))
+            urls.with_context(|| format!("{} advertises no client URLs", pod.name))
         });
         urls.collect()
     }
 
-    fn lose_volume(&self, number: usize) -> Result<()> {
+    fn wipe_volume(&self, number: usize) -> Result<()> {
         let pod = &self.pods[number];
         for (mount, _) in mounts(pod)?.iter().filter(|(_, volume)| volume.is_none()) {
             volume(&self.roots[number], pod, mount)?;
@@ -173,7 +181,7 @@ impl<'a> Cluster<'a> {
     }
 }
 
-/// The domain in which the set's pods have names, also before they are ready.
+/// Returns the pods' DNS domain. Checks that the service also publishes pods that are not ready.
 fn domain(documents: &Documents, set: &Value, namespace: &str) -> Result<String> {
     let wanted = set["spec"]["serviceName"].as_str().context("the set names no service")?;
     let service = documents.of_kind("Service").find(|service| name(service) == wanted);
@@ -188,7 +196,7 @@ fn domain(documents: &Documents, set: &Value, namespace: &str) -> Result<String>
     Ok(format!("{wanted}.{namespace}.svc"))
 }
 
-/// The paths at which something is mounted, each with the secret that it shows, or without one.
+/// Returns each mount path, with the secret's name if the volume is a secret.
 fn mounts(pod: &Pod<'_>) -> Result<Vec<(String, Option<String>)>> {
     let volumes = pod.spec["volumes"].as_array().map(Vec::as_slice).unwrap_or_default();
     let mut mounts = Vec::new();
@@ -201,13 +209,14 @@ fn mounts(pod: &Pod<'_>) -> Result<Vec<(String, Option<String>)>> {
     Ok(mounts)
 }
 
-fn mount(root: &Root, documents: &Documents, pod: &Pod<'_>, authority: &Authority) -> Result<()> {
-    for (path, of) in mounts(pod)? {
-        let Some(of) = of else {
+fn mount(root: &RootFs, documents: &Documents, pod: &Pod<'_>, authority: &Authority) -> Result<()> {
+    for (path, secret_name) in mounts(pod)? {
+        let Some(secret_name) = secret_name else {
             volume(root, pod, &path)?;
             continue;
         };
-        let certificate = secret(documents, &of).with_context(|| format!("nobody makes {of}"))?;
+        let certificate = secret(documents, &secret_name)
+            .with_context(|| format!("no Certificate produces {secret_name}"))?;
         let issued = authority.issue(&certificate["spec"])?;
         let owner = (0, group(pod)?);
         for (file, text) in [
@@ -215,15 +224,15 @@ fn mount(root: &Root, documents: &Documents, pod: &Pod<'_>, authority: &Authorit
             ("tls.crt", &issued.certificate),
             ("tls.key", &issued.key),
         ] {
-            root.file(&format!("{path}/{file}"), text, owner, 0o440)?;
+            root.write_file(&format!("{path}/{file}"), text, owner, 0o440)?;
         }
     }
     Ok(())
 }
 
-/// A new volume belongs to root, and to the group that the pod says.
-fn volume(root: &Root, pod: &Pod<'_>, path: &str) -> Result<()> {
-    root.folder(path, (0, group(pod)?), 0o2775)
+/// Creates an empty volume, owned by root and the pod's `fsGroup`.
+fn volume(root: &RootFs, pod: &Pod<'_>, path: &str) -> Result<()> {
+    root.create_directory(path, (0, group(pod)?), 0o2775)
 }
 
 fn group(pod: &Pod<'_>) -> Result<u32> {
@@ -231,7 +240,7 @@ fn group(pod: &Pod<'_>) -> Result<u32> {
     Ok(u32::try_from(group)?)
 }
 
-/// The Certificate that makes a secret.
+/// Finds the Certificate that produces a secret.
 fn secret<'d>(documents: &'d Documents, wanted: &str) -> Option<&'d Value> {
     documents.of_kind("Certificate").find(|one| one["spec"]["secretName"] == wanted)
 }

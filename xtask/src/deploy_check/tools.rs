@@ -1,5 +1,5 @@
-//! The outside programs and schemas: found on the machine, else fetched once into the target folder,
-//! each at a version that is written here.
+//! External programs and schemas. Each is found on the machine, or fetched once into the target
+//! directory at a pinned version.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,15 +9,15 @@ use anyhow::{Context, Result};
 use serde_json::Value;
 
 use super::Options;
-use super::run::{output, succeed};
+use super::subprocess::{output, run_checked};
 use crate::checkout::Checkout;
 
-/// Where there is no kubectl, which contains it.
+/// Used only without kubectl, which includes kustomize.
 const KUSTOMIZE: &str = "sigs.k8s.io/kustomize/kustomize/v5@v5.7.1";
-/// Kubernetes' own schemas, and what reads them, with what it needs.
+/// The Python packages with Kubernetes' schemas and the validator.
 const VALIDATOR: &[&str] = &["kubernetes-validate==1.37.0", "jsonschema==4.26.0"];
-/// Where the schemas of others' resources are: a Go module, and a folder in it.
-const MODULES: [(&str, &str); 2] = [
+/// The sources of CRDs: a Go module, and a directory in it.
+const CRD_MODULES: [(&str, &str); 2] = [
     ("github.com/cert-manager/cert-manager@v1.21.2", "deploy/crds"),
     (
         "github.com/prometheus-operator/prometheus-operator@v0.85.0",
@@ -25,110 +25,119 @@ const MODULES: [(&str, &str); 2] = [
     ),
 ];
 
-/// All of them.
 pub(crate) struct Tools {
-    /// Renders the kustomization in the folder that is named behind.
+    /// The command that renders a kustomization. The directory is appended as its last argument.
     kustomize: Vec<PathBuf>,
-    /// A Python that has the validator.
+    /// The interpreter of a virtual environment that has the validator.
     pub(crate) python: PathBuf,
-    /// Folders with definitions of resources.
+    /// Directories with CRDs.
     pub(crate) definitions: Vec<PathBuf>,
     /// etcd's own client.
     pub(crate) etcdctl: PathBuf,
-    /// etcd's own server, whose data are taken over.
+    /// etcd's own server, which writes the data for the migration check.
     pub(crate) etcd: PathBuf,
 }
 
 impl Tools {
-    /// Finds or fetches them; what they are is kept in `home`.
-    pub(crate) fn provide(checkout: &Checkout, home: &Path, options: &Options) -> Result<Tools> {
-        let definitions = MODULES.iter().map(|(module, folder)| definitions(home, module, folder));
+    /// Finds or fetches the tools. Downloads are cached in `work_directory`.
+    pub(crate) fn provide(
+        checkout: &Checkout,
+        work_directory: &Path,
+        options: &Options,
+    ) -> Result<Tools> {
+        let definitions = CRD_MODULES
+            .iter()
+            .map(|(module, directory)| definitions(work_directory, module, directory));
         Ok(Tools {
-            kustomize: kustomize(home, options)?,
-            python: python(home)?,
+            kustomize: kustomize(work_directory, options)?,
+            python: python(work_directory)?,
             definitions: definitions.collect::<Result<_>>()?,
             etcdctl: etcd(checkout, ".", "go.etcd.io/etcd/etcdctl/v3", "etcdctl-3.7.1")?,
             etcd: etcd(checkout, "3.7", "go.etcd.io/etcd/server/v3", "etcd-3.7.4")?,
         })
     }
 
-    /// The documents that the kustomization in the folder makes.
-    pub(crate) fn render(&self, folder: &Path) -> Result<String> {
-        output(Command::new(&self.kustomize[0]).args(&self.kustomize[1..]).arg(folder))
+    /// Renders the kustomization in `directory` to YAML.
+    pub(crate) fn render(&self, directory: &Path) -> Result<String> {
+        output(Command::new(&self.kustomize[0]).args(&self.kustomize[1..]).arg(directory))
     }
 }
 
-fn kustomize(home: &Path, options: &Options) -> Result<Vec<PathBuf>> {
+fn kustomize(work_directory: &Path, options: &Options) -> Result<Vec<PathBuf>> {
     let mut kubectl = Command::new("kubectl");
     let has_kubectl = kubectl.args(["kustomize", "--help"]).output();
     if !options.without_kubectl && has_kubectl.is_ok_and(|output| output.status.success()) {
         return Ok(["kubectl", "kustomize"].map(PathBuf::from).into());
     }
-    let program = home.join("go/kustomize");
+    let program = work_directory.join("go/kustomize");
     if !program.is_file() {
         say!("Building {KUSTOMIZE}");
-        succeed(Command::new("go").args(["install", KUSTOMIZE]).env("GOBIN", home.join("go")))?;
+        run_checked(
+            Command::new("go").args(["install", KUSTOMIZE]).env("GOBIN", work_directory.join("go")),
+        )?;
     }
     Ok(vec![program, PathBuf::from("build")])
 }
 
-/// A Python environment of its own, made anew when it shall have something else.
-fn python(home: &Path) -> Result<PathBuf> {
-    let folder = home.join("python");
-    let python = folder.join("bin/python");
-    let record = folder.join("installed");
+/// Returns the interpreter of a virtual environment, which is recreated when [`VALIDATOR`] changes.
+fn python(work_directory: &Path) -> Result<PathBuf> {
+    let directory = work_directory.join("python");
+    let python = directory.join("bin/python");
+    let marker = directory.join("installed");
     let wanted = VALIDATOR.join("\n");
-    if fs::read_to_string(&record).is_ok_and(|installed| installed == wanted) {
+    if fs::read_to_string(&marker).is_ok_and(|installed| installed == wanted) {
         return Ok(python);
     }
     say!("Installing {}", VALIDATOR.join(", "));
-    succeed(Command::new("python3").args(["-m", "venv", "--clear"]).arg(&folder))?;
+    run_checked(Command::new("python3").args(["-m", "venv", "--clear"]).arg(&directory))?;
     let mut install = Command::new(&python);
     install.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
-    succeed(install.args(VALIDATOR))?;
-    fs::write(&record, wanted).with_context(|| format!("writing {}", record.display()))?;
+    run_checked(install.args(VALIDATOR))?;
+    fs::write(&marker, wanted).with_context(|| format!("writing {}", marker.display()))?;
     Ok(python)
 }
 
-/// Lets Go fetch a module, which checks it, and copies the definitions out of it.
-fn definitions(home: &Path, module: &str, folder: &str) -> Result<PathBuf> {
-    let own = home.join("definitions").join(module.replace('/', "_"));
-    if own.is_dir() {
-        return Ok(own);
+/// Downloads a module with Go, which verifies its checksum, and copies the CRDs out of it.
+fn definitions(work_directory: &Path, module: &str, directory: &str) -> Result<PathBuf> {
+    let destination = work_directory.join("definitions").join(module.replace('/', "_"));
+    if destination.is_dir() {
+        return Ok(destination);
     }
     say!("Fetching the definitions of {module}");
     let mut download = Command::new("go");
-    // Outside of any module, or Go would want to write it into that one's.
-    download.args(["mod", "download", "-json", module]).current_dir(home);
-    let answer: Value = serde_json::from_str(&output(&mut download)?)?;
-    let place = answer["Dir"].as_str().with_context(|| format!("Go has no folder of {module}"))?;
-    let unfinished = home.join("definitions").join("unfinished");
-    super::clear(&unfinished)?;
-    let source = Path::new(place).join(folder);
+    // Runs outside of any module, so that Go does not record the download there.
+    download.args(["mod", "download", "-json", module]).current_dir(work_directory);
+    let metadata: Value = serde_json::from_str(&output(&mut download)?)?;
+    let module_directory = metadata["Dir"]
+        .as_str()
+        .with_context(|| format!("Go reports no directory for {module}"))?;
+    let temporary = work_directory.join("definitions").join("unfinished");
+    super::clear(&temporary)?;
+    let source = Path::new(module_directory).join(directory);
     for entry in fs::read_dir(&source).with_context(|| format!("reading {}", source.display()))? {
         let entry = entry?;
         if entry.path().extension().is_some_and(|extension| extension == "yaml") {
-            // Not a copy: that would be as read-only as Go's own.
-            fs::write(unfinished.join(entry.file_name()), fs::read(entry.path())?)?;
+            // `fs::copy` would keep the read-only mode of Go's module cache.
+            fs::write(temporary.join(entry.file_name()), fs::read(entry.path())?)?;
         }
     }
-    fs::rename(&unfinished, &own)?;
-    Ok(own)
+    fs::rename(&temporary, &destination)?;
+    Ok(destination)
 }
 
-/// Builds a program of etcd's from Go modules, in the place where the tests of whole clusters have theirs:
-/// with the versions of a module in `tests/go`.
+/// Builds one of etcd's programs with the versions that a module in `tests/go` pins. The cluster
+/// tests use the same output directory.
 fn etcd(checkout: &Checkout, module: &str, package: &str, name: &str) -> Result<PathBuf> {
     let program = checkout.target.join("etcdctl").join(name);
     if !program.is_file() {
         say!("Building {name}");
-        let unfinished = program.with_extension(std::process::id().to_string());
+        let temporary = program.with_extension(std::process::id().to_string());
         let mut build = Command::new("go");
         let module = checkout.root.join("tests/go").join(module);
         build.current_dir(module).env("GOFLAGS", "-mod=mod");
-        build.args(["build", "-o"]).arg(&unfinished).arg(package);
-        succeed(&mut build)?;
-        fs::rename(&unfinished, &program)?;
+        build.args(["build", "-o"]).arg(&temporary).arg(package);
+        run_checked(&mut build)?;
+        fs::rename(&temporary, &program)?;
     }
     Ok(program)
 }

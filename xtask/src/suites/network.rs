@@ -1,27 +1,27 @@
-//! A network with nothing but a loopback, where every port is free.
+//! A network namespace with only a loopback interface, so that every port is free.
 
 use std::ffi::OsStr;
 use std::process::Command;
 
 use anyhow::Result;
 
-use super::succeed;
+use super::run_checked;
 
-/// A network namespace, which goes when it is dropped.
+/// Dropping this deletes the namespace.
 pub(crate) struct Network {
     name: String,
 }
 
 impl Network {
-    /// Makes one. It takes root.
+    /// Creates the namespace. Requires root.
     pub(crate) fn new() -> Result<Network> {
         let network = Network { name: format!("etcd-suites-{}", std::process::id()) };
-        succeed(Command::new("ip").args(["netns", "add", &network.name]))?;
-        succeed(network.command("ip").args(["link", "set", "lo", "up"]))?;
+        run_checked(Command::new("ip").args(["netns", "add", &network.name]))?;
+        run_checked(network.command("ip").args(["link", "set", "lo", "up"]))?;
         Ok(network)
     }
 
-    /// A command that runs inside.
+    /// Returns a command that runs in the namespace.
     pub(crate) fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", &self.name]).arg(program);
@@ -31,7 +31,7 @@ impl Network {
 
 impl Drop for Network {
     fn drop(&mut self) {
-        // Nobody can do anything about one that stays.
+        // `drop` cannot handle a failure to delete the namespace.
         let _ = Command::new("ip").args(["netns", "delete", &self.name]).status();
     }
 }

@@ -8,11 +8,11 @@ use anyhow::{Context, Result};
 
 use super::network::Network;
 use super::server::Servers;
-use super::{Setting, succeed};
+use super::{RunContext, run_checked};
 
 const VERSION: &str = "0.12.0";
 const CHECKSUM: &str = "89a704cb389bf0a010a1fa050ce19342d23bf6371ebda1c21cfe8ff3ed488726";
-/// What it needs, as old as it is itself where newer ones have changed too much.
+/// The suite's dependencies. Old versions are pinned where newer ones are incompatible.
 const PACKAGES: &[&str] = &[
     "grpcio==1.85.1",
     "hypothesis==4.57.1",
@@ -25,16 +25,16 @@ const PACKAGES: &[&str] = &[
     "tenacity==6.1.0",
     "wheel==0.45.1",
 ];
-/// Tests that fail with a real etcd too. This one looks for a module under a name that it never had.
+/// Tests that fail with a real etcd too. This one refers to a module by a wrong name.
 const BROKEN: &[&str] = &["TestClient::test_user_pwd_auth"];
 /// The suite stops the last two of three members, which it finds by these names.
 const NAMES: [&str; 3] = ["pifpaf0", "pifpaf1", "pifpaf2"];
 
-pub(crate) fn run(setting: &Setting) -> Result<()> {
-    let python = environment(&setting.home)?;
-    let sources = fetch(&setting.home, &python)?;
+pub(crate) fn run(context: &RunContext) -> Result<()> {
+    let python = environment(&context.work_directory)?;
+    let sources = fetch(&context.work_directory, &python)?;
     let network = Network::new()?;
-    let _servers = Servers::start(setting, &network, &NAMES, &[])?;
+    let _servers = Servers::start(context, &network, &NAMES, &[])?;
     let mut command = network.command(&python);
     command.current_dir(&sources).args(["-m", "pytest", "--quiet", "--timeout=120", "tests"]);
     for test in BROKEN {
@@ -44,36 +44,36 @@ pub(crate) fn run(setting: &Setting) -> Result<()> {
         .env("PYTHON_ETCD_HTTP_URL", "http://localhost:2379")
         .env("TEST_ETCD_VERSION", "v3.7.1")
         .env("PROTOCOL_BUFFERS_PYTHON_IMPLEMENTATION", "python");
-    succeed(&mut command)
+    run_checked(&mut command)
 }
 
-/// The Python of an environment that has what the suite needs.
-fn environment(home: &Path) -> Result<PathBuf> {
-    let folder = home.join("python");
-    let python = folder.join("bin/python");
+/// Installs the dependencies into a virtual environment and returns its interpreter.
+fn environment(work_directory: &Path) -> Result<PathBuf> {
+    let directory = work_directory.join("python");
+    let python = directory.join("bin/python");
     if !python.is_file() {
-        succeed(Command::new("python3").args(["-m", "venv"]).arg(&folder))?;
+        run_checked(Command::new("python3").args(["-m", "venv"]).arg(&directory))?;
     }
     let mut install = Command::new(&python);
     install.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
-    succeed(install.args(PACKAGES))?;
+    run_checked(install.args(PACKAGES))?;
     Ok(python)
 }
 
-/// Lets pip fetch the package, which checks it, and unpacks it.
-fn fetch(home: &Path, python: &Path) -> Result<PathBuf> {
-    let sources = home.join(format!("etcd3-{VERSION}"));
+/// Downloads the package with pip, which verifies its checksum, and unpacks it.
+fn fetch(work_directory: &Path, python: &Path) -> Result<PathBuf> {
+    let sources = work_directory.join(format!("etcd3-{VERSION}"));
     if sources.is_dir() {
         return Ok(sources);
     }
-    let requirement = home.join("etcd3.txt");
+    let requirement = work_directory.join("etcd3.txt");
     fs::write(&requirement, format!("etcd3=={VERSION} --hash=sha256:{CHECKSUM}\n"))?;
     let mut download = Command::new(python);
     download.args(["-m", "pip", "download", "--quiet", "--no-deps", "--no-build-isolation"]);
     download.args(["--no-binary", ":all:", "--require-hashes"]);
-    succeed(download.arg("--requirement").arg(&requirement).arg("--dest").arg(home))?;
-    let archive = home.join(format!("etcd3-{VERSION}.tar.gz"));
-    succeed(Command::new("tar").arg("xzf").arg(&archive).arg("-C").arg(home))?;
+    run_checked(download.arg("--requirement").arg(&requirement).arg("--dest").arg(work_directory))?;
+    let archive = work_directory.join(format!("etcd3-{VERSION}.tar.gz"));
+    run_checked(Command::new("tar").arg("xzf").arg(&archive).arg("-C").arg(work_directory))?;
     fs::metadata(&sources).with_context(|| format!("looking for {}", sources.display()))?;
     Ok(sources)
 }

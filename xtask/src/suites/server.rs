@@ -6,59 +6,60 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 
-use super::Setting;
+use super::RunContext;
 use super::network::Network;
 
-/// Within this time all members must serve.
-const READY: Duration = Duration::from_secs(60);
-/// How often they are asked.
-const PROBE: Duration = Duration::from_millis(200);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Running members with ports from 2379 on. They end when this is dropped.
+/// Running members with ports from 2379 up. Dropping this kills them.
 pub(crate) struct Servers {
     members: Vec<Child>,
 }
 
 impl Servers {
-    /// Starts as many members as there are names, with these flags each, and waits for them.
+    /// Starts one member per name, each with `flags`, and waits until they serve.
     pub(crate) fn start(
-        setting: &Setting,
+        context: &RunContext,
         network: &Network,
         names: &[&str],
         flags: &[&str],
     ) -> Result<Servers> {
-        let client = |at: usize| format!("http://localhost:{}", 2379 + 10 * at);
-        let peer = |at: usize| format!("http://localhost:{}", 2380 + 10 * at);
-        let cluster: Vec<String> =
-            names.iter().enumerate().map(|(at, name)| format!("{name}={}", peer(at))).collect();
+        let client = |index: usize| format!("http://localhost:{}", 2379 + 10 * index);
+        let peer = |index: usize| format!("http://localhost:{}", 2380 + 10 * index);
+        let cluster: Vec<String> = names
+            .iter()
+            .enumerate()
+            .map(|(index, name)| format!("{name}={}", peer(index)))
+            .collect();
         let mut servers = Servers { members: Vec::new() };
-        for (at, &name) in names.iter().enumerate() {
-            let data = setting.home.join(format!("{name}.etcd"));
+        for (index, &name) in names.iter().enumerate() {
+            let data = context.work_directory.join(format!("{name}.etcd"));
             if data.exists() {
                 fs::remove_dir_all(&data)
                     .with_context(|| format!("removing {}", data.display()))?;
             }
-            let log = setting.home.join(format!("{name}.log"));
-            let log = File::create(&log).with_context(|| format!("making {}", log.display()))?;
-            let mut command = network.command(&setting.server);
-            // One suite finds its servers by their command lines, written like this.
+            let log = context.work_directory.join(format!("{name}.log"));
+            let log = File::create(&log).with_context(|| format!("creating {}", log.display()))?;
+            let mut command = network.command(&context.server);
+            // The Python suite finds its servers by their command lines, which must have this form.
             command.args(["--name", name, "--data-dir"]).arg(&data);
-            command.args(["--listen-client-urls", &client(at)]);
-            command.args(["--advertise-client-urls", &client(at)]);
-            command.args(["--listen-peer-urls", &peer(at)]);
-            command.args(["--initial-advertise-peer-urls", &peer(at)]);
+            command.args(["--listen-client-urls", &client(index)]);
+            command.args(["--advertise-client-urls", &client(index)]);
+            command.args(["--listen-peer-urls", &peer(index)]);
+            command.args(["--initial-advertise-peer-urls", &peer(index)]);
             command.args(["--initial-cluster", &cluster.join(",")]);
             command.args(flags).stdout(Stdio::null()).stderr(log);
             servers.members.push(command.spawn().with_context(|| format!("running {command:?}"))?);
         }
-        for at in 0..names.len() {
-            servers.wait(network, &client(at))?;
+        for index in 0..names.len() {
+            servers.wait(network, &client(index))?;
         }
         Ok(servers)
     }
 
     fn wait(&mut self, network: &Network, url: &str) -> Result<()> {
-        let deadline = Instant::now() + READY;
+        let deadline = Instant::now() + READY_TIMEOUT;
         loop {
             for member in &mut self.members {
                 if let Some(status) = member.try_wait()? {
@@ -72,9 +73,9 @@ impl Servers {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                bail!("{url} does not serve within {READY:?}");
+                bail!("{url} does not serve within {READY_TIMEOUT:?}");
             }
-            std::thread::sleep(PROBE);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 }
@@ -82,7 +83,7 @@ impl Servers {
 impl Drop for Servers {
     fn drop(&mut self) {
         for member in &mut self.members {
-            // It may be gone already.
+            // The process may have exited already.
             let _ = member.kill();
             let _ = member.wait();
         }

@@ -1,11 +1,11 @@
-//! Where files may stand, what they may be called, and how long they may be.
+//! Checks the location, name and length of files.
 
 use std::collections::BTreeSet;
 
-use super::tree::Tree;
+use super::file_tree::Tree;
 
-/// All that may stand at the top, beside dot-files.
-const TOP: [&str; 9] = [
+/// The entries allowed in the repository's root, besides dot files.
+const TOP_LEVEL: [&str; 9] = [
     "Cargo.toml",
     "Cargo.lock",
     "README.md",
@@ -16,12 +16,9 @@ const TOP: [&str; 9] = [
     "xtask",
     "tests",
 ];
-/// Names that say nothing of what is inside.
-const EMPTY_NAMES: [&str; 5] = ["util", "utils", "common", "core", "helpers"];
-/// The longest file, in lines.
-const LINES: usize = 600;
+const VAGUE_NAMES: [&str; 5] = ["util", "utils", "common", "core", "helpers"];
+const MAX_LINES: usize = 600;
 
-/// The problems of layout.
 pub(crate) fn check(tree: &Tree) -> Vec<String> {
     let mut problems = top_level(tree);
     problems.extend(readmes(tree));
@@ -34,7 +31,7 @@ fn top_level(tree: &Tree) -> Vec<String> {
     let top: BTreeSet<_> =
         tree.iter().map(|(path, _)| path.split('/').next().unwrap_or(path)).collect();
     top.into_iter()
-        .filter(|name| !name.starts_with('.') && !TOP.contains(name))
+        .filter(|name| !name.starts_with('.') && !TOP_LEVEL.contains(name))
         .map(|name| format!("{name}: does not belong at the top"))
         .collect()
 }
@@ -44,18 +41,18 @@ fn readmes(tree: &Tree) -> Vec<String> {
         .into_iter()
         .map(|name| format!("crates/{name}/README.md"))
         .filter(|path| tree.get(path).is_none_or(|text| text.trim().is_empty()))
-        .map(|path| format!("{path}: each crate says what it is"))
+        .map(|path| format!("{path}: each crate needs a README"))
         .collect()
 }
 
 fn names(tree: &Tree) -> Vec<String> {
     let crates = tree.crates().into_iter().filter(|name| {
-        EMPTY_NAMES.contains(name) || EMPTY_NAMES.contains(&name.trim_start_matches("etcd-"))
+        VAGUE_NAMES.contains(name) || VAGUE_NAMES.contains(&name.trim_start_matches("etcd-"))
     });
     let crates = crates.map(|name| format!("crates/{name}"));
     let modules = tree.sources().filter(|(path, _)| {
         let module = path.trim_end_matches(".rs").trim_end_matches("/mod");
-        module.rsplit('/').next().is_some_and(|name| EMPTY_NAMES.contains(&name))
+        module.rsplit('/').next().is_some_and(|name| VAGUE_NAMES.contains(&name))
     });
     crates
         .chain(modules.map(|(path, _)| path.to_owned()))
@@ -66,8 +63,10 @@ fn names(tree: &Tree) -> Vec<String> {
 fn lengths(tree: &Tree) -> Vec<String> {
     tree.sources()
         .map(|(path, text)| (path, text.lines().count()))
-        .filter(|(_, lines)| *lines > LINES)
-        .map(|(path, lines)| format!("{path}: {lines} lines; split it by noun ({LINES} at most)"))
+        .filter(|(_, lines)| *lines > MAX_LINES)
+        .map(|(path, lines)| {
+            format!("{path}: {lines} lines; split it by noun ({MAX_LINES} at most)")
+        })
         .collect()
 }
 
@@ -88,14 +87,14 @@ mod tests {
                 (".ci/run", ""),
                 ("crates/etcd-mvcc/README.md", "# etcd-mvcc"),
                 ("crates/etcd-mvcc/src/lib.rs", "//! Keys."),
-                ("crates/etcd-mvcc/src/gen/long.rs", &"\n".repeat(LINES + 1)),
+                ("crates/etcd-mvcc/src/gen/long.rs", &"\n".repeat(MAX_LINES + 1)),
             ],
             expect![[""]],
         );
     }
 
     #[test]
-    fn strangers_at_the_top_are_named() {
+    fn unexpected_top_level_entries_are_reported() {
         check_files(
             &[("Makefile", ""), ("scripts/build.sh", "")],
             expect![[r#"
@@ -105,17 +104,17 @@ mod tests {
     }
 
     #[test]
-    fn a_crate_without_a_readme_is_named() {
+    fn a_crate_without_a_readme_is_reported() {
         check_files(
             &[("crates/a/src/lib.rs", ""), ("crates/b/README.md", "\n")],
             expect![[r#"
-            crates/a/README.md: each crate says what it is
-            crates/b/README.md: each crate says what it is"#]],
+            crates/a/README.md: each crate needs a README
+            crates/b/README.md: each crate needs a README"#]],
         );
     }
 
     #[test]
-    fn names_that_say_nothing_are_named() {
+    fn vague_names_are_reported() {
         check_files(
             &[
                 ("crates/etcd-core/README.md", "text"),
@@ -131,11 +130,11 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_one_line_too_many_is_named() {
+    fn a_file_of_one_line_too_many_is_reported() {
         check_files(
             &[
-                ("xtask/src/fits.rs", &"\n".repeat(LINES)),
-                ("xtask/src/long.rs", &"\n".repeat(LINES + 1)),
+                ("xtask/src/fits.rs", &"\n".repeat(MAX_LINES)),
+                ("xtask/src/long.rs", &"\n".repeat(MAX_LINES + 1)),
             ],
             expect!["xtask/src/long.rs: 601 lines; split it by noun (600 at most)"],
         );

@@ -1,8 +1,7 @@
-//! Versions stand in the root manifest, once each, and nowhere else.
+//! Checks that only the root manifest specifies the versions of dependencies.
 
-use super::tree::Tree;
+use super::file_tree::Tree;
 
-/// The problems of the manifests.
 pub(crate) fn check(tree: &Tree) -> Vec<String> {
     let mut problems = Vec::new();
     for (path, text) in tree.iter() {
@@ -15,7 +14,7 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
     problems
 }
 
-/// Each of the workspace's dependencies has a version.
+/// Checks that each of the workspace's dependencies has a version.
 fn root(text: &str) -> Vec<String> {
     dependencies(text)
         .filter(|line| !line.value.starts_with('"') && !line.value.contains("version = \""))
@@ -23,7 +22,7 @@ fn root(text: &str) -> Vec<String> {
         .collect()
 }
 
-/// A member takes all versions from the workspace.
+/// Checks that a member inherits all dependencies from the workspace.
 fn member(path: &str, text: &str) -> Vec<String> {
     let mut problems = Vec::new();
     for line in dependencies(text) {
@@ -43,7 +42,7 @@ pub(super) struct Line<'t> {
 }
 
 impl<'t> Line<'t> {
-    /// What is depended on.
+    /// Returns the dependency's name.
     pub(super) fn library(&self) -> &'t str {
         self.name.trim_end_matches(".workspace")
     }
@@ -79,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn a_version_outside_of_the_root_is_named() {
+    fn a_version_outside_of_the_root_is_reported() {
         let text = "[dev-dependencies]\nbytes = \"1\"\n[dependencies.serde]\nversion = \"1\"\n";
         check_file(
             "tests/Cargo.toml",
@@ -91,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dependency_of_the_workspace_without_a_version_is_named() {
+    fn a_dependency_of_the_workspace_without_a_version_is_reported() {
         let text = "[workspace.dependencies]\na = \"1\"\nb = { version = \"2\" }\n\
                     c = { path = \"crates/c\" }\n[profile.dev]\ndebug = 1\n";
         check_file("Cargo.toml", text, expect!["Cargo.toml: c has no version"]);

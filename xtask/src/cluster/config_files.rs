@@ -1,4 +1,4 @@
-//! A cluster of members that have configuration files of their own.
+//! Plans a cluster whose members are defined by configuration files.
 
 use std::ffi::OsString;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -8,30 +8,30 @@ use anyhow::{Context, Result, anyhow, bail};
 use etcd_config::{Address, Config, Loaded, Scheme, TlsSettings, Url};
 
 use super::member::{Identity, Member};
-use super::record::Cluster;
-use super::shape::Shape;
+use super::state_file::Cluster;
+use super::topology::Topology;
 
-/// One member for each file; the files say where each listens and keeps its data.
-pub(crate) fn plan(folder: &Path, files: &[PathBuf]) -> Result<Cluster> {
+/// Plans one member for each file. The file sets the member's addresses and data directory.
+pub(crate) fn plan(directory: &Path, files: &[PathBuf]) -> Result<Cluster> {
     let files: Vec<_> = files.iter().map(std::path::absolute).collect::<Result<_, _>>()?;
-    let members = files.iter().map(|file| member(folder, file)).collect::<Result<Vec<_>>>()?;
+    let members = files.iter().map(|file| member(directory, file)).collect::<Result<Vec<_>>>()?;
     for (position, member) in members.iter().enumerate() {
         if members[..position].iter().any(|other| other.name == member.name) {
             bail!("two of the files name their member {}", member.name);
         }
     }
-    Ok(Cluster { shape: Shape::Files(files), program: PathBuf::new(), members })
+    Ok(Cluster { shape: Topology::Files(files), program: PathBuf::new(), members })
 }
 
-fn member(folder: &Path, file: &Path) -> Result<Member> {
+fn member(directory: &Path, file: &Path) -> Result<Member> {
     let flag = OsString::from("--config-file");
     let config = match Config::load([flag, file.into()], [], || None) {
         Ok(Loaded::Run { config, .. }) => config,
-        Ok(Loaded::Help(_) | Loaded::Version) => bail!("it starts no member"),
+        Ok(Loaded::Help(_) | Loaded::Version) => bail!("the file starts no member"),
         Err(error) => return Err(anyhow!(error)),
     };
     let client = &config.security.client;
-    let door = door(&config.member.listen_client_urls, client)
+    let probe_url = probe_url(&config.member.listen_client_urls, client)
         .with_context(|| format!("{}", file.display()))?;
     let urls = config.member.listen_client_urls.iter().chain(&config.member.listen_peer_urls);
     let mut listens = Vec::new();
@@ -40,25 +40,25 @@ fn member(folder: &Path, file: &Path) -> Result<Member> {
     }
     let name = config.member.name;
     Ok(Member {
-        // A name is any text, and a folder's name is not.
-        log: folder.join(name.replace(['/', '\0'], "_")).join("log"),
+        // A member's name may contain characters that a directory's name cannot.
+        log: directory.join(name.replace(['/', '\0'], "_")).join("log"),
         name,
         arguments: vec![format!("--config-file={}", file.display())],
         directory: std::env::current_dir().context("finding the working directory")?,
-        client_url: dial(door),
-        identity: if door.scheme().is_tls() { identity(client) } else { None },
+        client_url: dial_url(probe_url),
+        identity: if probe_url.scheme().is_tls() { identity(client) } else { None },
         listens,
         process: None,
     })
 }
 
-/// The client URL through which this tool can ask: a plain one, or one whose certificate it can
-/// check and that takes the member's own.
-fn door<'u>(urls: &'u [Url], tls: &TlsSettings) -> Result<&'u Url> {
+/// Picks the client URL that xtask connects to: an http URL, or else an https URL if the
+/// configuration has a CA and a key pair that xtask can use as a client.
+fn probe_url<'u>(urls: &'u [Url], tls: &TlsSettings) -> Result<&'u Url> {
     let by_scheme = |scheme| urls.iter().find(move |url| url.scheme() == scheme);
     let secure = by_scheme(Scheme::Https).filter(|_| identity(tls).is_some());
     by_scheme(Scheme::Http).or(secure).context(
-        "no client URL can be asked whether the member serves: one must be http, or https with \
+        "no client URL is usable for a readiness check: one must be http, or https with \
          cert-file, key-file and trusted-ca-file",
     )
 }
@@ -71,8 +71,8 @@ fn identity(tls: &TlsSettings) -> Option<Identity> {
     })
 }
 
-/// The URL to reach a listener at: one that listens everywhere is asked on loopback.
-fn dial(url: &Url) -> String {
+/// Returns the URL to connect to. A wildcard address becomes localhost.
+fn dial_url(url: &Url) -> String {
     match url.address() {
         Address::Tcp { host, port } => {
             let scheme = if url.scheme().is_tls() { "https" } else { "http" };
@@ -100,15 +100,15 @@ fn addresses(url: &Url) -> Result<Vec<SocketAddr>> {
 mod tests {
     use super::*;
 
-    /// The members of a cluster whose files have these texts.
-    fn check(texts: &[&str]) -> Result<Cluster> {
-        let folder = tempfile::tempdir().unwrap();
+    /// Plans a cluster from files with these contents.
+    fn check(strings: &[&str]) -> Result<Cluster> {
+        let directory = tempfile::tempdir().unwrap();
         let mut files = Vec::new();
-        for (number, text) in texts.iter().enumerate() {
-            files.push(folder.path().join(format!("{number}.conf")));
+        for (number, text) in strings.iter().enumerate() {
+            files.push(directory.path().join(format!("{number}.conf")));
             std::fs::write(&files[number], text).unwrap();
         }
-        plan(folder.path(), &files)
+        plan(directory.path(), &files)
     }
 
     const SECURITY: &str = "ETCD_CERT_FILE=\"/tls/server.pem\"\n\
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn the_plain_one_of_two_client_urls_is_asked() {
+    fn an_http_url_is_preferred_to_an_https_url() {
         let urls = "https://127.0.0.2:12379,http://127.0.0.1:12379";
         let cluster = check(&[&file("etcd01", urls, SECURITY)]).unwrap();
         let member = &cluster.members[0];
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_with_tls_alone_is_asked_with_its_own_certificate() {
+    fn a_tls_only_member_is_probed_with_its_own_certificate() {
         let cluster = check(&[&file("a", "https://127.0.0.1:12379", SECURITY)]).unwrap();
         let identity = cluster.members[0].identity.as_ref().unwrap();
         assert_eq!(identity.authority, Path::new("/tls/ca.pem"));
@@ -145,28 +145,28 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_nobody_can_ask_is_refused() {
+    fn a_member_without_a_usable_client_url_is_rejected() {
         let error = check(&[&file("a", "unix://a.socket", "")]).unwrap_err();
         assert!(format!("{error:#}").contains("trusted-ca-file"), "{error:#}");
     }
 
     #[test]
-    fn two_members_of_one_name_are_refused() {
+    fn duplicate_member_names_are_rejected() {
         let text = file("a", "http://127.0.0.1:12379", "");
         let error = check(&[&text, &text]).unwrap_err().to_string();
         assert!(error.contains("name their member a"), "{error}");
     }
 
     #[test]
-    fn a_file_with_a_mistake_is_named_with_the_mistake() {
+    fn an_error_names_the_file_and_the_invalid_setting() {
         let error = check(&["ETCD_HEARTBEAT_INTERVAL=\"soon\"\n"]).unwrap_err();
         let text = format!("{error:#}");
         assert!(text.contains("0.conf") && text.contains("ETCD_HEARTBEAT_INTERVAL"), "{text}");
     }
 
     #[test]
-    fn a_listener_on_all_addresses_is_asked_on_this_machine() {
-        assert_eq!(dial(&"http://0.0.0.0:1".parse().unwrap()), "http://localhost:1");
-        assert_eq!(dial(&"https://10.0.0.1:1".parse().unwrap()), "https://10.0.0.1:1");
+    fn a_wildcard_address_is_dialed_as_localhost() {
+        assert_eq!(dial_url(&"http://0.0.0.0:1".parse().unwrap()), "http://localhost:1");
+        assert_eq!(dial_url(&"https://10.0.0.1:1".parse().unwrap()), "https://10.0.0.1:1");
     }
 }

@@ -1,4 +1,4 @@
-//! Waiting until members serve, or until it is clear that they will not.
+//! Waits until members serve, exit or time out.
 
 use std::fs;
 use std::path::Path;
@@ -13,47 +13,45 @@ use super::member::Member;
 use super::process;
 use crate::rocksdb::tail;
 
-/// How long members may take until they serve.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// How often they are asked.
-const LOOK: Duration = Duration::from_millis(50);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How much of a log is shown when a start fails.
 const LOG_LINES: usize = 15;
 
-/// Waits until each of the members answers and knows a leader.
+/// Waits until each member responds and has a leader.
 pub(crate) async fn until_serving(members: &[Member]) -> Result<()> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + READY_TIMEOUT;
     let style = ProgressStyle::with_template("{spinner} {msg} ({elapsed})")?;
     let spinner = ProgressBar::new_spinner().with_style(style);
     let mut waiting: Vec<&Member> = members.iter().collect();
     loop {
-        let mut still = Vec::new();
+        let mut not_ready = Vec::new();
         for member in waiting {
             if !serves(member).await {
-                still.push(member);
+                not_ready.push(member);
             }
         }
-        waiting = still;
+        waiting = not_ready;
         if waiting.is_empty() {
             spinner.finish_and_clear();
             return Ok(());
         }
         if let Some(ended) = waiting.iter().find(|member| !process::is_running(member)) {
             spinner.finish_and_clear();
-            bail!("{} has ended instead of serving. {}", ended.name, last_lines(&ended.log));
+            bail!("{} has ended instead of serving. {}", ended.name, log_tail(&ended.log));
         }
         if Instant::now() > deadline {
             spinner.finish_and_clear();
             let first = waiting[0];
             bail!(
-                "{} does not serve after {PATIENCE:?}. {}",
+                "{} does not serve after {READY_TIMEOUT:?}. {}",
                 names(&waiting),
-                last_lines(&first.log)
+                log_tail(&first.log)
             );
         }
         spinner.set_message(format!("waiting until {} serves", names(&waiting)));
         spinner.tick();
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -66,8 +64,8 @@ fn names(members: &[&Member]) -> String {
     names.join(", ")
 }
 
-/// Where the log is, and how it ends.
-fn last_lines(log: &Path) -> String {
+/// Returns the log's path and last lines, for an error message.
+fn log_tail(log: &Path) -> String {
     let text = fs::read(log).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     if text.trim().is_empty() {
@@ -76,7 +74,7 @@ fn last_lines(log: &Path) -> String {
     format!("Its log {} ends with\n{}", log.display(), tail(&text, LOG_LINES))
 }
 
-/// How a process ended, for a person.
+/// Describes how a process exited.
 pub(crate) fn describe(status: ExitStatus) -> String {
     use std::os::unix::process::ExitStatusExt;
     match (status.signal(), status.code()) {
@@ -91,15 +89,15 @@ mod tests {
     use super::*;
     use crate::cluster::block_on;
     use crate::cluster::plan;
-    use crate::cluster::shape::Security;
+    use crate::cluster::topology::Security;
 
     #[test]
-    fn a_member_that_ends_at_once_is_shown_with_its_last_words() {
-        let folder = tempfile::tempdir().unwrap();
-        let mut cluster = plan::local(folder.path(), 1, 9, Security::Plain).unwrap();
+    fn an_early_exit_is_reported_with_the_log_tail() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut cluster = plan::local(directory.path(), 1, 9, Security::Plain).unwrap();
         let member = &mut cluster.members[0];
         member.arguments = vec!["no such listener".into()];
-        // `echo` says what it was given and ends.
+        // `echo` prints its arguments and exits.
         process::start(Path::new("echo"), member).unwrap().wait().unwrap();
         let error = block_on(until_serving(&cluster.members)).unwrap_err().to_string();
         assert!(error.starts_with("m1 has ended"), "{error}");
@@ -107,8 +105,8 @@ mod tests {
     }
 
     #[test]
-    fn a_log_without_a_word_is_called_empty() {
-        let folder = tempfile::tempdir().unwrap();
-        assert!(last_lines(&folder.path().join("log")).ends_with("is empty."));
+    fn a_missing_log_is_reported_as_empty() {
+        let directory = tempfile::tempdir().unwrap();
+        assert!(log_tail(&directory.path().join("log")).ends_with("is empty."));
     }
 }

@@ -1,21 +1,21 @@
-//! The shape of a cluster: how many members, and how they are reached.
+//! The topology of a cluster: its number of members, ports and TLS mode.
 
 use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-/// What distinguishes one cluster's data from another's.
+/// Existing data is reused only by a cluster with the same topology.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Shape {
+pub(crate) enum Topology {
     /// Members on loopback.
     Local {
         members: u16,
         base_port: u16,
-        /// `doors` in records of earlier versions.
+        /// Older versions of `cluster.json` call this field `doors`.
         #[serde(alias = "doors")]
         security: Security,
     },
-    /// One member a configuration file.
+    /// One member per configuration file.
     Files(Vec<PathBuf>),
 }
 
@@ -26,10 +26,10 @@ pub(crate) enum Security {
     Tls,
 }
 
-impl std::fmt::Display for Shape {
+impl std::fmt::Display for Topology {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Shape::Local { members, base_port, security } => {
+            Topology::Local { members, base_port, security } => {
                 let security = match security {
                     Security::Plain => "without TLS",
                     Security::Tls => "with TLS",
@@ -40,7 +40,7 @@ impl std::fmt::Display for Shape {
                 };
                 write!(f, "{members} from port {base_port} on, {security}")
             }
-            Shape::Files(files) => {
+            Topology::Files(files) => {
                 let files: Vec<_> = files.iter().map(|file| file.display().to_string()).collect();
                 write!(f, "members configured by {}", files.join(", "))
             }

@@ -1,26 +1,25 @@
-//! Libraries that one crate keeps to itself: no other crate names them.
+//! Checks that certain libraries are used by only one crate.
 
+use super::file_tree::Tree;
 use super::manifests;
-use super::tree::Tree;
 
-struct Border {
-    /// How sources name it.
-    word: &'static str,
-    /// How manifests name it, if the whole library is behind the border.
+struct Rule {
+    /// The text that marks a use in source code.
+    pattern: &'static str,
+    /// The dependency's name, if the rule covers the whole library.
     library: Option<&'static str>,
-    home: &'static str,
+    owner: &'static str,
 }
 
-const BORDERS: [Border; 5] = [
-    Border { word: "rocksdb::", library: Some("rocksdb"), home: "etcd-storage" },
-    Border { word: "openraft::", library: Some("openraft"), home: "etcd-raft" },
-    Border { word: "opentelemetry", library: Some("opentelemetry"), home: "etcd-spans" },
-    Border { word: "tokio::net", library: None, home: "etcd-transport" },
-    Border { word: "rustls_pemfile", library: Some("rustls-pemfile"), home: "etcd-transport" },
+const RULES: [Rule; 5] = [
+    Rule { pattern: "rocksdb::", library: Some("rocksdb"), owner: "etcd-storage" },
+    Rule { pattern: "openraft::", library: Some("openraft"), owner: "etcd-raft" },
+    Rule { pattern: "opentelemetry", library: Some("opentelemetry"), owner: "etcd-spans" },
+    Rule { pattern: "tokio::net", library: None, owner: "etcd-transport" },
+    Rule { pattern: "rustls_pemfile", library: Some("rustls-pemfile"), owner: "etcd-transport" },
 ];
 
-/// The places that reach across a border. What stands outside of `crates/` may, and so may a
-/// crate's own tests.
+/// Reports uses outside the owning crate. Code outside `crates/` and integration tests are exempt.
 pub(crate) fn check(tree: &Tree) -> Vec<String> {
     let mut problems = Vec::new();
     for (path, text) in tree.iter() {
@@ -28,29 +27,29 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
         else {
             continue;
         };
-        for border in BORDERS.iter().filter(|border| border.home != name) {
+        for rule in RULES.iter().filter(|rule| rule.owner != name) {
             if rest.starts_with("src/") && rest.ends_with(".rs") {
-                problems.extend(sources(path, text, border));
+                problems.extend(sources(path, text, rule));
             } else if rest == "Cargo.toml" {
-                problems.extend(manifest(path, text, border));
+                problems.extend(manifest(path, text, rule));
             }
         }
     }
     problems
 }
 
-fn sources(path: &str, text: &str, border: &Border) -> Vec<String> {
+fn sources(path: &str, text: &str, rule: &Rule) -> Vec<String> {
     (1..)
         .zip(text.lines())
-        .filter(|(_, line)| line.contains(border.word))
-        .map(|(number, _)| format!("{path}:{number}: {} belongs to {}", border.word, border.home))
+        .filter(|(_, line)| line.contains(rule.pattern))
+        .map(|(number, _)| format!("{path}:{number}: {} belongs to {}", rule.pattern, rule.owner))
         .collect()
 }
 
-fn manifest(path: &str, text: &str, border: &Border) -> Vec<String> {
+fn manifest(path: &str, text: &str, rule: &Rule) -> Vec<String> {
     manifests::dependencies(text)
-        .filter(|line| Some(line.library()) == border.library)
-        .map(|line| format!("{path}: {} belongs to {}", line.library(), border.home))
+        .filter(|line| Some(line.library()) == rule.library)
+        .map(|line| format!("{path}: {} belongs to {}", line.library(), rule.owner))
         .collect()
 }
 
@@ -64,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn each_library_stays_behind_its_border() {
+    fn only_the_owner_may_use_a_library() {
         let uses = "//! Uses.\nuse rocksdb::DB;\nuse openraft::Raft;\nuse tokio::net::TcpStream;\n";
         check_file(
             "crates/etcd-storage/src/log.rs",
@@ -85,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_manifest_asks_for_no_library_of_another_crate() {
+    fn only_the_owner_may_depend_on_a_library() {
         let text = "[dependencies]\nrocksdb.workspace = true\ntokio.workspace = true\n";
         check_file(
             "crates/etcd-mvcc/Cargo.toml",

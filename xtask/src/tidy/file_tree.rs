@@ -6,14 +6,14 @@ use std::path::Path;
 
 use anyhow::{Context, Result};
 
-/// Texts by path, relative to the root, with `/` between the parts.
+/// File contents by path. Paths are relative to the root and separated by `/`.
 pub(crate) struct Tree {
     files: BTreeMap<String, String>,
 }
 
 impl Tree {
-    /// Reads a checkout. Of `.gitignore` only whole paths from the root count, as the project's
-    /// own has them.
+    /// Reads a checkout. Supports only literal paths from the root in `.gitignore`, which is all
+    /// that this project uses.
     pub(crate) fn read(root: &Path) -> Result<Tree> {
         let ignored = fs::read_to_string(root.join(".gitignore")).unwrap_or_default();
         let mut skipped: BTreeSet<_> =
@@ -29,7 +29,7 @@ impl Tree {
         self.files.iter().map(|(path, text)| (path.as_str(), text.as_str()))
     }
 
-    /// The Rust sources that people write.
+    /// The Rust sources, except generated ones.
     pub(crate) fn sources(&self) -> impl Iterator<Item = (&str, &str)> {
         self.iter().filter(|(path, _)| path.ends_with(".rs") && !path.contains("/src/gen/"))
     }
@@ -39,7 +39,7 @@ impl Tree {
         self.files.get(path).map(String::as_str)
     }
 
-    /// The names of the folders in `crates/`.
+    /// The names of the directories in `crates/`.
     pub(crate) fn crates(&self) -> BTreeSet<&str> {
         let inside = self.files.keys().filter_map(|path| path.strip_prefix("crates/"));
         inside.filter_map(|path| path.split_once('/')).map(|(name, _)| name).collect()
@@ -53,12 +53,13 @@ impl Tree {
 }
 
 fn collect(
-    folder: &Path,
+    directory: &Path,
     prefix: &str,
     skipped: &BTreeSet<String>,
     files: &mut BTreeMap<String, String>,
 ) -> Result<()> {
-    let entries = fs::read_dir(folder).with_context(|| format!("reading {}", folder.display()))?;
+    let entries =
+        fs::read_dir(directory).with_context(|| format!("reading {}", directory.display()))?;
     for entry in entries {
         let entry = entry?;
         let path = format!("{prefix}{}", entry.file_name().to_string_lossy());

@@ -1,11 +1,11 @@
-//! Refuses circles between sibling modules. A module and its children may use each other.
+//! Rejects dependency cycles between sibling modules. A module and its children may use each other.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::modules::{Module, Modules};
-use super::tree::Tree;
+use super::file_tree::Tree;
+use super::module_graph::{Module, Modules};
 
-/// The circles of each crate.
+/// Reports the cycles in each crate.
 pub(crate) fn check(tree: &Tree) -> Vec<String> {
     let mut crates: BTreeMap<&str, Modules> = BTreeMap::new();
     for (path, text) in tree.sources() {
@@ -14,19 +14,19 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
         }
     }
     let problems = crates.iter().flat_map(|(name, modules)| {
-        circles(modules).into_iter().map(move |circle| {
-            let modules: Vec<String> = circle.iter().map(|module| module.join("/")).collect();
-            format!("{name}: modules use each other in a circle: {}", modules.join(", "))
+        cycles(modules).into_iter().map(move |cycle| {
+            let modules: Vec<String> = cycle.iter().map(|module| module.join("/")).collect();
+            format!("{name}: modules use each other in a cycle: {}", modules.join(", "))
         })
     });
     problems.collect()
 }
 
-/// The sets of siblings that reach each other.
-fn circles(modules: &Modules) -> BTreeSet<BTreeSet<Module>> {
+/// Returns the strongly connected components of sibling modules.
+fn cycles(modules: &Modules) -> BTreeSet<BTreeSet<Module>> {
     let mut uses: BTreeMap<Module, BTreeSet<Module>> = BTreeMap::new();
     for (module, used) in modules.uses() {
-        // The two siblings that contain them.
+        // Attributes the use to the two ancestors that are siblings.
         let shared = module.iter().zip(&used).take_while(|(one, other)| one == other).count();
         if let (Some(module), Some(used)) = (module.get(..=shared), used.get(..=shared)) {
             uses.entry(module.to_vec()).or_default().insert(used.to_vec());
@@ -34,12 +34,12 @@ fn circles(modules: &Modules) -> BTreeSet<BTreeSet<Module>> {
     }
     let reached: BTreeMap<&Module, BTreeSet<&Module>> =
         uses.keys().map(|module| (module, reached_from(module, &uses))).collect();
-    let circles = reached.iter().map(|(module, others)| {
+    let cycles = reached.iter().map(|(module, others)| {
         let reaches_back =
             |other: &&&Module| reached.get(**other).is_some_and(|reached| reached.contains(module));
         others.iter().filter(reaches_back).map(|other| (*other).clone()).collect()
     });
-    circles.filter(|circle: &BTreeSet<Module>| !circle.is_empty()).collect()
+    cycles.filter(|cycle: &BTreeSet<Module>| !cycle.is_empty()).collect()
 }
 
 fn reached_from<'m>(
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn a_circle_of_siblings_is_named() {
+    fn a_cycle_of_siblings_is_reported() {
         check_files(
             &[
                 ("crates/x/src/a.rs", "use crate::b::B;"),
@@ -77,7 +77,7 @@ mod tests {
                 ("crates/y/src/a.rs", "use crate::b::B;"),
                 ("crates/y/src/b.rs", "use crate::c::C;"),
             ],
-            expect!["crates/x: modules use each other in a circle: a, b, c"],
+            expect!["crates/x: modules use each other in a cycle: a, b, c"],
         );
     }
 

@@ -1,4 +1,4 @@
-//! Kubernetes' resources, as documents of one YAML text.
+//! Parses Kubernetes resources from multi-document YAML.
 
 use std::fs;
 use std::path::Path;
@@ -7,14 +7,14 @@ use anyhow::{Context, Result, bail};
 use serde::Deserialize;
 use serde_json::Value;
 
-/// Resources in the order in which they stand.
+/// Resources in file order.
 #[derive(Default)]
 pub(crate) struct Documents {
     all: Vec<Value>,
 }
 
 impl Documents {
-    /// Reads a text of documents; each must be a resource.
+    /// Parses multi-document YAML. Each document must have a kind and a name.
     pub(crate) fn parse(text: &str) -> Result<Documents> {
         let mut all = Vec::new();
         for document in yaml_serde::Deserializer::from_str(text) {
@@ -33,48 +33,43 @@ impl Documents {
         Ok(Documents { all })
     }
 
-    /// Reads a file of documents.
     pub(crate) fn read(file: &Path) -> Result<Documents> {
         let text = fs::read_to_string(file);
         let text = text.with_context(|| format!("reading {}", file.display()))?;
         Documents::parse(&text).with_context(|| format!("reading {}", file.display()))
     }
 
-    /// All of them.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Value> {
         self.all.iter()
     }
 
-    /// Those of one kind.
     pub(crate) fn of_kind(&self, wanted: &str) -> impl Iterator<Item = &Value> {
         self.all.iter().filter(move |document| kind(document) == wanted)
     }
 
-    /// The only one of its kind.
+    /// Returns the resource of this kind. Fails unless there is exactly one.
     pub(crate) fn only(&self, wanted: &str) -> Result<&Value> {
         let mut found = self.of_kind(wanted);
         let first = found.next().with_context(|| format!("there is no {wanted}"))?;
         match found.next() {
             None => Ok(first),
-            Some(second) => bail!("{wanted} {} and {} are two", name(first), name(second)),
+            Some(second) => bail!("more than one {wanted}: {} and {}", name(first), name(second)),
         }
     }
 }
 
-/// What a resource is.
 pub(crate) fn kind(document: &Value) -> &str {
     document["kind"].as_str().unwrap_or_default()
 }
 
-/// How a resource is called.
 pub(crate) fn name(document: &Value) -> &str {
     document["metadata"]["name"].as_str().unwrap_or_default()
 }
 
-/// The texts of a list, which may be missing.
-pub(crate) fn texts(list: &Value) -> Vec<String> {
-    let texts = list.as_array().into_iter().flatten().filter_map(Value::as_str);
-    texts.map(str::to_owned).collect()
+/// Returns the strings in a list. A missing list counts as empty.
+pub(crate) fn strings(list: &Value) -> Vec<String> {
+    let strings = list.as_array().into_iter().flatten().filter_map(Value::as_str);
+    strings.map(str::to_owned).collect()
 }
 
 #[cfg(test)]
@@ -88,12 +83,12 @@ mod tests {
         let documents = Documents::parse(text).unwrap();
         assert_eq!(documents.iter().map(name).collect::<Vec<_>>(), ["one", "two", "three"]);
         assert_eq!(name(documents.only("A").unwrap()), "one");
-        assert_eq!(documents.only("B").unwrap_err().to_string(), "B two and three are two");
+        assert_eq!(documents.only("B").unwrap_err().to_string(), "more than one B: two and three");
         assert_eq!(documents.only("C").unwrap_err().to_string(), "there is no C");
     }
 
     #[test]
-    fn a_document_without_a_name_is_refused() {
+    fn a_document_without_a_name_is_rejected() {
         assert!(Documents::parse("kind: A\n").is_err());
         assert!(Documents::parse("").is_err());
     }

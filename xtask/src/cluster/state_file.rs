@@ -1,4 +1,4 @@
-//! `cluster.json`: what the commands must know of each other.
+//! `cluster.json`: the state that the cluster commands share.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,22 +7,22 @@ use anyhow::{Context, Result, anyhow};
 use serde::{Deserialize, Serialize};
 
 use super::member::Member;
-use super::shape::Shape;
+use super::topology::Topology;
 
 /// The cluster in `target/cluster`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Cluster {
-    /// What the person asked for.
-    pub(crate) shape: Shape,
+    /// The topology that the user requested.
+    pub(crate) shape: Topology,
     /// The server that the members run.
     pub(crate) program: PathBuf,
     pub(crate) members: Vec<Member>,
 }
 
 impl Cluster {
-    /// The cluster that was started last in this folder, if there ever was one.
-    pub(crate) fn find(folder: &Path) -> Result<Option<Cluster>> {
-        let path = file(folder);
+    /// The cluster that was started last in this directory, if there ever was one.
+    pub(crate) fn find(directory: &Path) -> Result<Option<Cluster>> {
+        let path = file(directory);
         let text = match fs::read(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
@@ -36,21 +36,22 @@ impl Cluster {
         })
     }
 
-    /// The same, for commands that make no sense without one.
-    pub(crate) fn read(folder: &Path) -> Result<Cluster> {
-        Cluster::find(folder)?
+    /// Like [`Cluster::find`], but fails if there is no cluster.
+    pub(crate) fn read(directory: &Path) -> Result<Cluster> {
+        Cluster::find(directory)?
             .ok_or_else(|| anyhow!("there is no cluster here; `cargo xtask cluster-up` starts one"))
     }
 
-    /// Remembers the cluster. Another command never sees half a file.
-    pub(crate) fn save(&self, folder: &Path) -> Result<()> {
-        fs::create_dir_all(folder).with_context(|| format!("creating {}", folder.display()))?;
-        let part = folder.join("cluster.json.part");
-        fs::write(&part, serde_json::to_vec_pretty(self)?)?;
-        fs::rename(&part, file(folder)).context("writing cluster.json")
+    /// Writes `cluster.json` atomically.
+    pub(crate) fn save(&self, directory: &Path) -> Result<()> {
+        fs::create_dir_all(directory)
+            .with_context(|| format!("creating {}", directory.display()))?;
+        let temporary = directory.join("cluster.json.part");
+        fs::write(&temporary, serde_json::to_vec_pretty(self)?)?;
+        fs::rename(&temporary, file(directory)).context("writing cluster.json")
     }
 
-    /// The position of a member by its number, from 1, or its name.
+    /// Returns the index of a member, given its name or its number (starting at 1).
     pub(crate) fn position(&self, member: &str) -> Result<usize> {
         let by_name = self.members.iter().position(|m| m.name == member);
         let by_number = member.parse::<usize>().ok().and_then(|number| number.checked_sub(1));
@@ -61,36 +62,36 @@ impl Cluster {
     }
 }
 
-fn file(folder: &Path) -> PathBuf {
-    folder.join("cluster.json")
+fn file(directory: &Path) -> PathBuf {
+    directory.join("cluster.json")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::cluster::plan;
-    use crate::cluster::shape::Security;
+    use crate::cluster::topology::Security;
 
     fn cluster() -> Cluster {
         plan::local(Path::new("/c"), 3, 2379, Security::Plain).unwrap()
     }
 
     #[test]
-    fn a_saved_cluster_is_read_back_whole() {
-        let folder = tempfile::tempdir().unwrap();
-        let place = folder.path().join("new");
-        assert_eq!(Cluster::find(&place).unwrap(), None);
+    fn a_saved_cluster_round_trips() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("new");
+        assert_eq!(Cluster::find(&path).unwrap(), None);
         let mut cluster = cluster();
         cluster.members[1].process = Some(42);
-        cluster.save(&place).unwrap();
-        assert_eq!(Cluster::read(&place).unwrap(), cluster);
+        cluster.save(&path).unwrap();
+        assert_eq!(Cluster::read(&path).unwrap(), cluster);
     }
 
     #[test]
-    fn a_broken_file_is_no_missing_file() {
-        let folder = tempfile::tempdir().unwrap();
-        fs::write(file(folder.path()), "{").unwrap();
-        assert!(Cluster::find(folder.path()).unwrap_err().to_string().contains("--fresh"));
+    fn a_corrupt_file_is_an_error() {
+        let directory = tempfile::tempdir().unwrap();
+        fs::write(file(directory.path()), "{").unwrap();
+        assert!(Cluster::find(directory.path()).unwrap_err().to_string().contains("--fresh"));
     }
 
     #[test]

@@ -1,13 +1,12 @@
-//! What sources may not say, and how each opens.
+//! Checks sources for a module comment, markers of unfinished work, and local paths.
 
 use std::path::Path;
 
-use super::tree::Tree;
+use super::file_tree::Tree;
 
-/// Marks of unfinished work. Written in two parts, so that this file does not carry them itself.
+/// Markers of unfinished work. Each is split in two, so that this file passes the check.
 const UNFINISHED: [&str; 3] =
     [concat!("todo", "!("), concat!("unimplemented", "!("), concat!("#[", "ignore")];
-/// The problems in the sources' text.
 pub(crate) fn check(tree: &Tree) -> Vec<String> {
     let mut problems = Vec::new();
     for (path, text) in tree.sources() {
@@ -26,12 +25,12 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
     problems
 }
 
-/// Places that name the folder this checkout happens to stand in.
+/// Reports files that contain the absolute path of this checkout.
 pub(crate) fn check_machine(tree: &Tree, root: &Path) -> Vec<String> {
-    let folder = format!("{}/", root.display());
+    let directory = format!("{}/", root.display());
     tree.iter()
-        .filter(|(_, text)| text.contains(&folder))
-        .map(|(path, _)| format!("{path}: names {folder}, a path of this machine"))
+        .filter(|(_, text)| text.contains(&directory))
+        .map(|(path, _)| format!("{path}: names {directory}, a path of this machine"))
         .collect()
 }
 
@@ -45,7 +44,7 @@ mod tests {
     }
 
     #[test]
-    fn unfinished_work_is_named_with_its_line() {
+    fn unfinished_work_is_reported_with_its_line() {
         for mark in UNFINISHED {
             let text = format!("//! A.\n{mark}");
             let problems = check(&Tree::of(&[("xtask/src/a.rs", &text)]));
@@ -54,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_without_an_opening_sentence_is_named() {
+    fn a_file_without_an_opening_sentence_is_reported() {
         check_file(
             "crates/a/src/b.rs",
             "use std::fs;\n",
@@ -63,12 +62,12 @@ mod tests {
     }
 
     #[test]
-    fn generated_code_may_open_as_it_likes() {
+    fn generated_code_needs_no_module_comment() {
         check_file("crates/a/src/gen/b.rs", "struct A;\n", expect![[""]]);
     }
 
     #[test]
-    fn a_path_of_this_machine_is_named() {
+    fn a_path_of_this_machine_is_reported() {
         let tree = Tree::of(&[("README.md", "see /home/me/etcd/x"), ("LICENSE", "/home/me")]);
         expect!["README.md: names /home/me/etcd/, a path of this machine"]
             .assert_eq(&check_machine(&tree, Path::new("/home/me/etcd")).join("\n"));

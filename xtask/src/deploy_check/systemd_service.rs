@@ -1,5 +1,5 @@
-//! The systemd unit: its command line with its configuration file, on the three machines that the
-//! file names.
+//! Tests the systemd unit: runs its command line with its configuration file, on the three machines
+//! that the file lists.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,65 +10,64 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 
-use super::Setting;
+use super::RunContext;
 use super::certificates::Authority;
 use super::client::{Client, Identity};
-use super::contained::{Contained, Launch, Role};
+use super::image::RootFs;
 use super::network::Network;
-use super::notify::Notify;
-use super::root::Root;
-use super::unit::{Unit, environment};
+use super::notify_socket::NotifySocket;
+use super::sandbox::{LaunchSpec, Role, SandboxedProcess};
+use super::systemd_unit::{Unit, environment};
 
-/// Within this time the service must say that it is ready.
-const READY: Duration = Duration::from_secs(60);
-/// Where it does.
-const RUN: &str = "/run";
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
+/// The directory of the notify socket.
+const RUN_DIRECTORY: &str = "/run";
 const SOCKET: &str = "notify";
-/// Stands for the unit's user, who has no number here.
+/// Arbitrary IDs for the unit's user, which does not exist on this machine.
 const USER: (u32, u32) = (60_000, 60_000);
 /// The smallest limit of open files that an etcd starts with.
-const LEAST_FILES: u64 = 151;
+const MIN_OPEN_FILES: u64 = 151;
 
-/// A variable with an address or a name of its own on each machine.
+/// This variable lists the name and address of every machine.
 const CLUSTER: &str = "ETCD_INITIAL_CLUSTER";
 
 /// Starts the three services, uses them and stops them.
-pub(crate) fn run(setting: &Setting) -> Result<()> {
-    let folder = setting.deploy.join("systemd");
+pub(crate) fn run(context: &RunContext) -> Result<()> {
+    let directory = context.deploy.join("systemd");
     let read = |name: &str| {
-        fs::read_to_string(folder.join(name)).with_context(|| format!("reading {name}"))
+        fs::read_to_string(directory.join(name)).with_context(|| format!("reading {name}"))
     };
     let unit = read("etcd.service")?;
-    verify(setting, &unit)?;
+    verify(context, &unit)?;
     let unit = Unit::parse(&unit)?;
     check(&unit)?;
     let variables = environment(&read("etcd.conf")?)?;
     let machines = machines(&variables)?;
     let addresses: Vec<_> = machines.iter().map(|(_, address)| *address).collect();
     let network = Network::new(&addresses)?;
-    let place = setting.scratch.join("service");
-    super::clear(&place)?;
-    let names = place.join("hosts");
-    fs::write(&names, "127.0.0.1 localhost\n")?;
+    let scratch = context.scratch.join("service");
+    super::clear(&scratch)?;
+    let hosts_file = scratch.join("hosts");
+    fs::write(&hosts_file, "127.0.0.1 localhost\n")?;
     let authority = Authority::new()?;
-    let texts: Vec<_> = addresses.iter().map(Ipv4Addr::to_string).collect();
-    let mut of: Vec<&str> = texts.iter().map(String::as_str).collect();
-    of.push("127.0.0.1");
-    let identity = authority.issue_for("client", &[])?.save(&place)?;
+    let strings: Vec<_> = addresses.iter().map(Ipv4Addr::to_string).collect();
+    let mut alt_names: Vec<&str> = strings.iter().map(String::as_str).collect();
+    alt_names.push("127.0.0.1");
+    let identity = authority.issue_for("client", &[])?.save(&scratch)?;
     let mut members = Vec::new();
     for (number, (name, _)) in machines.iter().enumerate() {
         let variables = translated(&variables, &machines, number);
-        let root = setting.image.root(&place.join(name))?;
-        prepare(&root, &unit, &variables, &authority, &of)?;
-        let notify = Notify::listen(&root.path(RUN), SOCKET)?;
-        let member = start(&unit, &root, &variables, network.name(number), &place.join(name))?;
+        let root = context.image.root(&scratch.join(name))?;
+        prepare(&root, &unit, &variables, &authority, &alt_names)?;
+        let notify = NotifySocket::listen(&root.path(RUN_DIRECTORY), SOCKET)?;
+        let member = start(&unit, &root, &variables, network.name(number), &scratch.join(name))?;
         members.push((member, notify));
     }
     for (member, notify) in &mut members {
         member.check_running()?;
-        notify.wait(READY).with_context(|| member.last_words())?;
+        notify.wait(READY_TIMEOUT).with_context(|| member.log_tail())?;
     }
-    use_it(setting, &variables, &network, &names, &identity)?;
+    check_listeners(context, &variables, &network, &hosts_file, &identity)?;
     let seconds = unit.only("TimeoutStopSec")?.trim_end_matches('s').parse()?;
     for (member, _) in members {
         member.stop(Duration::from_secs(seconds))?;
@@ -77,33 +76,34 @@ pub(crate) fn run(setting: &Setting) -> Result<()> {
     Ok(())
 }
 
-/// Writes and reads through both listeners of the file as it is, from its own machine.
-fn use_it(
-    setting: &Setting,
+/// Writes and reads through both client listeners of the first machine, whose configuration file is
+/// unmodified.
+fn check_listeners(
+    context: &RunContext,
     variables: &BTreeMap<String, String>,
     network: &Network,
-    names: &Path,
+    hosts_file: &Path,
     identity: &Identity,
 ) -> Result<()> {
     let urls = variables.get("ETCD_LISTEN_CLIENT_URLS").context("there are no client URLs")?;
     let urls: Vec<_> = urls.split(',').map(str::to_owned).collect();
     let client = Client {
-        etcdctl: &setting.tools.etcdctl,
+        etcdctl: &context.tools.etcdctl,
         namespace: network.name(0),
-        names,
+        hosts_file,
         identity: Some(identity),
     };
     client.put_and_get(&urls, "served")
 }
 
-/// Lets systemd read the unit, where it is installed.
-fn verify(setting: &Setting, unit: &str) -> Result<()> {
+/// Runs `systemd-analyze verify` on the unit, if systemd is installed.
+fn verify(context: &RunContext, unit: &str) -> Result<()> {
     let present = Command::new("systemd-analyze").arg("--version").stdout(Stdio::null()).status();
     if present.is_err() {
-        say!("systemd is not installed: it has not read the unit");
+        say!("systemd is not installed: skipping `systemd-analyze verify`");
         return Ok(());
     }
-    let file = setting.scratch.join("etcd.service");
+    let file = context.scratch.join("etcd.service");
     let parsed = Unit::parse(unit)?;
     // The program is not installed on this machine.
     let program = parsed.command()?.swap_remove(0);
@@ -116,18 +116,18 @@ fn verify(setting: &Setting, unit: &str) -> Result<()> {
     Ok(())
 }
 
-/// What the command line's run does not show.
+/// Checks the settings that running the command line does not exercise.
 fn check(unit: &Unit) -> Result<()> {
     ensure!(unit.only("Type")? == "notify", "the unit must wait until the member serves");
     ensure!(unit.only("User")? != "root", "the unit must not run as root");
     let files: u64 = unit.only("LimitNOFILE")?.parse().context("LimitNOFILE")?;
-    ensure!(files >= LEAST_FILES, "LimitNOFILE={files} is too low");
+    ensure!(files >= MIN_OPEN_FILES, "LimitNOFILE={files} is too low");
     let file = unit.only("EnvironmentFile")?;
     ensure!(file == "/etc/etcd/etcd.conf", "{file} is not where deploy/README.md puts the file");
     Ok(())
 }
 
-/// The members' names and addresses, the file's own first.
+/// Returns the members' names and addresses. The member that the file configures must be first.
 fn machines(variables: &BTreeMap<String, String>) -> Result<Vec<(String, Ipv4Addr)>> {
     let cluster = variables.get(CLUSTER).with_context(|| format!("there is no {CLUSTER}"))?;
     let own = variables.get("ETCD_NAME").context("there is no ETCD_NAME")?;
@@ -145,7 +145,7 @@ fn machines(variables: &BTreeMap<String, String>) -> Result<Vec<(String, Ipv4Add
     }
 }
 
-/// The file as it is on another machine: with that one's name and address.
+/// Rewrites the variables for another machine, with that machine's name and address.
 fn translated(
     variables: &BTreeMap<String, String>,
     machines: &[(String, Ipv4Addr)],
@@ -163,47 +163,47 @@ fn translated(
     variables.iter().map(translate).collect()
 }
 
-/// What an administrator and systemd prepare: certificates, and the state directory.
+/// Creates the certificates and the state directory, as an administrator and systemd would.
 fn prepare(
-    root: &Root,
+    root: &RootFs,
     unit: &Unit,
     variables: &BTreeMap<String, String>,
     authority: &Authority,
-    of: &[&str],
+    alt_names: &[&str],
 ) -> Result<()> {
-    let issued = authority.issue_for("etcd", of)?;
+    let issued = authority.issue_for("etcd", alt_names)?;
     for (variable, text) in [
         ("ETCD_CERT_FILE", &issued.certificate),
         ("ETCD_KEY_FILE", &issued.key),
         ("ETCD_TRUSTED_CA_FILE", &issued.authority),
     ] {
         let path = variables.get(variable).with_context(|| format!("there is no {variable}"))?;
-        root.file(path, text, USER, 0o400)?;
+        root.write_file(path, text, USER, 0o400)?;
     }
-    root.folder(&format!("/var/lib/{}", unit.only("StateDirectory")?), USER, 0o700)?;
-    root.folder(RUN, (0, 0), 0o755)
+    root.create_directory(&format!("/var/lib/{}", unit.only("StateDirectory")?), USER, 0o700)?;
+    root.create_directory(RUN_DIRECTORY, (0, 0), 0o755)
 }
 
 fn start(
     unit: &Unit,
-    root: &Root,
+    root: &RootFs,
     variables: &BTreeMap<String, String>,
     namespace: &str,
-    folder: &Path,
-) -> Result<Contained> {
+    directory: &Path,
+) -> Result<SandboxedProcess> {
     let mut environment = variables.clone();
-    environment.insert("NOTIFY_SOCKET".to_owned(), format!("{RUN}/{SOCKET}"));
-    let launch = Launch {
+    environment.insert("NOTIFY_SOCKET".to_owned(), format!("{RUN_DIRECTORY}/{SOCKET}"));
+    let launch = LaunchSpec {
         role: Role::Service,
         namespace,
-        root: &root.place,
-        // systemd's own choice where a unit says nothing.
-        folder: "/",
+        root: &root.host_path,
+        // systemd's default working directory.
+        directory: "/",
         user: USER,
         command: &unit.command()?,
         environment: &environment,
     };
-    Contained::start(&launch, &folder.with_extension("log"))
+    SandboxedProcess::start(&launch, &directory.with_extension("log"))
 }
 
 #[cfg(test)]

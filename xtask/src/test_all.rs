@@ -23,9 +23,9 @@ const CLUSTER_TESTS: &str = "etcd-tests";
 /// Tells those tests which server to run.
 const SERVER: &str = "ETCD_SERVER";
 
-/// Runs everything, stops at the first failure, and says how long each part took.
+/// Runs everything, stops at the first failure, and prints how long each part took.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
-    Timings::tell(|timings| parts(checkout, options, timings))
+    Timings::run_and_report(|timings| parts(checkout, options, timings))
 }
 
 fn parts(checkout: &Checkout, options: &Options, timings: &mut Timings) -> Result<()> {
@@ -59,7 +59,7 @@ fn parts(checkout: &Checkout, options: &Options, timings: &mut Timings) -> Resul
     })?;
     timings.part("tests", || test(checkout, server.clone()))?;
     timings.part("deploy", || {
-        // An image would compile everything once more.
+        // Building an image would compile everything again.
         let server = Some(server);
         deploy_check::run(
             checkout,
@@ -73,10 +73,10 @@ fn test(checkout: &Checkout, server: PathBuf) -> Result<()> {
     cargo::run_with(&checkout.root, &["test", "--workspace", "--no-fail-fast"], &environment)
 }
 
-/// Advisories are left out: their database is not in a package registry.
+/// Runs cargo-deny. Skips advisories, because their database is not in a package registry.
 fn deny(checkout: &Checkout) -> Result<()> {
     if !cargo::has_command("deny") {
-        say!("skipped: `cargo install --locked cargo-deny` brings the tool");
+        say!("skipped: `cargo install --locked cargo-deny` installs the tool");
         return Ok(());
     }
     cargo::run(&checkout.root, &["deny", "check", "licenses", "bans", "sources"])

@@ -1,4 +1,4 @@
-//! One member's process, with a root, a user and a network of its own.
+//! Runs a member's process with its own root file system, user and network namespace.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -12,48 +12,47 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::rocksdb::tail;
 
-/// How often a process is looked at that shall end.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How much of a log is shown.
 const LOG_LINES: usize = 20;
-/// Where a container looks for programs.
+/// The search path inside a container.
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// What a process is to the system that runs it.
+/// How the process is deployed, which determines how it must react to SIGTERM.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// The first process of a container, which ends with status 0 when it is told to stop.
+    /// PID 1 of a container. It exits with status 0 on SIGTERM.
     Container,
-    /// A service of the machine's, which ends by the signal that told it to.
+    /// A systemd service. It terminates by the signal itself.
     Service,
 }
 
 /// What is run, and where.
-pub(crate) struct Launch<'a> {
+pub(crate) struct LaunchSpec<'a> {
     pub(crate) role: Role,
     /// The network namespace.
     pub(crate) namespace: &'a str,
     pub(crate) root: &'a Path,
-    /// The folder in the root in which it starts.
-    pub(crate) folder: &'a str,
+    /// The working directory, inside `root`.
+    pub(crate) directory: &'a str,
     /// User and group.
     pub(crate) user: (u32, u32),
     pub(crate) command: &'a [String],
-    /// All of it.
+    /// The complete environment; nothing is inherited.
     pub(crate) environment: &'a BTreeMap<String, String>,
 }
 
 /// A running member. It is killed when this is dropped.
-pub(crate) struct Contained {
+pub(crate) struct SandboxedProcess {
     role: Role,
     child: Child,
     log: PathBuf,
 }
 
-impl Contained {
-    /// Starts it; what it prints goes to the log.
-    pub(crate) fn start(launch: &Launch<'_>, log: &Path) -> Result<Contained> {
-        let output = File::create(log).with_context(|| format!("making {}", log.display()))?;
+impl SandboxedProcess {
+    /// Starts the process with its output redirected to `log`.
+    pub(crate) fn start(launch: &LaunchSpec<'_>, log: &Path) -> Result<SandboxedProcess> {
+        let output = File::create(log).with_context(|| format!("creating {}", log.display()))?;
         let mut command = Command::new("setpriv");
         command.env_clear().env("PATH", PATH).envs(launch.environment);
         command.args(["--pdeathsig", "KILL", "--", "ip", "netns", "exec", launch.namespace]);
@@ -61,75 +60,76 @@ impl Contained {
         if launch.role == Role::Container {
             command.args(["--pid", "--fork"]);
         }
-        command.arg("--root").arg(launch.root).args(["--wd", launch.folder]);
+        command.arg("--root").arg(launch.root).args(["--wd", launch.directory]);
         command.arg(format!("--setgid={}", launch.user.1));
         command.arg(format!("--setuid={}", launch.user.0));
         command.arg("--").args(launch.command);
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
         let child = command.spawn().with_context(|| format!("running {command:?}"))?;
-        Ok(Contained { role: launch.role, child, log: log.to_path_buf() })
+        Ok(SandboxedProcess { role: launch.role, child, log: log.to_path_buf() })
     }
 
-    /// Fails with its last words when it has ended.
+    /// Fails with the end of the log if the process has exited.
     pub(crate) fn check_running(&mut self) -> Result<()> {
         match self.child.try_wait()? {
             None => Ok(()),
-            Some(status) => bail!("it ended by itself: {status}. {}", self.last_words()),
+            Some(status) => bail!("the member exited unexpectedly: {status}. {}", self.log_tail()),
         }
     }
 
-    /// Tells it to stop and waits until it has, as its role demands.
-    pub(crate) fn stop(mut self, patience: Duration) -> Result<()> {
+    /// Sends SIGTERM, waits for the exit, and checks that the exit status fits the role.
+    pub(crate) fn stop(mut self, timeout: Duration) -> Result<()> {
         self.check_running()?;
         let process = self.process().context("the process is not there")?;
-        kill_process(process, Signal::TERM).context("telling the member to stop")?;
-        let status = self.end(patience)?;
-        let obeyed = match self.role {
+        kill_process(process, Signal::TERM).context("sending SIGTERM to the member")?;
+        let status = self.wait_for_exit(timeout)?;
+        let exited_cleanly = match self.role {
             Role::Container => status.code() == Some(0),
             Role::Service => status.signal() == Some(Signal::TERM.as_raw()),
         };
-        if !obeyed {
-            bail!("told to stop, it ended otherwise: {status}. {}", self.last_words());
+        if !exited_cleanly {
+            bail!("unexpected exit status after SIGTERM: {status}. {}", self.log_tail());
         }
         Ok(())
     }
 
-    /// Waits until it ends by itself, with a failure, and returns its log.
-    pub(crate) fn fail(mut self, patience: Duration) -> Result<String> {
-        let status = self.end(patience)?;
+    /// Waits until the process exits with an error, and returns its log.
+    pub(crate) fn wait_for_failure(mut self, timeout: Duration) -> Result<String> {
+        let status = self.wait_for_exit(timeout)?;
         if status.success() {
-            bail!("it ended without a failure. {}", self.last_words());
+            bail!("the member exited successfully but should have failed. {}", self.log_tail());
         }
         fs::read_to_string(&self.log).context("reading the log")
     }
 
-    /// Where its log is, and how that ends.
-    pub(crate) fn last_words(&self) -> String {
+    /// Returns the log's path and last lines, for an error message.
+    pub(crate) fn log_tail(&self) -> String {
         let text = fs::read(&self.log).unwrap_or_default();
         let text = String::from_utf8_lossy(&text).into_owned();
         format!("Its log {} ends with\n{}", self.log.display(), tail(&text, LOG_LINES))
     }
 
-    fn end(&mut self, patience: Duration) -> Result<ExitStatus> {
-        let deadline = Instant::now() + patience;
+    fn wait_for_exit(&mut self, timeout: Duration) -> Result<ExitStatus> {
+        let deadline = Instant::now() + timeout;
         loop {
             if let Some(status) = self.child.try_wait()? {
                 return Ok(status);
             }
             if Instant::now() > deadline {
-                bail!("it has not ended within {patience:?}. {}", self.last_words());
+                bail!("the member has not exited within {timeout:?}. {}", self.log_tail());
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
-    /// The member itself: in a namespace of processes it is the child of what made that.
+    /// Returns the member's PID. In a PID namespace, the member is the child of `unshare`.
     fn process(&self) -> Option<Pid> {
-        let own = self.child.id();
+        let child_pid = self.child.id();
         let number = match self.role {
-            Role::Service => i32::try_from(own).ok()?,
+            Role::Service => i32::try_from(child_pid).ok()?,
             Role::Container => {
-                let children = fs::read_to_string(format!("/proc/{own}/task/{own}/children"));
+                let children =
+                    fs::read_to_string(format!("/proc/{child_pid}/task/{child_pid}/children"));
                 children.ok()?.split_whitespace().next()?.parse().ok()?
             }
         };
@@ -137,9 +137,9 @@ impl Contained {
     }
 }
 
-impl Drop for Contained {
+impl Drop for SandboxedProcess {
     fn drop(&mut self) {
-        // It may be gone already.
+        // The process may have exited already.
         if let Ok(None) = self.child.try_wait() {
             if let Some(process) = self.process() {
                 let _ = kill_process(process, Signal::KILL);

@@ -1,10 +1,10 @@
-//! Running other programs, and saying what they said when they fail.
+//! Runs other programs, and includes their output in the error if they fail.
 
 use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-/// Runs the command to its end and returns what it printed.
+/// Runs the command and returns its stdout. Fails unless it exits successfully.
 pub(crate) fn output(command: &mut Command) -> Result<String> {
     let output = command.output().with_context(|| format!("running {command:?}"))?;
     let printed = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -15,8 +15,8 @@ pub(crate) fn output(command: &mut Command) -> Result<String> {
     Ok(printed)
 }
 
-/// Runs the command to its end.
-pub(crate) fn succeed(command: &mut Command) -> Result<()> {
+/// Like [`output`], but discards stdout.
+pub(crate) fn run_checked(command: &mut Command) -> Result<()> {
     output(command).map(|_| ())
 }
 
@@ -25,8 +25,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_failing_program_said_is_shown() {
-        let error = succeed(Command::new("ls").arg("/no such place")).unwrap_err().to_string();
+    fn the_error_includes_the_output() {
+        let error = run_checked(Command::new("ls").arg("/no such place")).unwrap_err().to_string();
         assert!(error.contains("/no such place"), "{error}");
         assert_eq!(output(Command::new("echo").arg("hello")).unwrap(), "hello\n");
     }

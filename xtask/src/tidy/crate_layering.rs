@@ -1,13 +1,15 @@
-//! A crate uses only crates on lower floors. The floors are those of the map in `crates/README.md`.
+//! Checks that a crate uses only crates on lower floors (layers) of the table in
+//! `crates/README.md`.
 
 use std::collections::BTreeMap;
 
-use super::tree::Tree;
+use super::file_tree::Tree;
 use crate::cargo::Package;
 
 const MAP: &str = "crates/README.md";
 
-/// The crates whose dependencies climb or stay on their floor, and those the map forgot.
+/// Reports dependencies on the same or a higher floor, and differences between the table and
+/// `crates/`.
 pub(crate) fn check(tree: &Tree, packages: &[Package]) -> Vec<String> {
     let floors = floors(tree.get(MAP).unwrap_or_default());
     let mut problems = Vec::new();
@@ -34,7 +36,7 @@ pub(crate) fn check(tree: &Tree, packages: &[Package]) -> Vec<String> {
     problems
 }
 
-/// The rows `| 3 | etcd-raft | … |` of the map.
+/// Parses table rows like `| 3 | etcd-raft | … |`.
 fn floors(map: &str) -> BTreeMap<&str, u8> {
     map.lines()
         .filter_map(|line| {
@@ -72,12 +74,12 @@ mod tests {
     }
 
     #[test]
-    fn stepping_down_is_fine() {
+    fn dependencies_on_lower_floors_are_allowed() {
         check_uses(TABLE, &[("b", "a"), ("c", "a"), ("a", "bytes")], expect![[""]]);
     }
 
     #[test]
-    fn climbing_and_leaning_on_a_neighbour_are_named() {
+    fn dependencies_on_the_same_or_a_higher_floor_are_reported() {
         check_uses(
             TABLE,
             &[("a", "b"), ("c", "b")],

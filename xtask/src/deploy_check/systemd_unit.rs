@@ -1,27 +1,26 @@
-//! A systemd unit and its environment file, as far as they say what is run.
+//! Parses the parts of a systemd unit and its environment file that define what runs.
 
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, bail};
 
-/// A unit's settings in the order of the file; a name may be there more than once.
+/// A unit's settings in file order. A name may occur more than once.
 pub(crate) struct Unit {
     settings: Vec<(String, String)>,
 }
 
 impl Unit {
-    /// Reads a unit's text.
     pub(crate) fn parse(text: &str) -> Result<Unit> {
         let mut settings = Vec::new();
-        for line in meaningful(text).filter(|line| !line.starts_with('[')) {
+        for line in content_lines(text).filter(|line| !line.starts_with('[')) {
             let (name, value) =
-                line.split_once('=').with_context(|| format!("what is {line:?}?"))?;
+                line.split_once('=').with_context(|| format!("cannot parse {line:?}"))?;
             settings.push((name.trim().to_owned(), value.trim().to_owned()));
         }
         Ok(Unit { settings })
     }
 
-    /// The value of a setting that must be there once.
+    /// Returns the value of a setting that must occur exactly once.
     pub(crate) fn only(&self, wanted: &str) -> Result<&str> {
         let mut found = self.settings.iter().filter(|(name, _)| name == wanted);
         match (found.next(), found.next()) {
@@ -34,29 +33,30 @@ impl Unit {
     pub(crate) fn command(&self) -> Result<Vec<String>> {
         let line = self.only("ExecStart")?;
         if line.contains(['"', '\'', '$', '%', '\\']) || !line.starts_with('/') {
-            bail!("ExecStart={line} has words that are not understood here");
+            bail!("ExecStart={line} has syntax that is not supported by this check");
         }
         Ok(line.split_whitespace().map(str::to_owned).collect())
     }
 }
 
-/// The variables of an environment file, as systemd reads them; only whole values in double quotes
-/// and plain words are understood here.
+/// Parses an environment file as systemd does. Supports only unquoted values and values that are
+/// entirely in double quotes.
 pub(crate) fn environment(text: &str) -> Result<BTreeMap<String, String>> {
     let mut variables = BTreeMap::new();
-    for line in meaningful(text) {
-        let (name, value) = line.split_once('=').with_context(|| format!("what is {line:?}?"))?;
+    for line in content_lines(text) {
+        let (name, value) =
+            line.split_once('=').with_context(|| format!("cannot parse {line:?}"))?;
         let quoted = value.strip_prefix('"').and_then(|value| value.strip_suffix('"'));
         let value = quoted.unwrap_or(value);
         if value.contains(['"', '\'', '\\']) {
-            bail!("{line:?} has quotes that are not understood here");
+            bail!("{line:?} has quotes that are not supported by this check");
         }
         variables.insert(name.to_owned(), value.to_owned());
     }
     Ok(variables)
 }
 
-fn meaningful(text: &str) -> impl Iterator<Item = &str> {
+fn content_lines(text: &str) -> impl Iterator<Item = &str> {
     let lines = text.lines().map(str::trim);
     lines.filter(|line| !line.is_empty() && !line.starts_with(['#', ';']))
 }
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_unit_says_what_is_run() {
+    fn the_command_and_settings_are_parsed() {
         let unit = "[Service]\n# why\nExecStart=/bin/p --a b\nUser=u\nProtect=1\nProtect=2\n";
         let unit = Unit::parse(unit).unwrap();
         assert_eq!(unit.command().unwrap(), ["/bin/p", "--a", "b"]);

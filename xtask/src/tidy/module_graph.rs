@@ -29,7 +29,7 @@ impl Modules {
             "lib" | "main" => Module::new(),
             path => path.split('/').map(str::to_owned).collect(),
         };
-        // Tests stand at the end of their file.
+        // Unit tests are at the end of their file.
         let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
         let lines = code.lines().map(|line| line.split("//").next().unwrap_or_default());
         self.sources.insert(module, lines.collect::<Vec<_>>().join("\n"));
@@ -76,7 +76,7 @@ impl Modules {
     fn re_exported(&self, module: &Module, name: &str) -> Option<Module> {
         let imports = imports(self.sources.get(module)?);
         let import = imports.into_iter().find(|import| import.name == name)?;
-        // Only a child: a parent that imports from elsewhere does not declare it for others.
+        // Only an import from a child module counts as a re-export.
         let child = child_of(module, import.path.trim_start_matches("self::").split("::").next()?);
         let is_child = self.sources.contains_key(&child);
         is_child.then(|| self.resolve(module, &import.path)).flatten()
