@@ -1,14 +1,14 @@
-//! One call of the disk fails, whichever it is.
+//! Injects a fault into one arbitrary file system call of a single member.
 
-use crate::life::{self, LIMIT, Record};
-use crate::selection::select;
+use crate::case_selection::select;
+use crate::workload::{self, KeyValues, TIMEOUT};
 use etcd_tests::faulty_disk::{Errno, Fault, FaultPlan, FaultyDisk};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Member, Scene, Signal};
 use std::time::Duration;
 
-/// Of each start and each life.
-const FEW: usize = 8;
+/// The number of faults that a default run samples from startup and the workload.
+const DEFAULT_CASES: usize = 8;
 const LOG_BYTES_MAX: usize = 1 << 20;
 
 const FAULTS: [Fault; 9] = [
@@ -24,66 +24,67 @@ const FAULTS: [Fault; 9] = [
 ];
 
 #[test]
-fn what_was_acknowledged_survives_a_call_of_the_disk_that_fails() {
+fn acknowledged_writes_survive_a_failed_file_system_call() {
     if !server_is_ours() {
         return;
     }
-    // Not each life takes exactly as many.
+    // The number of calls varies between runs.
     let calls = check(None).next_multiple_of(50);
     let plans = (0..calls).flat_map(|after| FAULTS.map(|fault| FaultPlan { after, fault }));
-    for plan in select(plans, FEW) {
+    for plan in select(plans, DEFAULT_CASES) {
         check(Some(plan));
     }
 }
 
-/// Lives with the fault, and then without it. Returns how many calls the first life took.
+/// Runs the workload with the fault, then restarts without it. Returns the number of file system
+/// calls before the restart.
 fn check(plan: Option<FaultPlan>) -> u64 {
     let scene = Scene::new();
     let disk = FaultyDisk::mount(scene.home());
-    let mut member = life::member(&scene, disk.path());
+    let mut member = workload::member(&scene, disk.path());
     if let Some(plan) = plan {
         disk.plan(plan);
     }
     member.start();
-    let record = match member.stays_unready(LIMIT) {
-        true => Record::new(),
-        false => life::live(&member.client()),
+    let record = match member.stays_unready(TIMEOUT) {
+        true => KeyValues::new(),
+        false => workload::run(&member.client()),
     };
     let calls = disk.calls();
-    let happened = disk.heal().unwrap_or_else(|| "nothing failed".to_owned());
-    let context = format!("{happened} ({plan:?})");
-    end(&mut member, &context);
+    let injected = disk.heal().unwrap_or_else(|| "nothing failed".to_owned());
+    let context = format!("{injected} ({plan:?})");
+    check_serves_or_exits(&mut member, &context);
 
     for _ in 0..2 {
         member.start();
-        assert!(!member.stays_unready(LIMIT), "it starts: {context}");
-        let there = life::read(&member.client());
+        assert!(!member.stays_unready(TIMEOUT), "the restart failed: {context}");
+        let stored = workload::read(&member.client());
         for (key, value) in &record {
-            assert!(there.get(key) == Some(value), "{key} was acknowledged: {context}");
+            assert!(stored.get(key) == Some(value), "{key} was acknowledged: {context}");
         }
         member.end(Signal::KILL);
     }
     calls
 }
 
-/// The member goes on, and is killed, or it has ended with one message.
+/// Checks that the member still serves (and then kills it), or has exited with exactly one error.
 #[track_caller]
-fn end(member: &mut Member, context: &str) {
-    let goes_on = member.client().with_deadline(LIMIT).put("after", "").is_ok();
+fn check_serves_or_exits(member: &mut Member, context: &str) {
+    let serves = member.client().with_deadline(TIMEOUT).put("after", "").is_ok();
     let mut process = member.take_process();
     let lines = process.lines();
     let bytes: usize = lines.iter().map(String::len).sum();
     assert!(bytes < LOG_BYTES_MAX, "a log of {bytes} bytes: {context}");
-    if goes_on {
+    if serves {
         return process.end(Signal::KILL);
     }
-    let status = process.wait_for_exit(LIMIT);
+    let status = process.wait_for_exit(TIMEOUT);
     assert_eq!(status.code(), Some(1), "{context}");
-    let calls = |line: &String| {
+    let is_error = |line: &String| {
         line.contains("\"level\":\"error\"") || line.contains("\"level\":\"fatal\"")
     };
-    let messages: Vec<String> = process.lines().into_iter().filter(calls).collect();
-    let [message] = &messages[..] else { panic!("one message: {context}: {messages:#?}") };
+    let messages: Vec<String> = process.lines().into_iter().filter(is_error).collect();
+    let [message] = &messages[..] else { panic!("expected one error: {context}: {messages:#?}") };
     let disk = member.data_dir.parent().expect("it is on the disk").display().to_string();
-    assert!(message.contains(&disk), "it names the place: {context}: {message}");
+    assert!(message.contains(&disk), "the error must name the path: {context}: {message}");
 }

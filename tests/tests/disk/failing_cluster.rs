@@ -1,15 +1,15 @@
-//! One call of a member's disk fails while a snapshot is on its way: to that member, or from it.
+//! Injects a fault into one file system call of a member that sends or receives a snapshot.
 
-use crate::life::{self, LIMIT, Record};
-use crate::selection::select;
+use crate::case_selection::select;
+use crate::workload::{self, KeyValues, TIMEOUT};
 use etcd_tests::cluster::eventually;
 use etcd_tests::faulty_disk::{Errno, Fault, FaultPlan, FaultyDisk};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Cluster, Plan, Signal};
 use std::time::Duration;
 
-/// In each direction.
-const FEW: usize = 1;
+/// The number of faults that a default run samples for each role.
+const DEFAULT_CASES: usize = 1;
 
 const FAULTS: [Fault; 6] = [
     Fault::Refuse(Errno::EIO),
@@ -20,86 +20,86 @@ const FAULTS: [Fault; 6] = [
     Fault::Delay(Duration::from_secs(3)),
 ];
 
-/// What the member with the fault does with the snapshot.
+/// The faulty member's role in the snapshot transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Part {
-    Sends,
-    Receives,
+enum Role {
+    Sender,
+    Receiver,
 }
 
 #[test]
 fn a_cluster_loses_nothing_when_the_sender_of_a_snapshot_has_a_disk_that_fails() {
-    check_all(Part::Sends);
+    check_all(Role::Sender);
 }
 
 #[test]
 fn a_cluster_loses_nothing_when_the_receiver_of_a_snapshot_has_a_disk_that_fails() {
-    check_all(Part::Receives);
+    check_all(Role::Receiver);
 }
 
-fn check_all(part: Part) {
+fn check_all(role: Role) {
     if !server_is_ours() {
         return;
     }
-    let calls = check(part, None).next_multiple_of(10);
+    let calls = check(role, None).next_multiple_of(10);
     let plans = (0..calls).flat_map(|after| FAULTS.map(|fault| FaultPlan { after, fault }));
-    for plan in select(plans, FEW) {
-        check(part, Some(plan));
+    for plan in select(plans, DEFAULT_CASES) {
+        check(role, Some(plan));
     }
 }
 
-/// Has one member miss so much that it needs a snapshot, and one disk fail from then on. Returns how many
-/// calls that disk answered.
-fn check(part: Part, plan: Option<FaultPlan>) -> u64 {
+/// Lets a member lag until it needs a snapshot, then injects the fault. Returns the number of calls
+/// that the faulty disk handled from then on.
+fn check(role: Role, plan: Option<FaultPlan>) -> u64 {
     let mut cluster = Cluster::prepare(&Plan::loopback(3));
     let home = cluster.home.path().to_owned();
     let mut disks = Vec::new();
     for member in &mut cluster.members {
         let disk = FaultyDisk::mount(&home.join(format!("disk-{}", member.name)));
-        member.arguments.extend(life::flushing_often());
+        member.arguments.extend(workload::frequent_flush_flags());
         member.set_data_dir(disk.path().join("data"));
         disks.push(disk);
     }
     cluster.start_all();
     let leader = cluster.leader();
-    let (behind, other) = ((leader + 1) % 3, (leader + 2) % 3);
-    let faulty = if part == Part::Sends { leader } else { behind };
-    cluster.members[behind].end(Signal::KILL);
-    let mut record = life::live(&cluster.members[other].client());
+    let (lagging, other) = ((leader + 1) % 3, (leader + 2) % 3);
+    let faulty = if role == Role::Sender { leader } else { lagging };
+    cluster.members[lagging].end(Signal::KILL);
+    let mut record = workload::run(&cluster.members[other].client());
 
     let before = disks[faulty].calls();
     if let Some(plan) = plan {
         disks[faulty].plan(plan);
     }
-    cluster.members[behind].start();
-    // The others go on, or whoever is left with the one that returns.
-    let client = cluster.members[other].client().with_deadline(LIMIT);
-    eventually(LIMIT, "a quorum", || client.put("k-meanwhile", "").ok());
+    cluster.members[lagging].start();
+    // Any two surviving members form a quorum, possibly including the restarted one.
+    let client = cluster.members[other].client().with_deadline(TIMEOUT);
+    eventually(TIMEOUT, "a quorum", || client.put("k-meanwhile", "").ok());
     record.insert("k-meanwhile".to_owned(), String::new());
-    // It is there when it has the snapshot, unless it was its disk that failed.
-    let ends = cluster.members[behind].stays_unready(LIMIT);
-    assert!(!ends || (part == Part::Receives && plan.is_some()), "it returns: {part:?} {plan:?}");
+    // The member becomes ready once it has the snapshot, unless its own disk failed.
+    let failed = cluster.members[lagging].stays_unready(TIMEOUT);
+    assert!(!failed || (role == Role::Receiver && plan.is_some()), "no restart: {role:?} {plan:?}");
     let calls = disks[faulty].calls() - before;
-    let happened = disks[faulty].heal().unwrap_or_else(|| "nothing failed".to_owned());
-    let context = format!("{part:?}: {happened} ({plan:?})");
+    let injected = disks[faulty].heal().unwrap_or_else(|| "nothing failed".to_owned());
+    let context = format!("{role:?}: {injected} ({plan:?})");
 
-    // Whoever has ended is started again, as a supervisor would.
+    // Restart all members, including any that exited, as a supervisor would.
     for member in &mut cluster.members {
         let mut process = member.take_process();
         process.signal(Signal::KILL);
-        process.wait_for_exit(LIMIT);
+        process.wait_for_exit(TIMEOUT);
     }
     cluster.start_all();
     cluster.wait_until_level();
     for member in &cluster.members {
-        check_record(&life::read(&member.client()), &record, &context);
+        check_record(&workload::read(&member.client()), &record, &context);
     }
     calls
 }
 
 #[track_caller]
-fn check_record(there: &Record, acknowledged: &Record, context: &str) {
+fn check_record(stored: &KeyValues, acknowledged: &KeyValues, context: &str) {
     for (key, value) in acknowledged {
-        assert!(there.get(key) == Some(value), "{key} was acknowledged: {context}");
+        assert!(stored.get(key) == Some(value), "{key} was acknowledged: {context}");
     }
 }

@@ -1,6 +1,6 @@
-//! Disks without room: the members on them go on, take no more keys, and take them again by themselves.
+//! A member on a full disk keeps running, rejects puts, and accepts them again once space is freed.
 
-use crate::life;
+use crate::workload;
 use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType};
@@ -17,27 +17,27 @@ use std::process::Command;
 use std::time::Duration;
 
 /// Within this time a member notices that its disk has filled up, or has room again.
-const NOTICED: Duration = Duration::from_secs(60);
-/// What etcd says when its store has no room.
-const REFUSAL: &str = "mvcc: database space exceeded";
+const DETECTION_TIMEOUT: Duration = Duration::from_secs(60);
+/// etcd's error when its backend is out of space.
+const NO_SPACE_ERROR: &str = "mvcc: database space exceeded";
 
-/// Megabytes of a disk with room for a member that does little.
-const SIZE: usize = 160;
-/// Bytes at which a leader of such a disk takes no more keys, and follows all the same.
-const LITTLE: usize = 36 << 20;
+/// Enough for a lightly loaded member.
+const DISK_MEGABYTES: usize = 160;
+/// With this much free space a member rejects puts as a leader, but still works as a follower.
+const LOW_SPACE_BYTES: usize = 36 << 20;
 
-/// How many roles of a megabyte it takes to have a merge need more room than is left.
+/// The number of 1 MiB roles after which a RocksDB compaction needs more space than is free.
 const ROLES: usize = 50;
 
-/// A small file system, gone when dropped.
+/// A small tmpfs that is unmounted on drop.
 struct SmallDisk {
     path: PathBuf,
 }
 
 impl SmallDisk {
-    /// Mounts one; only root may.
+    /// Requires root.
     fn mount(path: PathBuf, megabytes: usize) -> SmallDisk {
-        fs::create_dir_all(&path).expect("a folder");
+        fs::create_dir_all(&path).expect("a directory");
         let size = format!("size={megabytes}m");
         let mut mount = Command::new("mount");
         mount.args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(&path);
@@ -46,7 +46,7 @@ impl SmallDisk {
         SmallDisk { path }
     }
 
-    /// Takes all but so many bytes of the free space.
+    /// Fills all but `spare_bytes` of the free space with a file, and returns its path.
     fn fill(&self, spare_bytes: usize) -> PathBuf {
         let ballast = self.path.join("ballast");
         let file = File::create(&ballast).expect("a file");
@@ -62,7 +62,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Lazily, since a killed process may still be letting go of it.
+        // Unmount lazily, because a killed process may still have files open.
         let _ = Command::new("umount").arg("--lazy").arg(&self.path).status();
     }
 }
@@ -82,15 +82,18 @@ fn check_value(client: &Client, key: &str, value: &str) {
 }
 
 #[track_caller]
-fn wait_until_refused(client: &Client) {
-    eventually(NOTICED, "a refusal", || {
-        client.put("more", "").is_err_and(|error| error.to_string().contains(REFUSAL)).then_some(())
+fn wait_until_puts_fail(client: &Client) {
+    eventually(DETECTION_TIMEOUT, "a rejected put", || {
+        client
+            .put("more", "")
+            .is_err_and(|error| error.to_string().contains(NO_SPACE_ERROR))
+            .then_some(())
     });
 }
 
 #[track_caller]
-fn wait_until_taken(client: &Client) {
-    eventually(NOTICED, "room for a key", || client.put("more", "").ok());
+fn wait_until_puts_succeed(client: &Client) {
+    eventually(DETECTION_TIMEOUT, "room for a key", || client.put("more", "").ok());
 }
 
 #[track_caller]
@@ -102,31 +105,31 @@ fn check_no_alarm(client: &Client) {
 }
 
 #[test]
-fn a_member_on_a_full_disk_serves_reads_and_takes_keys_again_once_there_is_room() {
+fn a_member_on_a_full_disk_serves_reads_and_accepts_puts_again_once_space_is_freed() {
     if !server_is_ours() {
         return;
     }
     let scene = Scene::new();
-    let (disk, mut member) = member_on_small_disk(&scene, SIZE);
+    let (disk, mut member) = member_on_small_disk(&scene, DISK_MEGABYTES);
     let client = member.start_serving();
     client.put("k", "v").expect("there is room");
     client.put("other", "v").expect("there is room");
 
     let ballast = disk.fill(0);
-    wait_until_refused(&client);
+    wait_until_puts_fail(&client);
     check_value(&client, "k", "v");
-    client.delete_prefix("other").expect("it may free some");
+    client.delete_prefix("other").expect("deletes are allowed: they may free space");
     check_no_alarm(&client);
-    // What it keeps free is enough to come back.
+    // The space that the member reserves is enough for a restart.
     member.end(Signal::KILL);
     fs::remove_file(&ballast).expect("the ballast");
     let ballast = disk.fill(4 << 20);
     let client = member.start_serving();
     check_value(&client, "k", "v");
-    wait_until_refused(&client);
+    wait_until_puts_fail(&client);
 
     fs::remove_file(ballast).expect("the ballast");
-    wait_until_taken(&client);
+    wait_until_puts_succeed(&client);
     check_value(&client, "k", "v");
 }
 
@@ -140,7 +143,7 @@ fn a_leader_whose_disk_fills_up_hands_over_to_one_that_has_room() {
         .members
         .iter_mut()
         .map(|member| {
-            let disk = SmallDisk::mount(cluster.home.path().join(&member.name), SIZE);
+            let disk = SmallDisk::mount(cluster.home.path().join(&member.name), DISK_MEGABYTES);
             member.set_data_dir(disk.path.join("data"));
             disk
         })
@@ -150,36 +153,36 @@ fn a_leader_whose_disk_fills_up_hands_over_to_one_that_has_room() {
     let first = cluster.leader();
     clients[first].put("k", "v").expect("there is room");
 
-    let mut ballast = vec![disks[first].fill(LITTLE)];
-    let second = eventually(NOTICED, "another leader", || {
+    let mut ballast = vec![disks[first].fill(LOW_SPACE_BYTES)];
+    let second = eventually(DETECTION_TIMEOUT, "another leader", || {
         Some(cluster.leader()).filter(|leader| *leader != first)
     });
-    clients.iter().for_each(wait_until_taken);
-    // Now it cannot even follow, and the others go on without it.
+    clients.iter().for_each(wait_until_puts_succeed);
+    // Now the former leader cannot even follow, and the others continue without it.
     fs::remove_file(&ballast[0]).expect("the ballast");
     ballast[0] = disks[first].fill(0);
     let line = "takes no entries from the leader until there is room";
-    cluster.members[first].process().wait_for_line(line, NOTICED);
+    cluster.members[first].process().wait_for_line(line, DETECTION_TIMEOUT);
     clients[second].put("k", "w").expect("the others have room");
 
     let others = disks.iter().enumerate().filter(|(number, _)| *number != first);
-    ballast.extend(others.map(|(_, disk)| disk.fill(LITTLE)));
+    ballast.extend(others.map(|(_, disk)| disk.fill(LOW_SPACE_BYTES)));
     for (number, client) in clients.iter().enumerate().filter(|(number, _)| *number != first) {
-        wait_until_refused(client);
-        assert_ne!(cluster.leader(), first, "it has the least room; asked at {number}");
+        wait_until_puts_fail(client);
+        assert_ne!(cluster.leader(), first, "the fullest member leads; client {number}");
         check_value(client, "k", "w");
         check_no_alarm(client);
     }
 
     ballast.iter().for_each(|ballast| fs::remove_file(ballast).expect("the ballast"));
-    clients.iter().for_each(wait_until_taken);
+    clients.iter().for_each(wait_until_puts_succeed);
     clients.iter().for_each(|client| check_value(client, "k", "w"));
     cluster.wait_until_level();
 }
 
-/// It must not need room before it gives back what nobody needs.
+/// Startup must remove the partial snapshot before it needs any space.
 #[test]
-fn a_member_starts_on_a_disk_that_the_rest_of_an_interrupted_snapshot_fills() {
+fn a_member_starts_on_a_disk_filled_by_a_partial_snapshot() {
     if !server_is_ours() {
         return;
     }
@@ -187,19 +190,19 @@ fn a_member_starts_on_a_disk_that_the_rest_of_an_interrupted_snapshot_fills() {
     let (disk, mut member) = member_on_small_disk(&scene, 100);
     member.start_serving().put("k", "v").expect("there is room");
     member.end(Signal::KILL);
-    let rest = member.data_dir.join("member/state/receiving-0");
-    fs::create_dir(&rest).expect("a new folder");
-    fs::rename(disk.fill(0), rest.join("000007.sst")).expect("on the same disk");
+    let leftover = member.data_dir.join("member/state/receiving-0");
+    fs::create_dir(&leftover).expect("a new folder");
+    fs::rename(disk.fill(0), leftover.join("000007.sst")).expect("on the same disk");
 
     let client = member.start_serving();
     check_value(&client, "k", "v");
-    assert!(!rest.exists(), "nobody needs it");
+    assert!(!leftover.exists(), "the partial snapshot must be removed");
     client.put("k", "w").expect("there is room again");
 }
 
 /// A defragmentation needs room for the new files beside the old ones.
 #[test]
-fn a_defragmentation_without_room_is_refused_and_the_member_goes_on() {
+fn a_defragmentation_without_space_fails_and_the_member_keeps_serving() {
     if !server_is_ours() {
         return;
     }
@@ -208,43 +211,43 @@ fn a_defragmentation_without_room_is_refused_and_the_member_goes_on() {
     let client = member.start_serving();
     client.put("k", "v").expect("there is room");
     let ballast = disk.fill(2 << 20);
-    let refused = client.defragment().expect_err("there is no room").to_string();
-    assert!(refused.contains("no space left"), "{refused}");
+    let error = client.defragment().expect_err("there is no room").to_string();
+    assert!(error.contains("no space left"), "{error}");
     check_value(&client, "k", "v");
     fs::remove_file(ballast).expect("the ballast");
     client.defragment().expect("there is room again");
-    wait_until_taken(&client);
+    wait_until_puts_succeed(&client);
 }
 
-/// What RocksDB has merges its files now and then. It needs room for all of them once more.
+/// RocksDB periodically merges its files, which needs space for a second copy of them.
 #[test]
-fn a_merge_that_has_no_room_waits_until_there_is_some() {
+fn a_rocksdb_compaction_waits_for_free_space() {
     if !server_is_ours() {
         return;
     }
     let scene = Scene::new();
     let (disk, mut member) = member_on_small_disk(&scene, 400);
-    member.arguments.extend(life::flushing_often());
+    member.arguments.extend(workload::frequent_flush_flags());
     let client = member.start_serving();
     client.put("k", "v").expect("there is room");
     let mut random = StdRng::seed_from_u64(0);
     for number in 0..ROLES {
-        // It must not get smaller on the disk.
+        // Random bytes do not compress.
         let mut key = vec![0; 1 << 20];
         random.fill_bytes(&mut key);
         let permission = Permission { key: key.into(), ..Permission::default() };
         client.add_role(&format!("role-{number}"), permission).expect("there is room");
     }
 
-    let ballast = disk.fill(LITTLE);
-    wait_until_refused(&client);
-    // Each of these is kept, and every tenth brings a flush.
+    let ballast = disk.fill(LOW_SPACE_BYTES);
+    wait_until_puts_fail(&client);
+    // Each delete is persisted, and every tenth triggers a flush.
     for _ in 0..200 {
         client.delete_prefix("other").expect("it needs next to no room");
     }
     check_value(&client, "k", "v");
     fs::remove_file(ballast).expect("the ballast");
-    wait_until_taken(&client);
+    wait_until_puts_succeed(&client);
     member.end(Signal::KILL);
     let client = member.start_serving();
     check_value(&client, "k", "v");

@@ -1,12 +1,12 @@
-//! Disks that are full or fail one call, and files that are not what was written: what was acknowledged
-//! stays, and nobody is served anything else.
+//! Full disks, I/O errors and corrupt files: acknowledged writes survive, and no client is served
+//! wrong data.
 
-mod damaged;
+mod damaged_files;
 mod failing;
 mod failing_cluster;
 mod full;
-mod life;
-mod plain;
-mod replaced;
-mod rotten;
-mod selection;
+mod workload;
+mod plain_file_system;
+mod data_loss;
+mod corrupt_snapshot;
+mod case_selection;

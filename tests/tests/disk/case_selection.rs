@@ -1,16 +1,17 @@
-//! Which of all cases are tried.
+//! Selects which fault cases a run covers.
 
 use etcd_tests::chance;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom as _;
 
-/// How many, or `all` of them in turn, or of eight parts the third: `3/8`.
-const ROUNDS: &str = "ETCD_TEST_ROUNDS";
+/// Holds a number of random cases, `all`, or a shard such as `3/8` (the third of eight).
+const ROUNDS_VARIABLE: &str = "ETCD_TEST_ROUNDS";
 
-/// A few, the same ones each time, unless somebody wants more or has a seed.
-pub(crate) fn select<T>(cases: impl Iterator<Item = T>, few: usize) -> Vec<T> {
-    match std::env::var(ROUNDS) {
+/// Selects the same `default_count` cases in every run, unless the environment sets rounds or a
+/// seed.
+pub(crate) fn select<T>(cases: impl Iterator<Item = T>, default_count: usize) -> Vec<T> {
+    match std::env::var(ROUNDS_VARIABLE) {
         Ok(all) if all == "all" => cases.collect(),
         Ok(rounds) => {
             let number = |text: &str| text.parse().expect("ETCD_TEST_ROUNDS is a number, or all");
@@ -23,7 +24,7 @@ pub(crate) fn select<T>(cases: impl Iterator<Item = T>, few: usize) -> Vec<T> {
         }
         Err(_) => {
             let seed = chance::given_seed().unwrap_or_default();
-            cases.sample(&mut StdRng::seed_from_u64(seed), few)
+            cases.sample(&mut StdRng::seed_from_u64(seed), default_count)
         }
     }
 }

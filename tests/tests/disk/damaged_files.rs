@@ -1,0 +1,169 @@
+//! A file of a stopped member is removed, truncated, corrupted or replaced.
+
+use crate::case_selection::select;
+use crate::workload::{self, KeyValues, TIMEOUT};
+use etcd_tests::process::server_is_ours;
+use etcd_tests::{Member, Scene, Signal};
+use rand::rngs::StdRng;
+use rand::{RngExt as _, SeedableRng as _};
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+const DEFAULT_CASES: usize = 12;
+
+/// The path of the state within a data directory.
+const STATE_DIR: &str = "member/state";
+
+/// The contents of a member's files, by relative path.
+type Files = BTreeMap<PathBuf, Vec<u8>>;
+
+#[derive(Debug, Clone, Copy)]
+enum Damage {
+    Remove,
+    Truncate,
+    ChangeByte,
+    /// Replaces the contents with those of the next file.
+    Swap,
+    /// Restores an earlier version of the file.
+    Revert,
+}
+
+const DAMAGES: [Damage; 7] = [
+    Damage::Remove,
+    Damage::Truncate,
+    Damage::Truncate,
+    Damage::ChangeByte,
+    Damage::ChangeByte,
+    Damage::Swap,
+    Damage::Revert,
+];
+
+/// The member either serves all its data, or reports the damage and leaves its state unchanged.
+#[test]
+fn a_member_with_a_damaged_file_serves_what_it_had_or_refuses_to_start() {
+    if !server_is_ours() {
+        return;
+    }
+    let scene = Scene::new();
+    let mut member = workload::member(&scene, scene.home());
+    let earlier = scene.home().join("earlier");
+    member.start();
+    member.wait_until_ready();
+    workload::run(&member.client());
+    copy(&member.data_dir, &earlier);
+    workload::run(&member.client());
+    let record = workload::read(&member.client());
+    member.end(Signal::KILL);
+    let intact = scene.home().join("whole");
+    copy(&member.data_dir, &intact);
+
+    let (files, old) = (files(&intact), files(&earlier));
+    let seeds = (0..).map(StdRng::seed_from_u64);
+    let cases = files.keys().flat_map(|file| DAMAGES.map(|damage| (file, damage))).zip(seeds);
+    for ((file, damage), mut random) in select(cases, DEFAULT_CASES) {
+        let Some(bytes) = damaged_contents(&files, &old, file, damage, &mut random) else {
+            continue;
+        };
+        copy(&intact, &member.data_dir);
+        let path = member.data_dir.join(file);
+        fs::remove_file(&path).expect("it was copied");
+        if let Some(bytes) = bytes {
+            fs::write(&path, bytes).expect("a new file");
+        }
+        let context = format!("{} after {damage:?}", file.display());
+        if check(&mut member, &record, &context) {
+            continue;
+        }
+        // The failed start must not have changed anything that the next start needs.
+        fs::write(&path, &files[file]).expect("the file is restored");
+        assert!(check(&mut member, &record, &context), "no start after the repair: {context}");
+    }
+}
+
+/// Starts the member twice and returns whether it serves. Either both starts serve all its data, or
+/// both fail and leave the state unchanged.
+#[track_caller]
+fn check(member: &mut Member, record: &KeyValues, context: &str) -> bool {
+    let serves = [(); 2].map(|()| {
+        let before = files(&member.data_dir.join(STATE_DIR));
+        member.start();
+        if !member.stays_unready(TIMEOUT) {
+            assert!(workload::read(&member.client()) == *record, "the keys differ: {context}");
+            member.end(Signal::KILL);
+            return true;
+        }
+        let mut process = member.take_process();
+        assert_eq!(process.wait_for_exit(TIMEOUT).code(), Some(1), "{context}");
+        let lines = process.lines();
+        let last = lines.last().expect("a message");
+        let directory = member.data_dir.display().to_string();
+        let names_directory = last.contains("\"level\":\"fatal\"") && last.contains(&directory);
+        assert!(names_directory, "the error must name the directory: {context}: {last}");
+        assert!(
+            files(&member.data_dir.join(STATE_DIR)) == before,
+            "the failed start changed the state: {context}"
+        );
+        false
+    });
+    assert_eq!(serves[0], serves[1], "the two starts differ: {context}");
+    serves[0]
+}
+
+/// Returns the file's contents after the damage: `None` if the damage does not apply to this file,
+/// `Some(None)` if the file is removed.
+fn damaged_contents(
+    files: &Files,
+    old: &Files,
+    file: &Path,
+    damage: Damage,
+    random: &mut StdRng,
+) -> Option<Option<Vec<u8>>> {
+    let bytes = &files[file];
+    // Skip the preallocated space at the end, whose contents do not matter.
+    let used = bytes.iter().rposition(|byte| *byte != 0)? + 1;
+    let offset = random.random_range(0..used);
+    let damaged = match damage {
+        Damage::Remove => return Some(None),
+        Damage::Truncate => bytes[..offset].to_vec(),
+        Damage::ChangeByte => {
+            let mut bytes = bytes.clone();
+            bytes[offset] ^= 1 << random.random_range(0..8);
+            bytes
+        }
+        Damage::Swap => {
+            let next = files.iter().skip_while(|(other, _)| other.as_path() != file).nth(1)?;
+            next.1.clone()
+        }
+        Damage::Revert => old.get(file)?.clone(),
+    };
+    (damaged != *bytes).then_some(Some(damaged))
+}
+
+/// Replaces `to` with a copy of `from`. Sparse files stay sparse.
+fn copy(from: &Path, to: &Path) {
+    // The target may not exist yet.
+    let _ = fs::remove_dir_all(to);
+    let status =
+        Command::new("cp").args(["--archive", "--sparse=always"]).args([from, to]).status();
+    assert!(status.expect("cp is installed").success());
+}
+
+fn files(directory: &Path) -> Files {
+    let mut found = Files::new();
+    let mut pending = vec![directory.to_owned()];
+    while let Some(next) = pending.pop() {
+        for entry in fs::read_dir(next).expect("a directory") {
+            let path = entry.expect("an entry").path();
+            if path.is_dir() {
+                pending.push(path);
+                continue;
+            }
+            let relative =
+                path.strip_prefix(directory).expect("a path in the directory").to_owned();
+            found.insert(relative, fs::read(&path).expect("a file"));
+        }
+    }
+    found
+}

@@ -1,0 +1,120 @@
+//! A member whose data is lost or damaged recovers it from its peers and keeps its id.
+
+use crate::workload;
+use etcd_tests::client::Consistency;
+use etcd_tests::cluster::eventually;
+use etcd_tests::process::server_is_ours;
+use etcd_tests::{Cluster, Member, Plan, Signal};
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+/// Starts three members that flush often, runs the workload, and returns the acknowledged writes.
+fn cluster() -> (Cluster, workload::KeyValues) {
+    let mut cluster = Cluster::prepare(&Plan::loopback(3));
+    for member in &mut cluster.members {
+        member.arguments.extend(workload::frequent_flush_flags());
+    }
+    cluster.start_all();
+    let record = workload::run(&cluster.members[0].client());
+    cluster.wait_until_level();
+    (cluster, record)
+}
+
+fn id(member: &Member) -> u64 {
+    let header = member.client().status().expect("a status").header;
+    header.expect("a header").member_id
+}
+
+/// Checks that a member has its id and all data, and that it counts towards the quorum.
+#[track_caller]
+fn check_recovered(
+    cluster: &mut Cluster,
+    index: usize,
+    id_before: u64,
+    record: &workload::KeyValues,
+) {
+    assert_eq!(id(&cluster.members[index]), id_before, "the id must not change");
+    let other = (index + 1) % 3;
+    cluster.members[other].end(Signal::KILL);
+    let client = cluster.members[index].client();
+    eventually(workload::TIMEOUT, "a quorum", || client.put("after", "").ok());
+    assert_eq!(&workload::read(&client), record);
+    cluster.members[other].start();
+    cluster.members[other].wait_until_ready();
+}
+
+#[test]
+fn a_member_that_lost_its_data_rejoins_with_its_id() {
+    if !server_is_ours() {
+        return;
+    }
+    let (mut cluster, record) = cluster();
+    // Include the leader, which tracks the progress of the others.
+    for index in [cluster.leader(), (cluster.leader() + 1) % 3] {
+        let id_before = id(&cluster.members[index]);
+        cluster.members[index].end(Signal::KILL);
+        fs::remove_dir_all(&cluster.members[index].data_dir).expect("a data directory");
+        cluster.members[index].set_flag("--initial-cluster-state", "existing");
+        cluster.members[index].start();
+        cluster.members[index].wait_until_ready();
+        check_recovered(&mut cluster, index, id_before, &record);
+    }
+}
+
+#[test]
+fn data_found_damaged_at_startup_is_moved_aside_and_replaced() {
+    if !server_is_ours() {
+        return;
+    }
+    let (mut cluster, record) = cluster();
+    for (index, directory, name_part) in
+        [(0, "state/00000001", "revisions-"), (1, "log", ".segment")]
+    {
+        let id_before = id(&cluster.members[index]);
+        cluster.members[index].end(Signal::KILL);
+        let data = cluster.members[index].data_dir.clone();
+        corrupt_file(&data.join("member").join(directory), name_part);
+        cluster.members[index].start();
+        cluster.members[index].wait_until_ready();
+        assert!(data.join("member.damaged").join(directory).exists(), "nothing is thrown away");
+        check_recovered(&mut cluster, index, id_before, &record);
+    }
+}
+
+#[test]
+fn a_member_that_reads_damaged_data_exits_and_recovers_on_restart() {
+    if !server_is_ours() {
+        return;
+    }
+    let (mut cluster, record) = cluster();
+    let leader = cluster.leader();
+    let id_before = id(&cluster.members[leader]);
+    corrupt_file(&cluster.members[leader].data_dir.join("member/state/00000001"), "revisions-");
+    let client = cluster.members[leader].client();
+    let read_fails = |key: &String| client.get(key, Consistency::Serializable).is_err();
+    assert!(record.keys().any(read_fails), "nothing read was damaged");
+    let mut process = cluster.members[leader].take_process();
+    let status = process.wait_for_exit(workload::TIMEOUT);
+    process.wait_for_line("is damaged", workload::TIMEOUT);
+    assert_eq!(status.code(), Some(1));
+
+    cluster.members[leader].start();
+    cluster.members[leader].wait_until_ready();
+    check_recovered(&mut cluster, leader, id_before, &record);
+}
+
+/// Flips a bit in the middle of the written part of the oldest file whose path has `name_part`.
+pub(crate) fn corrupt_file(directory: &Path, name_part: &str) {
+    let files =
+        fs::read_dir(directory).expect("a directory").map(|file| file.expect("a file").path());
+    let is_wanted = |path: &PathBuf| path.to_string_lossy().contains(name_part);
+    let path = files.filter(is_wanted).min().expect("a matching file");
+    let file = File::options().read(true).write(true).open(path).expect("a file");
+    let mut bytes =
+        vec![0; usize::try_from(file.metadata().expect("a file").len()).expect("small")];
+    file.read_exact_at(&mut bytes, 0).expect("it is there");
+    let written = bytes.iter().rposition(|byte| *byte != 0).expect("something is written");
+    let offset = written / 2;
+    file.write_all_at(&[bytes[offset] ^ 1], offset as u64).expect("it can be written");
+}
