@@ -1,4 +1,4 @@
-//! Members that find each other by SRV records of a DNS server, and from which addresses they speak.
+//! DNS SRV discovery, and the source addresses of peer connections.
 
 use etcd_tests::cluster::{ADDRESSES, eventually};
 use etcd_tests::{Cluster, Plan};
@@ -14,38 +14,38 @@ mod server;
 use server::Server;
 
 /// Longer than a cluster takes to form.
-const LIMIT: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The port on which members listen for each other.
 const PEER_PORT: u16 = 2380;
 
-/// The files that stand in the place of those in `/etc` in a network namespace.
-struct Files(PathBuf);
+/// A directory whose files override those of `/etc` in a network namespace.
+struct EtcOverride(PathBuf);
 
-impl Files {
-    /// Has the processes of a namespace ask this server for names.
-    fn resolving_at(namespace: &str, server: Ipv4Addr) -> Files {
-        let folder = Path::new("/etc/netns").join(namespace);
-        fs::create_dir_all(&folder).expect("root may write there");
+impl EtcOverride {
+    /// Makes the processes of `namespace` resolve names through `server`.
+    fn resolving_at(namespace: &str, server: Ipv4Addr) -> EtcOverride {
+        let directory = Path::new("/etc/netns").join(namespace);
+        fs::create_dir_all(&directory).expect("root may write there");
         let lines = format!("nameserver {server}\noptions timeout:1 attempts:2\n");
-        fs::write(folder.join("resolv.conf"), lines).expect("root may write there");
-        Files(folder)
+        fs::write(directory.join("resolv.conf"), lines).expect("root may write there");
+        EtcOverride(directory)
     }
 }
 
-impl Drop for Files {
+impl Drop for EtcOverride {
     fn drop(&mut self) {
-        // What is left does no harm: the namespace is gone.
+        // Leftover files are harmless once the namespace is gone.
         let _ = fs::remove_dir_all(&self.0);
     }
 }
 
 /// Starts members that know nothing but a domain, and waits until they are a cluster.
-fn found_by_records(cluster: &mut Cluster, flags: &[&str]) {
+fn check_srv_discovery(cluster: &mut Cluster, flags: &[&str]) {
     let network = cluster.network.as_ref().expect("the plan has namespaces");
     let names: Vec<String> = (0..3).map(|number| network.name(number).to_owned()).collect();
-    let _files: Vec<Files> =
-        names.iter().map(|name| Files::resolving_at(name, server::ADDRESS)).collect();
+    let _overrides: Vec<EtcOverride> =
+        names.iter().map(|name| EtcOverride::resolving_at(name, server::ADDRESS)).collect();
     for member in &mut cluster.members {
         member.arguments.retain(|argument| !argument.starts_with("--initial-cluster="));
         member.arguments.push(format!("--discovery-srv={}", server::DOMAIN));
@@ -54,7 +54,7 @@ fn found_by_records(cluster: &mut Cluster, flags: &[&str]) {
     cluster.start_all();
     let urls: BTreeSet<String> =
         (1..=3).map(|number| format!("http://m{number}.{}:{PEER_PORT}", server::DOMAIN)).collect();
-    let members = eventually(LIMIT, "all members", || {
+    let members = eventually(TIMEOUT, "all members", || {
         let members = cluster.members[0].client().members().ok()?.members;
         members.iter().all(|member| !member.name.is_empty()).then_some(members)
     });
@@ -71,18 +71,18 @@ fn found_by_records(cluster: &mut Cluster, flags: &[&str]) {
 fn three_members_find_each_other_by_the_records_of_a_domain() {
     let mut cluster = Cluster::prepare(&Plan::namespaces());
     let _server = Server::start(&["_etcd-server._tcp"]);
-    found_by_records(&mut cluster, &[]);
+    check_srv_discovery(&mut cluster, &[]);
 }
 
 #[test]
-fn a_domain_has_records_of_several_clusters() {
+fn the_srv_name_selects_one_cluster_of_a_domain() {
     let mut cluster = Cluster::prepare(&Plan::namespaces());
     let _server = Server::start(&["_etcd-server-blue._tcp"]);
-    found_by_records(&mut cluster, &["--discovery-srv-name=blue"]);
+    check_srv_discovery(&mut cluster, &["--discovery-srv-name=blue"]);
 }
 
 /// The local addresses of a member's connections to others, in its namespace.
-fn dialed_from(process: u32) -> BTreeSet<Ipv4Addr> {
+fn source_addresses(process: u32) -> BTreeSet<Ipv4Addr> {
     const ESTABLISHED: &str = "01";
     let table = fs::read_to_string(format!("/proc/{process}/net/tcp")).expect("the process runs");
     let rows = table.lines().skip(1).filter_map(|line| {
@@ -97,18 +97,19 @@ fn dialed_from(process: u32) -> BTreeSet<Ipv4Addr> {
     rows.collect()
 }
 
-/// A second address of each member, by which the others know it.
-fn second(address: Ipv4Addr) -> Ipv4Addr {
+/// Returns a member's secondary address, which it advertises to its peers.
+fn secondary_address(address: Ipv4Addr) -> Ipv4Addr {
     let [a, b, c, d] = address.octets();
     Ipv4Addr::new(a, b, c, d + 100)
 }
 
-/// Members that advertise their second addresses; where they dial from.
-fn dial_with(flags: &[&str]) -> Vec<BTreeSet<Ipv4Addr>> {
+/// Starts members that advertise their secondary addresses, and returns each one's source
+/// addresses.
+fn source_addresses_with(flags: &[&str]) -> Vec<BTreeSet<Ipv4Addr>> {
     let mut cluster = Cluster::prepare(&Plan::namespaces());
     let network = cluster.network.as_ref().expect("the plan has namespaces");
     for (number, address) in ADDRESSES.into_iter().enumerate() {
-        let address = second(address);
+        let address = secondary_address(address);
         let with_mask = format!("{address}/24");
         let namespace = network.name(number);
         let added = Command::new("ip")
@@ -130,23 +131,26 @@ fn dial_with(flags: &[&str]) -> Vec<BTreeSet<Ipv4Addr>> {
     cluster.start_all();
     cluster.members[0].client().put("key", "value").expect("a cluster of three");
     cluster.wait_until_level();
-    let sources = cluster.members.iter().map(|member| dialed_from(member.process().id()));
+    let sources = cluster.members.iter().map(|member| source_addresses(member.process().id()));
     sources.collect()
 }
 
 #[test]
-fn members_speak_from_the_address_that_they_advertise_if_that_is_wanted() {
-    let sources = dial_with(&["--feature-gates=SetMemberLocalAddr=true"]);
-    assert!(sources.iter().any(|sources| !sources.is_empty()), "somebody dials");
+fn members_dial_from_their_advertised_address_with_set_member_local_addr() {
+    let sources = source_addresses_with(&["--feature-gates=SetMemberLocalAddr=true"]);
+    assert!(sources.iter().any(|sources| !sources.is_empty()), "no peer connections");
     for (sources, address) in sources.iter().zip(ADDRESSES) {
-        assert!(sources.iter().all(|source| *source == second(address)), "{sources:?} {address}");
+        assert!(
+            sources.iter().all(|source| *source == secondary_address(address)),
+            "{sources:?} {address}"
+        );
     }
 }
 
 #[test]
-fn otherwise_members_speak_from_the_address_that_the_system_chooses() {
-    let sources = dial_with(&[]);
-    assert!(sources.iter().any(|sources| !sources.is_empty()), "somebody dials");
+fn by_default_members_dial_from_the_address_that_the_system_chooses() {
+    let sources = source_addresses_with(&[]);
+    assert!(sources.iter().any(|sources| !sources.is_empty()), "no peer connections");
     for (sources, address) in sources.iter().zip(ADDRESSES) {
         assert!(sources.iter().all(|source| *source == address), "{sources:?} {address}");
     }

@@ -10,48 +10,49 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-/// Where the members find it: the bridge's own address.
+/// The server listens on the bridge's own address.
 pub(crate) const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 0, 52, 1);
 
-/// The domain: `m1` to `m3` in it are the members.
+/// The members are the hosts `m1` to `m3` of this domain.
 pub(crate) const DOMAIN: &str = "cluster.test";
 
 const DNS_PORT: u16 = 53;
 const PEER_PORT: u16 = 2380;
-/// How long names may be remembered, in seconds.
+/// How long records may be cached, in seconds.
 const TTL: u32 = 1;
-/// How often it looks whether it is wanted any more.
-const LOOK: Duration = Duration::from_millis(50);
+/// How often the thread checks whether it should stop.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A server that answers until it is dropped.
 pub(crate) struct Server {
-    is_wanted: Arc<AtomicBool>,
+    is_running: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Server {
-    /// A server that knows of these services, such as `_etcd-server._tcp`, each of all members.
+    /// Starts a server that lists all members under each of `services`, such as
+    /// `_etcd-server._tcp`.
     pub(crate) fn start(services: &[&str]) -> Server {
         let socket = UdpSocket::bind((ADDRESS, DNS_PORT)).expect("the port is free on the bridge");
-        socket.set_read_timeout(Some(LOOK)).expect("a time above zero");
+        socket.set_read_timeout(Some(POLL_INTERVAL)).expect("a time above zero");
         let services: Vec<Name> =
             services.iter().map(|service| name(&format!("{service}.{DOMAIN}."))).collect();
-        let is_wanted = Arc::new(AtomicBool::new(true));
-        let goes_on = is_wanted.clone();
+        let is_running = Arc::new(AtomicBool::new(true));
+        let keep_running = is_running.clone();
         let thread = std::thread::spawn(move || {
             let mut packet = [0; 4096];
-            while goes_on.load(Ordering::Relaxed) {
-                let Ok((length, asker)) = socket.recv_from(&mut packet) else { continue };
-                answer(&socket, &packet[..length], asker, &services);
+            while keep_running.load(Ordering::Relaxed) {
+                let Ok((length, client)) = socket.recv_from(&mut packet) else { continue };
+                respond(&socket, &packet[..length], client, &services);
             }
         });
-        Server { is_wanted, thread: Some(thread) }
+        Server { is_running, thread: Some(thread) }
     }
 }
 
 impl Drop for Server {
     fn drop(&mut self) {
-        self.is_wanted.store(false, Ordering::Relaxed);
+        self.is_running.store(false, Ordering::Relaxed);
         let ended = self.thread.take().map(JoinHandle::join);
         assert!(ended.is_none_or(|ended| ended.is_ok()) || std::thread::panicking());
     }
@@ -61,32 +62,32 @@ fn name(text: &str) -> Name {
     Name::from_ascii(text).expect("a name")
 }
 
-fn answer(socket: &UdpSocket, packet: &[u8], asker: SocketAddr, services: &[Name]) {
-    let question = Message::from_vec(packet).expect("only the members ask");
-    let query = question.queries.first().expect("a question").clone();
-    let mut answer = Message::response(question.metadata.id, question.metadata.op_code);
-    answer.metadata.recursion_desired = question.metadata.recursion_desired;
-    answer.metadata.recursion_available = true;
-    answer.add_query(query.clone());
-    let asked = query.name.to_lowercase();
-    let is_member = (1..=3).find(|number| name(&format!("m{number}.{DOMAIN}.")) == asked);
-    match (query.query_type, is_member) {
-        (RecordType::SRV, _) if services.contains(&asked) => {
+fn respond(socket: &UdpSocket, packet: &[u8], client: SocketAddr, services: &[Name]) {
+    let request = Message::from_vec(packet).expect("members send valid queries");
+    let query = request.queries.first().expect("a question").clone();
+    let mut response = Message::response(request.metadata.id, request.metadata.op_code);
+    response.metadata.recursion_desired = request.metadata.recursion_desired;
+    response.metadata.recursion_available = true;
+    response.add_query(query.clone());
+    let queried = query.name.to_lowercase();
+    let member_number = (1..=3).find(|number| name(&format!("m{number}.{DOMAIN}.")) == queried);
+    match (query.query_type, member_number) {
+        (RecordType::SRV, _) if services.contains(&queried) => {
             for number in 1..=3 {
                 let target = name(&format!("m{number}.{DOMAIN}."));
                 let record = RData::SRV(SRV::new(0, 0, PEER_PORT, target));
-                answer.add_answer(Record::from_rdata(query.name.clone(), TTL, record));
+                response.add_answer(Record::from_rdata(query.name.clone(), TTL, record));
             }
         }
         (RecordType::A, Some(number)) => {
             let record = RData::A(A(ADDRESSES[number - 1]));
-            answer.add_answer(Record::from_rdata(query.name.clone(), TTL, record));
+            response.add_answer(Record::from_rdata(query.name.clone(), TTL, record));
         }
-        // It has no other address.
+        // A member has no records of other types.
         (_, Some(_)) => {}
-        _ => answer.metadata.response_code = ResponseCode::NXDomain,
+        _ => response.metadata.response_code = ResponseCode::NXDomain,
     }
-    let answer = answer.to_vec().expect("a small answer");
-    // Whoever asked may have gone.
-    let _ = socket.send_to(&answer, asker);
+    let response = response.to_vec().expect("a small answer");
+    // The client may be gone.
+    let _ = socket.send_to(&response, client);
 }
