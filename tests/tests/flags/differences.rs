@@ -1,10 +1,10 @@
-//! Where this server's end of a start is another than etcd's, and why.
+//! The cases in which this server's startup deliberately differs from etcd's, with the reasons.
 
-use crate::rows::{Row, path};
+use crate::cases::{Case, path};
 use std::collections::BTreeMap;
 use std::fs;
 
-/// What is different on purpose.
+/// The deliberate differences, by command line.
 pub(crate) struct Differences(BTreeMap<String, Difference>);
 
 struct Difference {
@@ -13,26 +13,27 @@ struct Difference {
 }
 
 impl Differences {
-    /// A real etcd has none.
+    /// Returns the empty list, for runs against a real etcd.
     pub(crate) fn none() -> Differences {
         Differences(BTreeMap::new())
     }
 
-    /// Reads `differences.txt`: a row, this server's result, and `because: …`.
+    /// Reads `differences.txt`. An entry has a command line, this server's result, and `because:
+    /// …`.
     pub(crate) fn read() -> Differences {
         let text = fs::read_to_string(path("differences")).expect("the list can be read");
         let mut differences = BTreeMap::new();
-        let mut row = String::new();
+        let mut case = String::new();
         for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
             match line.strip_prefix("  ") {
                 None => {
-                    line.clone_into(&mut row);
+                    line.clone_into(&mut case);
                     let empty = Difference { result: String::new(), reason: String::new() };
-                    let earlier = differences.insert(row.clone(), empty);
-                    assert!(earlier.is_none(), "{row}: it is listed twice");
+                    let earlier = differences.insert(case.clone(), empty);
+                    assert!(earlier.is_none(), "{case}: it is listed twice");
                 }
                 Some(text) => {
-                    let difference = differences.get_mut(&row).expect("a row comes first");
+                    let difference = differences.get_mut(&case).expect("a case comes first");
                     match text.strip_prefix("because: ") {
                         Some(reason) => reason.clone_into(&mut difference.reason),
                         None => text.clone_into(&mut difference.result),
@@ -40,33 +41,33 @@ impl Differences {
                 }
             }
         }
-        for (row, difference) in &differences {
-            assert!(!difference.result.is_empty(), "{row}: the result is missing");
-            assert!(!difference.reason.is_empty(), "{row}: the reason is missing");
+        for (case, difference) in &differences {
+            assert!(!difference.result.is_empty(), "{case}: the result is missing");
+            assert!(!difference.reason.is_empty(), "{case}: the reason is missing");
         }
         Differences(differences)
     }
 
-    /// Whether a result is etcd's, or is listed.
-    pub(crate) fn judge(&self, row: &Row, result: &str) -> Result<(), String> {
-        let listed = self.0.get(&row.line);
-        let expected = listed.map_or(&row.result, |difference| &difference.result);
-        if !is_as(result, expected) {
+    /// Checks `result` against the listed difference, or against etcd's result if none is listed.
+    pub(crate) fn check(&self, case: &Case, result: &str) -> Result<(), String> {
+        let listed = self.0.get(&case.line);
+        let expected = listed.map_or(&case.result, |difference| &difference.result);
+        if !matches_expected(result, expected) {
             return Err(format!("  expected {expected}\n  got      {result}"));
         }
-        if listed.is_some() && is_as(result, &row.result) {
-            return Err("  it is as in etcd: take it off the list".to_owned());
+        if listed.is_some() && matches_expected(result, &case.result) {
+            return Err("  same result as etcd: remove it from differences.txt".to_owned());
         }
         Ok(())
     }
 }
 
-/// Whether a result says what another says. The message may have more around it: where the value
-/// was given, and what to do.
-fn is_as(result: &str, expected: &str) -> bool {
+/// Whether `result` matches `expected`. Its message may add context, such as where the value was
+/// set and how to fix it.
+fn matches_expected(result: &str, expected: &str) -> bool {
     match (result.split_once(": "), expected.split_once(": ")) {
-        (Some((end, message)), Some((expected_end, expected_message))) => {
-            end == expected_end && message.contains(expected_message)
+        (Some((status, message)), Some((expected_status, expected_message))) => {
+            status == expected_status && message.contains(expected_message)
         }
         _ => result == expected,
     }

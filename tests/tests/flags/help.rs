@@ -1,13 +1,13 @@
 //! `--help` lists the flags in etcd's sections, with etcd's names and defaults.
 
-use crate::rows::path;
+use crate::cases::path;
 use etcd_tests::process::{server_is_ours, server_program};
 use std::fs;
 use std::process::Command;
 
-/// Lines of etcd's help that say nothing that is so: the first two flags are none, the last two
-/// defaults no values.
-const UNTRUE: &[&str] = &[
+/// Inaccurate lines of etcd's help: the first two flags do not exist, and the defaults of the last
+/// two are not valid values.
+const INACCURATE: &[&str] = &[
     "Clustering: --discovery",
     "Clustering: --discovery-proxy",
     "Member: --max-concurrent-streams math.MaxUint32",
@@ -41,13 +41,13 @@ fn the_help_has_etcds_flags_in_its_sections_with_its_defaults() {
     }
     let expected = fs::read_to_string(path("help")).expect("the outline was recorded");
     let expected: Vec<&str> = expected.lines().collect();
-    // Where etcd says no default, any will do.
-    let is_there = |line: &str| {
+    // Where etcd shows no default, any default is accepted.
+    let is_listed = |line: &str| {
         found.iter().any(|found| found == line || found.starts_with(&format!("{line} ")))
     };
-    let is_true = |line: &&&str| !UNTRUE.contains(&line.trim());
+    let is_accurate = |line: &&&str| !INACCURATE.contains(&line.trim());
     let missing: Vec<&&str> =
-        expected.iter().filter(is_true).filter(|line| !is_there(line)).collect();
+        expected.iter().filter(is_accurate).filter(|line| !is_listed(line)).collect();
     assert!(missing.is_empty(), "{missing:#?}");
     assert!(output.stderr.is_empty(), "{}", String::from_utf8_lossy(&output.stderr));
 }

@@ -1,37 +1,38 @@
-//! Every flag, with a good value, with a wrong one and in each conflict: a start ends as etcd's does.
+//! Startup has the same outcome as etcd's for every flag: with a valid value, with an invalid one,
+//! and in each conflict.
 //!
-//! The rows are in `scripts/flags`, a file for each section of the help; what etcd makes of them was
-//! recorded. Where this server does something else on purpose, `differences.txt` says what and why.
+//! The cases are in `scripts/flags`, one file per section of the help, with results recorded from
+//! etcd. `differences.txt` lists the deliberate differences and their reasons.
 
 mod differences;
 mod help;
-mod rows;
-mod start;
+mod cases;
+mod runner;
 
+use cases::CaseFile;
 use differences::Differences;
 use etcd_tests::process::server_is_ours;
-use rows::Sheet;
-use start::Ground;
+use runner::Runner;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-/// How many rows of a file are tried at the same time.
-const LANES: usize = 4;
+/// How many cases of a file run at the same time.
+const CONCURRENCY: usize = 4;
 
-/// Tries all rows of a file, or records what they bring.
+/// Runs all cases of a file and checks their results, or records them if `UPDATE_SCRIPTS` is set.
 #[track_caller]
 fn check(name: &str) {
-    let mut sheet = Sheet::read(name);
-    let ground = Ground::new();
+    let mut file = CaseFile::read(name);
+    let runner = Runner::new();
     let next = AtomicUsize::new(0);
-    let results = Mutex::new(vec![String::new(); sheet.rows.len()]);
+    let results = Mutex::new(vec![String::new(); file.cases.len()]);
     std::thread::scope(|scope| {
-        for _ in 0..LANES.min(sheet.rows.len()) {
+        for _ in 0..CONCURRENCY.min(file.cases.len()) {
             scope.spawn(|| {
-                while let Some(row) = sheet.rows.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    let result = ground.try_row(row);
+                while let Some(case) = file.cases.get(next.fetch_add(1, Ordering::Relaxed)) {
+                    let result = runner.run(case);
                     let mut results = results.lock().unwrap_or_else(PoisonError::into_inner);
-                    results[row.number] = result;
+                    results[case.number] = result;
                 }
             });
         }
@@ -39,17 +40,17 @@ fn check(name: &str) {
     let results = results.into_inner().unwrap_or_else(PoisonError::into_inner);
     if std::env::var_os("UPDATE_SCRIPTS").is_some() {
         assert!(!server_is_ours(), "results are recorded from a real etcd only");
-        sheet.record(results);
+        file.record(results);
         return;
     }
     let differences = if server_is_ours() { Differences::read() } else { Differences::none() };
-    let mut wrong = String::new();
-    for (row, result) in sheet.rows.iter().zip(&results) {
-        if let Err(complaint) = differences.judge(row, result) {
-            wrong.push_str(&format!("\n{}\n{complaint}\n", row.line));
+    let mut failures = String::new();
+    for (case, result) in file.cases.iter().zip(&results) {
+        if let Err(mismatch) = differences.check(case, result) {
+            failures.push_str(&format!("\n{}\n{mismatch}\n", case.line));
         }
     }
-    assert!(wrong.is_empty(), "{name}:{wrong}");
+    assert!(failures.is_empty(), "{name}:{failures}");
 }
 
 #[test]
@@ -108,6 +109,6 @@ fn feature_gates_act_as_etcds() {
 }
 
 #[test]
-fn words_that_are_no_flags_act_as_etcds() {
+fn arguments_that_are_not_flags_act_as_etcds() {
     check("words");
 }
