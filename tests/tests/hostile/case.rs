@@ -1,44 +1,44 @@
-//! One odd request and its answer.
+//! A malformed or unusual request with its expected response, and the server that receives it.
 
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Call, Member, Raw, Turn};
 use std::fmt::Write as _;
 use tempfile::TempDir;
 
-/// A request, and what is to become of it.
+/// A request and its expected response.
 pub(crate) struct Case {
     name: String,
     call: Call,
-    /// The answer of etcd 3.7.1.
-    etcds: &'static str,
-    /// The answer of this server, where it is another.
+    /// The response of etcd 3.7.1.
+    etcd: &'static str,
+    /// The response of this server, if it differs.
     ours: Option<&'static str>,
 }
 
 impl Case {
-    /// A call that is answered alike.
-    pub(crate) fn call(name: impl Into<String>, call: Call, answer: &'static str) -> Case {
-        Case { name: name.into(), call, etcds: answer, ours: None }
+    /// A call to which etcd and this server give the same response.
+    pub(crate) fn call(name: impl Into<String>, call: Call, response: &'static str) -> Case {
+        Case { name: name.into(), call, etcd: response, ours: None }
     }
 
-    /// A message that is answered alike.
+    /// Like [`Case::call`], for a well-formed call with one message.
     pub(crate) fn message(
         name: impl Into<String>,
         method: &str,
         message: &[u8],
-        answer: &'static str,
+        response: &'static str,
     ) -> Case {
-        Case::call(name, Call::new(method).message(message), answer)
+        Case::call(name, Call::new(method).message(message), response)
     }
 
-    /// The same, answered in another way by this server. `why` is for the reader.
-    pub(crate) fn but(self, ours: &'static str, why: &'static str) -> Case {
+    /// Expects a different response from this server. `why` only documents the reason.
+    pub(crate) fn differs(self, ours: &'static str, why: &'static str) -> Case {
         assert!(!why.is_empty(), "{}: a difference has a reason", self.name);
         Case { ours: Some(ours), ..self }
     }
 }
 
-/// A member that serves alone.
+/// A single-member cluster.
 pub(crate) struct Server {
     pub(crate) member: Member,
     _home: TempDir,
@@ -46,7 +46,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// With these flags beside the usual ones.
+    /// Starts the member with `flags` in addition to the defaults.
     pub(crate) fn start(flags: &[&str]) -> Server {
         let turn = Turn::take();
         let home = TempDir::with_prefix("etcd-test-").expect("a temporary folder");
@@ -61,23 +61,24 @@ impl Server {
         Raw::connect(&self.member.client_url)
     }
 
-    /// Sends every case, and tells all the answers that are other than expected at once.
+    /// Sends every case, then reports all unexpected responses at once.
     #[track_caller]
     pub(crate) fn check(&self, cases: Vec<Case>) {
         let raw = self.connect();
         let mut differences = String::new();
-        for Case { name, call, etcds, ours } in cases {
-            let expected = ours.filter(|_| server_is_ours()).unwrap_or(etcds);
-            let answer = raw.send(call).to_string();
-            if answer != expected {
-                let _ = write!(differences, "\n{name}\n  expected {expected}\n  received {answer}");
+        for Case { name, call, etcd, ours } in cases {
+            let expected = ours.filter(|_| server_is_ours()).unwrap_or(etcd);
+            let response = raw.send(call).to_string();
+            if response != expected {
+                let _ =
+                    write!(differences, "\n{name}\n  expected {expected}\n  received {response}");
             }
         }
         assert!(differences.is_empty(), "{differences}");
         self.check_serving();
     }
 
-    /// It serves, and nothing that it held for others was lost.
+    /// Checks that the member still accepts a put.
     #[track_caller]
     pub(crate) fn check_serving(&self) {
         let revision = self.member.client().put("hostile/alive", "yes").expect("a put");

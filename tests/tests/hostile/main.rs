@@ -1,8 +1,8 @@
-//! What no well-behaved client sends: each odd request gets etcd's answer, or one that is at least
-//! clear, and the server serves on.
+//! Requests that no well-behaved client sends. Each gets etcd's response, or at least a clear one,
+//! and the server keeps serving.
 //!
-//! Every expected answer is a real etcd's, so the tests pass on one too; where this server answers
-//! otherwise, the case says both answers and why.
+//! The expected responses come from a real etcd, so the tests also pass against one. Where this
+//! server differs, the case gives both responses and the reason.
 
 mod case;
 mod calls;

@@ -22,7 +22,7 @@ fn unfinished() -> [Call; 4] {
 }
 
 #[test]
-fn half_open_calls_disturb_nobody_and_leave_nothing_behind() {
+fn half_open_calls_block_no_other_calls_and_leak_no_sockets() {
     let server = Server::start(&[]);
     server.check_serving();
     let before = server.member.process().sockets();
@@ -31,19 +31,19 @@ fn half_open_calls_disturb_nobody_and_leave_nothing_behind() {
     for (number, call) in unfinished().into_iter().cycle().take(STREAMS).enumerate() {
         open.push(connections[number % CONNECTIONS].open(call));
     }
-    // On the same connections others are served, behind all that was begun before.
+    // The same connections still serve calls that are sent after the unfinished ones.
     for connection in &connections {
-        let answer = connection.call("KV/Range", &wire::bytes(1, b"k"));
-        assert_eq!(answer.to_string(), "OK");
+        let response = connection.call("KV/Range", &wire::bytes(1, b"k"));
+        assert_eq!(response.to_string(), "OK");
     }
     server.check_serving();
-    assert!(open.iter().all(Open::is_unanswered), "what was not asked cannot be answered");
+    assert!(open.iter().all(Open::is_unanswered), "an incomplete request got a response");
     // Half of them are reset, then all connections close.
     open.truncate(STREAMS / 2);
     server.check_serving();
     drop((open, connections));
-    let limit = Duration::from_secs(10);
-    eventually(limit, "no connection left behind", || {
+    let timeout = Duration::from_secs(10);
+    eventually(timeout, "no connection left behind", || {
         (server.member.process().sockets() <= before).then_some(())
     });
     server.check_serving();
@@ -51,7 +51,7 @@ fn half_open_calls_disturb_nobody_and_leave_nothing_behind() {
 
 #[test]
 fn very_many_watches_are_created_at_once_on_one_stream() {
-    // More than the HTTP library keeps of messages that nobody has read yet.
+    // More unread messages than the HTTP library buffers.
     const WATCHES: u32 = 40_000;
     let server = Server::start(&[]);
     let create = wire::bytes(1, &wire::bytes(1, b"k"));
@@ -67,13 +67,13 @@ fn very_many_watches_are_created_at_once_on_one_stream() {
 }
 
 #[test]
-fn connections_that_say_nothing_or_nonsense_disturb_nobody() {
+fn connections_that_send_nothing_or_garbage_do_not_affect_others() {
     use std::io::{Read as _, Write as _};
     let server = Server::start(&[]);
     let address = server.member.client_url.strip_prefix("http://").expect("no TLS").to_owned();
     let connect = || std::net::TcpStream::connect(&address).expect("a member listens");
     let silent: Vec<_> = (0..20).map(|_| connect()).collect();
-    for nonsense in [
+    for garbage in [
         &b"\x00\x01\x02\x03\xff\xff\xff\xff"[..],
         b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\nnonsense that is no frame at all",
         b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\xff\xff\xff\x04\x00\x00\x00\x00\x00",
@@ -81,12 +81,12 @@ fn connections_that_say_nothing_or_nonsense_disturb_nobody() {
         b"\x16\x03\x01\x00\x05hello",
     ] {
         let mut socket = connect();
-        socket.write_all(nonsense).expect("it is taken");
+        socket.write_all(garbage).expect("a write");
         socket.shutdown(std::net::Shutdown::Write).expect("it is open");
         socket.set_read_timeout(Some(Duration::from_secs(20))).expect("a timeout");
-        // Whatever it says, it ends the connection.
-        let mut answer = Vec::new();
-        match socket.read_to_end(&mut answer) {
+        // Whatever the server responds, it must close the connection.
+        let mut response = Vec::new();
+        match socket.read_to_end(&mut response) {
             Ok(_) => {}
             Err(error) => assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset),
         }
