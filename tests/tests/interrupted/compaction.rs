@@ -1,4 +1,4 @@
-//! A compaction that takes many lives of its members.
+//! A compaction that spans several restarts of all members.
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::KeyValue;
@@ -11,16 +11,16 @@ use tonic::Code;
 use crate::{check_equal, kill_all};
 
 const KEYS: usize = 100;
-/// Each is one transaction over all keys, and so one revision: what is compacted of them is so much
-/// that no life is long enough at the pace below.
+/// Each revision is one transaction over all keys. With the `SLOW` flags there is too much to
+/// compact between two kills.
 const REVISIONS: i64 = 40;
 const COMPACTED: i64 = 30;
 const SLOW: [(&str, &str); 2] =
     [("--compaction-batch-limit", "10"), ("--compaction-sleep-interval", "250ms")];
 const FAST: [(&str, &str); 2] =
     [("--compaction-batch-limit", "1000"), ("--compaction-sleep-interval", "1ms")];
-/// How often everybody is killed in the middle.
-const LIVES: usize = 3;
+/// How often all members are killed during the compaction.
+const KILLS: usize = 3;
 
 /// What is logged at the end of a compaction: etcd says "finished scheduled compaction".
 const DONE: [&str; 2] = ["compaction finished", "finished scheduled compaction"];
@@ -39,8 +39,8 @@ fn a_compaction_that_is_killed_again_and_again_is_finished_in_the_end() {
     assert_eq!(before.len(), KEYS);
     client
         .compact(pb::CompactionRequest { revision: COMPACTED, physical: false })
-        .expect("a quorum is there");
-    for _ in 0..LIVES {
+        .expect("the cluster has a quorum");
+    for _ in 0..KILLS {
         for member in &cluster.members {
             let client = member.client();
             eventually(Duration::from_secs(10), "the compaction on every member", || {
@@ -67,7 +67,7 @@ fn a_compaction_that_is_killed_again_and_again_is_finished_in_the_end() {
         assert!(is_compacted(&client));
     }
     check_equal(&cluster);
-    // It goes on as if nothing had happened.
+    // The cluster still accepts writes.
     write(&cluster.members[1].client(), REVISIONS + 1);
     check_equal(&cluster);
 }
@@ -82,11 +82,11 @@ fn write(client: &Client, number: i64) {
         })),
     };
     let txn = pb::TxnRequest { success: (0..KEYS).map(put).collect(), ..Default::default() };
-    let response = client.txn(txn).expect("a quorum is there");
+    let response = client.txn(txn).expect("the cluster has a quorum");
     assert_eq!(response.header.unwrap_or_default().revision, number);
 }
 
-/// All keys as they were, from what the member itself has.
+/// Reads all keys at `revision` from the member's local state.
 fn keys_at(client: &Client, revision: i64) -> Result<Vec<KeyValue>, etcd_tests::Failure> {
     let range = pb::RangeRequest {
         key: "k".into(),

@@ -1,8 +1,8 @@
-//! Members are killed in the middle of something long: it is finished after the restart, or it
-//! never was. Or one is cut off in the middle of a watch.
+//! Members are killed during a long operation, which must complete after the restart or have no
+//! effect. One test instead partitions a member during a watch.
 
 mod compaction;
-mod installation;
+mod snapshot_install;
 mod transaction;
 mod watch;
 
@@ -10,7 +10,7 @@ use etcd_tests::cluster::eventually;
 use etcd_tests::{Cluster, Signal};
 use std::time::Duration;
 
-/// Kills every member at once, and waits until none of them is there any more.
+/// Kills all members at once, and waits until they have exited.
 fn kill_all(cluster: &mut Cluster) {
     for member in &cluster.members {
         member.process().signal(Signal::KILL);
@@ -20,15 +20,15 @@ fn kill_all(cluster: &mut Cluster) {
     }
 }
 
-/// The members have applied the same, and have the same keys.
+/// Checks that the members reach the same revision and the same hash.
 #[track_caller]
 fn check_equal(cluster: &Cluster) {
     let revision = cluster.wait_until_level();
     let mut hashes = Vec::new();
     for member in &cluster.members {
         let client = member.client();
-        let limit = Duration::from_secs(10);
-        let hash = eventually(limit, "a hash", || client.hash_kv(revision).ok());
+        let timeout = Duration::from_secs(10);
+        let hash = eventually(timeout, "a hash", || client.hash_kv(revision).ok());
         hashes.push((hash.hash, hash.compact_revision));
     }
     assert!(hashes.iter().all(|hash| *hash == hashes[0]), "the members differ: {hashes:?}");

@@ -1,4 +1,4 @@
-//! A large transaction that is on its way when everybody dies.
+//! All members are killed while a large transaction is in flight.
 
 use etcd_tests::wire::bytes;
 use etcd_tests::{Cluster, Outcome, Plan, Raw, chance};
@@ -7,23 +7,23 @@ use std::time::{Duration, Instant};
 
 use crate::{check_equal, kill_all};
 
-/// Puts of one transaction: as many operations as are allowed, of which the last is a nested
-/// transaction with all that its parent leaves it.
+/// The puts of one transaction, close to the operation limit. The last one is in a nested
+/// transaction, which shares the limit with its parent.
 const PUTS: usize = 126;
 const VALUE_BYTES: usize = 12_000;
 const ROUNDS: usize = 8;
-/// A transaction takes a fraction of this; the moment of the kill is anywhere within.
-const WITHIN: Duration = Duration::from_millis(120);
+/// The kill comes at a random time in this window. A transaction takes a fraction of it.
+const KILL_WINDOW: Duration = Duration::from_millis(120);
 
 #[test]
-fn a_large_transaction_is_there_as_a_whole_or_not_at_all() {
+fn a_large_transaction_is_applied_completely_or_not_at_all() {
     let mut cluster = Cluster::start(&Plan::loopback(3));
     let mut random = chance::random();
-    let (mut there, mut lost) = (0, 0);
+    let (mut applied, mut lost) = (0, 0);
     for round in 0..ROUNDS {
         let raw = Raw::connect(&cluster.members[round % 3].client_url);
         let prefix = format!("round{round}/");
-        let kill_at = Instant::now() + WITHIN.mul_f64(random.random());
+        let kill_at = Instant::now() + KILL_WINDOW.mul_f64(random.random());
         let call = raw.open(etcd_tests::Call::new("KV/Txn").message(&transaction(&prefix)));
         while Instant::now() < kill_at {
             std::thread::yield_now();
@@ -34,30 +34,30 @@ fn a_large_transaction_is_there_as_a_whole_or_not_at_all() {
         cluster.wait_until_level();
         for member in &cluster.members {
             let keys = member.client().get_prefix(&prefix).expect("it serves");
-            let is_whole =
+            let is_complete =
                 keys.len() == PUTS && keys.iter().all(|kv| kv.value.len() == VALUE_BYTES);
-            assert!(is_whole || keys.is_empty(), "{} keys on {}", keys.len(), member.name);
+            assert!(is_complete || keys.is_empty(), "{} keys on {}", keys.len(), member.name);
             let revisions: std::collections::BTreeSet<i64> =
                 keys.iter().map(|kv| kv.mod_revision).collect();
             assert!(revisions.len() <= 1, "one transaction, one revision: {revisions:?}");
             if matches!(outcome, Outcome::Answered(_)) {
-                assert!(is_whole, "it was acknowledged, and {} has nothing of it", member.name);
+                assert!(is_complete, "it was acknowledged, and {} has nothing of it", member.name);
             }
-            if is_whole { there += 1 } else { lost += 1 }
+            if is_complete { applied += 1 } else { lost += 1 }
         }
         check_equal(&cluster);
     }
-    assert_eq!(there + lost, ROUNDS * 3);
+    assert_eq!(applied + lost, ROUNDS * 3);
 }
 
-/// A transaction near the largest that is taken, in bytes and in operations.
+/// Encodes a transaction close to the limits on bytes and operations.
 fn transaction(prefix: &str) -> Vec<u8> {
-    let put = |at: usize| {
-        let key = format!("{prefix}{at:03}");
+    let put = |index: usize| {
+        let key = format!("{prefix}{index:03}");
         bytes(2, &[bytes(1, key.as_bytes()), bytes(2, &vec![b'v'; VALUE_BYTES])].concat())
     };
     let operation = |content: Vec<u8>| bytes(2, &content);
-    let mut txn: Vec<u8> = (0..PUTS - 1).flat_map(|at| operation(put(at))).collect();
+    let mut txn: Vec<u8> = (0..PUTS - 1).flat_map(|index| operation(put(index))).collect();
     let inner = operation(put(PUTS - 1));
     txn.extend(operation(bytes(4, &inner)));
     assert!(txn.len() < 1_572_864 && txn.len() > 1_500_000, "{} bytes", txn.len());

@@ -1,4 +1,4 @@
-//! A long replay of the past for a watcher whose server is killed in the middle of it.
+//! The server is killed while a watcher replays a long history.
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::Event;
@@ -16,12 +16,12 @@ const REVISIONS: i64 = 1_200;
 const VALUE_BYTES: usize = 40_000;
 /// A server is killed when this many more events were received.
 const STEP: i64 = 100;
-/// How often it is killed in the middle, at least.
-const KILLS: usize = 3;
-const ANSWER: Duration = Duration::from_secs(30);
+/// The replay must be interrupted at least this often.
+const MIN_KILLS: usize = 3;
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
-fn a_watcher_that_resumes_behind_what_it_saw_misses_nothing_and_sees_nothing_twice() {
+fn a_watcher_that_resumes_after_its_last_event_gets_every_event_once() {
     let mut cluster = Cluster::start(&Plan::loopback(1));
     let client = cluster.members[0].client();
     for number in 2..=REVISIONS {
@@ -32,15 +32,15 @@ fn a_watcher_that_resumes_behind_what_it_saw_misses_nothing_and_sees_nothing_twi
     while seen.last() != Some(&REVISIONS) {
         let next = seen.last().map_or(2, |last| last + 1);
         let url = cluster.members[0].client_url.clone();
-        let enough = (next + STEP).min(REVISIONS);
-        let received = watch(&url, next, enough, || kill_all(&mut cluster));
+        let kill_at = (next + STEP).min(REVISIONS);
+        let received = watch(&url, next, kill_at, || kill_all(&mut cluster));
         if received.last() != Some(&REVISIONS) {
             kills += 1;
         }
         seen.extend(received);
         cluster.start_all();
     }
-    assert!(kills >= KILLS, "the replay was interrupted {kills} times only");
+    assert!(kills >= MIN_KILLS, "the replay was interrupted {kills} times only");
     assert_eq!(seen, (2..=REVISIONS).collect::<Vec<i64>>());
     check_equal(&cluster);
 }
@@ -49,10 +49,9 @@ fn value(number: i64) -> String {
     format!("{number:0VALUE_BYTES$}")
 }
 
-/// The revisions of the events from `start` on, all that come until the stream breaks. The server
-/// is killed when the event of revision `enough` has come; the stream has more to say then, unless
-/// it was the last.
-fn watch(url: &str, start: i64, enough: i64, kill: impl FnOnce()) -> Vec<i64> {
+/// Watches from `start` and returns the revisions received until the stream breaks. Kills the
+/// server when revision `kill_at` arrives; unless that is the last one, more events are pending.
+fn watch(url: &str, start: i64, kill_at: i64, kill: impl FnOnce()) -> Vec<i64> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.expect("a runtime").block_on(async {
         let endpoint = Endpoint::from_shared(url.to_owned()).expect("a URL");
@@ -62,24 +61,27 @@ fn watch(url: &str, start: i64, enough: i64, kill: impl FnOnce()) -> Vec<i64> {
             key: "watched/".into(),
             range_end: "watched0".into(),
             start_revision: start,
-            // Else etcd answers with a thousand revisions at once.
+            // Otherwise etcd sends a thousand revisions in one response.
             fragment: true,
             ..Default::default()
         };
         let request = pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         let requests = tokio_stream::once(request).chain(tokio_stream::pending());
-        let mut answers = client.watch(requests).await.expect("a stream").into_inner();
+        let mut responses = client.watch(requests).await.expect("a stream").into_inner();
         let mut seen = Vec::new();
-        while seen.last().is_none_or(|last| *last < enough) {
-            let answer = tokio::time::timeout(ANSWER, answers.next()).await;
-            let answer = answer.expect("more events").expect("an open stream").expect("no error");
-            assert!(!answer.canceled, "{}", answer.cancel_reason);
-            seen.extend(answer.events.iter().map(revision));
+        while seen.last().is_none_or(|last| *last < kill_at) {
+            let response = tokio::time::timeout(RESPONSE_TIMEOUT, responses.next()).await;
+            let response =
+                response.expect("more events").expect("an open stream").expect("no error");
+            assert!(!response.canceled, "{}", response.cancel_reason);
+            seen.extend(response.events.iter().map(revision));
         }
         kill();
-        // What is in the buffers comes still, and then the end.
-        while let Ok(Some(Ok(answer))) = tokio::time::timeout(ANSWER, answers.next()).await {
-            seen.extend(answer.events.iter().map(revision));
+        // Buffered responses still arrive before the stream ends.
+        while let Ok(Some(Ok(response))) =
+            tokio::time::timeout(RESPONSE_TIMEOUT, responses.next()).await
+        {
+            seen.extend(response.events.iter().map(revision));
         }
         seen
     })

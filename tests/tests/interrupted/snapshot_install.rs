@@ -1,5 +1,5 @@
-//! Watches of a member that was cut off for so long that a snapshot replaces its state: they get every event,
-//! or hear that it was compacted.
+//! Watches on a member that is partitioned until it needs a snapshot: they receive every event, or
+//! are canceled as compacted.
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::{Event, KeyValue};
@@ -21,25 +21,23 @@ use crate::check_equal;
 
 /// How often a member is cut off, unless `ETCD_TEST_ROUNDS` says otherwise.
 const ROUNDS: usize = 2;
-/// What the state holds beside what is put in each round: it takes a while to read.
+/// Keys that are loaded before the first round, so that reading the state takes a while.
 const KEYS: usize = 10_000;
 /// Operations of one transaction.
 const OPERATIONS: usize = 125;
 /// Revisions that the member misses at least.
 const MISSED: i64 = 60;
 /// The revision of the first change.
-const FIRST: i64 = 2;
-/// Revisions from before the cut that watches may begin at.
+const FIRST_REVISION: i64 = 2;
+/// How many revisions before the partition a watch may start.
 const EARLIER: i64 = 20;
-const LIMIT: Duration = Duration::from_secs(60);
-/// The metric that says which entry is the first of a member's log.
-const FIRST_ENTRY: &str = "etcd_raft_log_first_index";
+const TIMEOUT: Duration = Duration::from_secs(60);
+const FIRST_INDEX_METRIC: &str = "etcd_raft_log_first_index";
 
-/// What a watch got.
-struct Seen {
+struct WatchResult {
     start: i64,
     revisions: Vec<i64>,
-    /// The compact revision that ended it.
+    /// The compact revision, if the watch was canceled.
     compacted: Option<i64>,
 }
 
@@ -67,71 +65,74 @@ fn fill(client: &Client) {
     };
     for first in (0..KEYS).step_by(OPERATIONS) {
         let success = (first..first + OPERATIONS).map(put).collect();
-        client.txn(pb::TxnRequest { success, ..Default::default() }).expect("a quorum is there");
+        client
+            .txn(pb::TxnRequest { success, ..Default::default() })
+            .expect("the cluster has a quorum");
     }
 }
 
-/// Has a member miss entries, mostly with a compaction among them, and watches it while it catches up.
-/// Returns the compact revision.
+/// Makes a member miss entries, usually including a compaction, and opens watches on it while it
+/// catches up. Returns the compact revision.
 fn check(cluster: &Cluster, before: i64, runtime: &Runtime, random: &mut StdRng) -> i64 {
-    let level = cluster.wait_until_level();
+    let synced_revision = cluster.wait_until_level();
     let leader = cluster.leader();
-    let behind = (leader + 1) % 3;
-    let member = &cluster.members[behind];
+    let lagging = (leader + 1) % 3;
+    let member = &cluster.members[lagging];
     let client = cluster.members[leader].client();
-    let put = |value| client.put("k", value).expect("a quorum is there");
-    let known = client.status().expect("it serves").raft_index;
+    let put = |value| client.put("k", value).expect("the cluster has a quorum");
+    let last_index = client.status().expect("it serves").raft_index;
     // The value of the last put.
-    let end = format!("the end after {level}");
+    let end = format!("the end after {synced_revision}");
 
     let channel = connect(runtime, member);
-    let earlier = (level - EARLIER).max(before);
-    // These have begun when the member is cut off.
+    let earlier = (synced_revision - EARLIER).max(before);
+    // These watches start before the partition.
     let mut watches = Vec::new();
-    for start in [earlier, level + 1] {
-        let begun = runtime.block_on(begin(channel.clone(), start));
-        watches.push(runtime.spawn(follow(begun, start, end.clone())));
+    for start in [earlier, synced_revision + 1] {
+        let stream = runtime.block_on(start_watch(channel.clone(), start));
+        watches.push(runtime.spawn(collect_events(stream, start, end.clone())));
     }
     let network = cluster.network.as_ref().expect("the members have namespaces");
-    network.cut(behind);
-    // Only a snapshot brings it back then.
-    eventually(LIMIT, "a log without what the member lacks", || {
+    network.cut(lagging);
+    // After this purge the member can only catch up by snapshot.
+    eventually(TIMEOUT, "a log purged past the member's last index", || {
         put("missed");
-        let first = Scrape::of(&cluster.members[leader].client_url).value(FIRST_ENTRY);
-        (first > known as f64 + 1.0).then_some(())
+        let first = Scrape::of(&cluster.members[leader].client_url).value(FIRST_INDEX_METRIC);
+        (first > last_index as f64 + 1.0).then_some(())
     });
     for _ in 0..MISSED {
         put("missed");
     }
     let mut compacted = before;
     if random.random_ratio(3, 4) {
-        compacted = random.random_range(level..level + MISSED);
+        compacted = random.random_range(synced_revision..synced_revision + MISSED);
         let request = pb::CompactionRequest { revision: compacted, physical: false };
-        client.compact(request).expect("a quorum is there");
+        client.compact(request).expect("the cluster has a quorum");
     }
-    network.mend(behind);
-    // The old one may send nothing for seconds.
+    network.mend(lagging);
+    // The old connection may stall for seconds.
     let channel = connect(runtime, member);
 
-    // It serves all the time, and has caught up when it has this one.
+    // The member serves throughout, and has caught up once it has this revision.
     let newest = put("missed");
     let serving = member.client();
-    eventually(LIMIT, "the return of the member", || {
+    eventually(TIMEOUT, "the return of the member", || {
         put("meanwhile");
         let start = match random.random_ratio(1, 4) {
-            true => compacted.max(FIRST),
-            false => random.random_range(earlier..=level + MISSED),
+            true => compacted.max(FIRST_REVISION),
+            false => random.random_range(earlier..=synced_revision + MISSED),
         };
         let (channel, end) = (channel.clone(), end.clone());
-        let watch = async move { follow(begin(channel, start).await, start, end).await };
+        let watch =
+            async move { collect_events(start_watch(channel, start).await, start, end).await };
         watches.push(runtime.spawn(watch));
         let header = serving.status().ok()?.header?;
         (header.revision >= newest).then_some(())
     });
     let last = put(&end);
     for watch in watches {
-        let seen = runtime.block_on(watch).expect("the watch goes on");
-        check_seen(&seen, last, compacted);
+        let result = runtime.block_on(watch).expect("the watch task does not panic");
+        check_result(&result, last, compacted);
     }
     compacted
 }
@@ -139,11 +140,11 @@ fn check(cluster: &Cluster, before: i64, runtime: &Runtime, random: &mut StdRng)
 fn connect(runtime: &Runtime, member: &Member) -> Channel {
     let endpoint = Endpoint::from_shared(member.client_url.clone()).expect("a URL");
     // Right after a cut some attempts still fail.
-    eventually(LIMIT, "a connection", || runtime.block_on(endpoint.connect()).ok())
+    eventually(TIMEOUT, "a connection", || runtime.block_on(endpoint.connect()).ok())
 }
 
 /// Begins to watch all keys.
-async fn begin(channel: Channel, start: i64) -> Streaming<pb::WatchResponse> {
+async fn start_watch(channel: Channel, start: i64) -> Streaming<pb::WatchResponse> {
     let create = pb::WatchCreateRequest {
         key: [0].into_iter().collect(),
         range_end: [0].into_iter().collect(),
@@ -156,26 +157,30 @@ async fn begin(channel: Channel, start: i64) -> Streaming<pb::WatchResponse> {
     client.watch(requests).await.expect("a stream").into_inner()
 }
 
-/// Takes all that comes up to the put of `end`.
-async fn follow(mut answers: Streaming<pb::WatchResponse>, start: i64, end: String) -> Seen {
-    let mut seen = Seen { start, revisions: Vec::new(), compacted: None };
+/// Collects events until the value `end` is put or the watch is canceled.
+async fn collect_events(
+    mut responses: Streaming<pb::WatchResponse>,
+    start: i64,
+    end: String,
+) -> WatchResult {
+    let mut result = WatchResult { start, revisions: Vec::new(), compacted: None };
     loop {
-        // The member may be cut off for one limit, and catch up within another.
-        let answer = tokio::time::timeout(LIMIT * 3, answers.next()).await;
-        let Ok(answer) = answer else {
-            panic!("no more events from {start} on: {:?}", seen.revisions);
+        // The partition and the catch-up may each last up to `TIMEOUT`.
+        let response = tokio::time::timeout(TIMEOUT * 3, responses.next()).await;
+        let Ok(response) = response else {
+            panic!("no more events from {start} on: {:?}", result.revisions);
         };
-        let answer = answer.expect("an open stream").expect("no error");
-        let last = answer.events.last().map(kv_of);
+        let response = response.expect("an open stream").expect("no error");
+        let last = response.events.last().map(kv_of);
         let is_over = last.is_some_and(|kv| kv.value == end.as_bytes());
-        seen.revisions.extend(answer.events.iter().map(|event| kv_of(event).mod_revision));
-        if answer.canceled {
-            seen.compacted = Some(answer.compact_revision);
+        result.revisions.extend(response.events.iter().map(|event| kv_of(event).mod_revision));
+        if response.canceled {
+            result.compacted = Some(response.compact_revision);
         }
-        if is_over || answer.canceled {
+        if is_over || response.canceled {
             // One transaction has one revision.
-            seen.revisions.dedup();
-            return seen;
+            result.revisions.dedup();
+            return result;
         }
     }
 }
@@ -185,11 +190,11 @@ fn kv_of(event: &Event) -> &KeyValue {
 }
 
 #[track_caller]
-fn check_seen(seen: &Seen, last: i64, compacted: i64) {
-    let Seen { start, revisions, .. } = seen;
+fn check_result(result: &WatchResult, last: i64, compacted: i64) {
+    let WatchResult { start, revisions, .. } = result;
     let next = start + i64::try_from(revisions.len()).expect("few revisions");
     assert!(revisions.iter().copied().eq(*start..next), "from {start}: {revisions:?}");
-    match seen.compacted {
+    match result.compacted {
         None => assert_eq!(next, last + 1, "from {start}"),
         Some(at) => {
             assert!(at == compacted && next < at, "from {start}: {next}, compacted at {at}")
