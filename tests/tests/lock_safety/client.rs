@@ -1,8 +1,8 @@
-//! One client after the other with a lease of its own: it waits for locks and leads, uses them, and
-//! gives them back or goes away with them.
+//! A client that runs one session after another, each with its own lease. It acquires locks or wins
+//! elections, holds them, and then releases or abandons them.
 
+use crate::connection::{Connection, Failure, Primitive, REQUEST_TIMEOUT};
 use crate::history::{History, Hold};
-use crate::wire::{Failure, PATIENCE, Recipe, Wire};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use std::ops::RangeInclusive;
@@ -10,121 +10,123 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 
-/// Who was refused asks another member after this time.
-const AFTER_FAILURE: Duration = Duration::from_millis(100);
+/// The pause before a client tries the next member.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Renewals for each time to live, as in etcd's client.
-const RENEWALS_IN_TTL: u32 = 3;
+/// The same as in etcd's client.
+const RENEWALS_PER_TTL: u32 = 3;
 
-/// With one lease a client does no more than this.
-const ROUNDS: usize = 6;
+/// The maximum number of acquisitions per session.
+const MAX_ROUNDS: usize = 6;
 
 /// What clients do, and how long.
 #[derive(Debug, Clone)]
 pub(crate) struct Workload {
     pub(crate) queues: usize,
     pub(crate) ttl_seconds: RangeInclusive<i64>,
-    /// The longest that somebody keeps what others wait for.
+    /// The longest time that a client holds a lock.
     pub(crate) hold: Duration,
-    /// The longest that somebody rests between two turns.
+    /// The longest pause between two acquisitions.
     pub(crate) rest: Duration,
-    /// The longest that somebody waits for a turn.
+    /// The longest time that a client waits for a lock.
     pub(crate) wait: Duration,
 }
 
-/// What somebody does with a lease.
+/// What a client uses its lease for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Work {
-    Wait(Recipe),
-    /// It puts a key that is there as long as itself.
+pub(crate) enum Role {
+    Acquire(Primitive),
+    /// Puts a service key that lives as long as the session.
     Register,
 }
 
-/// One client at a time.
 pub(crate) struct Client {
     pub(crate) history: History,
     pub(crate) urls: Arc<Vec<String>>,
     pub(crate) workload: Workload,
-    pub(crate) work: Work,
-    /// The member that it is at.
-    pub(crate) at: usize,
+    pub(crate) role: Role,
+    /// The index of the current member.
+    pub(crate) member: usize,
     pub(crate) random: StdRng,
 }
 
-/// How a client ends.
-enum End {
-    /// Without a word.
-    Silent,
+enum SessionEnd {
+    /// The client stops renewing without notifying the server.
+    Abandon,
     Revoke,
 }
 
 impl Client {
-    /// Plays clients that speak so; ends with its runtime.
-    pub(crate) async fn live<W: Wire>(mut self) {
+    /// Runs sessions over connections of type `W` until the runtime stops.
+    pub(crate) async fn run<W: Connection>(mut self) {
         loop {
-            let wires: Vec<W> = self.urls.iter().map(|url| W::to(url)).collect();
-            if self.use_session(&wires).await.is_err() {
-                self.at = (self.at + 1) % self.urls.len();
-                sleep(AFTER_FAILURE).await;
+            let connections: Vec<W> = self.urls.iter().map(|url| W::connect_lazy(url)).collect();
+            if self.run_session(&connections).await.is_err() {
+                self.member = (self.member + 1) % self.urls.len();
+                sleep(RETRY_DELAY).await;
             }
         }
     }
 
-    /// One client's time.
-    async fn use_session<W: Wire>(&mut self, wires: &[W]) -> Result<(), Failure> {
+    /// Grants a lease, uses it while renewing it, and then revokes or abandons it.
+    async fn run_session<W: Connection>(&mut self, connections: &[W]) -> Result<(), Failure> {
         let seconds = self.random.random_range(self.workload.ttl_seconds.clone());
         let ttl = Duration::from_secs(seconds.unsigned_abs());
-        let asked = Instant::now();
-        let lease = in_time(wires[self.at].grant(seconds)).await?;
-        self.history.granted(lease, ttl, asked, Instant::now());
+        let sent = Instant::now();
+        let lease = with_timeout(connections[self.member].grant(seconds)).await?;
+        self.history.granted(lease, ttl, sent, Instant::now());
         let history = self.history.clone();
-        let renewals = renew(&history, wires, self.at, lease, ttl);
+        let renewals = renew(&history, connections, self.member, lease, ttl);
         let end = tokio::select! {
-            () = renewals => Ok(End::Silent),
-            end = self.use_lease(wires, lease) => end,
+            () = renewals => Ok(SessionEnd::Abandon),
+            end = self.use_lease(connections, lease) => end,
         };
-        self.history.left(lease);
-        if matches!(end, Ok(End::Revoke)) {
-            self.history.revokes(lease, Instant::now());
-            in_time(wires[self.at].revoke(lease)).await?;
+        self.history.abandoned(lease);
+        if matches!(end, Ok(SessionEnd::Revoke)) {
+            self.history.revoking(lease, Instant::now());
+            with_timeout(connections[self.member].revoke(lease)).await?;
         }
         end.map(drop)
     }
 
-    async fn use_lease<W: Wire>(&mut self, wires: &[W], lease: i64) -> Result<End, Failure> {
-        if self.work == Work::Register {
-            self.register(&wires[self.at], lease).await?;
+    async fn use_lease<W: Connection>(
+        &mut self,
+        connections: &[W],
+        lease: i64,
+    ) -> Result<SessionEnd, Failure> {
+        if self.role == Role::Register {
+            self.register(&connections[self.member], lease).await?;
         }
-        for _ in 0..self.random.random_range(1..=ROUNDS) {
-            if let Work::Wait(recipe) = self.work
-                && let Some(end) = self.take_turn(wires, recipe, lease).await?
+        for _ in 0..self.random.random_range(1..=MAX_ROUNDS) {
+            if let Role::Acquire(primitive) = self.role
+                && let Some(end) = self.acquire_and_hold(connections, primitive, lease).await?
             {
                 return Ok(end);
             }
             self.pause(self.workload.rest).await;
         }
-        Ok(if self.random.random_bool(0.5) { End::Silent } else { End::Revoke })
+        Ok(if self.random.random_bool(0.5) { SessionEnd::Abandon } else { SessionEnd::Revoke })
     }
 
-    /// Waits for a turn and uses it. Who waited too long asks again with the same lease, often another
-    /// member. After any other error the lease is of no use any more.
-    async fn take_turn<W: Wire>(
+    /// Acquires a lock and holds it. After a timeout the client retries with the same lease, often
+    /// on another member. Any other error ends the session.
+    async fn acquire_and_hold<W: Connection>(
         &mut self,
-        wires: &[W],
-        recipe: Recipe,
+        connections: &[W],
+        primitive: Primitive,
         lease: i64,
-    ) -> Result<Option<End>, Failure> {
+    ) -> Result<Option<SessionEnd>, Failure> {
         let queue = format!("lock/{}", self.random.random_range(0..self.workload.queues));
-        let limit = self.workload.wait.mul_f64(self.random.random_range(0.05..=1.0));
-        let mut wire = &wires[self.at];
-        let mut answer = wire.wait(recipe, &queue, lease, limit).await;
-        if answer == Err(Failure::Late) {
-            wire = &wires[self.random.random_range(0..wires.len())];
-            answer = wire.wait(recipe, &queue, lease, self.workload.wait).await;
+        let wait_timeout = self.workload.wait.mul_f64(self.random.random_range(0.05..=1.0));
+        let mut connection = &connections[self.member];
+        let mut response = connection.acquire(primitive, &queue, lease, wait_timeout).await;
+        if response == Err(Failure::Timeout) {
+            connection = &connections[self.random.random_range(0..connections.len())];
+            response = connection.acquire(primitive, &queue, lease, self.workload.wait).await;
         }
-        let turn = match answer {
-            Ok(turn) => turn,
-            Err(Failure::Late) => return Ok(None),
+        let ownership = match response {
+            Ok(ownership) => ownership,
+            Err(Failure::Timeout) => return Ok(None),
             Err(failure) => {
                 if failure == Failure::NoLease {
                     self.history.gone(lease, Instant::now());
@@ -132,25 +134,29 @@ impl Client {
                 return Err(failure);
             }
         };
-        self.hold(turn.queue.clone(), turn.key.clone(), lease, turn.revision);
+        self.hold(ownership.queue.clone(), ownership.key.clone(), lease, ownership.revision);
         self.pause(self.workload.hold).await;
         if self.random.random_ratio(1, 8) {
-            return Ok(Some(if self.random.random_bool(0.5) { End::Silent } else { End::Revoke }));
+            return Ok(Some(if self.random.random_bool(0.5) {
+                SessionEnd::Abandon
+            } else {
+                SessionEnd::Revoke
+            }));
         }
-        self.history.releases(lease, Instant::now());
-        in_time(wire.release(&turn)).await.map(|()| None)
+        self.history.releasing(lease, Instant::now());
+        with_timeout(connection.release(&ownership)).await.map(|()| None)
     }
 
-    async fn register<W: Wire>(&mut self, wire: &W, lease: i64) -> Result<(), Failure> {
+    async fn register<W: Connection>(&mut self, connection: &W, lease: i64) -> Result<(), Failure> {
         let key = format!("service/{lease}");
-        let revision = in_time(wire.put(&key, lease)).await?;
+        let revision = with_timeout(connection.put(&key, lease)).await?;
         self.hold(key.clone(), key, lease, revision);
         Ok(())
     }
 
     fn hold(&self, queue: String, key: String, lease: i64, revision: i64) {
-        let (by, from) = (format!("{:?}", self.work), Instant::now());
-        self.history.holds(Hold { by, queue, key, lease, revision, from, released: None });
+        let (by, from) = (format!("{:?}", self.role), Instant::now());
+        self.history.acquired(Hold { by, queue, key, lease, revision, from, released: None });
     }
 
     async fn pause(&mut self, longest: Duration) {
@@ -158,27 +164,33 @@ impl Client {
     }
 }
 
-/// Renews a lease at whichever member answers, until it is gone or nobody can say so any more.
-async fn renew<W: Wire>(history: &History, wires: &[W], mut at: usize, lease: i64, ttl: Duration) {
-    let mut lives_until = Instant::now() + ttl;
-    while Instant::now() < lives_until {
-        let asked = Instant::now();
-        history.asks(lease, at);
-        match in_time(wires[at].renew(lease)).await {
+/// Renews a lease on any member that responds, until it is gone or may have expired.
+async fn renew<W: Connection>(
+    history: &History,
+    connections: &[W],
+    mut member: usize,
+    lease: i64,
+    ttl: Duration,
+) {
+    let mut valid_until = Instant::now() + ttl;
+    while Instant::now() < valid_until {
+        let sent = Instant::now();
+        history.renewing(lease, member);
+        match with_timeout(connections[member].renew(lease)).await {
             Ok(0) => return history.gone(lease, Instant::now()),
             Ok(_) => {
-                history.renewed(lease, asked, Instant::now());
-                lives_until = asked + ttl;
-                sleep(ttl / RENEWALS_IN_TTL).await;
+                history.renewed(lease, sent, Instant::now());
+                valid_until = sent + ttl;
+                sleep(ttl / RENEWALS_PER_TTL).await;
             }
             Err(_) => {
-                at = (at + 1) % wires.len();
-                sleep(AFTER_FAILURE).await;
+                member = (member + 1) % connections.len();
+                sleep(RETRY_DELAY).await;
             }
         }
     }
 }
 
-async fn in_time<T>(call: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    timeout(PATIENCE, call).await.unwrap_or(Err(Failure::Late))
+async fn with_timeout<T>(call: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    timeout(REQUEST_TIMEOUT, call).await.unwrap_or(Err(Failure::Timeout))
 }

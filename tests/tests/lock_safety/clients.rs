@@ -1,13 +1,13 @@
-//! All clients, and what is seen of the cluster meanwhile.
+//! Runs all clients, and the watcher and probes that observe the cluster.
 
-use crate::claims::{self, Outcome, View};
-use crate::client::{Client, Work, Workload};
+use crate::checker::{self, Observations, Outcome};
+use crate::client::{Client, Role, Workload};
+use crate::connection::Primitive;
+use crate::go_clients::GoClients;
 use crate::grpc::Grpc;
 use crate::history::History;
 use crate::json::Json;
-use crate::machine::Machine;
 use crate::probes::Probes;
-use crate::wire::Recipe;
 use etcd_tests::cluster::eventually;
 use etcd_tests::{Cluster, Witness};
 use rand::rngs::StdRng;
@@ -16,132 +16,130 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::runtime::{Builder, Runtime};
 
-/// How often what the clients tell is written down.
-const PACE: Duration = Duration::from_millis(100);
+/// How often the Go clients' events are copied into the history.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Clients that end take no longer.
-const FAREWELL: Duration = Duration::from_secs(20);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// All clients, with a witness and probes beside them.
 pub(crate) struct Clients {
     pub(crate) history: History,
-    pub(crate) machines: Vec<Machine>,
-    witness: Witness,
+    pub(crate) go_clients: Vec<GoClients>,
+    watcher: Witness,
     probes: Probes,
-    /// Where the clients run that are not on machines.
+    /// Runs the gRPC and JSON clients.
     runtime: Option<Runtime>,
-    /// Where the witness and the probes run.
+    /// Runs the watcher and the probes.
     _observers: Runtime,
 }
 
-fn threads(count: usize) -> Runtime {
+fn new_runtime(count: usize) -> Runtime {
     let runtime = Builder::new_multi_thread().worker_threads(count).enable_all().build();
     runtime.expect("threads")
 }
 
 impl Clients {
-    /// Starts so many clients: of ten, three use etcd's Go library, two speak JSON.
+    /// Starts the clients. Of every ten, three use etcd's Go library, two JSON, and the rest gRPC.
     pub(crate) fn start(
         cluster: &Cluster,
         clients: usize,
         workload: &Workload,
         random: &mut StdRng,
     ) -> Clients {
-        let (history, witness, probes) =
+        let (history, watcher, probes) =
             (History::default(), Witness::default(), Probes::default());
-        let (runtime, observers) = (threads(2), threads(1));
+        let (runtime, observers) = (new_runtime(2), new_runtime(1));
         let urls = Arc::new(cluster.client_urls());
-        let (watch, complain) = (witness.clone().watch(urls.to_vec(), ""), history.clone());
-        observers.spawn(async move { complain.complain(watch.await) });
+        let (watch, reporter) = (watcher.clone().watch(urls.to_vec(), ""), history.clone());
+        observers.spawn(async move { reporter.report_violation(watch.await) });
         for (member, url) in urls.iter().enumerate() {
-            observers.spawn(probes.clone().follow(url.clone(), member));
+            observers.spawn(probes.clone().probe_member(url.clone(), member));
         }
         let members = cluster.members.len();
-        let on_machine = (clients * 3 / 10).div_ceil(members);
-        let machines = (0..members)
-            .map(|member| Machine::start(cluster, member, on_machine, workload))
+        let go_per_member = (clients * 3 / 10).div_ceil(members);
+        let go_clients = (0..members)
+            .map(|member| GoClients::start(cluster, member, go_per_member, workload))
             .collect();
-        for number in 0..clients.saturating_sub(on_machine * members) {
-            let work = match number % 7 {
-                0 | 1 | 5 => Work::Wait(Recipe::Lock),
-                2 | 3 | 6 => Work::Wait(Recipe::Election),
-                _ => Work::Register,
+        for number in 0..clients.saturating_sub(go_per_member * members) {
+            let role = match number % 7 {
+                0 | 1 | 5 => Role::Acquire(Primitive::Lock),
+                2 | 3 | 6 => Role::Acquire(Primitive::Election),
+                _ => Role::Register,
             };
             let client = Client {
                 history: history.clone(),
                 urls: Arc::clone(&urls),
                 workload: workload.clone(),
-                work,
-                at: number % members,
+                role,
+                member: number % members,
                 random: StdRng::seed_from_u64(random.random()),
             };
             match number % 7 {
-                5 | 6 => runtime.spawn(client.live::<Json>()),
-                _ => runtime.spawn(client.live::<Grpc>()),
+                5 | 6 => runtime.spawn(client.run::<Json>()),
+                _ => runtime.spawn(client.run::<Grpc>()),
             };
         }
         let runtime = Some(runtime);
-        Clients { history, machines, witness, probes, runtime, _observers: observers }
+        Clients { history, go_clients, watcher, probes, runtime, _observers: observers }
     }
 
-    /// Lets time pass, and writes down what the clients on the machines tell.
-    pub(crate) fn watch(&mut self, time: Duration) {
+    /// Waits for `time` while recording the Go clients' events.
+    pub(crate) fn run_for(&mut self, time: Duration) {
         let end = Instant::now() + time;
         loop {
-            self.machines.iter_mut().for_each(|machine| machine.tell(&self.history));
-            let left = end.saturating_duration_since(Instant::now());
-            if left.is_zero() {
+            self.go_clients.iter_mut().for_each(|group| group.record_events(&self.history));
+            let remaining = end.saturating_duration_since(Instant::now());
+            if remaining.is_zero() {
                 return;
             }
-            std::thread::sleep(left.min(PACE));
+            std::thread::sleep(remaining.min(POLL_INTERVAL));
         }
     }
 
-    /// Waits until clients got something so many times more.
+    /// Waits for `count` more acquisitions.
     #[track_caller]
-    pub(crate) fn wait_for_turns(&mut self, count: usize, limit: Duration) {
+    pub(crate) fn wait_for_acquisitions(&mut self, count: usize, timeout: Duration) {
         let wanted = self.history.count_holds() + count;
-        eventually(limit, "locks", || {
-            self.watch(Duration::ZERO);
+        eventually(timeout, "locks", || {
+            self.run_for(Duration::ZERO);
             (self.history.count_holds() >= wanted).then_some(())
         });
     }
 
-    /// Waits until every member answers what it is asked from now on.
+    /// Waits until every member has acknowledged a probe that was sent after this call.
     #[track_caller]
-    pub(crate) fn wait_for_members(&mut self, limit: Duration) {
-        let (begun, members) = (Instant::now(), self.machines.len());
-        eventually(limit, "all members", || {
-            self.watch(Duration::ZERO);
-            self.probes.is_back(members, begun).then_some(())
+    pub(crate) fn wait_for_members(&mut self, timeout: Duration) {
+        let (started, members) = (Instant::now(), self.go_clients.len());
+        eventually(timeout, "all members", || {
+            self.run_for(Duration::ZERO);
+            self.probes.all_responded(members, started).then_some(())
         });
     }
 
-    /// All clients go away without a word.
-    pub(crate) fn leave(&mut self) {
+    /// Stops all clients without releasing their locks or leases.
+    pub(crate) fn stop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
-            runtime.shutdown_timeout(FAREWELL);
+            runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
         }
-        for machine in &mut self.machines {
-            machine.kill(&self.history);
+        for group in &mut self.go_clients {
+            group.kill(&self.history);
         }
-        self.history.all_left();
+        self.history.all_abandoned();
     }
 
-    /// What was seen until now. To be held against what clients told later: what they did is written
-    /// down after it shows.
-    pub(crate) fn view(&self) -> View {
+    /// Returns the observations so far. Check them against a later history, because a client's
+    /// action is recorded only after its effect is visible.
+    pub(crate) fn observations(&self) -> Observations {
         let at = Instant::now();
-        View { at, events: self.witness.events(), timeline: self.probes.timeline() }
+        Observations { at, events: self.watcher.events(), timeline: self.probes.timeline() }
     }
 
-    /// Holds what was seen against what clients told.
-    pub(crate) fn judge(&self, view: &View) -> Outcome {
-        claims::check(&self.history.record(), view)
+    /// Checks the observations against the clients' history.
+    pub(crate) fn check(&self, observations: &Observations) -> Outcome {
+        checker::check(&self.history.record(), observations)
     }
 
-    /// The newest revision that the witness has seen.
-    pub(crate) fn seen(&self) -> i64 {
-        self.witness.revision()
+    /// Returns the newest revision that the watcher has received.
+    pub(crate) fn watched_revision(&self) -> i64 {
+        self.watcher.revision()
     }
 }

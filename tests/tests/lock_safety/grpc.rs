@@ -1,6 +1,6 @@
-//! A client that speaks gRPC.
+//! The gRPC implementation of [`Connection`].
 
-use crate::wire::{Failure, Recipe, Turn, Wire, failure};
+use crate::connection::{Connection, Failure, Ownership, Primitive, failure};
 use bytes::Bytes;
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::v3electionpb::election_client::ElectionClient;
@@ -13,13 +13,12 @@ use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 
-/// One connection.
 pub(crate) struct Grpc(Channel);
 
 impl From<Status> for Failure {
     fn from(status: Status) -> Failure {
         match status.code() {
-            Code::DeadlineExceeded | Code::Cancelled => Failure::Late,
+            Code::DeadlineExceeded | Code::Cancelled => Failure::Timeout,
             _ => failure(status.message()),
         }
     }
@@ -29,8 +28,8 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-impl Wire for Grpc {
-    fn to(url: &str) -> Grpc {
+impl Connection for Grpc {
+    fn connect_lazy(url: &str) -> Grpc {
         Grpc(Endpoint::from_shared(url.to_owned()).expect("a URL").connect_lazy())
     }
 
@@ -41,9 +40,9 @@ impl Wire for Grpc {
 
     async fn renew(&self, lease: i64) -> Result<i64, Failure> {
         let request = tokio_stream::once(pb::LeaseKeepAliveRequest { id: lease });
-        let answers = LeaseClient::new(self.0.clone()).lease_keep_alive(request).await?;
-        let answer = answers.into_inner().message().await?;
-        Ok(answer.ok_or_else(|| Failure::Other("no answer".to_owned()))?.ttl)
+        let responses = LeaseClient::new(self.0.clone()).lease_keep_alive(request).await?;
+        let response = responses.into_inner().message().await?;
+        Ok(response.ok_or_else(|| Failure::Other("no response".to_owned()))?.ttl)
     }
 
     async fn revoke(&self, lease: i64) -> Result<(), Failure> {
@@ -55,46 +54,47 @@ impl Wire for Grpc {
     async fn put(&self, key: &str, lease: i64) -> Result<i64, Failure> {
         let key = Bytes::copy_from_slice(key.as_bytes());
         let request = pb::PutRequest { key, lease, ..pb::PutRequest::default() };
-        let answer = KvClient::new(self.0.clone()).put(request).await?.into_inner();
-        Ok(answer.header.unwrap_or_default().revision)
+        let response = KvClient::new(self.0.clone()).put(request).await?.into_inner();
+        Ok(response.header.unwrap_or_default().revision)
     }
 
-    async fn wait(
+    async fn acquire(
         &self,
-        recipe: Recipe,
+        primitive: Primitive,
         queue: &str,
         lease: i64,
-        limit: Duration,
-    ) -> Result<Turn, Failure> {
+        timeout: Duration,
+    ) -> Result<Ownership, Failure> {
         let name = Bytes::copy_from_slice(queue.as_bytes());
-        let (key, revision) = match recipe {
-            Recipe::Lock => {
+        let (key, revision) = match primitive {
+            Primitive::Lock => {
                 let mut request = Request::new(LockRequest { name, lease });
-                request.set_timeout(limit);
-                let answer = LockClient::new(self.0.clone()).lock(request).await?.into_inner();
-                (answer.key, answer.header.unwrap_or_default().revision)
+                request.set_timeout(timeout);
+                let response = LockClient::new(self.0.clone()).lock(request).await?.into_inner();
+                (response.key, response.header.unwrap_or_default().revision)
             }
-            Recipe::Election => {
+            Primitive::Election => {
                 let request = CampaignRequest { name, lease, value: "rust".into() };
                 let mut request = Request::new(request);
-                request.set_timeout(limit);
-                let answer = ElectionClient::new(self.0.clone()).campaign(request).await?;
-                let leader = answer.into_inner().leader.unwrap_or_default();
+                request.set_timeout(timeout);
+                let response = ElectionClient::new(self.0.clone()).campaign(request).await?;
+                let leader = response.into_inner().leader.unwrap_or_default();
                 (leader.key, leader.rev)
             }
         };
-        Ok(Turn { recipe, queue: queue.to_owned(), key: text(&key), lease, revision })
+        Ok(Ownership { primitive, queue: queue.to_owned(), key: text(&key), lease, revision })
     }
 
-    async fn release(&self, turn: &Turn) -> Result<(), Failure> {
-        let key = Bytes::copy_from_slice(turn.key.as_bytes());
-        match turn.recipe {
-            Recipe::Lock => {
+    async fn release(&self, ownership: &Ownership) -> Result<(), Failure> {
+        let key = Bytes::copy_from_slice(ownership.key.as_bytes());
+        match ownership.primitive {
+            Primitive::Lock => {
                 LockClient::new(self.0.clone()).unlock(UnlockRequest { key }).await?;
             }
-            Recipe::Election => {
-                let name = Bytes::copy_from_slice(turn.queue.as_bytes());
-                let leader = LeaderKey { name, key, rev: turn.revision, lease: turn.lease };
+            Primitive::Election => {
+                let name = Bytes::copy_from_slice(ownership.queue.as_bytes());
+                let leader =
+                    LeaderKey { name, key, rev: ownership.revision, lease: ownership.lease };
                 let request = ResignRequest { leader: Some(leader) };
                 ElectionClient::new(self.0.clone()).resign(request).await?;
             }

@@ -1,70 +1,67 @@
-//! What all clients did, and what they were told.
+//! The history of all clients' requests and responses.
 //!
-//! A moment that counts for a client errs against it: it has what it has from when the answer came, and
-//! until it asked for the end, or until a time to live after it asked for the last renewal that was
-//! answered.
+//! Times are conservative. A client holds a lock from the arrival of the response until it sends a
+//! release or a revoke, or until one TTL after it sent the last acknowledged renewal.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Everybody writes it. Cheap to clone.
+/// The handle through which all clients record. Cheap to clone.
 #[derive(Clone, Default)]
 pub(crate) struct History {
     record: Arc<Mutex<Record>>,
 }
 
-/// All of it.
+/// The contents of a [`History`].
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Record {
     pub(crate) leases: BTreeMap<i64, Lease>,
     pub(crate) holds: Vec<Hold>,
-    /// What must not be, whatever else happened.
-    pub(crate) complaints: Vec<String>,
+    /// Violations that are evident without the checker.
+    pub(crate) violations: Vec<String>,
 }
 
-/// One lease.
 #[derive(Debug, Clone)]
 pub(crate) struct Lease {
     pub(crate) ttl: Duration,
-    /// By the server's word it lives until then, unless somebody ends it.
-    pub(crate) lives_until: Instant,
-    /// The last answer to a renewal.
-    pub(crate) touched: Instant,
-    /// Renewals that were given up.
-    pub(crate) unanswered: Vec<Unanswered>,
-    /// The member that is being asked, and since when.
-    asking: Option<(usize, Instant)>,
-    /// When its client asked for its end.
+    /// The server guarantees the lease until this time, unless it is revoked.
+    pub(crate) valid_until: Instant,
+    /// When the last response to a grant or a renewal arrived.
+    pub(crate) last_acknowledged: Instant,
+    /// The renewals for which the client stopped waiting.
+    pub(crate) unacknowledged: Vec<UnacknowledgedRenewal>,
+    /// The member and the send time of the pending renewal.
+    in_flight: Option<(usize, Instant)>,
+    /// When the client sent a revoke.
     pub(crate) revoked: Option<Instant>,
     pub(crate) renewals: u64,
-    /// The place in the record of what the client got last.
+    /// The index in [`Record::holds`] of the client's latest hold.
     last_hold: Option<usize>,
 }
 
-/// A renewal without an answer.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Unanswered {
-    /// The member that was asked.
+pub(crate) struct UnacknowledgedRenewal {
+    /// The member to which the renewal was sent.
     pub(crate) member: usize,
-    pub(crate) asked: Instant,
-    /// When the client listened no more.
+    pub(crate) sent: Instant,
+    /// When the client stopped waiting.
     pub(crate) given_up: Instant,
 }
 
-/// A client has something: a lock, a lead, or a key that only its lease ends.
+/// A period in which a client holds a lock, leads an election, or has a service key.
 #[derive(Debug, Clone)]
 pub(crate) struct Hold {
-    /// How it was got.
+    /// How the client acquired it, for messages.
     pub(crate) by: String,
-    /// What only one may have at a time.
+    /// The name of the lock or election, which has one holder at a time.
     pub(crate) queue: String,
     pub(crate) key: String,
     pub(crate) lease: i64,
-    /// The key was there at this revision.
+    /// A revision at which the key existed.
     pub(crate) revision: i64,
     pub(crate) from: Instant,
-    /// When the client asked to give it back.
+    /// When the client sent the release.
     pub(crate) released: Option<Instant>,
 }
 
@@ -73,91 +70,91 @@ impl History {
         self.record.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// All that happened so far.
+    /// Returns a copy of the history so far.
     pub(crate) fn record(&self) -> Record {
         self.lock().clone()
     }
 
-    /// Notes that something is not as it must be.
-    pub(crate) fn complain(&self, what: String) {
-        self.lock().complaints.push(what);
+    pub(crate) fn report_violation(&self, message: String) {
+        self.lock().violations.push(message);
     }
 
-    pub(crate) fn granted(&self, id: i64, ttl: Duration, asked: Instant, at: Instant) {
+    pub(crate) fn granted(&self, id: i64, ttl: Duration, sent: Instant, at: Instant) {
         let lease = Lease {
             ttl,
-            lives_until: asked + ttl,
-            touched: at,
-            unanswered: Vec::new(),
-            asking: None,
+            valid_until: sent + ttl,
+            last_acknowledged: at,
+            unacknowledged: Vec::new(),
+            in_flight: None,
             revoked: None,
             renewals: 0,
             last_hold: None,
         };
         let mut record = self.lock();
         if record.leases.insert(id, lease).is_some() {
-            record.complaints.push(format!("the lease {id} was granted twice"));
+            record.violations.push(format!("the lease {id} was granted twice"));
         }
     }
 
-    /// A client is about to ask a member to renew its lease. It may have given up another one.
-    pub(crate) fn asks(&self, id: i64, member: usize) {
+    /// Records that a renewal is about to be sent. A pending renewal becomes unacknowledged.
+    pub(crate) fn renewing(&self, id: i64, member: usize) {
         self.with_lease(id, |lease| {
             lease.give_up();
-            lease.asking = Some((member, Instant::now()));
+            lease.in_flight = Some((member, Instant::now()));
         });
     }
 
-    pub(crate) fn renewed(&self, id: i64, asked: Instant, at: Instant) {
+    pub(crate) fn renewed(&self, id: i64, sent: Instant, at: Instant) {
         self.with_lease(id, |lease| {
-            lease.lives_until = lease.lives_until.max(asked + lease.ttl);
-            lease.touched = lease.touched.max(at);
-            lease.asking = None;
+            lease.valid_until = lease.valid_until.max(sent + lease.ttl);
+            lease.last_acknowledged = lease.last_acknowledged.max(at);
+            lease.in_flight = None;
             lease.renewals += 1;
         });
     }
 
-    /// The server says that a lease is gone: its time must be over, or its client have asked for that.
+    /// Records that the server reported the lease as gone. That is a violation unless its TTL has
+    /// passed or its client revoked it.
     pub(crate) fn gone(&self, id: i64, at: Instant) {
         let mut record = self.lock();
         let Some(lease) = record.leases.get_mut(&id) else { return };
-        lease.asking = None;
-        if lease.revoked.is_none() && at < lease.lives_until {
-            let left = lease.lives_until - at;
-            let complaint = format!("the lease {id} is said to be gone {left:?} early: {lease:?}");
-            record.complaints.push(complaint);
+        lease.in_flight = None;
+        if lease.revoked.is_none() && at < lease.valid_until {
+            let remaining = lease.valid_until - at;
+            let violation =
+                format!("the lease {id} is said to be gone {remaining:?} early: {lease:?}");
+            record.violations.push(violation);
         }
     }
 
-    /// No renewal is sent any more. One that was may be on its way.
-    pub(crate) fn left(&self, id: i64) {
+    /// Records that the client stopped renewing. A renewal may still be in flight.
+    pub(crate) fn abandoned(&self, id: i64) {
         self.with_lease(id, Lease::give_up);
     }
 
-    /// The same of a client that does not say what it was doing when it went.
+    /// Like [`History::abandoned`], for a client that does not report its pending renewal.
     pub(crate) fn vanished(&self, id: i64, member: usize, at: Instant) {
-        let renewal = Unanswered { member, asked: at, given_up: at };
-        self.with_lease(id, |lease| lease.unanswered.push(renewal));
+        let renewal = UnacknowledgedRenewal { member, sent: at, given_up: at };
+        self.with_lease(id, |lease| lease.unacknowledged.push(renewal));
     }
 
-    /// Nobody sends any renewal more.
-    pub(crate) fn all_left(&self) {
+    /// Records that all clients stopped renewing.
+    pub(crate) fn all_abandoned(&self) {
         self.lock().leases.values_mut().for_each(Lease::give_up);
     }
 
-    /// A client is about to end its lease, and with it all that it has.
-    pub(crate) fn revokes(&self, id: i64, at: Instant) {
+    /// Records that a client is about to revoke its lease, which ends all its holds.
+    pub(crate) fn revoking(&self, id: i64, at: Instant) {
         self.with_lease(id, |lease| {
             lease.revoked.get_or_insert(at);
         });
     }
 
-    /// How often somebody had something so far.
     pub(crate) fn count_holds(&self) -> usize {
         self.lock().holds.len()
     }
 
-    pub(crate) fn holds(&self, hold: Hold) {
+    pub(crate) fn acquired(&self, hold: Hold) {
         let mut record = self.lock();
         let number = record.holds.len();
         let lease = record.leases.get_mut(&hold.lease).expect("only what was granted is used");
@@ -165,22 +162,26 @@ impl History {
         record.holds.push(hold);
     }
 
-    /// A client is about to give back what it has with a lease.
-    pub(crate) fn releases(&self, lease: i64, at: Instant) {
+    /// Records that a client is about to release the lease's latest hold.
+    pub(crate) fn releasing(&self, lease: i64, at: Instant) {
         let mut record = self.lock();
         let hold = record.leases.get(&lease).and_then(|lease| lease.last_hold);
-        record.holds[hold.expect("only what was had is given back")].released.get_or_insert(at);
+        record.holds[hold.expect("a release follows a hold")].released.get_or_insert(at);
     }
 
-    fn with_lease(&self, id: i64, note: impl FnOnce(&mut Lease)) {
-        note(self.lock().leases.get_mut(&id).expect("only what was granted is renewed"));
+    fn with_lease(&self, id: i64, update: impl FnOnce(&mut Lease)) {
+        update(self.lock().leases.get_mut(&id).expect("only what was granted is renewed"));
     }
 }
 
 impl Lease {
     fn give_up(&mut self) {
-        if let Some((member, asked)) = self.asking.take() {
-            self.unanswered.push(Unanswered { member, asked, given_up: Instant::now() });
+        if let Some((member, sent)) = self.in_flight.take() {
+            self.unacknowledged.push(UnacknowledgedRenewal {
+                member,
+                sent,
+                given_up: Instant::now(),
+            });
         }
     }
 }

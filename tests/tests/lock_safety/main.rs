@@ -1,71 +1,67 @@
-//! Clients contend for locks and leads while everything happens to the members: at no moment do two
-//! have one lock by the server's own answers, nobody loses what he may rely on, and nobody who went
-//! away keeps the others waiting.
+//! Clients contend for locks and elections while faults are injected. According to the server's
+//! responses, no two clients ever hold the same lock, no client loses a lock early, and no dead
+//! client keeps the others waiting.
 //!
-//! What a client may rely on: what it was told is true from when the answer came, and stays so until it
-//! asks for the end, or until a time to live has passed since it asked for the last renewal that was
-//! answered. And a lease that nobody renews is gone within two election timeouts after its time, which
-//! begins anew with each leader.
+//! A client may rely on a lock from the arrival of the response until it sends a release or a
+//! revoke, or until one TTL after it sent the last acknowledged renewal. An abandoned lease is
+//! revoked within two election timeouts after its TTL, which restarts with each new leader.
 
-mod wire;
+mod connection;
 mod grpc;
 mod json;
 mod history;
 mod probes;
-mod claims;
+mod checker;
 mod client;
-mod machine;
+mod go_clients;
 mod clients;
-mod faults;
+mod nemesis;
 
-use claims::Outcome;
+use checker::Outcome;
 use client::Workload;
 use clients::Clients;
 use etcd_tests::cluster::eventually;
 use etcd_tests::{Cluster, Plan, chance};
-use faults::{Fault, Kind, Victim};
+use nemesis::{Fault, Kind, Target};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use std::time::{Duration, Instant};
 
-/// Within this time everything is awaited, on a slow machine too. Whether it came soon enough is looked
-/// at afterwards.
-const LIMIT: Duration = Duration::from_secs(300);
+/// Bounds every wait, even on a slow machine. The checker verifies the timing afterwards.
+const TIMEOUT: Duration = Duration::from_secs(300);
 
-/// So many locks are had between two faults of a short run.
-const TURNS: usize = 8;
+/// The number of acquisitions between two faults of a short run.
+const ACQUISITIONS_PER_FAULT: usize = 8;
 
-/// What happens in a short run.
-const SHORT: [Fault; 5] = [
-    Fault::Hit(Kind::Suspend, Victim::Leader, Duration::from_millis(2500)),
-    Fault::Hit(Kind::Cut, Victim::Leader, Duration::from_millis(2500)),
-    Fault::HandOver,
-    Fault::Hit(Kind::Clients, Victim::Follower, Duration::ZERO),
-    Fault::Hit(Kind::Kill, Victim::Leader, Duration::ZERO),
+const SHORT_RUN_FAULTS: [Fault; 5] = [
+    Fault::OnMember(Kind::Suspend, Target::Leader, Duration::from_millis(2500)),
+    Fault::OnMember(Kind::Partition, Target::Leader, Duration::from_millis(2500)),
+    Fault::TransferLeadership,
+    Fault::OnMember(Kind::KillClients, Target::Follower, Duration::ZERO),
+    Fault::OnMember(Kind::Kill, Target::Leader, Duration::ZERO),
 ];
 
 /// The longest time between two faults of a long run.
-const PEACE: Duration = Duration::from_secs(15);
+const MAX_FAULT_INTERVAL: Duration = Duration::from_secs(15);
 
-/// As many problems as a person reads.
-const SHOWN: usize = 100;
+const MAX_PRINTED_VIOLATIONS: usize = 100;
 
-/// How often a long run tells how it goes.
-const NEWS: Duration = Duration::from_secs(60);
+/// How often a long run prints a summary.
+const REPORT_INTERVAL: Duration = Duration::from_secs(60);
 
-/// How much of it there is.
-struct Size {
+/// The scale of a run.
+struct Config {
     clients: usize,
     workload: Workload,
-    /// How long random things happen; if not, it is what happens in a short run.
+    /// How long random faults are injected. `None` selects [`SHORT_RUN_FAULTS`].
     time: Option<Duration>,
 }
 
-impl Size {
-    /// Short, unless `ETCD_TEST_SECONDS` says how long things are to happen.
-    fn wanted() -> Size {
+impl Config {
+    /// Selects a short run, unless `ETCD_TEST_SECONDS` sets the duration of a long one.
+    fn from_env() -> Config {
         match std::env::var("ETCD_TEST_SECONDS") {
-            Ok(text) => Size {
+            Ok(text) => Config {
                 clients: 200,
                 workload: Workload {
                     queues: 60,
@@ -76,7 +72,7 @@ impl Size {
                 },
                 time: Some(Duration::from_secs(text.parse().expect("a number of seconds"))),
             },
-            Err(_) => Size {
+            Err(_) => Config {
                 clients: 20,
                 workload: Workload {
                     queues: 4,
@@ -91,85 +87,86 @@ impl Size {
     }
 }
 
-/// The cluster, all who are with it, and what has happened to them.
-struct Stage {
+/// The cluster, its clients, and the progress of the run.
+struct Harness {
     cluster: Cluster,
     clients: Clients,
-    begun: Instant,
-    faults: usize,
+    started: Instant,
+    fault_count: usize,
 }
 
 #[test]
-fn no_two_have_one_lock_and_nobody_keeps_it_who_is_gone() {
-    let (size, mut random) = (Size::wanted(), chance::random());
+fn locks_are_exclusive_and_abandoned_locks_expire() {
+    let (config, mut random) = (Config::from_env(), chance::random());
     let plan = Plan::namespaces().flag("--warning-unary-request-duration=1m");
     let cluster = Cluster::start(&plan);
-    let clients = Clients::start(&cluster, size.clients, &size.workload, &mut random);
-    let mut stage = Stage { cluster, clients, begun: Instant::now(), faults: 0 };
-    match size.time {
+    let clients = Clients::start(&cluster, config.clients, &config.workload, &mut random);
+    let mut harness = Harness { cluster, clients, started: Instant::now(), fault_count: 0 };
+    match config.time {
         None => {
-            for fault in SHORT {
-                stage.clients.wait_for_turns(TURNS, LIMIT);
-                stage.strike(fault);
+            for fault in SHORT_RUN_FAULTS {
+                harness.clients.wait_for_acquisitions(ACQUISITIONS_PER_FAULT, TIMEOUT);
+                harness.inject(fault);
             }
         }
-        Some(time) => stage.strike_for(time, &mut random),
+        Some(time) => harness.inject_random_faults(time, &mut random),
     }
-    stage.clients.leave();
-    stage.await_ends();
-    let outcome = stage.clients.judge(&stage.clients.view());
-    stage.tell(&outcome);
-    assert!(outcome.wrong.is_empty(), "see above");
+    harness.clients.stop();
+    harness.wait_for_expiries();
+    let outcome = harness.clients.check(&harness.clients.observations());
+    harness.print_summary(&outcome);
+    assert!(outcome.violations.is_empty(), "see above");
 }
 
-impl Stage {
-    fn strike(&mut self, fault: Fault) {
-        say(&format!("{:.1?}: {fault}", self.begun.elapsed()));
-        fault.strike(&mut self.cluster, &mut self.clients);
-        self.faults += 1;
+impl Harness {
+    fn inject(&mut self, fault: Fault) {
+        log(&format!("{:.1?}: {fault}", self.started.elapsed()));
+        fault.inject(&mut self.cluster, &mut self.clients);
+        self.fault_count += 1;
     }
 
-    /// Lets random things happen, and tells how it goes.
-    fn strike_for(&mut self, time: Duration, random: &mut StdRng) {
-        let mut view = self.clients.view();
-        while self.begun.elapsed() < time {
-            self.clients.watch(PEACE.mul_f64(random.random_range(0.0..1.0)));
-            self.strike(Fault::random(random));
-            if view.at.elapsed() > NEWS {
-                self.tell(&self.clients.judge(&view));
-                view = self.clients.view();
+    /// Injects random faults for `time`, and prints a summary periodically.
+    fn inject_random_faults(&mut self, time: Duration, random: &mut StdRng) {
+        let mut observations = self.clients.observations();
+        while self.started.elapsed() < time {
+            self.clients.run_for(MAX_FAULT_INTERVAL.mul_f64(random.random_range(0.0..1.0)));
+            self.inject(Fault::random(random));
+            if observations.at.elapsed() > REPORT_INTERVAL {
+                self.print_summary(&self.clients.check(&observations));
+                observations = self.clients.observations();
             }
         }
     }
 
-    /// Waits until nothing is left of the clients, and everybody knows.
-    fn await_ends(&mut self) {
-        let client = self.cluster.members[faults::leader(&self.cluster)].client();
-        eventually(LIMIT, "the end of all leases", || {
+    /// Waits until all leases have expired and the watcher has received the last event.
+    fn wait_for_expiries(&mut self) {
+        let client = self.cluster.members[nemesis::leader(&self.cluster)].client();
+        eventually(TIMEOUT, "the end of all leases", || {
             client.leases().ok()?.is_empty().then_some(())
         });
-        self.clients.wait_for_members(LIMIT);
-        let status = eventually(LIMIT, "a status", || client.status().ok()?.header);
-        eventually(LIMIT, "the last event", || {
-            (self.clients.seen() >= status.revision).then_some(())
+        self.clients.wait_for_members(TIMEOUT);
+        let status = eventually(TIMEOUT, "a status", || client.status().ok()?.header);
+        eventually(TIMEOUT, "the last event", || {
+            (self.clients.watched_revision() >= status.revision).then_some(())
         });
     }
 
-    fn tell(&self, outcome: &Outcome) {
-        let Outcome { turns, abandoned, leases, renewals, longest_overhang, wrong } = outcome;
-        say(&format!(
-            "{:.1?}: {} faults; {turns} locks, {abandoned} of them kept until the lease was over; {leases} \
-             leases, {renewals} renewals; a lease outlived its time by {longest_overhang:.2?} at most; \
-             {} wrong",
-            self.begun.elapsed(),
-            self.faults,
-            wrong.len()
+    fn print_summary(&self, outcome: &Outcome) {
+        let Outcome { acquisitions, abandoned, leases, renewals, max_expiry_delay, violations } =
+            outcome;
+        log(&format!(
+            "{:.1?}: {} faults; {acquisitions} locks, {abandoned} of them held until the lease \
+             expired; {leases} leases, {renewals} renewals; a lease outlived its TTL by \
+             {max_expiry_delay:.2?} at most; {} violations",
+            self.started.elapsed(),
+            self.fault_count,
+            violations.len()
         ));
-        wrong.iter().take(SHOWN).for_each(|what| say(what));
+        violations.iter().take(MAX_PRINTED_VIOLATIONS).for_each(|message| log(message));
     }
 }
 
-#[expect(clippy::print_stderr, reason = "what a long run came to is for a person")]
-fn say(what: &str) {
-    eprintln!("{what}");
+#[expect(clippy::print_stderr, reason = "the progress report is for a person")]
+fn log(message: &str) {
+    eprintln!("{message}");
 }

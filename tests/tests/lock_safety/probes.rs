@@ -1,5 +1,5 @@
-//! Puts at every member, one after the other: when there was a leader, how long a command took, and
-//! between which moments each revision came to be.
+//! Sequential puts on every member. They show when there was a leader, how long commands took, and
+//! in which interval each revision was created.
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::lifetime::{EXTENSION, Leadership};
@@ -9,83 +9,80 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tonic::transport::{Channel, Endpoint};
 
-/// How often each member is asked.
-const PACE: Duration = Duration::from_millis(200);
-/// Who does not answer within this time is asked over another connection: the old one may have broken
-/// without a word, or the question be waiting for a leader that is gone. Who is slow has twice the time
-/// at the next try.
-const PATIENCE: Duration = Duration::from_secs(1);
-/// The most that it comes to.
-const MOST_PATIENCE: Duration = Duration::from_secs(16);
+const PROBE_INTERVAL: Duration = Duration::from_millis(200);
+/// After a timeout the probe reconnects: the connection may have broken silently, or the request
+/// may be waiting for a dead leader. The timeout doubles with each retry, for slow members.
+const INITIAL_TIMEOUT: Duration = Duration::from_secs(1);
+const MAX_TIMEOUT: Duration = Duration::from_secs(16);
 
-/// The puts that were answered. Cheap to clone.
+/// The acknowledged puts. Cheap to clone.
 #[derive(Clone, Default)]
 pub(crate) struct Probes {
     probes: Arc<Mutex<Vec<Probe>>>,
 }
 
-/// One of them.
+/// One acknowledged put.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Probe {
     pub(crate) member: usize,
     pub(crate) sent: Instant,
-    pub(crate) answered: Instant,
+    pub(crate) acknowledged: Instant,
     pub(crate) revision: i64,
     pub(crate) term: u64,
 }
 
 impl Probes {
-    /// Asks one member again and again; ends with its runtime.
-    pub(crate) async fn follow(self, url: String, member: usize) {
-        let mut patience = PATIENCE;
+    /// Probes one member until the runtime stops.
+    pub(crate) async fn probe_member(self, url: String, member: usize) {
+        let mut timeout = INITIAL_TIMEOUT;
         loop {
             let endpoint = Endpoint::from_shared(url.clone()).expect("a URL");
             let mut client = KvClient::new(endpoint.connect_lazy());
-            while let Some(probe) = probe(&mut client, member, patience).await {
+            while let Some(probe) = probe(&mut client, member, timeout).await {
                 self.probes.lock().unwrap_or_else(PoisonError::into_inner).push(probe);
-                patience = PATIENCE;
-                tokio::time::sleep(PACE).await;
+                timeout = INITIAL_TIMEOUT;
+                tokio::time::sleep(PROBE_INTERVAL).await;
             }
-            patience = (patience * 2).min(MOST_PATIENCE);
-            tokio::time::sleep(PACE).await;
+            timeout = (timeout * 2).min(MAX_TIMEOUT);
+            tokio::time::sleep(PROBE_INTERVAL).await;
         }
     }
 
-    /// Whether every one of so many members has answered what it was asked after this moment.
-    pub(crate) fn is_back(&self, members: usize, after: Instant) -> bool {
+    /// Whether every member has acknowledged a probe that was sent after `after`.
+    pub(crate) fn all_responded(&self, members: usize, after: Instant) -> bool {
         let probes = self.probes.lock().unwrap_or_else(PoisonError::into_inner);
-        let recent = probes.iter().rev().take_while(|probe| probe.answered > after);
-        let mut back = vec![false; members];
-        recent.filter(|probe| probe.sent > after).for_each(|probe| back[probe.member] = true);
-        back.iter().all(|back| *back)
+        let recent = probes.iter().rev().take_while(|probe| probe.acknowledged > after);
+        let mut responded = vec![false; members];
+        recent.filter(|probe| probe.sent > after).for_each(|probe| responded[probe.member] = true);
+        responded.iter().all(|responded| *responded)
     }
 
-    /// What the answers so far tell.
+    /// Builds the timeline of the probes so far.
     pub(crate) fn timeline(&self) -> Timeline {
         Timeline::new(self.probes.lock().unwrap_or_else(PoisonError::into_inner).clone())
     }
 }
 
-/// Puts a key, unless that takes too long.
-async fn probe(client: &mut KvClient<Channel>, member: usize, patience: Duration) -> Option<Probe> {
+/// Puts a key. Returns `None` on an error or a timeout.
+async fn probe(client: &mut KvClient<Channel>, member: usize, timeout: Duration) -> Option<Probe> {
     let sent = Instant::now();
     let key = format!("probe/{member}").into();
     let put = client.put(pb::PutRequest { key, ..pb::PutRequest::default() });
-    let answer = tokio::time::timeout(patience, put).await.ok()?.ok()?;
-    let answered = Instant::now();
-    let header = answer.into_inner().header?;
-    Some(Probe { member, sent, answered, revision: header.revision, term: header.raft_term })
+    let response = tokio::time::timeout(timeout, put).await.ok()?.ok()?;
+    let acknowledged = Instant::now();
+    let header = response.into_inner().header?;
+    Some(Probe { member, sent, acknowledged, revision: header.revision, term: header.raft_term })
 }
 
-/// Answered puts in the order of their revisions.
+/// The acknowledged puts in revision order.
 pub(crate) struct Timeline {
     revisions: Vec<i64>,
-    /// The latest moment at which one up to this was sent.
+    /// For each probe, the latest send time of it and all earlier probes.
     sent: Vec<Instant>,
-    /// The earliest moment at which one from this on was answered.
-    answered: Vec<Instant>,
-    /// Those of each member, which gets one after the other.
-    of_members: BTreeMap<usize, Vec<Probe>>,
+    /// For each probe, the earliest response time of it and all later probes.
+    acknowledged: Vec<Instant>,
+    /// Each member's probes, which do not overlap.
+    by_member: BTreeMap<usize, Vec<Probe>>,
     leaderships: Vec<Leadership>,
 }
 
@@ -93,69 +90,74 @@ impl Timeline {
     pub(crate) fn new(mut probes: Vec<Probe>) -> Timeline {
         probes.sort_unstable_by_key(|probe| probe.revision);
         let mut sent: Vec<Instant> = probes.iter().map(|probe| probe.sent).collect();
-        for place in 1..sent.len() {
-            sent[place] = sent[place].max(sent[place - 1]);
+        for index in 1..sent.len() {
+            sent[index] = sent[index].max(sent[index - 1]);
         }
-        let mut answered: Vec<Instant> = probes.iter().map(|probe| probe.answered).collect();
-        for place in (1..answered.len()).rev() {
-            answered[place - 1] = answered[place - 1].min(answered[place]);
+        let mut acknowledged: Vec<Instant> =
+            probes.iter().map(|probe| probe.acknowledged).collect();
+        for index in (1..acknowledged.len()).rev() {
+            acknowledged[index - 1] = acknowledged[index - 1].min(acknowledged[index]);
         }
-        let mut of_members: BTreeMap<usize, Vec<Probe>> = BTreeMap::new();
+        let mut by_member: BTreeMap<usize, Vec<Probe>> = BTreeMap::new();
         for probe in &probes {
-            of_members.entry(probe.member).or_default().push(*probe);
+            by_member.entry(probe.member).or_default().push(*probe);
         }
         let revisions = probes.iter().map(|probe| probe.revision).collect();
-        Timeline { revisions, sent, answered, of_members, leaderships: leaderships(&probes) }
+        Timeline { revisions, sent, acknowledged, by_member, leaderships: leaderships(&probes) }
     }
 
-    /// A moment before which this revision was not there yet, as far as is known.
+    /// Returns a lower bound on the time at which `revision` was created, if one is known.
     pub(crate) fn not_before(&self, revision: i64) -> Option<Instant> {
-        let place = self.revisions.partition_point(|known| *known < revision);
-        place.checked_sub(1).map(|place| self.sent[place])
+        let index = self.revisions.partition_point(|known| *known < revision);
+        index.checked_sub(1).map(|index| self.sent[index])
     }
 
-    /// A moment after which this revision was there, if it is known.
+    /// Returns an upper bound on the time at which `revision` was created, if one is known.
     pub(crate) fn not_after(&self, revision: i64) -> Option<Instant> {
-        let place = self.revisions.partition_point(|known| *known <= revision);
-        self.answered.get(place).copied()
+        let index = self.revisions.partition_point(|known| *known <= revision);
+        self.acknowledged.get(index).copied()
     }
 
-    /// When a member had carried out all that it was asked until this moment: it has answered
-    /// something else that it was asked later.
+    /// Returns a time by which the member had processed all requests sent until `after`: the time
+    /// at which it acknowledged a later probe.
     pub(crate) fn settled(&self, member: usize, after: Instant) -> Option<Instant> {
-        let probes = self.of_members.get(&member)?;
-        probes.get(probes.partition_point(|probe| probe.sent <= after)).map(|probe| probe.answered)
+        let probes = self.by_member.get(&member)?;
+        probes
+            .get(probes.partition_point(|probe| probe.sent <= after))
+            .map(|probe| probe.acknowledged)
     }
 
-    /// The longest that a command took which was under way between these moments.
+    /// Returns the highest latency of the probes in flight between `from` and `to`.
     pub(crate) fn longest(&self, from: Instant, to: Instant) -> Duration {
-        let meanwhile = self.of_members.values().flat_map(|probes| {
-            let first = probes.partition_point(|probe| probe.answered <= from);
+        let overlapping = self.by_member.values().flat_map(|probes| {
+            let first = probes.partition_point(|probe| probe.acknowledged <= from);
             probes[first..].iter().take_while(|probe| probe.sent < to)
         });
-        meanwhile.map(|probe| probe.answered - probe.sent).max().unwrap_or_default()
+        overlapping.map(|probe| probe.acknowledged - probe.sent).max().unwrap_or_default()
     }
 
-    /// The leaders' times from this moment on, and the one before.
+    /// Returns the leaderships since `from`, and the one before them.
     pub(crate) fn leaderships(&self, from: Instant) -> &[Leadership] {
         let first = self.leaderships.partition_point(|leadership| leadership.last_seen < from);
         &self.leaderships[first.saturating_sub(1)..]
     }
 }
 
-/// The times of the leaders. A leader whom no quorum heard for an election timeout begins anew.
+/// Derives the leaderships. An election timeout without a quorum starts a new one, even within a
+/// term.
 fn leaderships(probes: &[Probe]) -> Vec<Leadership> {
     let mut leaderships: Vec<(u64, Leadership)> = Vec::new();
     for probe in probes {
         match leaderships.last_mut() {
             Some((term, leadership))
-                if *term == probe.term && probe.answered < leadership.last_seen + EXTENSION =>
+                if *term == probe.term && probe.acknowledged < leadership.last_seen + EXTENSION =>
             {
-                leadership.first_seen = leadership.first_seen.min(probe.answered);
+                leadership.first_seen = leadership.first_seen.min(probe.acknowledged);
                 leadership.last_seen = leadership.last_seen.max(probe.sent);
             }
             _ => {
-                let leadership = Leadership { first_seen: probe.answered, last_seen: probe.sent };
+                let leadership =
+                    Leadership { first_seen: probe.acknowledged, last_seen: probe.sent };
                 leaderships.push((probe.term, leadership));
             }
         }
@@ -167,14 +169,14 @@ fn leaderships(probes: &[Probe]) -> Vec<Leadership> {
 mod tests {
     use super::*;
 
-    /// Beats of two members in turn, with revisions 10, 20 and so on: when each was sent and answered
-    /// in tenths of a second, and in which term.
+    /// Builds probes that alternate between two members, with revisions 10, 20 and so on. Each
+    /// tuple has the send and response times in tenths of a second, and the term.
     fn timeline(start: Instant, probes: &[(u64, u64, u64)]) -> Timeline {
         let at = |tenths: u64| start + Duration::from_millis(tenths * 100);
-        let probes = (0..).zip(probes).map(|(number, &(sent, answered, term))| Probe {
+        let probes = (0..).zip(probes).map(|(number, &(sent, acknowledged, term))| Probe {
             member: number % 2,
             sent: at(sent),
-            answered: at(answered),
+            acknowledged: at(acknowledged),
             revision: 10 * (i64::try_from(number).expect("a few") + 1),
             term,
         });
@@ -182,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_revision_came_between_the_beats_around_it() {
+    fn the_probes_around_a_revision_bound_its_time() {
         let start = Instant::now();
         let at = |tenths: u64| start + Duration::from_millis(tenths * 100);
         let timeline = timeline(start, &[(1, 4, 2), (0, 3, 2), (5, 9, 2), (6, 7, 2)]);
@@ -194,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reign_ends_with_its_term_or_with_an_election_timeout_without_an_answer() {
+    fn a_leadership_ends_with_its_term_or_after_an_election_timeout_without_a_response() {
         let start = Instant::now();
         let probes = [(0, 1, 2), (5, 6, 2), (20, 21, 2), (22, 23, 3), (30, 31, 3)];
         let timeline = timeline(start, &probes);

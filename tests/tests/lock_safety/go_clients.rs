@@ -1,5 +1,5 @@
-//! Clients of etcd's Go library on a member's machine: a process that asks this member only, and tells
-//! what happens line by line.
+//! Clients that use etcd's Go library. Their process runs in one member's network namespace,
+//! connects only to that member, and prints one event per line.
 
 use crate::client::Workload;
 use crate::history::{History, Hold};
@@ -12,28 +12,28 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// The clients of one machine.
-pub(crate) struct Machine {
-    /// The place of its member in the cluster.
+/// The Go clients of one member.
+pub(crate) struct GoClients {
+    /// The member's index in the cluster.
     member: usize,
     command: Command,
     log_file: PathBuf,
     clock: MachineClock,
     process: Process,
     /// How many lines of the process are in the history.
-    heard: usize,
-    /// The leases that it renews.
+    lines_read: usize,
+    /// The leases that the process renews.
     leases: BTreeSet<i64>,
 }
 
-impl Machine {
-    /// Starts so many clients beside a member.
+impl GoClients {
+    /// Starts the clients in the member's namespace.
     pub(crate) fn start(
         cluster: &Cluster,
         member: usize,
         clients: usize,
         workload: &Workload,
-    ) -> Machine {
+    ) -> GoClients {
         let program = golang::build_in("3.7", "./contender", "contender-3.7.4");
         let network = cluster.network.as_ref().expect("members have namespaces");
         let mut command = unconfigured("ip");
@@ -49,42 +49,50 @@ impl Machine {
         let log_file = cluster.home.path().join(format!("clients{member}.log"));
         let process = run(&command, &log_file);
         let clock = MachineClock::new();
-        Machine { member, command, log_file, clock, process, heard: 0, leases: BTreeSet::new() }
+        GoClients {
+            member,
+            command,
+            log_file,
+            clock,
+            process,
+            lines_read: 0,
+            leases: BTreeSet::new(),
+        }
     }
 
-    /// Stops or continues all of its clients.
+    /// Signals the process, to pause or resume all its clients.
     pub(crate) fn signal(&self, signal: Signal) {
         self.process.signal(signal);
     }
 
-    /// Kills them, and writes down what they told until then.
+    /// Kills the process and records its remaining events.
     pub(crate) fn kill(&mut self, history: &History) {
         self.process.end(Signal::KILL);
         let now = Instant::now();
-        self.tell(history);
+        self.record_events(history);
         for lease in std::mem::take(&mut self.leases) {
             history.vanished(lease, self.member, now);
         }
     }
 
-    /// Starts others in their place.
-    pub(crate) fn start_again(&mut self) {
+    /// Starts a new process in place of the killed one.
+    pub(crate) fn restart(&mut self) {
         self.process = run(&self.command, &self.log_file);
-        self.heard = 0;
+        self.lines_read = 0;
     }
 
-    /// Writes down what they have told since the last time.
-    pub(crate) fn tell(&mut self, history: &History) {
-        let lines = self.process.lines_after(self.heard);
-        self.heard += lines.len();
+    /// Records the events that were printed since the last call.
+    pub(crate) fn record_events(&mut self, history: &History) {
+        let lines = self.process.lines_after(self.lines_read);
+        self.lines_read += lines.len();
         for line in lines {
-            if self.note(history, &line).is_none() {
-                history.complain(format!("a client says {line}"));
+            if self.record_event(history, &line).is_none() {
+                history.report_violation(format!("unexpected client output: {line}"));
             }
         }
     }
 
-    fn note(&mut self, history: &History, line: &str) -> Option<()> {
+    fn record_event(&mut self, history: &History, line: &str) -> Option<()> {
         let event: Value = serde_json::from_str(line).ok()?;
         let moment = |name: &str| self.clock.moment(event[name].as_u64()?);
         let text = |name: &str| event[name].as_str().map(str::to_owned);
@@ -101,13 +109,21 @@ impl Machine {
                 history.vanished(lease, self.member, at);
                 self.leases.remove(&lease);
             }
-            "revoking" => history.revokes(lease, at),
+            "revoking" => history.revoking(lease, at),
             "got" => {
                 let (by, queue, key) = (text("by")?, text("queue")?, text("key")?);
                 let revision = event["revision"].as_i64()?;
-                history.holds(Hold { by, queue, key, lease, revision, from: at, released: None });
+                history.acquired(Hold {
+                    by,
+                    queue,
+                    key,
+                    lease,
+                    revision,
+                    from: at,
+                    released: None,
+                });
             }
-            "releasing" => history.releases(lease, at),
+            "releasing" => history.releasing(lease, at),
             _ => return None,
         }
         Some(())
