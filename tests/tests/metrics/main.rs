@@ -1,6 +1,6 @@
-//! `/metrics`: what is counted there is what was done, under etcd's names.
+//! `/metrics` reports what the server did, under etcd's metric names.
 
-mod load;
+mod workload;
 mod counts;
 mod cluster;
 mod names;

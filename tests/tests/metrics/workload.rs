@@ -1,4 +1,4 @@
-//! Work for a member, of every kind that metrics tell apart.
+//! Requests of every kind that the metrics distinguish.
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::client::Consistency;
@@ -30,7 +30,7 @@ pub(crate) fn delete(key: &str) -> Request {
     Request::RequestDeleteRange(pb::DeleteRangeRequest { key, ..Default::default() })
 }
 
-/// The condition that a key is there.
+/// A compare that holds if the key exists.
 pub(crate) fn exists(key: &str) -> pb::Compare {
     pb::Compare {
         result: CompareResult::Greater as i32,
@@ -54,14 +54,15 @@ async fn channel(url: String) -> Channel {
 }
 
 /// A stream of watch responses. Dropping it ends it.
-pub(crate) struct Watching {
+pub(crate) struct WatchStream {
     runtime: Runtime,
     responses: Streaming<pb::WatchResponse>,
 }
 
-impl Watching {
-    /// Watches all keys from a revision on; zero is now. It has begun when this returns.
-    pub(crate) fn start(member: &Member, start_revision: i64) -> Watching {
+impl WatchStream {
+    /// Watches all keys from `start_revision` (zero means now). Returns once the watcher is
+    /// created.
+    pub(crate) fn start(member: &Member, start_revision: i64) -> WatchStream {
         let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
         let create = pb::WatchCreateRequest {
             key: b"\0".to_vec().into(),
@@ -76,28 +77,28 @@ impl Watching {
             let requests =
                 tokio_stream::StreamExt::chain(tokio_stream::once(create), tokio_stream::pending());
             let mut responses = client.watch(requests).await.expect("a stream").into_inner();
-            let created = responses.message().await.expect("an answer").expect("a word");
+            let created = responses.message().await.expect("a response").expect("an open stream");
             assert!(created.created && !created.canceled, "{created:?}");
             responses
         });
-        Watching { runtime, responses }
+        WatchStream { runtime, responses }
     }
 
-    /// Waits for so many events.
+    /// Waits for exactly `events` events.
     pub(crate) fn expect(&mut self, events: usize) {
         self.runtime.block_on(async {
             let mut seen = 0;
             while seen < events {
-                let response = self.responses.message().await.expect("an answer");
-                seen += response.expect("it goes on").events.len();
+                let response = self.responses.message().await.expect("a response");
+                seen += response.expect("an open stream").events.len();
             }
             assert_eq!(seen, events);
         });
     }
 }
 
-/// Takes a snapshot to its end, and defragments.
-pub(crate) fn maintain(member: &Member) {
+/// Downloads a complete snapshot, then defragments.
+pub(crate) fn snapshot_and_defragment(member: &Member) {
     let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
     let url = member.client_url.clone();
     runtime.block_on(async {
@@ -119,10 +120,10 @@ pub(crate) fn move_leader(member: &Member, target_id: u64) {
     });
 }
 
-/// A bit of everything, so that every metric has something to show.
-pub(crate) fn everything(member: &Member) {
+/// Sends requests of every kind, so that every metric has a sample.
+pub(crate) fn run_mixed_workload(member: &Member) {
     let client = member.client();
-    let mut watching = Watching::start(member, 0);
+    let mut watch_stream = WatchStream::start(member, 0);
     for number in 0..10 {
         client.put(&format!("key{number}"), "value").expect("a put");
     }
@@ -131,12 +132,12 @@ pub(crate) fn everything(member: &Member) {
     txn(&client, vec![exists("key1")], vec![put("key1", "other"), get("key1"), delete("key2")]);
     txn(&client, vec![], vec![get("key1"), get("key3")]);
     let deleted = client.delete_prefix("key").expect("a delete");
-    watching.expect(10 + 2 + usize::try_from(deleted).expect("some"));
-    drop(watching);
+    watch_stream.expect(10 + 2 + usize::try_from(deleted).expect("some"));
+    drop(watch_stream);
     let lease = client.grant(0, 1000).expect("a lease");
     client.put_leased("leased", "value", lease).expect("a put");
     client.keep_alive(lease).expect("a renewal");
-    client.revoke(lease).expect("an end");
+    client.revoke(lease).expect("a revoke");
     let revision = client.put("last", "value").expect("a put");
     let request = pb::CompactionRequest { revision, physical: true };
     client.compact(request).expect("a compaction");
@@ -144,9 +145,9 @@ pub(crate) fn everything(member: &Member) {
     client.hash_kv(0).expect("a hash");
     client.status().expect("a status");
     client.txn(pb::TxnRequest::default()).expect("an empty txn");
-    maintain(member);
+    snapshot_and_defragment(member);
     for path in ["/health", "/livez", "/readyz"] {
-        let answer = web::ask("GET", &format!("{}{path}", member.client_url), &[]);
-        assert_eq!(answer.expect("an answer").status, 200, "{path}");
+        let response = web::ask("GET", &format!("{}{path}", member.client_url), &[]);
+        assert_eq!(response.expect("a response").status, 200, "{path}");
     }
 }
