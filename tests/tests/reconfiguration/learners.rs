@@ -1,13 +1,13 @@
-//! Learners: added, in sync, promoted.
+//! Learners are added, catch up, and are promoted.
 
-use crate::newcomer;
+use crate::membership;
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::{Cluster, History, Plan, Signal, web};
 use std::time::Duration;
 use tonic::Code;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const PREFIX: &str = "learners/";
 const NOT_READY: &str =
     "etcdserver: can only promote a learner member which is in sync with leader";
@@ -17,28 +17,28 @@ const NOT_SUPPORTED: &str = "etcdserver: rpc not supported for learner";
 fn a_learner_is_promoted_once_it_is_in_sync_whatever_happens_to_it_before() {
     let mut cluster = Cluster::start(&Plan::loopback(3));
     let history = History::start(&cluster.client_urls(), 4, PREFIX);
-    history.wait_for_more(200, PATIENCE);
+    history.wait_for_more(200, TIMEOUT);
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
-    let at = newcomer::prepare(&mut cluster, "m4");
-    let id = newcomer::add_learner(&mut cluster, follower, at);
-    for by in [leader, follower] {
-        let failure = cluster.members[by].client().promote_member(id).expect_err("not started");
+    let index = membership::prepare(&mut cluster, "m4");
+    let id = membership::add_learner(&mut cluster, follower, index);
+    for via in [leader, follower] {
+        let failure = cluster.members[via].client().promote_member(id).expect_err("not started");
         assert_eq!((failure.code, &*failure.message), (Code::FailedPrecondition, NOT_READY));
     }
     let second = cluster.members[leader].client().add_learner("http://127.0.0.1:9");
-    let failure = second.expect_err("one learns already");
+    let failure = second.expect_err("there is already a learner");
     assert_eq!(failure.message, "etcdserver: too many learner members in cluster");
 
-    cluster.members[at].start();
-    cluster.members[at].wait_until_ready();
-    cluster.members[at].end(Signal::KILL);
-    history.wait_for_more(200, PATIENCE);
-    newcomer::start(&mut cluster, at);
-    check_learner(&cluster, at);
+    cluster.members[index].start();
+    cluster.members[index].wait_until_ready();
+    cluster.members[index].end(Signal::KILL);
+    history.wait_for_more(200, TIMEOUT);
+    membership::start(&mut cluster, index);
+    check_learner(&cluster, index);
 
     let client = cluster.members[follower].client();
-    let response = eventually(PATIENCE, "a learner in sync", || match client.promote_member(id) {
+    let response = eventually(TIMEOUT, "a learner in sync", || match client.promote_member(id) {
         Ok(response) => Some(response),
         Err(failure) => {
             assert_eq!((failure.code, &*failure.message), (Code::FailedPrecondition, NOT_READY));
@@ -46,58 +46,58 @@ fn a_learner_is_promoted_once_it_is_in_sync_whatever_happens_to_it_before() {
         }
     });
     assert!(response.members.iter().all(|member| !member.is_learner));
-    let failure = client.promote_member(id).expect_err("it is none any more");
+    let failure = client.promote_member(id).expect_err("it is no longer a learner");
     assert_eq!(failure.message, "etcdserver: can only promote a learner member");
-    // It serves and decides like any other.
-    let served = cluster.members[at].client();
-    eventually(PATIENCE, "a put through the new voter", || served.put("a", "1").ok());
+    // The promoted member serves and votes like any other.
+    let voter = cluster.members[index].client();
+    eventually(TIMEOUT, "a put through the new voter", || voter.put("a", "1").ok());
     let record = history.finish();
     cluster.wait_until_level();
     for member in &cluster.members {
-        let there = member.client().get_prefix(PREFIX).expect("a serializable read");
-        record.check(&member.name, &there);
+        let stored = member.client().get_prefix(PREFIX).expect("a serializable read");
+        record.check(&member.name, &stored);
     }
 }
 
-/// It says who it is and what it has, and nothing else.
-fn check_learner(cluster: &Cluster, at: usize) {
-    let client = cluster.members[at].client();
-    let status = eventually(PATIENCE, "a learner", || {
+/// Checks that a learner serves only its status, health checks and serializable reads.
+fn check_learner(cluster: &Cluster, index: usize) {
+    let client = cluster.members[index].client();
+    let status = eventually(TIMEOUT, "a learner", || {
         client.status().ok().filter(|status| status.is_learner)
     });
     assert!(status.leader != 0);
-    client.get("a", Consistency::Serializable).expect("its own state");
+    client.get("a", Consistency::Serializable).expect("a serializable read");
     for (path, status) in [("/health", 200), ("/livez", 200), ("/readyz", 503)] {
-        let url = format!("{}{path}", cluster.members[at].client_url);
-        let answer = web::ask("GET", &url, &[]).expect("an answer");
-        assert_eq!(answer.status, status, "{path}: {answer:?}");
-        assert_eq!(answer.body.contains("[-]non_learner"), status == 503, "{path}: {answer:?}");
+        let url = format!("{}{path}", cluster.members[index].client_url);
+        let response = web::ask("GET", &url, &[]).expect("a response");
+        assert_eq!(response.status, status, "{path}: {response:?}");
+        assert_eq!(response.body.contains("[-]non_learner"), status == 503, "{path}: {response:?}");
     }
-    let refusals = [
+    let results = [
         client.get("a", Consistency::Linearizable).map(drop),
         client.put("a", "1").map(drop),
         client.members().map(drop),
         client.add_learner("http://127.0.0.1:9").map(drop),
     ];
-    for refused in refusals {
-        let failure = refused.expect_err("it is a learner");
+    for result in results {
+        let failure = result.expect_err("it is a learner");
         assert_eq!((failure.code, &*failure.message), (Code::FailedPrecondition, NOT_SUPPORTED));
     }
 }
 
 #[test]
-fn a_learner_has_no_part_in_decisions() {
+fn a_learner_does_not_count_towards_the_quorum() {
     let mut cluster = Cluster::start(&Plan::loopback(1));
-    let at = newcomer::prepare(&mut cluster, "m2");
-    let id = newcomer::add_learner(&mut cluster, 0, at);
-    newcomer::start(&mut cluster, at);
+    let index = membership::prepare(&mut cluster, "m2");
+    let id = membership::add_learner(&mut cluster, 0, index);
+    membership::start(&mut cluster, index);
     let client = cluster.members[0].client();
-    cluster.members[at].end(Signal::KILL);
+    cluster.members[index].end(Signal::KILL);
     client.put("a", "1").expect("a learner is not needed");
-    client.remove_member(id).expect("it goes without a question");
-    // Started again, it is told.
-    cluster.members[at].start();
-    let status = cluster.members[at].take_process().wait_for_exit(PATIENCE);
-    // etcd ends with one status or the other, by chance.
-    assert!(matches!(status.code(), Some(0 | 1)), "it ends by itself: {status}");
+    client.remove_member(id).expect("a learner can always be removed");
+    // On restart the learner finds out that it was removed.
+    cluster.members[index].start();
+    let status = cluster.members[index].take_process().wait_for_exit(TIMEOUT);
+    // etcd's exit code is not deterministic here.
+    assert!(matches!(status.code(), Some(0 | 1)), "the member must exit by itself: {status}");
 }

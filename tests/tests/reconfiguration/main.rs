@@ -1,9 +1,9 @@
-//! Members come and go while the cluster runs, and nothing that was acknowledged is lost.
+//! Members are added to and removed from a running cluster, and no acknowledged write is lost.
 
-mod newcomer;
+mod membership;
 mod growth;
-mod joins;
+mod rejected_joins;
 mod learners;
-mod departures;
-mod places;
-mod solitude;
+mod removal;
+mod peer_urls;
+mod force_new_cluster;

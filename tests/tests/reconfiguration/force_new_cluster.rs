@@ -1,17 +1,17 @@
-//! `--force-new-cluster`: the last member goes on alone.
+//! `--force-new-cluster` turns the last surviving member into a single-member cluster.
 
-use crate::newcomer;
+use crate::membership;
 use etcd_tests::{Cluster, History, Plan, Signal, process};
 use std::time::Duration;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 const PREFIX: &str = "solitude/";
 
 #[test]
 fn the_last_member_of_three_becomes_a_cluster_of_one_with_all_its_data() {
     let mut cluster = Cluster::start(&Plan::loopback(3));
     let history = History::start(&cluster.client_urls(), 4, PREFIX);
-    history.wait_for_more(200, PATIENCE);
+    history.wait_for_more(200, TIMEOUT);
     let record = history.finish();
     cluster.wait_until_level();
     let before = cluster.members[0].client().status().expect("a status").header;
@@ -26,20 +26,20 @@ fn the_last_member_of_three_becomes_a_cluster_of_one_with_all_its_data() {
     let after = client.put("a", "1").map(|_| client.status().expect("a status").header);
     let (before, after) = (before.expect("a header"), after.expect("one serves").expect("one"));
     assert_eq!((before.member_id, before.cluster_id), (after.member_id, after.cluster_id));
-    assert_eq!(newcomer::listed(&cluster, 0), [("m1".to_owned(), false)]);
-    // What etcd's log does not tell as committed is gone there, though it was acknowledged.
+    assert_eq!(membership::member_list(&cluster, 0), [("m1".to_owned(), false)]);
+    // etcd drops entries that its log does not mark as committed, even acknowledged ones.
     if process::server_is_ours() {
         record.check("m1", &client.get_prefix(PREFIX).expect("a serializable read"));
     }
 
-    // It grows again, with the flag or without.
+    // The cluster can grow again, also after a restart without the flag.
     cluster.members[0].end(Signal::KILL);
     cluster.members[0].arguments.pop();
     cluster.start_all();
-    let at = newcomer::prepare(&mut cluster, "new");
-    newcomer::add(&mut cluster, 0, at);
-    newcomer::start(&mut cluster, at);
+    let index = membership::prepare(&mut cluster, "new");
+    membership::add(&mut cluster, 0, index);
+    membership::start(&mut cluster, index);
     cluster.wait_until_level();
-    let there = |at: usize| cluster.members[at].client().get_prefix(PREFIX).expect("a read");
-    assert_eq!(there(at), there(0));
+    let stored = |index: usize| cluster.members[index].client().get_prefix(PREFIX).expect("a read");
+    assert_eq!(stored(index), stored(0));
 }

@@ -1,4 +1,4 @@
-//! Members that join a running cluster on loopback.
+//! Helpers that change and inspect the membership of a running cluster on loopback.
 
 use etcd_proto::etcdserverpb::MemberAddResponse;
 use etcd_tests::cluster::{client_tls_flags, eventually, peer_tls_flags};
@@ -6,11 +6,11 @@ use etcd_tests::{Client, Cluster, Failure, Member, Place, ports};
 use std::time::Duration;
 use tonic::Code;
 
-/// Members must have been connected for five seconds before others are let in.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// Members must have been connected for five seconds before another can be added.
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Prepares a member that nobody knows, and says where it is in `members`. It has TLS where the
-/// others have it.
+/// Prepares a member without adding it, and returns its index in `members`. It uses TLS if the
+/// cluster does.
 pub(crate) fn prepare(cluster: &mut Cluster, name: &str) -> usize {
     let url = |scheme: &str| format!("{scheme}://127.0.0.1:{}", ports::free());
     let mut member = Member::new(name, cluster.home.path(), Place::Here);
@@ -24,39 +24,39 @@ pub(crate) fn prepare(cluster: &mut Cluster, name: &str) -> usize {
     cluster.members.len() - 1
 }
 
-/// Has the cluster add a voter that is prepared, and returns its id.
-pub(crate) fn add(cluster: &mut Cluster, by: usize, at: usize) -> u64 {
-    add_with(cluster, by, at, Client::add_member)
+/// Adds the prepared member `index` as a voter through member `via`, and returns its id.
+pub(crate) fn add(cluster: &mut Cluster, via: usize, index: usize) -> u64 {
+    add_with(cluster, via, index, Client::add_member)
 }
 
-/// The same of a learner.
-pub(crate) fn add_learner(cluster: &mut Cluster, by: usize, at: usize) -> u64 {
-    add_with(cluster, by, at, Client::add_learner)
+/// Like [`add`], for a learner.
+pub(crate) fn add_learner(cluster: &mut Cluster, via: usize, index: usize) -> u64 {
+    add_with(cluster, via, index, Client::add_learner)
 }
 
 fn add_with(
     cluster: &mut Cluster,
-    by: usize,
-    at: usize,
+    via: usize,
+    index: usize,
     add: fn(&Client, &str) -> Result<MemberAddResponse, Failure>,
 ) -> u64 {
-    let client = cluster.members[by].client();
-    let peer_url = cluster.members[at].peer_url.clone();
-    let response = once_healthy(|| add(&client, &peer_url));
+    let client = cluster.members[via].client();
+    let peer_url = cluster.members[index].peer_url.clone();
+    let response = retry_until_healthy(|| add(&client, &peer_url));
     let id = response.member.expect("the new member").id;
-    // As `etcdctl member add` tells it: the members that there are now, by the names they shall have.
+    // Build `--initial-cluster` as `etcdctl member add` prints it: all members with their names.
     let entries = response.members.iter().flat_map(|member| &member.peer_urls).map(|url| {
         let named = cluster.members.iter().find(|member| member.peer_url == *url);
         format!("{}={url}", named.expect("the test knows every member").name)
     });
     let initial_cluster = entries.collect::<Vec<_>>().join(",");
-    configure(cluster, at, &initial_cluster);
+    configure(cluster, index, &initial_cluster);
     id
 }
 
-/// Has a member that is prepared join the cluster of which it is told this.
-pub(crate) fn configure(cluster: &mut Cluster, at: usize, initial_cluster: &str) {
-    let member = &mut cluster.members[at];
+/// Sets the flags with which a prepared member joins `initial_cluster`.
+pub(crate) fn configure(cluster: &mut Cluster, index: usize, initial_cluster: &str) {
+    let member = &mut cluster.members[index];
     let mut listen = vec![member.client_url.as_str()];
     if member.advertised_url != member.client_url {
         listen.push(&member.advertised_url);
@@ -78,33 +78,33 @@ pub(crate) fn configure(cluster: &mut Cluster, at: usize, initial_cluster: &str)
 }
 
 /// Starts a member and waits until it serves.
-pub(crate) fn start(cluster: &mut Cluster, at: usize) {
-    cluster.members[at].start();
-    cluster.members[at].wait_until_ready();
+pub(crate) fn start(cluster: &mut Cluster, index: usize) {
+    cluster.members[index].start();
+    cluster.members[index].wait_until_ready();
 }
 
-/// Asks for a change until the cluster has been healthy for long enough.
-pub(crate) fn once_healthy<T>(mut ask: impl FnMut() -> Result<T, Failure>) -> T {
-    eventually(PATIENCE, "a healthy cluster", || match ask() {
+/// Retries a membership change until the cluster has been healthy for long enough.
+pub(crate) fn retry_until_healthy<T>(mut request: impl FnMut() -> Result<T, Failure>) -> T {
+    eventually(TIMEOUT, "a healthy cluster", || match request() {
         Ok(response) => Some(response),
         Err(failure) => {
-            let is_told = (failure.code, &*failure.message);
-            assert_eq!(is_told, (Code::Unavailable, "etcdserver: unhealthy cluster"));
+            let error = (failure.code, &*failure.message);
+            assert_eq!(error, (Code::Unavailable, "etcdserver: unhealthy cluster"));
             None
         }
     })
 }
 
 /// The id of a member that serves.
-pub(crate) fn id(cluster: &Cluster, at: usize) -> u64 {
-    eventually(PATIENCE, "an id", || cluster.members[at].role().ok()).0
+pub(crate) fn id(cluster: &Cluster, index: usize) -> u64 {
+    eventually(TIMEOUT, "an id", || cluster.members[index].role().ok()).0
 }
 
-/// Who is there, as a member knows it: names and whether they learn, by name.
-pub(crate) fn listed(cluster: &Cluster, by: usize) -> Vec<(String, bool)> {
-    let members = cluster.members[by].client().members().expect("a list").members;
-    let mut listed: Vec<_> =
+/// Returns the members that `via` lists as `(name, is_learner)`, sorted by name.
+pub(crate) fn member_list(cluster: &Cluster, via: usize) -> Vec<(String, bool)> {
+    let members = cluster.members[via].client().members().expect("a list").members;
+    let mut member_list: Vec<_> =
         members.into_iter().map(|member| (member.name, member.is_learner)).collect();
-    listed.sort();
-    listed
+    member_list.sort();
+    member_list
 }

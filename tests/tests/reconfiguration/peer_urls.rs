@@ -1,0 +1,39 @@
+//! Members that move to other peer URLs.
+
+use crate::membership;
+use etcd_tests::{Cluster, Plan, Signal, ports};
+use std::time::Duration;
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+#[test]
+fn a_member_moves_to_another_peer_url_and_nobody_else_restarts() {
+    let mut cluster = Cluster::start(&Plan::loopback(3));
+    // Move every member in turn: any leader must reach it at its new URL.
+    for index in 0..3 {
+        let id = membership::id(&cluster, index);
+        let url = format!("http://127.0.0.1:{}", ports::free());
+        let client = cluster.members[index].client();
+        let taken = cluster.members[(index + 1) % 3].peer_url.clone();
+        let failure = client.update_member(id, &taken).expect_err("the URL is in use");
+        assert_eq!(failure.message, "etcdserver: Peer URLs already exists");
+        let response = client.update_member(id, &url).expect("a change");
+        let member = response.members.iter().find(|member| member.id == id);
+        assert_eq!(member.expect("it is there").peer_urls, [url.as_str()]);
+        let member = &mut cluster.members[index];
+        member.end(Signal::KILL);
+        member.peer_url.clone_from(&url);
+        member.set_flag("--listen-peer-urls", &url);
+        membership::start(&mut cluster, index);
+        let value = index.to_string();
+        cluster.members[index].client().put("a", &value).expect("all three serve");
+        cluster.wait_until_level();
+        // With another member down, the quorum needs the moved one.
+        let other = (index + 1) % 3;
+        cluster.members[other].end(Signal::KILL);
+        etcd_tests::cluster::eventually(TIMEOUT, "a put with the one that moved", || {
+            cluster.members[index].client().put("b", &value).ok()
+        });
+        membership::start(&mut cluster, other);
+    }
+}
