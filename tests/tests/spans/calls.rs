@@ -1,7 +1,7 @@
-//! What the span of each call and its steps say.
+//! The names, attributes and events of each call's span and its children.
 
-use crate::caller::Caller;
-use crate::collector::{Collector, Seen};
+use crate::client::TracingClient;
+use crate::collector::{Collector, ExportedSpan};
 use crate::start;
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::{Member, Scene, ports, web};
@@ -9,59 +9,59 @@ use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 use std::fmt::Write as _;
 use tonic::Code;
 
-/// Steps that only this server tells of.
-const OWN_STEPS: [&str; 3] = ["commit", "apply", "read_barrier"];
+/// Child spans that etcd does not have.
+const OWN_SPANS: [&str; 3] = ["commit", "apply", "read_barrier"];
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
-/// The header by which gRPC's metadata comes with JSON.
+/// The header that carries the gRPC metadata in a JSON request.
 const METADATA: &str = "Grpc-Metadata-traceparent";
 
-/// Calls with spans of their own as parents, one after the other.
-struct Told {
+/// Sends calls one at a time, each under its own parent span.
+struct Fixture {
     collector: Collector,
-    caller: Caller,
+    client: TracingClient,
     calls: u64,
     member: Member,
 }
 
-impl Told {
-    fn start(scene: &Scene) -> Told {
+impl Fixture {
+    fn start(scene: &Scene) -> Fixture {
         let port = ports::free();
         let collector = Collector::listen(port);
-        // Only what has a parent is sampled.
+        // Only calls with a sampled parent are traced.
         let member = start(scene, port, 0);
-        Told { collector, caller: Caller::new(&member.client_url), calls: 0, member }
+        Fixture { collector, client: TracingClient::new(&member.client_url), calls: 0, member }
     }
 
-    /// What is told of one call and its steps; of the steps, those that etcd has.
+    /// Makes a call and checks its span and those child spans that etcd also has.
     #[track_caller]
-    fn check<T>(&mut self, call: impl FnOnce(&Caller) -> Result<T, Code>, expected: &str) {
+    fn check<T>(&mut self, call: impl FnOnce(&TracingClient) -> Result<T, Code>, expected: &str) {
         self.calls += 1;
         let parent = format!("{:016x}", self.calls);
-        self.caller.within(TRACE, &parent, "01");
-        let code = call(&self.caller).err();
+        self.client.set_parent(TRACE, &parent, "01");
+        let code = call(&self.client).err();
         let call = self.collector.wait_for_child(&parent);
         assert_eq!((call.trace.as_str(), call.kind), (TRACE, SpanKind::Server), "{call:?}");
         assert_eq!(call.resource["service.name"], "the service");
         assert_eq!(call.resource["service.instance.id"], "the instance");
         assert_eq!(call.resource.len(), 2);
         let mut text = line(&call);
-        // They have ended before their call.
-        for step in self.collector.spans().iter().filter(|step| step.parent == call.id) {
-            if !OWN_STEPS.contains(&step.name.as_str()) {
-                assert_eq!(step.kind, SpanKind::Internal, "{step:?}");
-                write!(text, "\n  {}", line(step)).expect("room");
+        // Children end before their parent, so they have already arrived.
+        for child in self.collector.spans().iter().filter(|child| child.parent == call.id) {
+            if !OWN_SPANS.contains(&child.name.as_str()) {
+                assert_eq!(child.kind, SpanKind::Internal, "{child:?}");
+                write!(text, "\n  {}", line(child)).expect("a write to a string");
             }
         }
         if let Some(code) = code {
-            write!(text, "\n= {code:?}").expect("room");
+            write!(text, "\n= {code:?}").expect("a write to a string");
         }
         assert_eq!(text, expected);
     }
 }
 
-/// A span as text, without what is the same of all calls or differs from run to run.
-fn line(span: &Seen) -> String {
-    let Seen { name, events, status, .. } = span;
+/// Formats a span, omitting attributes that all calls share or that vary between runs.
+fn line(span: &ExportedSpan) -> String {
+    let ExportedSpan { name, events, status, .. } = span;
     let mut attributes = span.attributes.clone();
     if span.kind == SpanKind::Server {
         assert_eq!(attributes.remove("rpc.system.name").as_deref(), Some("grpc"));
@@ -71,13 +71,13 @@ fn line(span: &Seen) -> String {
     }
     let mut line = name.clone();
     for (name, value) in attributes {
-        write!(line, " {name}={value}").expect("room");
+        write!(line, " {name}={value}").expect("a write to a string");
     }
     if !events.is_empty() {
-        write!(line, ": {}", events.join(", ")).expect("room");
+        write!(line, ": {}", events.join(", ")).expect("a write to a string");
     }
     if *status != 0 {
-        write!(line, " status {status}").expect("room");
+        write!(line, " status {status}").expect("a write to a string");
     }
     line
 }
@@ -92,33 +92,33 @@ fn put(key: &'static str, lease: i64) -> pb::RequestOp {
 }
 
 #[test]
-fn reads_are_told_with_what_they_ask() {
+fn read_spans_describe_the_request() {
     let scene = Scene::new();
-    let mut told = Told::start(&scene);
-    told.check(
-        |caller| caller.range(key("k")),
+    let mut fixture = Fixture::start(&scene);
+    fixture.check(
+        |client| client.range(key("k")),
         "etcdserverpb.KV/Range rpc.response.status_code=OK\n  \
          range count_only=false keys_only=false limit=0 range_begin=k range_end= rev=0",
     );
     let request = pb::RangeRequest { range_end: "z".into(), limit: 3, keys_only: true, ..key("k") };
-    told.check(
-        |caller| caller.range(pb::RangeRequest { serializable: true, ..request }),
+    fixture.check(
+        |client| client.range(pb::RangeRequest { serializable: true, ..request }),
         "etcdserverpb.KV/Range rpc.response.status_code=OK\n  \
          range count_only=false keys_only=true limit=3 range_begin=k range_end=z rev=0",
     );
-    told.check(
-        |caller| caller.range(pb::RangeRequest { revision: 1000, ..key("k") }),
+    fixture.check(
+        |client| client.range(pb::RangeRequest { revision: 1000, ..key("k") }),
         "etcdserverpb.KV/Range rpc.response.status_code=OUT_OF_RANGE\n  \
          range count_only=false keys_only=false limit=0 range_begin=k range_end= rev=1000\n\
          = OutOfRange",
     );
-    told.check(
-        |caller| caller.range_stream(key("k")),
+    fixture.check(
+        |client| client.range_stream(key("k")),
         "etcdserverpb.KV/RangeStream rpc.response.status_code=OK\n  \
          range_streaming count_only=false limit=0 range_begin=k range_end= rev=0",
     );
-    told.check(
-        |caller| caller.txn(pb::TxnRequest::default()),
+    fixture.check(
+        |client| client.txn(pb::TxnRequest::default()),
         "etcdserverpb.KV/Txn rpc.response.status_code=OK\n  \
          txn compare_first_key= compare_len=0 failure_len=0 read_only=true success_first_key= \
          success_first_lease=-1 success_first_type= success_len=0",
@@ -126,20 +126,20 @@ fn reads_are_told_with_what_they_ask() {
 }
 
 #[test]
-fn writes_are_told_with_what_they_change() {
+fn write_spans_describe_the_change() {
     let scene = Scene::new();
-    let mut told = Told::start(&scene);
-    told.check(
-        |caller| caller.put("k"),
+    let mut fixture = Fixture::start(&scene);
+    fixture.check(
+        |client| client.put("k"),
         "etcdserverpb.KV/Put rpc.response.status_code=OK\n  \
          put key=k: Send raft proposal, Receive raft result",
     );
-    told.check(
-        |caller| caller.put(""),
+    fixture.check(
+        |client| client.put(""),
         "etcdserverpb.KV/Put rpc.response.status_code=INVALID_ARGUMENT\n= InvalidArgument",
     );
-    told.check(
-        |caller| caller.put_bytes("k", 1_700_000),
+    fixture.check(
+        |client| client.put_bytes("k", 1_700_000),
         "etcdserverpb.KV/Put rpc.response.status_code=INVALID_ARGUMENT\n  \
          put key=k: exception\n= InvalidArgument",
     );
@@ -148,25 +148,25 @@ fn writes_are_told_with_what_they_change() {
         success: vec![put("p", 0)],
         failure: vec![put("f", 0), put("g", 0)],
     };
-    told.check(
-        |caller| caller.txn(request),
+    fixture.check(
+        |client| client.txn(request),
         "etcdserverpb.KV/Txn rpc.response.status_code=OK\n  \
          txn compare_first_key=c compare_len=1 failure_len=2 read_only=false success_first_key=p \
          success_first_lease=0 success_first_type=put success_len=1: \
          Send raft proposal, Receive raft result",
     );
-    told.check(
-        |caller| caller.delete("k", "l"),
+    fixture.check(
+        |client| client.delete("k", "l"),
         "etcdserverpb.KV/DeleteRange rpc.response.status_code=OK\n  \
          delete_range range_begin=k range_end=l: Send raft proposal, Receive raft result",
     );
-    told.check(
-        |caller| caller.compact(2),
+    fixture.check(
+        |client| client.compact(2),
         "etcdserverpb.KV/Compact rpc.response.status_code=OK\n  \
          compact is_physical=true rev=2: Send raft proposal, Receive raft result",
     );
-    told.check(
-        |caller| caller.compact(2),
+    fixture.check(
+        |client| client.compact(2),
         "etcdserverpb.KV/Compact rpc.response.status_code=OUT_OF_RANGE\n  \
          compact is_physical=true rev=2: Send raft proposal, Receive raft result\n\
          = OutOfRange",
@@ -174,29 +174,29 @@ fn writes_are_told_with_what_they_change() {
 }
 
 #[test]
-fn leases_are_told_by_their_ids() {
+fn lease_spans_have_the_lease_id() {
     let scene = Scene::new();
-    let mut told = Told::start(&scene);
-    told.check(
-        |caller| caller.grant(7, 600),
+    let mut fixture = Fixture::start(&scene);
+    fixture.check(
+        |client| client.grant(7, 600),
         "etcdserverpb.Lease/LeaseGrant rpc.response.status_code=OK\n  \
          lease_grant id=7 ttl=600: Send raft proposal, Receive raft result",
     );
-    told.check(
-        |caller| caller.renew(7),
+    fixture.check(
+        |client| client.renew(7),
         "etcdserverpb.Lease/LeaseKeepAlive rpc.response.status_code=OK\n  lease_renew id=7",
     );
-    told.check(
-        |caller| caller.time_to_live(7),
+    fixture.check(
+        |client| client.time_to_live(7),
         "etcdserverpb.Lease/LeaseTimeToLive rpc.response.status_code=OK",
     );
-    told.check(
-        |caller| caller.revoke(7),
+    fixture.check(
+        |client| client.revoke(7),
         "etcdserverpb.Lease/LeaseRevoke rpc.response.status_code=OK\n  \
          lease_revoke id=7: Send raft proposal, Receive raft result",
     );
-    told.check(
-        |caller| caller.revoke(7),
+    fixture.check(
+        |client| client.revoke(7),
         "etcdserverpb.Lease/LeaseRevoke rpc.response.status_code=NOT_FOUND\n  \
          lease_revoke id=7: Send raft proposal, Receive raft result\n\
          = NotFound",
@@ -204,74 +204,75 @@ fn leases_are_told_by_their_ids() {
 }
 
 #[test]
-fn a_watcher_is_told_when_it_ends_and_its_call_after_it() {
+fn a_watchers_span_ends_on_cancel_before_the_span_of_its_stream() {
     let scene = Scene::new();
-    let mut told = Told::start(&scene);
-    let Told { caller, collector, .. } = &mut told;
-    caller.within(TRACE, "00000000000000ff", "01");
-    let mut watching = caller.watch("a").expect("it serves");
-    assert!(watching.create("", 0) && !watching.create("c", -1));
-    watching.cancel(0);
-    let step = |key: &str| {
+    let mut fixture = Fixture::start(&scene);
+    let Fixture { client, collector, .. } = &mut fixture;
+    client.set_parent(TRACE, "00000000000000ff", "01");
+    let mut watch_stream = client.watch("a").expect("it serves");
+    assert!(watch_stream.create("", 0) && !watch_stream.create("c", -1));
+    watch_stream.cancel(0);
+    let child = |key: &str| {
         collector.wait("watch", |spans| {
-            let is_it = |span: &&Seen| span.name == "watch" && span.attributes["key"] == key;
-            spans.iter().find(is_it).cloned()
+            let is_match =
+                |span: &&ExportedSpan| span.name == "watch" && span.attributes["key"] == key;
+            spans.iter().find(is_match).cloned()
         })
     };
-    let watch = step("a");
+    let watch = child("a");
     assert_eq!(
         line(&watch),
         "watch fragment=false key=a prev_kv=false progress_notify=false range_end= start_rev=0"
     );
-    assert_eq!(collector.spans().len(), 1, "the others go on");
-    drop(watching);
+    assert_eq!(collector.spans().len(), 1, "the other spans are still open");
+    drop(watch_stream);
     let call = collector.wait_for_child("00000000000000ff");
     assert_eq!(line(&call), "etcdserverpb.Watch/Watch rpc.response.status_code=CANCELLED");
-    assert_eq!((step("a").parent, step("\0").parent), (call.id.clone(), call.id));
-    let steps = collector.spans().iter().filter(|span| span.name == "watch").count();
-    assert_eq!(steps, 2, "a watcher that was refused is none");
+    assert_eq!((child("a").parent, child("\0").parent), (call.id.clone(), call.id));
+    let children = collector.spans().iter().filter(|span| span.name == "watch").count();
+    assert_eq!(children, 2, "a rejected watcher has no span");
 }
 
 #[test]
-fn what_a_lock_does_is_told_in_its_steps() {
+fn a_lock_call_has_child_spans_for_its_operations() {
     let scene = Scene::new();
-    let mut told = Told::start(&scene);
-    let Told { caller, collector, .. } = &mut told;
-    caller.within(TRACE, "00000000000000ff", "01");
-    caller.lock("l").expect("it serves");
+    let mut fixture = Fixture::start(&scene);
+    let Fixture { client, collector, .. } = &mut fixture;
+    client.set_parent(TRACE, "00000000000000ff", "01");
+    client.lock("l").expect("it serves");
     let call = collector.wait_for_child("00000000000000ff");
     assert_eq!(line(&call), "v3lockpb.Lock/Lock rpc.response.status_code=OK");
     let spans = collector.spans();
-    let steps = spans.iter().filter(|span| span.parent == call.id);
-    let names: Vec<&str> = steps.map(|span| span.name.as_str()).collect();
+    let children = spans.iter().filter(|span| span.parent == call.id);
+    let names: Vec<&str> = children.map(|span| span.name.as_str()).collect();
     assert!(names.starts_with(&["lease_grant", "txn"]), "{names:?}");
 }
 
 #[test]
-fn of_a_method_that_nobody_knows_nothing_is_told() {
+fn unknown_methods_are_not_traced() {
     let scene = Scene::new();
-    let mut told = Told::start(&scene);
-    let Told { caller, collector, .. } = &mut told;
-    caller.within(TRACE, "00000000000000fe", "01");
-    assert_eq!(caller.unknown(), Err(Code::Unimplemented));
-    caller.within(TRACE, "00000000000000ff", "01");
-    caller.put("k").expect("it serves");
+    let mut fixture = Fixture::start(&scene);
+    let Fixture { client, collector, .. } = &mut fixture;
+    client.set_parent(TRACE, "00000000000000fe", "01");
+    assert_eq!(client.unknown(), Err(Code::Unimplemented));
+    client.set_parent(TRACE, "00000000000000ff", "01");
+    client.put("k").expect("it serves");
     collector.wait_for_child("00000000000000ff");
     assert!(!collector.spans().iter().any(|span| span.parent == "00000000000000fe"));
 }
 
 #[test]
-fn a_call_as_json_names_its_parent_among_grpcs_metadata_only() {
+fn a_json_call_takes_its_parent_only_from_grpc_metadata() {
     let scene = Scene::new();
-    let told = Told::start(&scene);
+    let fixture = Fixture::start(&scene);
     for (header, key, parent) in [("traceparent", "YQ==", "aa"), (METADATA, "Yg==", "bb")] {
         let parent = format!("00-{TRACE}-00000000000000{parent}-01");
-        let url = format!("{}/v3/kv/put", told.member.client_url);
+        let url = format!("{}/v3/kv/put", fixture.member.client_url);
         let body = format!("{{\"key\":\"{key}\"}}");
-        let answer = web::send("POST", &url, &[(header, &parent)], body.as_bytes());
-        assert_eq!(answer.map(|answer| answer.status), Some(200));
+        let result = web::send("POST", &url, &[(header, &parent)], body.as_bytes());
+        assert_eq!(result.map(|response| response.status), Some(200));
     }
-    let call = told.collector.wait_for_child("00000000000000bb");
+    let call = fixture.collector.wait_for_child("00000000000000bb");
     assert_eq!((call.trace.as_str(), call.name.as_str()), (TRACE, "etcdserverpb.KV/Put"));
-    assert!(!told.collector.spans().iter().any(|span| span.parent == "00000000000000aa"));
+    assert!(!fixture.collector.spans().iter().any(|span| span.parent == "00000000000000aa"));
 }

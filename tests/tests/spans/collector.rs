@@ -1,4 +1,4 @@
-//! A collector of spans: OTLP's trace service over gRPC, which remembers what it gets.
+//! An OTLP trace collector over gRPC that stores the spans it receives.
 
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{
     TraceService, TraceServiceServer,
@@ -18,40 +18,39 @@ use tonic::transport::Server;
 use tonic::{Request, Response, Status};
 
 /// Within this time spans must arrive, on a slow machine too.
-const LIMIT: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Names and values.
 pub(crate) type Attributes = BTreeMap<String, String>;
 
 /// A span that has arrived.
 #[derive(Debug, Clone)]
-pub(crate) struct Seen {
-    /// In hexadecimal digits, as the next two.
+pub(crate) struct ExportedSpan {
+    /// The trace id. All three ids are hexadecimal.
     pub(crate) trace: String,
     pub(crate) id: String,
-    /// Empty if it has none.
+    /// Empty for a root span.
     pub(crate) parent: String,
     /// `tracestate`.
     pub(crate) state: String,
     pub(crate) name: String,
     pub(crate) kind: SpanKind,
     pub(crate) attributes: Attributes,
-    /// Their names.
+    /// The names of the events.
     pub(crate) events: Vec<String>,
     /// OpenTelemetry's status: 2 is an error.
     pub(crate) status: i32,
     pub(crate) nanos: (u64, u64),
-    /// Of the server.
+    /// The resource attributes of the server.
     pub(crate) resource: Attributes,
 }
 
 #[derive(Clone, Default)]
-struct Received(Arc<(Mutex<Vec<Seen>>, Condvar)>);
+struct Received(Arc<(Mutex<Vec<ExportedSpan>>, Condvar)>);
 
 /// A collector that listens until it is dropped.
 pub(crate) struct Collector {
     received: Received,
-    /// It ends with this.
+    /// Dropping the runtime stops the collector.
     _runtime: Runtime,
 }
 
@@ -68,30 +67,31 @@ impl Collector {
         Collector { received, _runtime: runtime }
     }
 
-    /// What has arrived so far.
-    pub(crate) fn spans(&self) -> Vec<Seen> {
+    /// Returns the spans received so far.
+    pub(crate) fn spans(&self) -> Vec<ExportedSpan> {
         self.received.lock().clone()
     }
 
-    /// Waits until so much has arrived that this finds what it looks for.
+    /// Waits until `find` returns a value for the received spans.
     #[track_caller]
-    pub(crate) fn wait<T>(&self, what: &str, find: impl Fn(&[Seen]) -> Option<T>) -> T {
-        let deadline = Instant::now() + LIMIT;
+    pub(crate) fn wait<T>(&self, what: &str, find: impl Fn(&[ExportedSpan]) -> Option<T>) -> T {
+        let deadline = Instant::now() + TIMEOUT;
         let mut spans = self.received.lock();
         loop {
             if let Some(found) = find(&spans) {
                 return found;
             }
-            let left = deadline.saturating_duration_since(Instant::now());
-            assert!(!left.is_zero(), "no {what} within {LIMIT:?} among {:#?}", *spans);
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            assert!(!remaining.is_zero(), "no {what} within {TIMEOUT:?} among {:#?}", *spans);
             let changed = &self.received.0.1;
-            spans = changed.wait_timeout(spans, left).unwrap_or_else(PoisonError::into_inner).0;
+            spans =
+                changed.wait_timeout(spans, remaining).unwrap_or_else(PoisonError::into_inner).0;
         }
     }
 
-    /// Waits for the span of a call of which this is the parent.
+    /// Waits for a span whose parent has the id `parent`.
     #[track_caller]
-    pub(crate) fn wait_for_child(&self, parent: &str) -> Seen {
+    pub(crate) fn wait_for_child(&self, parent: &str) -> ExportedSpan {
         self.wait(&format!("child of {parent}"), |spans| {
             spans.iter().find(|span| span.parent == parent).cloned()
         })
@@ -99,7 +99,7 @@ impl Collector {
 }
 
 impl Received {
-    fn lock(&self) -> std::sync::MutexGuard<'_, Vec<Seen>> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, Vec<ExportedSpan>> {
         self.0.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -111,20 +111,20 @@ impl TraceService for Received {
         request: Request<ExportTraceServiceRequest>,
     ) -> Result<Response<ExportTraceServiceResponse>, Status> {
         let spans = request.into_inner().resource_spans;
-        self.lock().extend(spans.into_iter().flat_map(seen));
+        self.lock().extend(spans.into_iter().flat_map(convert_spans));
         self.0.1.notify_all();
         Ok(Response::new(ExportTraceServiceResponse::default()))
     }
 }
 
-fn seen(spans: ResourceSpans) -> impl Iterator<Item = Seen> {
+fn convert_spans(spans: ResourceSpans) -> impl Iterator<Item = ExportedSpan> {
     let resource = attributes(&spans.resource.unwrap_or_default().attributes);
     let spans = spans.scope_spans.into_iter().flat_map(|scope| scope.spans);
-    spans.map(move |span| see(&span, resource.clone()))
+    spans.map(move |span| convert_span(&span, resource.clone()))
 }
 
-fn see(span: &Span, resource: Attributes) -> Seen {
-    Seen {
+fn convert_span(span: &Span, resource: Attributes) -> ExportedSpan {
+    ExportedSpan {
         trace: hex(&span.trace_id),
         id: hex(&span.span_id),
         parent: hex(&span.parent_span_id),

@@ -1,4 +1,4 @@
-//! A client that says to which span its calls belong.
+//! A gRPC client that sends a trace context with its calls.
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::v3lockpb::lock_client::LockClient;
@@ -20,28 +20,28 @@ use tonic_prost::ProstCodec;
 const DEADLINE: Duration = Duration::from_secs(12);
 
 /// A connection to a member.
-pub(crate) struct Caller {
+pub(crate) struct TracingClient {
     runtime: Runtime,
     channel: Channel,
-    /// The metadata `traceparent`, if it says so.
+    /// The `traceparent` metadata to send, if any.
     pub(crate) parent: Option<String>,
-    /// The metadata `tracestate`.
+    /// The `tracestate` metadata to send, if any.
     pub(crate) state: Option<&'static str>,
 }
 
-impl Caller {
-    pub(crate) fn new(url: &str) -> Caller {
-        // Its thread goes on when no call waits: that a call is given up must be sent, too.
+impl TracingClient {
+    pub(crate) fn new(url: &str) -> TracingClient {
+        // A worker thread keeps running between calls, so that cancellations are sent too.
         let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
         let runtime = runtime.expect("a runtime");
         let guard = runtime.enter();
         let channel = Endpoint::from_shared(url.to_owned()).expect("a URL").connect_lazy();
         drop(guard);
-        Caller { runtime, channel, parent: None, state: None }
+        TracingClient { runtime, channel, parent: None, state: None }
     }
 
-    /// The caller's span from now on: its trace and its id, and whether it is sampled.
-    pub(crate) fn within(&mut self, trace: &str, id: &str, flags: &str) {
+    /// Sets the parent span of later calls. The flags `01` mark it as sampled.
+    pub(crate) fn set_parent(&mut self, trace: &str, id: &str, flags: &str) {
         self.parent = Some(format!("00-{trace}-{id}-{flags}"));
     }
 
@@ -49,7 +49,7 @@ impl Caller {
         self.put_bytes(key, 1)
     }
 
-    /// Puts so many bytes.
+    /// Puts a value of `bytes` bytes.
     pub(crate) fn put_bytes(&self, key: &str, bytes: usize) -> Result<pb::PutResponse, Code> {
         let (key, value) = (key.to_owned().into(), vec![b'v'; bytes].into());
         let request = pb::PutRequest { key, value, ..Default::default() };
@@ -112,16 +112,15 @@ impl Caller {
         })
     }
 
-    /// A call of Watch with a watcher of this key, which is given up when what is returned is
-    /// dropped.
-    pub(crate) fn watch(&self, key: &str) -> Result<Watching<'_>, Code> {
+    /// Opens a watch stream with one watcher on `key`. Dropping the stream cancels the call.
+    pub(crate) fn watch(&self, key: &str) -> Result<WatchStream<'_>, Code> {
         let (requests, receiver) = mpsc::channel(8);
         requests.try_send(create(key, 0)).expect("there is room");
         let mut watch = WatchClient::new(self.channel.clone());
         let responses = self.call(watch.watch(self.request(ReceiverStream::new(receiver))))?;
-        let mut watching = Watching { caller: self, requests, responses };
-        assert!(watching.next().created);
-        Ok(watching)
+        let mut watch_stream = WatchStream { client: self, requests, responses };
+        assert!(watch_stream.next().created);
+        Ok(watch_stream)
     }
 
     pub(crate) fn lock(&self, name: &str) -> Result<LockResponse, Code> {
@@ -129,15 +128,15 @@ impl Caller {
         self.call(LockClient::new(self.channel.clone()).lock(self.request(request)))
     }
 
-    /// Calls a method that is not there.
+    /// Calls a method that does not exist.
     pub(crate) fn unknown(&self) -> Result<(), Code> {
         let mut grpc = tonic::client::Grpc::new(self.channel.clone());
         let path = PathAndQuery::from_static("/etcdserverpb.KV/Nothing");
         let codec = ProstCodec::<pb::PutRequest, pb::PutResponse>::default();
         self.call(async {
             grpc.ready().await.expect("it listens");
-            let answer = grpc.unary(self.request(pb::PutRequest::default()), path, codec).await;
-            answer.map(|response| response.map(|_| ()))
+            let result = grpc.unary(self.request(pb::PutRequest::default()), path, codec).await;
+            result.map(|response| response.map(|_| ()))
         })
     }
 
@@ -152,31 +151,30 @@ impl Caller {
     fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
         if let Some(parent) = &self.parent {
-            request.metadata_mut().insert("traceparent", parent.parse().expect("visible letters"));
+            request.metadata_mut().insert("traceparent", parent.parse().expect("printable ASCII"));
         }
         if let Some(state) = self.state {
-            request.metadata_mut().insert("tracestate", state.parse().expect("visible letters"));
+            request.metadata_mut().insert("tracestate", state.parse().expect("printable ASCII"));
         }
         request
     }
 
     fn call<T>(&self, call: impl Future<Output = Result<Response<T>, Status>>) -> Result<T, Code> {
-        let answer = self.runtime.block_on(async {
-            tokio::time::timeout(DEADLINE, call).await.expect("an answer in time")
+        let result = self.runtime.block_on(async {
+            tokio::time::timeout(DEADLINE, call).await.expect("a response in time")
         });
-        answer.map(Response::into_inner).map_err(|status| status.code())
+        result.map(Response::into_inner).map_err(|status| status.code())
     }
 }
 
-/// A call of Watch under way.
-pub(crate) struct Watching<'c> {
-    caller: &'c Caller,
+pub(crate) struct WatchStream<'c> {
+    client: &'c TracingClient,
     requests: mpsc::Sender<pb::WatchRequest>,
     responses: Streaming<pb::WatchResponse>,
 }
 
-impl Watching<'_> {
-    /// Whether a watcher is made.
+impl WatchStream<'_> {
+    /// Requests another watcher, and returns whether it was created.
     pub(crate) fn create(&mut self, key: &str, start_revision: i64) -> bool {
         self.requests.try_send(create(key, start_revision)).expect("there is room");
         !self.next().canceled
@@ -190,8 +188,8 @@ impl Watching<'_> {
     }
 
     fn next(&mut self) -> pb::WatchResponse {
-        let answer = self.caller.call(async { Ok(Response::new(self.responses.message().await?)) });
-        answer.ok().flatten().expect("the call goes on")
+        let result = self.client.call(async { Ok(Response::new(self.responses.message().await?)) });
+        result.ok().flatten().expect("an open stream")
     }
 }
 
