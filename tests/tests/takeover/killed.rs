@@ -1,108 +1,106 @@
-//! Members of an etcd that were killed while clients were at work.
+//! Takeover of etcd members that were killed under load.
 
-use crate::origin::{Origin, PATIENCE, Shape};
-use crate::{heir, torn};
+use crate::source_cluster::{ClusterSpec, SourceCluster, TIMEOUT};
+use crate::{successor, torn_write};
 use etcd_tests::{Release, Signal, chance};
 use rand::RngExt;
 use rand::rngs::StdRng;
 
-/// How many clusters are taken over, one after the other; each is of another kind.
-const ROUNDS: &str = "ETCD_TEST_ROUNDS";
+/// Sets how many random clusters are taken over, one after the other.
+const ROUNDS_VARIABLE: &str = "ETCD_TEST_ROUNDS";
 
 #[test]
-fn three_members_that_were_killed_at_different_moments_go_on_as_one_cluster() {
-    let Ok(rounds) = std::env::var(ROUNDS) else {
-        return take_over(Shape::of(Release::V3_7, 3), 100, &mut chance::random());
+fn three_members_killed_at_different_times_are_taken_over_as_one_cluster() {
+    let Ok(rounds) = std::env::var(ROUNDS_VARIABLE) else {
+        return take_over(ClusterSpec::new(Release::V3_7, 3), 100, &mut chance::random());
     };
     for _ in 0..rounds.parse().expect("ETCD_TEST_ROUNDS is a number") {
-        // The seed of this round alone is printed, and repeats it as the first.
+        // Each round prints its own seed, which reproduces it as the first round of a run.
         let mut random = chance::random();
-        any(&mut random);
+        take_over_random_cluster(&mut random);
     }
 }
 
 #[test]
-fn a_member_of_etcd_3_4_goes_on() {
-    take_over(Shape::of(Release::V3_4, 1), 300, &mut chance::random());
+fn a_member_of_etcd_3_4_is_taken_over() {
+    take_over(ClusterSpec::new(Release::V3_4, 1), 300, &mut chance::random());
 }
 
-/// It is killed before its first snapshot, so that everything about the cluster is in its log alone,
-/// of which there are two files.
+/// The member is killed before its first snapshot, so the membership is only in its WAL, which has
+/// two files.
 #[test]
-fn a_member_of_etcd_3_5_goes_on() {
+fn a_member_of_etcd_3_5_is_taken_over() {
     let mut random = chance::random();
-    let shape = Shape { flags: Vec::new(), ..Shape::of(Release::V3_5, 1) };
-    let origin = Origin::start(shape, &mut random);
-    origin.fill_log();
-    heir::check(origin.kill(&mut random), &mut random);
+    let spec = ClusterSpec { flags: Vec::new(), ..ClusterSpec::new(Release::V3_5, 1) };
+    let source = SourceCluster::start(spec, &mut random);
+    source.fill_log();
+    successor::check(source.kill(&mut random), &mut random);
 }
 
 #[test]
-fn a_member_of_etcd_3_6_with_its_log_elsewhere_goes_on() {
-    let shape = Shape { has_wal_dir: true, ..Shape::of(Release::V3_6, 1) };
-    take_over(shape, 300, &mut chance::random());
+fn a_member_of_etcd_3_6_with_its_log_elsewhere_is_taken_over() {
+    let spec = ClusterSpec { has_wal_dir: true, ..ClusterSpec::new(Release::V3_6, 1) };
+    take_over(spec, 300, &mut chance::random());
 }
 
-/// It joins when the log does not reach back to the beginning any more, and is killed while it gets
-/// the whole state instead.
+/// The learner joins after the log was truncated, and is killed while it installs a snapshot.
 #[test]
-fn a_learner_that_was_killed_in_its_first_seconds_goes_on_learning_and_can_be_promoted() {
+fn a_learner_killed_right_after_joining_catches_up_and_can_be_promoted() {
     let mut random = chance::random();
-    let mut shape = Shape { has_learner: true, ..Shape::of(Release::V3_7, 1) };
-    shape.flags.push("--snapshot-catchup-entries=20");
-    let mut origin = Origin::start(shape, &mut random);
-    origin.work(300);
-    origin.add_learner();
-    let learner = &mut origin.cluster.members[1];
-    learner.process().wait_for_line("received and saved database snapshot", PATIENCE);
+    let mut spec = ClusterSpec { has_learner: true, ..ClusterSpec::new(Release::V3_7, 1) };
+    spec.flags.push("--snapshot-catchup-entries=20");
+    let mut source = SourceCluster::start(spec, &mut random);
+    source.wait_for_puts(300);
+    source.add_learner();
+    let learner = &mut source.cluster.members[1];
+    learner.process().wait_for_line("received and saved database snapshot", TIMEOUT);
     learner.end(Signal::KILL);
-    heir::check(origin.kill(&mut random), &mut random);
+    successor::check(source.kill(&mut random), &mut random);
 }
 
-/// Lets clients put so many keys before the members are killed.
-fn take_over(shape: Shape, puts: usize, random: &mut StdRng) {
-    let origin = Origin::start(shape, random);
-    origin.work(puts);
-    let estate = origin.kill(random);
-    torn::tear(&estate.wal_dir(0));
-    heir::check(estate, random);
+/// Kills the members after `puts` puts, adds a torn write to one WAL, and checks the takeover.
+fn take_over(spec: ClusterSpec, puts: usize, random: &mut StdRng) {
+    let source = SourceCluster::start(spec, random);
+    source.wait_for_puts(puts);
+    let killed = source.kill(random);
+    torn_write::append_partial_record(&killed.wal_dir(0));
+    successor::check(killed, random);
 }
 
-/// Takes over a cluster of any kind: of any release, with few or many entries in its log, perhaps with
-/// a member more, and perhaps with one that was away for long and may have returned shortly before
-/// the end.
-fn any(random: &mut StdRng) {
+/// Takes over a random cluster: any release, a short or long log, possibly an added member, and
+/// possibly a member that was down for long and may have restarted shortly before the end.
+fn take_over_random_cluster(random: &mut StdRng) {
     let older = [Release::V3_4, Release::V3_5, Release::V3_6];
     let release = older.get(random.random_range(0..6)).copied().unwrap_or(Release::V3_7);
-    let mut shape = Shape::of(release, 3);
-    shape.has_learner = random.random_bool(0.3);
-    shape.has_wal_dir = random.random_bool(0.3);
+    let mut spec = ClusterSpec::new(release, 3);
+    spec.has_learner = random.random_bool(0.3);
+    spec.has_wal_dir = random.random_bool(0.3);
     if random.random_bool(0.3) {
-        shape.flags.clear();
+        spec.flags.clear();
     } else if release >= Release::V3_6 && random.random_bool(0.5) {
-        shape.flags.push("--snapshot-catchup-entries=20");
+        spec.flags.push("--snapshot-catchup-entries=20");
     }
-    let has_learner = shape.has_learner;
-    let mut origin = Origin::start(shape, random);
-    origin.work(random.random_range(1..1000));
+    let has_learner = spec.has_learner;
+    let mut source = SourceCluster::start(spec, random);
+    source.wait_for_puts(random.random_range(1..1000));
     if random.random_bool(0.2) {
-        origin.fill_log();
+        source.fill_log();
     }
     if has_learner {
-        origin.add_learner();
+        source.add_learner();
         if random.random_bool(0.5) {
-            origin.cluster.members[3].wait_until_ready();
-            origin.promote_learner();
+            source.cluster.members[3].wait_until_ready();
+            source.promote_learner();
         }
     }
     if random.random_bool(0.4) {
-        let away = random.random_range(0..3);
-        origin.cluster.members[away].end(Signal::KILL);
-        origin.work(random.random_range(300..2000));
+        let lagging = random.random_range(0..3);
+        source.cluster.members[lagging].end(Signal::KILL);
+        source.wait_for_puts(random.random_range(300..2000));
         if random.random_bool(0.5) {
-            origin.cluster.members[away].start();
-            origin.work(random.random_range(1..200));
+            source.cluster.members[lagging].start();
+            source.wait_for_puts(random.random_range(1..200));
         }
     }
-    heir::check(origin.kill(random), random);
+    successor::check(source.kill(random), random);
 }

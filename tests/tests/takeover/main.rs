@@ -1,13 +1,13 @@
-//! This server, started on the data directories of an etcd, goes on as the same cluster.
+//! Started on etcd's data directories, this server continues as the same cluster.
 
-mod torn;
-mod origin;
-mod heir;
+mod torn_write;
+mod source_cluster;
+mod successor;
 mod killed;
 mod restored;
-mod guarded;
-mod survivor;
-mod mounted;
-mod refusal;
+mod auth_and_alarms;
+mod force_new_cluster;
+mod mount_points;
+mod rejection;
 mod damaged;
-mod unfit;
+mod unsupported;

@@ -1,37 +1,37 @@
-//! A data directory that etcdutl made of a snapshot.
+//! Takeover of a data directory that etcdutl restored from a snapshot.
 
-use crate::heir;
-use crate::origin::{Origin, Shape};
+use crate::source_cluster::{ClusterSpec, SourceCluster};
+use crate::successor;
 use etcd_tests::{Cluster, Contents, Etcdctl, Etcdutl, Release, Signal, chance};
 
-/// The options of a restore after which no client sees a revision twice, and by how much the revision
-/// grows.
+/// The restore options that keep clients from seeing a revision twice, and the resulting increase
+/// of the revision.
 const BUMP: [&str; 2] = ["--bump-revision=1000000", "--mark-compacted"];
 const BUMPED: i64 = 1_000_000;
 
 #[test]
-fn what_etcdutl_restored_goes_on() {
-    // They may have to be built first, which clients at work should not wait for.
+fn a_directory_restored_by_etcdutl_is_taken_over() {
+    // The tools may have to be built, so get them before the load starts.
     let (etcdctl, etcdutl) = (Etcdctl::newest(), Etcdutl::of(Release::V3_7));
     let mut random = chance::random();
-    let origin = Origin::start(Shape::of(Release::V3_7, 1), &mut random);
-    origin.work(300);
-    let file = origin.cluster.home.path().join("snapshot.db");
-    let etcdctl = etcdctl.with_endpoints(&origin.cluster.client_urls());
+    let source = SourceCluster::start(ClusterSpec::new(Release::V3_7, 1), &mut random);
+    source.wait_for_puts(300);
+    let file = source.cluster.home.path().join("snapshot.db");
+    let etcdctl = etcdctl.with_endpoints(&source.cluster.client_urls());
     etcdctl.succeed(&["snapshot", "save", &file.to_string_lossy()]);
-    let mut cluster = origin.kill(&mut random).cluster;
+    let mut cluster = source.kill(&mut random).cluster;
     let saved = etcdutl.snapshot_status(&file).revision;
 
     for (options, revision) in [(&[][..], saved), (&BUMP, saved + BUMPED)] {
         restore(&etcdutl, &cluster, &file.to_string_lossy(), options);
-        // Of a revision that is just being compacted HashKV may tell the hash from before.
+        // Move to a new revision: for one that is being compacted, HashKV may return the old hash.
         let next = |cluster: &Cluster| {
             let put = cluster.members[0].client().put("restored", "").expect("a put");
             assert_eq!(put, revision + 1);
             put
         };
-        let expected = heir::contents_in_etcd(&mut cluster, Release::V3_7, next);
-        heir::start(&mut cluster, Release::V3_7);
+        let expected = successor::contents_in_etcd(&mut cluster, Release::V3_7, next);
+        successor::start(&mut cluster, Release::V3_7);
         let revision = next(&cluster);
         let contents = Contents::of(&cluster, revision);
         contents.assert_same("the server under test", &expected, "etcd");
@@ -39,7 +39,7 @@ fn what_etcdutl_restored_goes_on() {
     }
 }
 
-/// Replaces what the cluster's only member keeps.
+/// Replaces the data of the cluster's only member with the snapshot.
 fn restore(etcdutl: &Etcdutl, cluster: &Cluster, file: &str, options: &[&str]) {
     let member = &cluster.members[0];
     member.forget();

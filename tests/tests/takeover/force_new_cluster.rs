@@ -1,16 +1,16 @@
-//! Of three members one is left.
+//! Takeover of the last of three members with `--force-new-cluster`.
 
-use crate::heir;
-use crate::origin::{self, PATIENCE, Shape};
+use crate::source_cluster::{self, ClusterSpec, TIMEOUT};
+use crate::successor;
 use etcd_tests::{History, Release, Signal};
 
 const PREFIX: &str = "survivor/";
 
 #[test]
-fn the_last_member_of_an_etcd_goes_on_alone() {
-    let mut cluster = origin::start(&Shape::of(Release::V3_7, 3));
+fn the_last_member_of_an_etcd_becomes_a_single_member_cluster() {
+    let mut cluster = source_cluster::start(&ClusterSpec::new(Release::V3_7, 3));
     let history = History::start(&cluster.client_urls(), 2, PREFIX);
-    history.wait_for_more(200, PATIENCE);
+    history.wait_for_more(200, TIMEOUT);
     let record = history.finish();
     cluster.wait_until_level();
     for member in &mut cluster.members {
@@ -18,13 +18,13 @@ fn the_last_member_of_an_etcd_goes_on_alone() {
     }
     cluster.members.truncate(1);
     cluster.members[0].arguments.push("--force-new-cluster".to_owned());
-    heir::start(&mut cluster, Release::V3_7);
-    // Without the flag it stays one of one.
+    successor::start(&mut cluster, Release::V3_7);
+    // The cluster keeps its single member after a restart without the flag.
     cluster.members[0].end(Signal::KILL);
     cluster.members[0].arguments.pop();
     cluster.start_all();
     let client = cluster.members[0].client();
     client.put("k", "v").expect("it is a quorum");
-    assert_eq!(client.members().expect("an answer").members.len(), 1);
+    assert_eq!(client.members().expect("a response").members.len(), 1);
     record.check("m1", &client.get_prefix(PREFIX).expect("a serializable read"));
 }

@@ -1,4 +1,4 @@
-//! A cluster of a real etcd with clients at work, and how its members are killed.
+//! The cluster to take over: a real etcd that runs under load and is then killed.
 
 use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb as pb;
@@ -14,83 +14,82 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tonic::Code;
 
-/// Long enough for what a cluster does after a member was killed, on a slow machine too.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+/// Long enough for a cluster to recover from a kill, even on a slow machine.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Begins the keys that are each put once.
+/// The prefix of the keys that are put exactly once.
 pub(crate) const PREFIX: &str = "once/";
 
-/// A lease that is left alone, and the key that goes with it.
+/// A lease that the workload does not touch, and its key.
 pub(crate) const LEASE: i64 = 77;
-pub(crate) const LEASED: &str = "leased";
+pub(crate) const LEASED_KEY: &str = "leased";
 
-/// How often a hundred keys are put. An etcd compacts a thousand revisions at a time, and then rests.
+/// How often a hundred keys are put. etcd compacts a thousand revisions per batch, and then pauses.
 const OVERWRITES: usize = 50;
 
-/// This folder of the cluster's has all that members keep, so that it can be copied as one.
-pub(crate) const FOLDER: &str = "original";
+/// The directory that holds the data of all members, so that it can be copied at once.
+pub(crate) const ORIGINAL_DIR: &str = "original";
 
-/// The longest time between two kills that no puts are awaited between.
+/// The longest sleep between two kills, used when the test does not wait for puts.
 const LONGEST_PAUSE: Duration = Duration::from_millis(100);
 
-/// What a cluster of etcd is like.
 #[derive(Debug, Clone)]
-pub(crate) struct Shape {
+pub(crate) struct ClusterSpec {
     pub(crate) release: Release,
     pub(crate) voters: usize,
-    /// There is one more member for [`Origin::add_learner`].
+    /// Whether an extra member is prepared for [`SourceCluster::add_learner`].
     pub(crate) has_learner: bool,
-    /// The log is not in the data directory.
+    /// Whether the WAL is outside the data directory.
     pub(crate) has_wal_dir: bool,
     pub(crate) flags: Vec<&'static str>,
 }
 
-impl Shape {
-    /// So many voters of a release, which put down their state often.
-    pub(crate) fn of(release: Release, voters: usize) -> Shape {
+impl ClusterSpec {
+    /// A cluster of `voters` members that take snapshots often.
+    pub(crate) fn new(release: Release, voters: usize) -> ClusterSpec {
         let flags = vec!["--snapshot-count=100"];
-        Shape { release, voters, has_learner: false, has_wal_dir: false, flags }
+        ClusterSpec { release, voters, has_learner: false, has_wal_dir: false, flags }
     }
 }
 
-/// A running etcd with clients at work.
-pub(crate) struct Origin {
+/// A running etcd cluster under load.
+pub(crate) struct SourceCluster {
     pub(crate) cluster: Cluster,
-    shape: Shape,
+    spec: ClusterSpec,
     history: History,
     churn: Churn,
 }
 
-/// What is left when all members were killed.
-pub(crate) struct Estate {
+/// The cluster and its clients' records after all members were killed.
+pub(crate) struct KilledCluster {
     pub(crate) cluster: Cluster,
-    pub(crate) shape: Shape,
+    pub(crate) spec: ClusterSpec,
     /// The keys that were put once.
     pub(crate) record: Record,
-    /// The client that changed others.
+    /// The trace of the churn client, which changed other keys.
     pub(crate) trace: Trace,
 }
 
-impl Origin {
+impl SourceCluster {
     /// Starts a cluster and its clients.
-    pub(crate) fn start(shape: Shape, random: &mut StdRng) -> Origin {
-        let cluster = start(&shape);
-        furnish(&cluster.members[0].client());
-        if shape.voters == 1 {
+    pub(crate) fn start(spec: ClusterSpec, random: &mut StdRng) -> SourceCluster {
+        let cluster = start(&spec);
+        populate(&cluster.members[0].client());
+        if spec.voters == 1 {
             change_members(&cluster);
         }
-        let voters = &cluster.client_urls()[..shape.voters];
+        let voters = &cluster.client_urls()[..spec.voters];
         let history = History::start(voters, 2, PREFIX);
         let churn = Churn::start(voters, random.next_u64());
-        Origin { cluster, shape, history, churn }
+        SourceCluster { cluster, spec, history, churn }
     }
 
-    /// Waits until so many more keys are put.
-    pub(crate) fn work(&self, puts: usize) {
-        self.history.wait_for_more(puts, PATIENCE);
+    /// Waits for `puts` more acknowledged puts.
+    pub(crate) fn wait_for_puts(&self, puts: usize) {
+        self.history.wait_for_more(puts, TIMEOUT);
     }
 
-    /// Has members begin another file of their logs, which they do after 64 MB.
+    /// Makes the members start a new WAL file, which they do after 64 MB.
     pub(crate) fn fill_log(&self) {
         let client = self.cluster.members[0].client();
         let value = "x".repeat(1 << 20);
@@ -102,111 +101,110 @@ impl Origin {
     /// Adds the last member as a learner, and starts it.
     pub(crate) fn add_learner(&mut self) {
         let client = self.cluster.members[0].client();
-        let everybody = self.cluster.initial_cluster();
+        let all_members = self.cluster.initial_cluster();
         let learner = self.cluster.members.last_mut().expect("there are members");
         // Members are only added once all have been connected for five seconds.
-        eventually(PATIENCE, "a learner", || client.add_learner(&learner.peer_url).ok());
-        learner.set_flag("--initial-cluster", &everybody);
+        eventually(TIMEOUT, "a learner", || client.add_learner(&learner.peer_url).ok());
+        learner.set_flag("--initial-cluster", &all_members);
         learner.set_flag("--initial-cluster-state", "existing");
         learner.start();
     }
 
-    /// Has the learner, which serves, vote from now on.
+    /// Promotes the learner, which must be serving.
     pub(crate) fn promote_learner(&mut self) {
         let learner = self.cluster.members.last().expect("there are members");
         let id = learner.role().expect("it runs").0;
         let client = self.cluster.members[0].client();
-        eventually(PATIENCE, "one more voter", || client.promote_member(id).ok());
-        self.shape.voters += 1;
+        eventually(TIMEOUT, "one more voter", || client.promote_member(id).ok());
+        self.spec.voters += 1;
     }
 
-    /// Kills the members that run, each at another moment of the clients' work. Shortly before, puts
-    /// are refused for want of space, and old revisions are compacted.
-    pub(crate) fn kill(mut self, random: &mut StdRng) -> Estate {
+    /// Kills the running members under load, each at a different time. Just before that, a NOSPACE
+    /// alarm rejects some puts and a compaction starts.
+    pub(crate) fn kill(mut self, random: &mut StdRng) -> KilledCluster {
         let members = self.cluster.members.iter().enumerate();
         let mut running: Vec<usize> =
-            members.filter(|(_, member)| member.is_started()).map(|(at, _)| at).collect();
+            members.filter(|(_, member)| member.is_started()).map(|(index, _)| index).collect();
         let voter = running[0];
-        refuse_puts(&self.cluster.members[voter].client());
+        cause_rejected_puts(&self.cluster.members[voter].client());
         compact(&self.cluster.members[voter].client(), random);
         running.shuffle(random);
         while !running.is_empty() {
-            let voters = running.iter().filter(|&&at| at < self.shape.voters).count();
-            if voters > self.shape.voters / 2 && random.random_bool(0.5) {
-                self.work(random.random_range(1..200));
+            let voters = running.iter().filter(|&&index| index < self.spec.voters).count();
+            if voters > self.spec.voters / 2 && random.random_bool(0.5) {
+                self.wait_for_puts(random.random_range(1..200));
             } else {
-                // Nothing is awaited: any moment is a good one.
+                // The sleep only randomizes the time of the kill.
                 std::thread::sleep(LONGEST_PAUSE.mul_f64(random.random()));
             }
-            let victim = running.pop().expect("somebody runs");
+            let victim = running.pop().expect("a running member");
             self.cluster.members[victim].end(Signal::KILL);
         }
         let (record, trace) = (self.history.finish(), self.churn.finish());
-        Estate { cluster: self.cluster, shape: self.shape, record, trace }
+        KilledCluster { cluster: self.cluster, spec: self.spec, record, trace }
     }
 }
 
-impl Estate {
-    /// The newest revision of which an answer proves that it is committed.
+impl KilledCluster {
+    /// Returns the newest revision that a response proves to be committed.
     pub(crate) fn revision(&self) -> i64 {
         let newest = self.record.tried.values().flatten().max();
         self.trace.revision.max(*newest.expect("a put was acknowledged"))
     }
 
-    /// Where a member has its log.
-    pub(crate) fn wal_dir(&self, at: usize) -> PathBuf {
-        let data_dir = &self.cluster.members[at].data_dir;
-        if self.shape.has_wal_dir { wal_dir(data_dir) } else { data_dir.join("member/wal") }
+    pub(crate) fn wal_dir(&self, index: usize) -> PathBuf {
+        let data_dir = &self.cluster.members[index].data_dir;
+        if self.spec.has_wal_dir { wal_dir(data_dir) } else { data_dir.join("member/wal") }
     }
 }
 
-/// A log that is not in the data directory is beside it.
+/// A separate WAL directory is next to the data directory.
 fn wal_dir(data_dir: &Path) -> PathBuf {
     data_dir.with_extension("wal")
 }
 
 /// Starts the voters.
-pub(crate) fn start(shape: &Shape) -> Cluster {
-    let size = shape.voters + usize::from(shape.has_learner);
-    let plan = shape.flags.iter().fold(Plan::loopback(size), |plan, flag| plan.flag(flag));
+pub(crate) fn start(spec: &ClusterSpec) -> Cluster {
+    let size = spec.voters + usize::from(spec.has_learner);
+    let plan = spec.flags.iter().fold(Plan::loopback(size), |plan, flag| plan.flag(flag));
     let mut cluster = Cluster::prepare(&plan);
-    let folder = cluster.home.path().join(FOLDER);
-    std::fs::create_dir(&folder).expect("a folder");
-    let everybody = cluster.initial_cluster();
-    let voters = everybody.split(',').take(shape.voters).collect::<Vec<_>>().join(",");
+    let directory = cluster.home.path().join(ORIGINAL_DIR);
+    std::fs::create_dir(&directory).expect("a directory");
+    let all_members = cluster.initial_cluster();
+    let voters = all_members.split(',').take(spec.voters).collect::<Vec<_>>().join(",");
     for member in &mut cluster.members {
-        member.program = Some(shape.release.server());
-        member.data_dir = folder.join(&member.name);
+        member.program = Some(spec.release.server());
+        member.data_dir = directory.join(&member.name);
         let data_dir = member.data_dir.to_string_lossy().into_owned();
         member.set_flag("--data-dir", &data_dir);
-        if shape.has_wal_dir {
+        if spec.has_wal_dir {
             member.set_flag("--wal-dir", &wal_dir(&member.data_dir).to_string_lossy());
         }
         member.set_flag("--initial-cluster", &voters);
     }
-    for member in &mut cluster.members[..shape.voters] {
+    for member in &mut cluster.members[..spec.voters] {
         member.start();
     }
-    for member in &cluster.members[..shape.voters] {
+    for member in &cluster.members[..spec.voters] {
         member.wait_until_ready();
     }
     cluster
 }
 
-/// Has a member come and go again and another one told its URL once more: changes that stay in the log.
+/// Leaves membership changes in the log: adds and removes a learner, and updates a peer URL.
 fn change_members(cluster: &Cluster) {
     let member = &cluster.members[0];
     let client = member.client();
     let url = format!("http://127.0.0.1:{}", ports::free());
     let added = client.add_learner(&url).expect("a learner that never starts");
-    client.remove_member(added.member.expect("the new member").id).expect("it goes");
+    client.remove_member(added.member.expect("the new member").id).expect("a removal");
     let id = member.role().expect("it runs").0;
-    client.update_member(id, &member.peer_url).expect("its URL");
+    client.update_member(id, &member.peer_url).expect("an update");
 }
 
-/// Makes users, roles and a lease that stay as they are, and so many revisions that a compaction takes
-/// a while.
-pub(crate) fn furnish(client: &Client) {
+/// Creates users, roles and a lease that never change, and enough revisions for a compaction to
+/// take a while.
+pub(crate) fn populate(client: &Client) {
     let permission = |key: &str, range_end: &str, kind| {
         let (key, range_end) = (key.to_owned().into(), range_end.to_owned().into());
         Permission { perm_type: kind, key, range_end }
@@ -219,7 +217,7 @@ pub(crate) fn furnish(client: &Client) {
     client.grant_role("ann", "writer").expect("a grant");
     client.grant_role("ann", "reader").expect("a grant");
     client.grant(LEASE, 3600).expect("a lease");
-    client.put_leased(LEASED, "as long as its lease", LEASE).expect("a put");
+    client.put_leased(LEASED_KEY, "as long as its lease", LEASE).expect("a put");
     let put = |number| churn::put(&format!("often/{number}"), "");
     let puts = pb::TxnRequest { success: (0..100).map(put).collect(), ..Default::default() };
     for _ in 0..OVERWRITES {
@@ -228,19 +226,19 @@ pub(crate) fn furnish(client: &Client) {
 }
 
 /// Leaves entries in the log that had no effect.
-fn refuse_puts(client: &Client) {
+fn cause_rejected_puts(client: &Client) {
     let member_id = client.status().expect("it runs").header.unwrap_or_default().member_id;
     let alarm = pb::AlarmType::Nospace.into();
-    let ask = |action: AlarmAction| {
+    let set_alarm = |action: AlarmAction| {
         client.alarm(pb::AlarmRequest { action: action.into(), member_id, alarm })
     };
-    ask(AlarmAction::Activate).expect("an alarm");
+    set_alarm(AlarmAction::Activate).expect("an alarm");
     let failure = client.put("refused", "").expect_err("there is no space");
     assert_eq!(failure.code, Code::ResourceExhausted, "{failure}");
-    ask(AlarmAction::Deactivate).expect("no alarm");
+    set_alarm(AlarmAction::Deactivate).expect("no alarm");
 }
 
-/// Has revisions removed, which goes on behind the answer.
+/// Starts a compaction, which continues after the response.
 fn compact(client: &Client, random: &mut StdRng) {
     let newest = client.put("compacted", "").expect("a put");
     let revision = newest - random.random_range(0..newest / 2);

@@ -1,6 +1,6 @@
-//! The server under test on the data directories that an etcd left.
+//! Starts the server under test on etcd's data directories, and checks its contents.
 
-use crate::origin::{self, Estate, FOLDER, LEASE, LEASED, PATIENCE};
+use crate::source_cluster::{self, KilledCluster, LEASE, LEASED_KEY, ORIGINAL_DIR, TIMEOUT};
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::history::Record;
@@ -12,66 +12,66 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-/// Begins the keys that are put after the takeover.
+/// The prefix of the keys that are put after the takeover.
 const PREFIX: &str = "after/";
 
-/// So many of them.
+/// The number of puts to wait for, before and after the restart.
 const PUTS: usize = 50;
 
-/// What etcd itself works with while the original waits.
-const COPY: &str = "copy";
+/// etcd runs on this copy, so that the original stays untouched.
+const COPY_DIR: &str = "copy";
 
-/// The longest time that a member has when it is started for the first time and killed at once.
-const LONGEST_START: Duration = Duration::from_millis(400);
+/// The longest time after which a member's first start is interrupted.
+const MAX_KILL_DELAY: Duration = Duration::from_millis(400);
 
-/// Starts the server under test and checks that it has all that the etcd had, goes on, and starts
-/// again.
-pub(crate) fn check(mut estate: Estate, random: &mut StdRng) {
-    let revision = estate.revision();
-    let mut expected = contents_in_etcd(&mut estate.cluster, estate.shape.release, |_| revision);
-    expected.forget_leases(&estate.trace.uncertain_leases);
-    let cluster = &mut estate.cluster;
-    hand_over(cluster, estate.shape.release);
+/// Starts the server under test and checks that it has all of etcd's data, accepts writes, and
+/// survives a restart.
+pub(crate) fn check(mut killed: KilledCluster, random: &mut StdRng) {
+    let revision = killed.revision();
+    let mut expected = contents_in_etcd(&mut killed.cluster, killed.spec.release, |_| revision);
+    expected.forget_leases(&killed.trace.uncertain_leases);
+    let cluster = &mut killed.cluster;
+    switch_program(cluster, killed.spec.release);
     interrupt_start(cluster, random);
     cluster.start_all();
     let mut contents = Contents::of(cluster, revision);
-    contents.forget_leases(&estate.trace.uncertain_leases);
+    contents.forget_leases(&killed.trace.uncertain_leases);
     contents.assert_same("the server under test", &expected, "etcd");
-    check_puts(cluster, origin::PREFIX, &estate.record);
+    check_puts(cluster, source_cluster::PREFIX, &killed.record);
 
-    let voters = estate.shape.voters;
+    let voters = killed.spec.voters;
     let history = History::start(&cluster.client_urls()[..voters], 2, PREFIX);
-    history.wait_for_more(PUTS, PATIENCE);
+    history.wait_for_more(PUTS, TIMEOUT);
     let client = cluster.members[0].client();
     client.revoke(LEASE).expect("the lease lives");
-    assert_eq!(client.get(LEASED, Consistency::Linearizable), Ok(None));
+    assert_eq!(client.get(LEASED_KEY, Consistency::Linearizable), Ok(None));
     if let Some(learner) = cluster.members[voters..].first() {
         let id = learner.role().expect("it runs").0;
-        eventually(PATIENCE, "one more voter", || client.promote_member(id).ok());
+        eventually(TIMEOUT, "one more voter", || client.promote_member(id).ok());
     }
     drop(client);
     restart(cluster);
-    history.wait_for_more(PUTS, PATIENCE);
+    history.wait_for_more(PUTS, TIMEOUT);
     let record = history.finish();
     let revision = cluster.wait_until_level();
     Contents::of(cluster, revision);
-    check_puts(cluster, origin::PREFIX, &estate.record);
+    check_puts(cluster, source_cluster::PREFIX, &killed.record);
     check_puts(cluster, PREFIX, &record);
 }
 
-/// What the etcd that wrote the members' data finds there itself, at the revision that is chosen
-/// once it serves. It gets a copy, and its members are killed in the end.
+/// Returns the contents that etcd itself finds in a copy of the members' data, and then kills it.
+/// `revision` chooses the revision to read once etcd serves.
 pub(crate) fn contents_in_etcd(
     cluster: &mut Cluster,
     release: Release,
     revision: impl Fn(&Cluster) -> i64,
 ) -> Contents {
-    let [original, copy] = [FOLDER, COPY].map(|name| cluster.home.path().join(name));
-    // Logs are made as long as they may become, and are mostly holes.
+    let [original, copy] = [ORIGINAL_DIR, COPY_DIR].map(|name| cluster.home.path().join(name));
+    // WAL files are preallocated and mostly sparse.
     let mut command = Command::new("cp");
     command.args(["--recursive", "--sparse=always"]).args([&original, &copy]);
     assert!(command.status().expect("coreutils").success(), "{command:?}");
-    move_to(cluster, FOLDER, COPY);
+    move_to(cluster, ORIGINAL_DIR, COPY_DIR);
     for member in &mut cluster.members {
         member.program = Some(release.server());
     }
@@ -79,12 +79,12 @@ pub(crate) fn contents_in_etcd(
     let revision = revision(cluster);
     let contents = Contents::of(cluster, revision);
     cluster.members.iter_mut().for_each(|member| member.end(Signal::KILL));
-    move_to(cluster, COPY, FOLDER);
-    std::fs::remove_dir_all(copy).expect("a folder");
+    move_to(cluster, COPY_DIR, ORIGINAL_DIR);
+    std::fs::remove_dir_all(copy).expect("a directory");
     contents
 }
 
-/// Changes where the members keep everything.
+/// Rewrites the members' path arguments from one directory to the other.
 fn move_to(cluster: &mut Cluster, from: &str, to: &str) {
     let [from, to] =
         [from, to].map(|name| format!("{}/", cluster.home.path().join(name).display()));
@@ -95,27 +95,27 @@ fn move_to(cluster: &mut Cluster, from: &str, to: &str) {
 
 /// Starts the server under test on data of this release.
 pub(crate) fn start(cluster: &mut Cluster, release: Release) {
-    hand_over(cluster, release);
+    switch_program(cluster, release);
     cluster.start_all();
 }
 
-fn hand_over(cluster: &mut Cluster, release: Release) {
+fn switch_program(cluster: &mut Cluster, release: Release) {
     for member in &mut cluster.members {
         member.program = program(release);
     }
 }
 
-/// Starts each member and kills it at any moment of what it does with the files.
+/// Starts each member and kills it at a random point of the takeover.
 fn interrupt_start(cluster: &mut Cluster, random: &mut StdRng) {
     for member in &mut cluster.members {
         member.start();
-        std::thread::sleep(LONGEST_START.mul_f64(random.random()));
+        std::thread::sleep(MAX_KILL_DELAY.mul_f64(random.random()));
         member.end(Signal::KILL);
     }
 }
 
-/// An etcd 3.7 cannot start on data of 3.4, which is left to its own when an etcd is held against the
-/// tests.
+/// Returns the program to run instead of the server under test, if any. etcd 3.7 cannot start on
+/// data of 3.4, so a run against a real etcd uses 3.4 there.
 fn program(release: Release) -> Option<PathBuf> {
     (!server_is_ours() && release < Release::V3_5).then(|| release.server())
 }
@@ -126,17 +126,17 @@ fn restart(cluster: &mut Cluster) {
     for member in &mut cluster.members {
         let mut process = member.take_process();
         process.signal(signal);
-        process.wait_for_exit(PATIENCE);
+        process.wait_for_exit(TIMEOUT);
         signal = Signal::TERM;
     }
     cluster.start_all();
 }
 
-/// Every member has all puts that were acknowledged, once.
+/// Checks that every member has applied each acknowledged put exactly once.
 fn check_puts(cluster: &Cluster, prefix: &str, record: &Record) {
     assert!(record.acknowledged > 0);
     for member in &cluster.members {
-        let there = member.client().get_prefix(prefix).expect("a serializable read");
-        record.check(&member.name, &there);
+        let stored = member.client().get_prefix(prefix).expect("a serializable read");
+        record.check(&member.name, &stored);
     }
 }

@@ -1,19 +1,19 @@
-//! What forbids requests stands after a takeover: authentication, and alarms.
+//! Authentication and alarms stay in force after a takeover.
 
-use crate::heir;
-use crate::origin::{self, Shape};
+use crate::source_cluster::{self, ClusterSpec};
+use crate::successor;
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::{Client, Etcdctl, Release, Signal};
 use pb::alarm_request::AlarmAction;
 
 #[test]
 fn passwords_and_alarms_of_an_etcd_stay_in_force() {
-    let mut shape = Shape::of(Release::V3_7, 1);
-    // What etcd hashes passwords with by default takes a server that is not optimized seconds.
-    shape.flags.push("--bcrypt-cost=4");
-    let mut cluster = origin::start(&shape);
+    let mut spec = ClusterSpec::new(Release::V3_7, 1);
+    // etcd's default bcrypt cost takes seconds in an unoptimized build.
+    spec.flags.push("--bcrypt-cost=4");
+    let mut cluster = source_cluster::start(&spec);
     let client = cluster.members[0].client();
-    origin::furnish(&client);
+    source_cluster::populate(&client);
     client.put("k", "v").expect("a put");
     client.add_user("root", "secret").expect("a user");
     client.grant_role("root", "root").expect("a grant");
@@ -22,18 +22,18 @@ fn passwords_and_alarms_of_an_etcd_stay_in_force() {
     drop(client);
     cluster.members[0].end(Signal::KILL);
 
-    heir::start(&mut cluster, Release::V3_7);
+    successor::start(&mut cluster, Release::V3_7);
     let etcdctl = Etcdctl::newest().with_endpoints(&cluster.client_urls());
-    let refused = etcdctl.fail(&["get", "k"]);
-    assert!(refused.contains("user name is empty"), "{refused}");
-    let refused = etcdctl.fail(&["get", "k", "--user=ann:another"]);
-    assert!(refused.contains("authentication failed"), "{refused}");
+    let error = etcdctl.fail(&["get", "k"]);
+    assert!(error.contains("user name is empty"), "{error}");
+    let error = etcdctl.fail(&["get", "k", "--user=ann:another"]);
+    assert!(error.contains("authentication failed"), "{error}");
     let ann = "--user=ann:a password";
     assert_eq!(etcdctl.succeed(&["get", "k", ann]), "k\nv\n");
-    let refused = etcdctl.fail(&["get", "other", ann]);
-    assert!(refused.contains("permission denied"), "{refused}");
-    let refused = etcdctl.fail(&["put", "k", "w", ann]);
-    assert!(refused.contains("database space exceeded"), "{refused}");
+    let error = etcdctl.fail(&["get", "other", ann]);
+    assert!(error.contains("permission denied"), "{error}");
+    let error = etcdctl.fail(&["put", "k", "w", ann]);
+    assert!(error.contains("database space exceeded"), "{error}");
     etcdctl.succeed(&["alarm", "disarm", "--user=root:secret"]);
     assert_eq!(etcdctl.succeed(&["put", "k", "w", ann]), "OK\n");
 }

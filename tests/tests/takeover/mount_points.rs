@@ -1,0 +1,48 @@
+//! Takeover of a data directory whose subdirectories are mount points.
+
+use crate::source_cluster::{self, ClusterSpec};
+use crate::successor;
+use etcd_tests::{Release, Signal};
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// A bind mount that is unmounted on drop.
+struct Mount(PathBuf);
+
+impl Mount {
+    /// Moves the contents of `directory` to `backing`, and mounts that on `directory`.
+    fn bind(directory: &Path, backing: &Path) -> Mount {
+        fs::rename(directory, backing).expect("both are on one disk");
+        fs::create_dir(directory).expect("a directory");
+        run(Command::new("mount").arg("--bind").args([backing, directory]));
+        Mount(directory.to_owned())
+    }
+}
+
+impl Drop for Mount {
+    fn drop(&mut self) {
+        run(Command::new("umount").arg("--lazy").arg(&self.0));
+    }
+}
+
+#[test]
+fn directories_that_cannot_be_renamed_are_taken_over() {
+    let mut cluster = source_cluster::start(&ClusterSpec::new(Release::V3_7, 1));
+    cluster.members[0].client().put("k", "v").expect("a put");
+    cluster.members[0].end(Signal::KILL);
+    let member = cluster.members[0].data_dir.join("member");
+    let backing = |name| cluster.home.path().join(name);
+    let mounts = ["snap", "wal"].map(|name| Mount::bind(&member.join(name), &backing(name)));
+    for _ in 0..2 {
+        successor::start(&mut cluster, Release::V3_7);
+        assert_eq!(cluster.members[0].client().get_prefix("k").expect("it serves").len(), 1);
+        cluster.members[0].end(Signal::KILL);
+    }
+    drop(mounts);
+}
+
+fn run(command: &mut Command) {
+    let status = command.status().expect("it is installed");
+    assert!(status.success(), "{command:?}: {status}");
+}
