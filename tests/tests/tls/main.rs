@@ -1,12 +1,12 @@
-//! TLS to the last option: each lets in whom it should and keeps out whom it should, as in etcd,
-//! and files that change on disk count without a restart.
+//! Every TLS option accepts and rejects the same clients as in etcd, and changed files take effect
+//! without a restart.
 
-mod caller;
+mod client;
 mod server;
 
-mod crowds;
-mod generated;
-mod names;
+mod stalled_handshakes;
+mod auto_tls;
+mod allowed_names;
 mod protocols;
 mod revocation;
 mod rotation;

@@ -1,6 +1,6 @@
-//! Which versions, cipher suites and protocols are spoken.
+//! The negotiation of TLS versions, cipher suites and ALPN protocols.
 
-use crate::caller::Caller;
+use crate::client::TlsClient;
 use crate::server::Server;
 use rustls::CipherSuite;
 use rustls::version::{TLS12, TLS13};
@@ -9,61 +9,61 @@ const AES_128: &str = "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256";
 const UNSUPPORTED: &str = "client offered only unsupported versions";
 
 #[test]
-fn the_least_version_keeps_older_ones_out() {
+fn the_min_version_rejects_older_versions() {
     let server = Server::start(&["--tls-min-version=TLS1.3"]);
-    let caller = server.caller();
-    assert!(server.lets_in(&caller.speaking(&TLS13), ""));
-    assert!(!server.lets_in(&caller.speaking(&TLS12), UNSUPPORTED));
-    assert!(server.lets_peer_in(&caller.speaking(&TLS13), ""));
-    assert!(!server.lets_peer_in(&caller.speaking(&TLS12), UNSUPPORTED));
+    let client = server.client();
+    assert!(server.accepts_client(&client.with_version(&TLS13), ""));
+    assert!(!server.accepts_client(&client.with_version(&TLS12), UNSUPPORTED));
+    assert!(server.accepts_peer(&client.with_version(&TLS13), ""));
+    assert!(!server.accepts_peer(&client.with_version(&TLS12), UNSUPPORTED));
 }
 
 #[test]
-fn the_greatest_version_keeps_newer_ones_out() {
+fn the_max_version_rejects_newer_versions() {
     let server = Server::start(&["--tls-max-version=TLS1.2"]);
-    let caller = server.caller();
-    assert!(server.lets_in(&caller.speaking(&TLS12), ""));
-    assert!(!server.lets_in(&caller.speaking(&TLS13), UNSUPPORTED));
-    assert!(server.lets_peer_in(&caller.speaking(&TLS12), ""));
-    assert!(!server.lets_peer_in(&caller.speaking(&TLS13), UNSUPPORTED));
+    let client = server.client();
+    assert!(server.accepts_client(&client.with_version(&TLS12), ""));
+    assert!(!server.accepts_client(&client.with_version(&TLS13), UNSUPPORTED));
+    assert!(server.accepts_peer(&client.with_version(&TLS12), ""));
+    assert!(!server.accepts_peer(&client.with_version(&TLS13), UNSUPPORTED));
 }
 
 #[test]
-fn both_versions_are_spoken_when_nothing_is_said() {
+fn both_versions_are_accepted_by_default() {
     let server = Server::start(&[]);
     for version in [&TLS12, &TLS13] {
-        assert!(server.lets_in(&server.caller().speaking(version), ""));
-        assert!(server.lets_peer_in(&server.caller().speaking(version), ""));
+        assert!(server.accepts_client(&server.client().with_version(version), ""));
+        assert!(server.accepts_peer(&server.client().with_version(version), ""));
     }
 }
 
 #[test]
-fn only_the_chosen_suites_of_tls_1_2_are_spoken() {
+fn only_the_configured_tls_1_2_suites_are_accepted() {
     let chacha = "TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305";
     let server = Server::start(&[&format!("--cipher-suites={AES_128},{chacha}")]);
-    let with = |suite| server.caller().speaking(&TLS12).with_suite(suite);
+    let with = |suite| server.client().with_version(&TLS12).with_suite(suite);
     let none = "no cipher suite supported by both client and server";
     for (suite, is_chosen) in [
         (CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, true),
         (CipherSuite::TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256, true),
         (CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, false),
     ] {
-        assert_eq!(server.lets_in(&with(suite), none), is_chosen, "{suite:?}");
-        assert_eq!(server.lets_peer_in(&with(suite), none), is_chosen, "{suite:?}");
+        assert_eq!(server.accepts_client(&with(suite), none), is_chosen, "{suite:?}");
+        assert_eq!(server.accepts_peer(&with(suite), none), is_chosen, "{suite:?}");
     }
-    let newer = server.caller().with_suite(CipherSuite::TLS13_AES_256_GCM_SHA384);
-    assert!(server.lets_in(&newer.speaking(&TLS13), ""), "those of TLS 1.3 are always on");
+    let newer = server.client().with_suite(CipherSuite::TLS13_AES_256_GCM_SHA384);
+    assert!(server.accepts_client(&newer.with_version(&TLS13), ""), "TLS 1.3 suites are always on");
 }
 
 #[test]
-fn an_unknown_suite_is_refused_at_the_start() {
+fn an_unknown_suite_is_rejected_at_startup() {
     let mut server = Server::prepare();
     server.member.set_flag("--cipher-suites", &format!("{AES_128},TLS_NOPE"));
     server.fails_with("unexpected TLS cipher suite \\\"TLS_NOPE\\\"");
 }
 
 #[test]
-fn suites_with_tls_1_3_alone_are_refused_at_the_start() {
+fn suites_with_tls_1_3_alone_are_rejected_at_startup() {
     let mut server = Server::prepare();
     server.member.set_flag("--cipher-suites", AES_128);
     server.member.set_flag("--tls-min-version", "TLS1.3");
@@ -71,7 +71,7 @@ fn suites_with_tls_1_3_alone_are_refused_at_the_start() {
 }
 
 #[test]
-fn suites_without_one_that_http2_demands_are_refused_at_the_start() {
+fn suites_without_one_that_http2_demands_are_rejected_at_startup() {
     let mut server = Server::prepare();
     let suites = "TLS_AES_128_GCM_SHA256,TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384";
     server.member.set_flag("--cipher-suites", suites);
@@ -79,7 +79,7 @@ fn suites_without_one_that_http2_demands_are_refused_at_the_start() {
 }
 
 #[test]
-fn versions_the_wrong_way_round_are_refused_at_the_start() {
+fn a_min_version_above_the_max_is_rejected_at_startup() {
     let mut server = Server::prepare();
     server.member.set_flag("--tls-min-version", "TLS1.3");
     server.member.set_flag("--tls-max-version", "TLS1.2");
@@ -89,23 +89,23 @@ fn versions_the_wrong_way_round_are_refused_at_the_start() {
 #[test]
 fn clients_with_and_without_http2_in_their_handshake_are_served() {
     let server = Server::start(&[]);
-    let caller = server.caller();
-    for offered in [&["http/1.1"][..], &[]] {
-        let answer = caller.offering(offered).get(server.port, "/version").expect("served");
-        assert!(answer.contains("etcdserver"), "{answer}");
+    let client = server.client();
+    for alpn in [&["http/1.1"][..], &[]] {
+        let response = client.with_alpn(alpn).get(server.port, "/version").expect("served");
+        assert!(response.contains("etcdserver"), "{response}");
     }
-    caller.put(server.port, &["a".to_owned()]).expect("HTTP/2");
+    client.put(server.port, &["a".to_owned()]).expect("HTTP/2");
 }
 
 #[test]
-fn socket_files_are_served_with_tls() {
+fn unix_sockets_are_served_with_tls() {
     let mut server = Server::prepare();
     let file = server.path("etcd.sock");
     let urls = format!("{},unixs://{}", server.member.advertised_url, file.display());
     server.member.set_flag("--listen-client-urls", &urls);
     server.serve();
-    let answer = server.caller().get_by_file(&file, "/version").expect("served");
-    assert!(answer.contains("etcdserver"), "{answer}");
-    let strange = Caller::of(&server.strange_authority());
-    strange.get_by_file(&file, "/version").expect_err("another authority's server");
+    let response = server.client().get_over_unix_socket(&file, "/version").expect("served");
+    assert!(response.contains("etcdserver"), "{response}");
+    let untrusted = TlsClient::trusting(&server.untrusted_authority());
+    untrusted.get_over_unix_socket(&file, "/version").expect_err("another authority's server");
 }

@@ -1,44 +1,45 @@
-//! One member with TLS at both of its doors.
+//! A single member with TLS on its client and peer listeners.
 
-use crate::caller::Caller;
+use crate::client::TlsClient;
 use etcd_tests::{Member, Turn, ports};
 use etcd_visitors::{Authority, Identity};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
 
-/// Within this time a line is logged.
-const LINE: Duration = Duration::from_secs(10);
+/// The time within which an expected log line must appear.
+const LOG_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A member that serves alone, and the authority that everybody trusts.
+/// A single member and the CA that it and its clients trust.
 pub(crate) struct Server {
     pub(crate) member: Member,
     pub(crate) port: u16,
     pub(crate) peer_port: u16,
     pub(crate) trusted: Authority,
-    pub(crate) shown: Identity,
+    pub(crate) identity: Identity,
     home: TempDir,
     _turn: Turn,
 }
 
 impl Server {
-    /// A member that shows a certificate to clients and to peers; not started.
+    /// Prepares a member with a certificate for clients and peers, without starting it.
     pub(crate) fn prepare() -> Server {
         let mut server = Server::without_certificates();
         for prefix in ["--", "--peer-"] {
-            let (certificate, key) = (server.shown.certificate.clone(), server.shown.key.clone());
+            let (certificate, key) =
+                (server.identity.certificate.clone(), server.identity.key.clone());
             server.set_file(&format!("{prefix}cert-file"), &certificate);
             server.set_file(&format!("{prefix}key-file"), &key);
         }
         server
     }
 
-    /// The same without certificates, whose URLs say TLS all the same.
+    /// Prepares a member with `https` URLs but no certificate flags.
     pub(crate) fn without_certificates() -> Server {
         let turn = Turn::take();
         let home = TempDir::with_prefix("etcd-test-").expect("a temporary folder");
         let trusted = Authority::new(home.path(), "trusted");
-        let shown = trusted.issue("member", &["127.0.0.1", "localhost"]);
+        let identity = trusted.issue("member", &["127.0.0.1", "localhost"]);
         let mut member = Member::alone(home.path());
         let (port, peer_port) = (ports::free(), ports::free());
         member.advertised_url = format!("https://127.0.0.1:{port}");
@@ -52,10 +53,10 @@ impl Server {
         ] {
             member.set_flag(flag, &value);
         }
-        Server { member, port, peer_port, trusted, shown, home, _turn: turn }
+        Server { member, port, peer_port, trusted, identity, home, _turn: turn }
     }
 
-    /// With more flags, started.
+    /// Prepares a member with additional flags, and starts it.
     pub(crate) fn start(flags: &[&str]) -> Server {
         let mut server = Server::prepare();
         for flag in flags {
@@ -66,7 +67,7 @@ impl Server {
         server
     }
 
-    /// Starts it and waits until it serves.
+    /// Starts the member and waits until it serves.
     pub(crate) fn serve(&mut self) {
         self.member.start();
         self.member.wait_until_ready();
@@ -76,70 +77,71 @@ impl Server {
         self.member.set_flag(flag, &file.display().to_string());
     }
 
-    /// Lets the trusted authority's certificates in, at both doors.
-    pub(crate) fn demand_certificates(&mut self) {
+    /// Requires a certificate from the trusted CA on both listeners.
+    pub(crate) fn require_client_certificates(&mut self) {
         let file = self.trusted.file();
         self.set_file("--trusted-ca-file", &file);
         self.set_file("--peer-trusted-ca-file", &file);
     }
 
-    /// Another authority, whom nobody trusts.
-    pub(crate) fn strange_authority(&self) -> Authority {
+    /// Creates a CA that the member does not trust.
+    pub(crate) fn untrusted_authority(&self) -> Authority {
         Authority::new(self.home.path(), "strange")
     }
 
-    /// A path in the test's folder.
+    /// Returns a path in the test's directory.
     pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.home.path().join(name)
     }
 
     /// A client without a certificate.
-    pub(crate) fn caller(&self) -> Caller {
-        Caller::of(&self.trusted)
+    pub(crate) fn client(&self) -> TlsClient {
+        TlsClient::trusting(&self.trusted)
     }
 
     /// A client with a certificate of the trusted authority.
-    pub(crate) fn known(&self, name: &str) -> Caller {
-        self.caller().showing(&self.trusted.issue(name, &[]))
+    pub(crate) fn trusted_client(&self, name: &str) -> TlsClient {
+        self.client().with_identity(&self.trusted.issue(name, &[]))
     }
 
-    /// Whether a client is let in at the client door. Who is not is told of once, with his address
-    /// and, by this server, a reason.
+    /// Whether the client listener accepts `client`. A rejection must be logged once with the
+    /// client's address, and this server must also log `reason`.
     #[track_caller]
-    pub(crate) fn lets_in(&self, caller: &Caller, reason: &str) -> bool {
-        self.judge(caller, self.port, "client", reason)
+    pub(crate) fn accepts_client(&self, client: &TlsClient, reason: &str) -> bool {
+        self.accepts(client, self.port, "client", reason)
     }
 
-    /// The same at the peer door.
+    /// Like [`Server::accepts_client`], for the peer listener.
     #[track_caller]
-    pub(crate) fn lets_peer_in(&self, caller: &Caller, reason: &str) -> bool {
-        self.judge(caller, self.peer_port, "peer", reason)
+    pub(crate) fn accepts_peer(&self, client: &TlsClient, reason: &str) -> bool {
+        self.accepts(client, self.peer_port, "peer", reason)
     }
 
     #[track_caller]
-    fn judge(&self, caller: &Caller, port: u16, door: &str, reason: &str) -> bool {
-        let (address, answer) = caller.get_from(port, "/version");
-        let Err(error) = answer else { return true };
+    fn accepts(&self, client: &TlsClient, port: u16, listener: &str, reason: &str) -> bool {
+        let (address, response) = client.get_with_address(port, "/version");
+        let Err(error) = response else { return true };
         let process = self.member.process();
-        let line = process.wait_for_line(&format!("\"{address}\""), LINE);
-        assert!(line.contains(&format!("rejected connection on {door} endpoint")), "{line}");
-        let is_told = line.contains(reason) || !etcd_tests::process::server_is_ours();
-        assert!(is_told, "{reason:?} is not in {line}; the client saw {error}");
-        // Later lines come after what was logged before them.
-        let (later, _) = Caller::credulous().offering(&["nonsense"]).get_from(port, "/version");
+        let line = process.wait_for_line(&format!("\"{address}\""), LOG_TIMEOUT);
+        assert!(line.contains(&format!("rejected connection on {listener} endpoint")), "{line}");
+        let has_reason = line.contains(reason) || !etcd_tests::process::server_is_ours();
+        assert!(has_reason, "{reason:?} is not in {line}; the client saw {error}");
+        // Provoke a later log line: once it appears, all earlier lines have been written.
+        let (later, _) =
+            TlsClient::insecure().with_alpn(&["nonsense"]).get_with_address(port, "/version");
         process.find_line(&format!("\"{later}\""), Duration::from_millis(300));
         let lines = process.lines();
-        let told = lines.iter().filter(|line| line.contains(&format!("\"{address}\""))).count();
-        assert_eq!(told, 1, "{address} is told of once");
+        let logged = lines.iter().filter(|line| line.contains(&format!("\"{address}\""))).count();
+        assert_eq!(logged, 1, "{address} must be logged once");
         false
     }
 
-    /// Waits until the process ends by itself, having said this.
+    /// Starts the member and checks that it logs `message` and exits with code 1.
     #[track_caller]
-    pub(crate) fn fails_with(mut self, words: &str) {
+    pub(crate) fn fails_with(mut self, message: &str) {
         self.member.start();
         let mut process = self.member.take_process();
-        process.wait_for_line(words, Duration::from_secs(20));
+        process.wait_for_line(message, Duration::from_secs(20));
         let status = process.wait_for_exit(Duration::from_secs(20));
         assert_eq!(status.code(), Some(1));
     }

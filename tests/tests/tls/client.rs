@@ -1,4 +1,4 @@
-//! A client that speaks exactly the TLS it is told to.
+//! A client with configurable TLS versions, cipher suites, ALPN and certificates.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use etcd_proto::etcdserverpb::PutRequest;
@@ -25,33 +25,33 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// No exchange takes longer, unless nobody answers.
-const LIMIT: Duration = Duration::from_secs(15);
+/// Only an unresponsive server exceeds this.
+const TIMEOUT: Duration = Duration::from_secs(15);
 
-/// How to call. Every call is a connection of its own.
+/// A client's TLS settings. Every call opens a new connection.
 #[derive(Clone)]
-pub(crate) struct Caller {
+pub(crate) struct TlsClient {
     roots: Option<Arc<RootCertStore>>,
-    shown: Option<Identity>,
-    offered: Vec<Vec<u8>>,
+    identity: Option<Identity>,
+    alpn: Vec<Vec<u8>>,
     versions: Vec<&'static SupportedProtocolVersion>,
     suites: Vec<CipherSuite>,
 }
 
-impl Caller {
-    /// Trusts an authority and shows nothing.
-    pub(crate) fn of(authority: &Authority) -> Caller {
-        let mut caller = Caller::credulous();
-        caller.trust(&authority.file());
-        caller
+impl TlsClient {
+    /// Trusts `authority` and presents no certificate.
+    pub(crate) fn trusting(authority: &Authority) -> TlsClient {
+        let mut client = TlsClient::insecure();
+        client.trust(&authority.file());
+        client
     }
 
-    /// Believes any server.
-    pub(crate) fn credulous() -> Caller {
-        Caller {
+    /// Accepts any server certificate.
+    pub(crate) fn insecure() -> TlsClient {
+        TlsClient {
             roots: None,
-            shown: None,
-            offered: Vec::new(),
+            identity: None,
+            alpn: Vec::new(),
             versions: rustls::ALL_VERSIONS.to_vec(),
             suites: Vec::new(),
         }
@@ -65,59 +65,63 @@ impl Caller {
         self.roots = Some(Arc::new(roots));
     }
 
-    pub(crate) fn showing(&self, identity: &Identity) -> Caller {
-        Caller { shown: Some(identity.clone()), ..self.clone() }
+    pub(crate) fn with_identity(&self, identity: &Identity) -> TlsClient {
+        TlsClient { identity: Some(identity.clone()), ..self.clone() }
     }
 
-    pub(crate) fn offering(&self, protocols: &[&str]) -> Caller {
-        let offered = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
-        Caller { offered, ..self.clone() }
+    pub(crate) fn with_alpn(&self, protocols: &[&str]) -> TlsClient {
+        let alpn = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
+        TlsClient { alpn, ..self.clone() }
     }
 
-    pub(crate) fn speaking(&self, version: &'static SupportedProtocolVersion) -> Caller {
-        Caller { versions: vec![version], ..self.clone() }
+    pub(crate) fn with_version(&self, version: &'static SupportedProtocolVersion) -> TlsClient {
+        TlsClient { versions: vec![version], ..self.clone() }
     }
 
-    pub(crate) fn with_suite(&self, suite: CipherSuite) -> Caller {
-        Caller { suites: vec![suite], ..self.clone() }
+    pub(crate) fn with_suite(&self, suite: CipherSuite) -> TlsClient {
+        TlsClient { suites: vec![suite], ..self.clone() }
     }
 
-    /// The answer to `GET path` over HTTP/1.1, and from which port it was asked.
-    pub(crate) fn get_from(&self, port: u16, path: &str) -> (SocketAddr, Result<String, String>) {
+    /// Sends `GET path` over HTTP/1.1. Returns the local address and the response body.
+    pub(crate) fn get_with_address(
+        &self,
+        port: u16,
+        path: &str,
+    ) -> (SocketAddr, Result<String, String>) {
         let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
         runtime.block_on(async {
             let socket = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await.expect("a listener");
-            let own = socket.local_addr().expect("an address");
+            let local_address = socket.local_addr().expect("an address");
             let name = ServerName::from(std::net::IpAddr::from(Ipv4Addr::LOCALHOST));
-            let answer = async { ask(self.handshake(socket, name).await?, path).await };
-            (own, in_time(answer).await)
+            let response = async { http_get(self.handshake(socket, name).await?, path).await };
+            (local_address, with_timeout(response).await)
         })
     }
 
-    /// The answer to `GET path` over HTTP/1.1.
+    /// Sends `GET path` over HTTP/1.1 and returns the response body.
     pub(crate) fn get(&self, port: u16, path: &str) -> Result<String, String> {
-        self.get_from(port, path).1
+        self.get_with_address(port, path).1
     }
 
-    /// The answer to `GET path` through a socket file, by the server's name `localhost`.
-    pub(crate) fn get_by_file(&self, file: &Path, path: &str) -> Result<String, String> {
+    /// Sends `GET path` over a Unix socket, with the server name `localhost`.
+    pub(crate) fn get_over_unix_socket(&self, file: &Path, path: &str) -> Result<String, String> {
         let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
-        runtime.block_on(in_time(async {
+        runtime.block_on(with_timeout(async {
             let socket = UnixStream::connect(file).await.map_err(|error| error.to_string())?;
             let name = ServerName::try_from("localhost").expect("a name");
-            ask(self.handshake(socket, name).await?, path).await
+            http_get(self.handshake(socket, name).await?, path).await
         }))
     }
 
     /// Puts keys over gRPC, on one connection.
     pub(crate) fn put(&self, port: u16, keys: &[String]) -> Result<(), String> {
-        let caller = self.offering(&["h2"]);
+        let client = self.with_alpn(&["h2"]);
         let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
-        runtime.block_on(in_time(async {
+        runtime.block_on(with_timeout(async {
             let socket = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await;
             let socket = socket.map_err(|error| format!("connect: {error}"))?;
             let name = ServerName::from(std::net::IpAddr::from(Ipv4Addr::LOCALHOST));
-            put_all(caller.handshake(socket, name).await?, port, keys).await
+            put_all(client.handshake(socket, name).await?, port, keys).await
         }))
     }
 
@@ -149,7 +153,7 @@ impl Caller {
                 builder.dangerous().with_custom_certificate_verifier(any)
             }
         };
-        let mut config = match &self.shown {
+        let mut config = match &self.identity {
             None => builder.with_no_client_auth(),
             Some(identity) => {
                 let chain = CertificateDer::from_pem_file(&identity.certificate).expect("PEM");
@@ -157,29 +161,29 @@ impl Caller {
                 builder.with_client_auth_cert(vec![chain], key).expect("a pair")
             }
         };
-        config.alpn_protocols.clone_from(&self.offered);
+        config.alpn_protocols.clone_from(&self.alpn);
         config.resumption = Resumption::disabled();
         config
     }
 }
 
-async fn in_time<T>(exchange: impl Future<Output = Result<T, String>>) -> Result<T, String> {
-    timeout(LIMIT, exchange).await.unwrap_or_else(|_| Err("no answer in time".to_owned()))
+async fn with_timeout<T>(exchange: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+    timeout(TIMEOUT, exchange).await.unwrap_or_else(|_| Err("timed out".to_owned()))
 }
 
-async fn ask<S>(mut stream: TlsStream<S>, path: &str) -> Result<String, String>
+async fn http_get<S>(mut stream: TlsStream<S>, path: &str) -> Result<String, String>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let request = format!("GET {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n");
-    // Who was refused may learn it only when he reads.
+    // A rejected client may only see the error when it reads.
     let _ = stream.write_all(request.as_bytes()).await;
-    let mut answer = Vec::new();
-    let read = stream.read_to_end(&mut answer).await;
-    let answer = String::from_utf8_lossy(&answer).into_owned();
-    match answer.split_once("\r\n\r\n") {
+    let mut response = Vec::new();
+    let read = stream.read_to_end(&mut response).await;
+    let response = String::from_utf8_lossy(&response).into_owned();
+    match response.split_once("\r\n\r\n") {
         Some((head, body)) if head.starts_with("HTTP/1.1 200") => Ok(body.to_owned()),
-        _ => Err(format!("no answer but {answer:?}, {:?}", read.err())),
+        _ => Err(format!("unexpected response {response:?}, {:?}", read.err())),
     }
 }
 

@@ -1,6 +1,6 @@
-//! Certificates that a member makes for itself.
+//! Self-signed certificates from `--auto-tls` and `--peer-auto-tls`.
 
-use crate::caller::Caller;
+use crate::client::TlsClient;
 use crate::server::Server;
 use etcd_tests::process::Signal;
 use rustls::pki_types::CertificateDer;
@@ -13,7 +13,7 @@ use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 const DAY: i64 = 24 * 60 * 60;
 const P521: &str = "1.3.132.0.35";
 
-fn generating() -> Server {
+fn auto_tls_server() -> Server {
     let mut server = Server::without_certificates();
     server.member.set_flag("--auto-tls", "true");
     server.member.set_flag("--peer-auto-tls", "true");
@@ -21,15 +21,15 @@ fn generating() -> Server {
 }
 
 fn files(server: &Server, side: &str) -> [PathBuf; 2] {
-    let folder = server.member.data_dir.join("fixtures").join(side);
-    ["cert.pem", "key.pem"].map(|name| folder.join(name))
+    let directory = server.member.data_dir.join("fixtures").join(side);
+    ["cert.pem", "key.pem"].map(|name| directory.join(name))
 }
 
-/// Everything that etcd puts into such a certificate.
+/// Checks every property that etcd gives a self-signed certificate.
 fn check(server: &Server, side: &str, years: i64) {
     let [certificate, key] = files(server, side);
     let mode = fs::metadata(&key).expect("a key").permissions().mode();
-    assert_eq!(mode & 0o077, 0, "the key is for nobody else");
+    assert_eq!(mode & 0o077, 0, "only the owner may access the key");
     let der = CertificateDer::from_pem_file(&certificate).expect("a certificate");
     let (_, certificate) = X509Certificate::from_der(&der).expect("a certificate");
     let validity = certificate.validity();
@@ -50,61 +50,61 @@ fn check(server: &Server, side: &str, years: i64) {
 
 #[test]
 fn a_member_makes_its_certificates_and_keeps_them() {
-    let mut server = generating();
+    let mut server = auto_tls_server();
     server.member.set_flag("--self-signed-cert-validity", "7");
     server.serve();
     check(&server, "client", 7);
     check(&server, "peer", 7);
-    let caller = Caller::credulous();
-    assert!(server.lets_in(&caller, ""));
-    assert!(server.lets_peer_in(&caller, ""));
-    server.caller().get(server.port, "/version").expect_err("no authority has signed it");
+    let client = TlsClient::insecure();
+    assert!(server.accepts_client(&client, ""));
+    assert!(server.accepts_peer(&client, ""));
+    server.client().get(server.port, "/version").expect_err("no authority has signed it");
 
     let [before, key_before] = files(&server, "client").map(|file| fs::read(file).expect("read"));
     server.member.end(Signal::KILL);
     server.serve();
     let [after, key_after] = files(&server, "client").map(|file| fs::read(file).expect("read"));
-    assert!(before == after && key_before == key_after, "files that are there are used");
-    assert!(server.lets_in(&caller, ""));
+    assert!(before == after && key_before == key_after, "existing files are reused");
+    assert!(server.accepts_client(&client, ""));
 }
 
 #[test]
-fn certificates_are_made_for_a_year_when_nothing_is_said() {
-    let mut server = generating();
+fn certificates_are_valid_for_a_year_by_default() {
+    let mut server = auto_tls_server();
     server.serve();
     check(&server, "client", 1);
     check(&server, "peer", 1);
 }
 
 #[test]
-fn a_validity_of_no_years_is_refused_at_the_start() {
-    let mut server = generating();
+fn a_validity_of_zero_years_is_rejected_at_startup() {
+    let mut server = auto_tls_server();
     server.member.set_flag("--self-signed-cert-validity", "0");
     server.fails_with("selfSignedCertValidity is invalid,it should be greater than 0");
 }
 
 #[test]
-fn files_that_are_given_win() {
+fn explicit_certificate_files_override_auto_tls() {
     let mut server = Server::prepare();
     server.member.set_flag("--auto-tls", "true");
     server.member.set_flag("--peer-auto-tls", "true");
     server.serve();
-    assert!(server.lets_in(&server.caller(), ""), "the given certificate is shown");
+    assert!(server.accepts_client(&server.client(), ""), "the given certificate is shown");
     assert!(!server.member.data_dir.join("fixtures").exists(), "none was made");
 }
 
 #[test]
-fn a_generated_certificate_comes_with_no_other_setting() {
-    let mut server = generating();
-    server.demand_certificates();
+fn auto_tls_ignores_the_client_certificate_settings() {
+    let mut server = auto_tls_server();
+    server.require_client_certificates();
     server.member.set_flag("--client-cert-auth", "true");
     server.serve();
-    assert!(server.lets_in(&Caller::credulous(), ""), "nobody is asked for a certificate");
-    assert!(server.lets_peer_in(&Caller::credulous(), ""));
+    assert!(server.accepts_client(&TlsClient::insecure(), ""), "nobody is asked for a certificate");
+    assert!(server.accepts_peer(&TlsClient::insecure(), ""));
 }
 
 #[test]
-fn a_cluster_of_generated_certificates_is_made_of_members_that_believe_each_other() {
+fn members_with_peer_auto_tls_trust_each_other() {
     let plan = etcd_tests::Plan::loopback(3).flag("--peer-auto-tls");
     let mut cluster = etcd_tests::Cluster::prepare(&plan);
     for member in &mut cluster.members {

@@ -1,0 +1,62 @@
+//! Thousands of connections that never finish their TLS handshakes.
+
+use crate::server::Server;
+use etcd_tests::process::server_is_ours;
+use etcd_visitors::{BEGUN_HANDSHAKE, allows_files};
+use std::io::{Read, Write};
+use std::net::{Ipv4Addr, TcpStream};
+use std::time::{Duration, Instant};
+
+const CONNECTIONS: usize = 5000;
+/// The server closes a connection whose handshake takes longer than this.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(20);
+const REJECTED: &str = "rejected connection on client endpoint";
+
+#[test]
+fn thousands_of_half_open_connections_do_not_block_other_clients() {
+    if !allows_files(2 * CONNECTIONS as u64 + 1000) {
+        eprintln!("skipped: the open file limit is too low for {CONNECTIONS} connections");
+        return;
+    }
+    let mut server = Server::prepare();
+    server.require_client_certificates();
+    server.serve();
+    let client = server.trusted_client("somebody");
+    let stalled: Vec<TcpStream> = (0..CONNECTIONS)
+        .map(|number| {
+            let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, server.port));
+            let mut stream = stream.expect("connected");
+            if number % 2 == 1 {
+                stream.write_all(&BEGUN_HANDSHAKE).expect("sent");
+            }
+            stream
+        })
+        .collect();
+    let stalled_since = Instant::now();
+    let mut served = 0;
+    while stalled_since.elapsed() < HANDSHAKE_TIMEOUT / 4 {
+        let sent = Instant::now();
+        client.put(server.port, &["key".to_owned()]).expect("served");
+        assert!(sent.elapsed() < HANDSHAKE_TIMEOUT / 2, "it took {:?}", sent.elapsed());
+        served += 1;
+    }
+    assert!(served > 0, "no put was served while the handshakes stalled");
+    for mut stream in stalled {
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a time limit");
+        let mut received = Vec::new();
+        let ended = stream.read_to_end(&mut received);
+        let is_open =
+            ended.err().is_some_and(|error| error.kind() == std::io::ErrorKind::WouldBlock);
+        assert!(!is_open, "a stalled handshake was not closed");
+    }
+    client.put(server.port, &["key".to_owned()]).expect("served");
+    let lines = server.member.process().lines();
+    let logged = lines.iter().filter(|line| line.contains(REJECTED)).count();
+    assert!(logged > 0, "rejections must be logged");
+    if server_is_ours() {
+        assert!(logged < CONNECTIONS / 2, "{logged} lines: a flood must not fill the log");
+        let process = server.member.process();
+        process.wait_for_line("rejected more connections than are logged", TIMEOUT);
+    }
+}
