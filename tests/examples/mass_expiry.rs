@@ -1,6 +1,5 @@
-//! A mass of leases that one client keeps through a follower, and what it costs those who put meanwhile
-//! when all of them end at one moment: three members, and puts at a steady pace before the end and
-//! during it.
+//! Measures put latency on three members before and while many leases expire at once. One client
+//! first renews all leases through a follower; the puts run at a steady rate.
 //!
 //! `cargo run -p etcd-tests --example mass_expiry -- --leases 100000`
 
@@ -16,21 +15,20 @@ use tokio::task::JoinSet;
 use tokio::time::MissedTickBehavior;
 use tonic::transport::{Channel, Endpoint};
 
-/// Clients that make the leases, each with a connection of its own.
+/// The number of clients that grant the leases, each over its own connection.
 const CLIENTS: usize = 64;
-/// How often there is a put.
-const PACE: Duration = Duration::from_millis(5);
+const PUT_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Many leases that end at one moment.
+/// Measures put latency while many leases expire at once.
 #[derive(Parser)]
 struct Arguments {
-    /// Leases, each with a key.
+    /// The number of leases, each with one key.
     #[arg(long, default_value_t = 100_000)]
     leases: usize,
-    /// Their time to live in seconds: longer than granting all of them takes.
+    /// The TTL in seconds. It must exceed the time needed to grant all leases.
     #[arg(long, default_value_t = 90)]
     ttl: i64,
-    /// How often one client renews all of them.
+    /// How many times one client renews all leases.
     #[arg(long, default_value_t = 3)]
     renewals: usize,
 }
@@ -42,36 +40,37 @@ fn main() -> Result<()> {
     let urls = cluster.client_urls();
     let follower = urls[(cluster.leader() + 1) % urls.len()].clone();
     tokio::runtime::Runtime::new()?.block_on(async {
-        let begun = Instant::now();
-        let ids = make(&urls, &arguments).await?;
-        println!("{} leases in {:.1?}", arguments.leases, begun.elapsed());
-        let keeper = Endpoint::from_shared(follower)?.connect().await?;
+        let started = Instant::now();
+        let ids = grant_all(&urls, &arguments).await?;
+        println!("{} leases in {:.1?}", arguments.leases, started.elapsed());
+        let keep_alive_channel = Endpoint::from_shared(follower)?.connect().await?;
         for _ in 0..arguments.renewals {
-            let begun = Instant::now();
-            renew(keeper.clone(), ids.clone()).await?;
-            println!("one client renewed all of them in {:.1?}", begun.elapsed());
+            let started = Instant::now();
+            renew(keep_alive_channel.clone(), ids.clone()).await?;
+            println!("one client renewed all of them in {:.1?}", started.elapsed());
         }
         let channel = Endpoint::from_shared(urls[0].clone())?.connect().await?;
         let mut kv = KvClient::new(channel.clone());
         let mut leases = LeaseClient::new(channel).max_decoding_message_size(usize::MAX);
-        let full = puts(&mut kv, &mut leases, |left| left < arguments.leases).await?;
-        println!("puts before their end: {full}");
-        let begun = Instant::now();
-        let ending = puts(&mut kv, &mut leases, |left| left == 0).await?;
-        println!("puts during their end: {ending}");
-        let pace = arguments.leases as f64 / begun.elapsed().as_secs_f64();
-        println!("{pace:.0} leases a second went");
+        let before =
+            measure_puts(&mut kv, &mut leases, |remaining| remaining < arguments.leases).await?;
+        println!("puts before the expiry: {before}");
+        let started = Instant::now();
+        let during = measure_puts(&mut kv, &mut leases, |remaining| remaining == 0).await?;
+        println!("puts during the expiry: {during}");
+        let rate = arguments.leases as f64 / started.elapsed().as_secs_f64();
+        println!("{rate:.0} leases expired per second");
         Ok(())
     })
 }
 
 /// Grants all leases and puts their keys.
-async fn make(urls: &[String], arguments: &Arguments) -> Result<Vec<i64>> {
-    let mut makers = JoinSet::new();
+async fn grant_all(urls: &[String], arguments: &Arguments) -> Result<Vec<i64>> {
+    let mut tasks = JoinSet::new();
     for client in 0..CLIENTS {
         let url = urls[client % urls.len()].clone();
         let (ttl, leases) = (arguments.ttl, (client..arguments.leases).step_by(CLIENTS));
-        makers.spawn(async move {
+        tasks.spawn(async move {
             let channel = Endpoint::from_shared(url)?.connect().await?;
             let mut ids = Vec::new();
             for number in leases {
@@ -80,8 +79,8 @@ async fn make(urls: &[String], arguments: &Arguments) -> Result<Vec<i64>> {
             anyhow::Ok(ids)
         });
     }
-    let made: Result<Vec<_>> = makers.join_all().await.into_iter().collect();
-    Ok(made?.concat())
+    let granted: Result<Vec<_>> = tasks.join_all().await.into_iter().collect();
+    Ok(granted?.concat())
 }
 
 async fn grant(channel: &Channel, number: usize, ttl: i64) -> Result<i64> {
@@ -96,37 +95,38 @@ async fn grant(channel: &Channel, number: usize, ttl: i64) -> Result<i64> {
 async fn renew(channel: Channel, ids: Vec<i64>) -> Result<()> {
     let count = ids.len();
     let requests = ids.into_iter().map(|id| pb::LeaseKeepAliveRequest { id });
-    let answers = LeaseClient::new(channel).lease_keep_alive(tokio_stream::iter(requests)).await?;
-    let mut answers = answers.into_inner();
+    let responses =
+        LeaseClient::new(channel).lease_keep_alive(tokio_stream::iter(requests)).await?;
+    let mut responses = responses.into_inner();
     for _ in 0..count {
-        let answer = answers.message().await?.context("an answer for each")?;
-        ensure!(answer.ttl > 0, "{} ended before all were made: a longer --ttl", answer.id);
+        let response = responses.message().await?.context("a keep-alive response is missing")?;
+        ensure!(response.ttl > 0, "{} expired during the setup: use a longer --ttl", response.id);
     }
     Ok(())
 }
 
-/// Puts until so many leases are left as are asked for. Answers how long puts took.
-async fn puts(
+/// Puts until `is_over` accepts the number of remaining leases. Returns the latencies.
+async fn measure_puts(
     kv: &mut KvClient<Channel>,
     leases: &mut LeaseClient<Channel>,
     is_over: impl Fn(usize) -> bool,
 ) -> Result<Latencies> {
-    let mut ticks = tokio::time::interval(PACE);
+    let mut ticks = tokio::time::interval(PUT_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut took = Latencies::default();
+    let mut latencies = Latencies::default();
     loop {
         ticks.tick().await;
-        let begun = Instant::now();
+        let started = Instant::now();
         let put = pb::PutRequest { key: "other".into(), ..pb::PutRequest::default() };
         kv.put(put).await?;
-        took.add(begun.elapsed());
-        // The list is long: it is asked for now and then, and not while a put is under way.
-        if took.count() % 200 == 0 {
+        latencies.add(started.elapsed());
+        // Listing the leases is expensive, so do it rarely and between puts.
+        if latencies.count() % 200 == 0 {
             let listed = leases.lease_leases(pb::LeaseLeasesRequest {}).await?.into_inner();
             if is_over(listed.leases.len()) {
                 break;
             }
         }
     }
-    Ok(took)
+    Ok(latencies)
 }

@@ -1,5 +1,5 @@
-//! How much one client that does not read costs all others: puts at full speed while many streams
-//! watch them, first with all of them reading, then with one that never does.
+//! Measures how much a stalled watcher slows down other clients. Puts run at full speed under many
+//! watch streams, first with all streams reading, then with one that never reads.
 //!
 //! `cargo run -p etcd-tests --example stalled_watcher -- --streams 1000 --seconds 10`
 
@@ -18,19 +18,19 @@ use tokio::task::JoinSet;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Status, Streaming};
 
-/// Connections that the streams share, and as many that the writers share.
+/// The size of each connection pool: one for the streams and one for the writers.
 const CONNECTIONS: usize = 8;
 
-/// One client that does not read, among many that do.
+/// Measures the cost of one stalled watcher among many that read.
 #[derive(Parser)]
 struct Arguments {
-    /// Watch streams; each watches all that is put.
+    /// The number of watch streams; each receives every put.
     #[arg(long, default_value_t = 1000)]
     streams: usize,
-    /// Watchers beside them on keys that nobody puts, each with a stream of its own.
+    /// Additional watchers on keys that never change, each on its own stream.
     #[arg(long, default_value_t = 0)]
     idle: usize,
-    /// Clients that put, one put after the other.
+    /// The number of clients that put sequentially.
     #[arg(long, default_value_t = 32)]
     writers: usize,
     /// Bytes of each value.
@@ -41,8 +41,7 @@ struct Arguments {
     seconds: u64,
 }
 
-/// What one measurement found.
-struct Measured {
+struct Measurement {
     puts: f64,
     deliveries: f64,
     resident_before: u64,
@@ -55,12 +54,12 @@ fn main() -> Result<()> {
     let runtime = tokio::runtime::Runtime::new()?;
     println!("              puts/s  deliveries/s  resident before  after");
     for (name, stalled) in [("all read     ", 0), ("one stalled  ", 1)] {
-        // The server ends with the thread that starts it: not one of the runtime's.
+        // The server dies with the thread that starts it, so do not start it on a runtime thread.
         let home = tempfile::tempdir()?;
         let mut member = Member::alone(home.path());
         member.start();
         member.wait_until_ready();
-        let Measured { puts, deliveries, resident_before, resident_after } =
+        let Measurement { puts, deliveries, resident_before, resident_after } =
             runtime.block_on(measure(&arguments, &member, stalled))?;
         println!(
             "{name} {puts:>6.0} {deliveries:>13.0} {resident_before:>12} MiB {resident_after:>6} MiB"
@@ -69,16 +68,16 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-async fn measure(arguments: &Arguments, member: &Member, stalled: usize) -> Result<Measured> {
+async fn measure(arguments: &Arguments, member: &Member, stalled: usize) -> Result<Measurement> {
     let connections = connect(&member.client_url, CONNECTIONS).await?;
     let writers = connect(&member.client_url, CONNECTIONS).await?;
     let events = Arc::new(AtomicU64::new(0));
     let mut tasks = JoinSet::new();
-    // A client that does not read has a connection of its own: others must not wait behind it.
-    let own = connect(&member.client_url, 1).await?;
+    // The stalled client gets its own connection, so that it cannot block other streams.
+    let dedicated = connect(&member.client_url, 1).await?;
     let mut unread = Vec::new();
     for _ in 0..stalled {
-        unread.push(watch(&own[0], b"load/", b"load0").await?);
+        unread.push(watch(&dedicated[0], b"load/", b"load0").await?);
     }
     for idle in 0..arguments.idle {
         let key = format!("idle/{idle}");
@@ -88,13 +87,13 @@ async fn measure(arguments: &Arguments, member: &Member, stalled: usize) -> Resu
         let stream = watch(&connections[number % CONNECTIONS], b"load/", b"load0").await?;
         tasks.spawn(read(stream, Arc::clone(&events)));
     }
-    let resident_before = resident(member)?;
+    let resident_before = resident_mib(member)?;
     let puts = Arc::new(AtomicU64::new(0));
     for writer in 0..arguments.writers {
         let client = KvClient::new(writers[writer % CONNECTIONS].clone());
         tasks.spawn(write(client, writer, arguments.value, Arc::clone(&puts)));
     }
-    // The measurement begins when the load runs.
+    // Let the load warm up before measuring.
     tokio::time::sleep(Duration::from_secs(1)).await;
     let before = (puts.load(Ordering::Relaxed), events.load(Ordering::Relaxed));
     let begin = Instant::now();
@@ -105,10 +104,10 @@ async fn measure(arguments: &Arguments, member: &Member, stalled: usize) -> Resu
         member.process().show_log();
         return Err(ended?.into());
     }
-    let resident_after = resident(member)?;
+    let resident_after = resident_mib(member)?;
     tasks.shutdown().await;
     drop(unread);
-    Ok(Measured {
+    Ok(Measurement {
         puts: (after.0 - before.0) as f64 / seconds,
         deliveries: (after.1 - before.1) as f64 / seconds,
         resident_before,
@@ -124,7 +123,7 @@ async fn connect(url: &str, count: usize) -> Result<Vec<Channel>> {
     Ok(connections)
 }
 
-/// A stream with one watcher, which has begun.
+/// Opens a stream with one watcher, and waits until the watcher is created.
 async fn watch(channel: &Channel, key: &[u8], end: &[u8]) -> Result<Streaming<WatchResponse>> {
     let create = WatchCreateRequest {
         key: key.to_vec().into(),
@@ -135,11 +134,11 @@ async fn watch(channel: &Channel, key: &[u8], end: &[u8]) -> Result<Streaming<Wa
     let mut client = WatchClient::new(channel.clone()).max_decoding_message_size(usize::MAX);
     let mut responses = client.watch(tokio_stream::once(request)).await?.into_inner();
     let created = responses.message().await?.context("the stream has ended")?;
-    ensure!(created.created, "the first answer says that the watcher is created");
+    ensure!(created.created, "the first response must confirm the watcher");
     Ok(responses)
 }
 
-/// Takes events until the stream ends, and says how.
+/// Counts events until the stream ends, and returns its status.
 async fn read(mut responses: Streaming<WatchResponse>, events: Arc<AtomicU64>) -> Status {
     loop {
         match responses.message().await {
@@ -152,7 +151,7 @@ async fn read(mut responses: Streaming<WatchResponse>, events: Arc<AtomicU64>) -
     }
 }
 
-/// Puts until that fails, and says how.
+/// Puts until a put fails, and returns the error.
 async fn write(
     mut client: KvClient<Channel>,
     writer: usize,
@@ -172,8 +171,8 @@ async fn write(
     }
 }
 
-/// The server's memory, in MiB.
-fn resident(member: &Member) -> Result<u64> {
+/// Returns the server's resident memory in MiB.
+fn resident_mib(member: &Member) -> Result<u64> {
     let id = member.process().id();
     let status = std::fs::read_to_string(format!("/proc/{id}/status"))?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
