@@ -1,5 +1,5 @@
-//! A listener that answers `/version`, over HTTP and HTTPS on one port, with a certificate of its own
-//! making.
+//! A listener that serves `/version` over HTTP and HTTPS on one port, with a self-signed
+//! certificate.
 //!
 //! ```text
 //! cargo run -p etcd-transport --example hello
@@ -24,11 +24,11 @@ async fn main() -> Result<(), Error> {
 
     let http = Router::new().route("/version", get(version));
     let shutdown = CancellationToken::new();
-    let asked = shutdown.clone();
+    let trigger = shutdown.clone();
     tokio::spawn(async move {
-        // Without a signal handler there is no way to ask; then the listener ends at once.
+        // If the signal handler cannot be installed, the listener stops at once.
         let _ = tokio::signal::ctrl_c().await;
-        asked.cancel();
+        trigger.cancel();
     });
     listener.serve(Router::new(), http, shutdown).await;
     Ok(())

@@ -8,7 +8,7 @@ use etcd_url::Url;
 
 use crate::Error;
 
-/// Whether the URL asks for TLS.
+/// Whether the URL's scheme uses TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Security {
     Plain,
@@ -87,7 +87,7 @@ impl Address {
         Ok(Some(SocketAddr::new(ip, *port)))
     }
 
-    /// What stands in a request's `Host` or `:authority` for this URL.
+    /// The value of a request's `Host` or `:authority` for this URL.
     pub(crate) fn authority(&self) -> String {
         match &self.endpoint {
             Endpoint::Tcp { host, port } if host.contains(':') => format!("[{host}]:{port}"),

@@ -31,7 +31,7 @@ pub(crate) enum Acceptor {
     Unix { listener: UnixListener, _file: SocketFile },
 }
 
-/// A socket file of this process, removed when it listens no more.
+/// A socket file of this process. It is removed on drop.
 #[derive(Debug)]
 pub(crate) struct SocketFile(PathBuf);
 
@@ -86,8 +86,8 @@ impl Acceptor {
     }
 }
 
-/// `0.0.0.0` and `[::]` both mean every address of the machine, IPv4 and IPv6, on one socket, as
-/// they do in Go. Where IPv6 is switched off, the address is bound as it stands.
+/// `0.0.0.0` and `[::]` both mean all IPv4 and IPv6 addresses of the machine on one socket, as in
+/// Go. If IPv6 is disabled, the address is bound as given.
 fn bind_every_address(address: SocketAddr, sharing: PortSharing) -> io::Result<TcpListener> {
     let both = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), address.port());
     match bind_tcp(both, sharing) {
@@ -116,8 +116,8 @@ fn bind_tcp(address: SocketAddr, sharing: PortSharing) -> io::Result<TcpListener
     socket.listen(BACKLOG)
 }
 
-/// Removes a socket file nobody listens on any more, such as a crash leaves behind. A file that is
-/// no socket, or a socket somebody answers on, stays: binding then fails as it should.
+/// Removes a socket file on which no process listens, as a crash leaves it. Other files and live
+/// sockets are kept, so that binding fails.
 fn remove_stale(file: &Path) -> io::Result<()> {
     let is_socket = fs::symlink_metadata(file).is_ok_and(|found| found.file_type().is_socket());
     if is_socket && BlockingUnixStream::connect(file).is_err() {

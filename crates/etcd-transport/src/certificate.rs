@@ -6,12 +6,12 @@ use x509_parser::prelude::{CertificateRevocationList, FromDer, GeneralName, X509
 
 use crate::connection::TlsFacts;
 
-/// The names in a certificate, or why it cannot be read.
-pub(crate) fn facts(der: &[u8]) -> Result<TlsFacts, String> {
+/// Extracts the common name and the subject alternative names of a certificate.
+pub(crate) fn identity(der: &[u8]) -> Result<TlsFacts, String> {
     let certificate = parse(der)?;
-    let mut facts = TlsFacts { has_certificate: true, ..TlsFacts::default() };
-    // Of several common names etcd's TLS library keeps the last.
-    facts.common_name = certificate
+    let mut identity = TlsFacts { has_certificate: true, ..TlsFacts::default() };
+    // If there are several common names, etcd's TLS library uses the last one.
+    identity.common_name = certificate
         .subject()
         .iter_common_name()
         .last()
@@ -20,16 +20,16 @@ pub(crate) fn facts(der: &[u8]) -> Result<TlsFacts, String> {
     let names = certificate.subject_alternative_name().map_err(|error| error.to_string())?;
     for name in names.iter().flat_map(|extension| &extension.value.general_names) {
         match name {
-            GeneralName::DNSName(name) => facts.dns_names.push((*name).to_owned()),
-            GeneralName::IPAddress(bytes) => facts.ip_addresses.extend(ip_address(bytes)),
+            GeneralName::DNSName(name) => identity.dns_names.push((*name).to_owned()),
+            GeneralName::IPAddress(bytes) => identity.ip_addresses.extend(ip_address(bytes)),
             _ => {}
         }
     }
-    Ok(facts)
+    Ok(identity)
 }
 
-/// Whether it is a certificate at all.
-pub(crate) fn check_form(der: &[u8]) -> Result<(), String> {
+/// Checks that the bytes parse as a certificate.
+pub(crate) fn check_syntax(der: &[u8]) -> Result<(), String> {
     parse(der).map(drop)
 }
 
@@ -43,13 +43,13 @@ pub(crate) fn public_key(der: &[u8]) -> Result<&[u8], String> {
     Ok(parse(der)?.tbs_certificate.subject_pki.raw)
 }
 
-/// The serial numbers a revocation list names, as [`serial_number`] gives them.
+/// The serial numbers in a revocation list, in the format of [`serial_number`].
 pub(crate) fn revoked_serials(der: &[u8]) -> Result<Vec<Vec<u8>>, String> {
     let (_, list) = CertificateRevocationList::from_der(der).map_err(|error| error.to_string())?;
     Ok(list.iter_revoked_certificates().map(|entry| trimmed(entry.raw_serial())).collect())
 }
 
-/// A number without the zeros before it: two ways to write it are one number.
+/// Strips leading zeros, so that equal numbers compare equal.
 fn trimmed(number: &[u8]) -> Vec<u8> {
     let zeros = number.iter().take_while(|&&byte| byte == 0).count();
     number[zeros..].to_vec()

@@ -4,8 +4,8 @@ use rustls::CipherSuite;
 
 use crate::Error;
 
-/// The TLS 1.2 suites this crate speaks, by their IANA names and the two old short ones.
-const SPOKEN: [(&str, CipherSuite); 8] = [
+/// The supported TLS 1.2 suites, by their IANA names and two legacy aliases.
+const SUPPORTED: [(&str, CipherSuite); 8] = [
     (
         "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
         CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
@@ -34,9 +34,9 @@ const SPOKEN: [(&str, CipherSuite); 8] = [
     ),
 ];
 
-/// Names etcd takes and this crate does not speak: suites with known weaknesses (CBC, RC4, 3DES,
-/// RSA key exchange), and those of TLS 1.3, which cannot be chosen and are always on.
-const PASSED_OVER: [&str; 19] = [
+/// Names that etcd accepts and this crate ignores: suites with known weaknesses (CBC, RC4, 3DES,
+/// RSA key exchange), and the TLS 1.3 suites, which are always enabled.
+const IGNORED: [&str; 19] = [
     "TLS_AES_128_GCM_SHA256",
     "TLS_AES_256_GCM_SHA384",
     "TLS_CHACHA20_POLY1305_SHA256",
@@ -58,24 +58,24 @@ const PASSED_OVER: [&str; 19] = [
     "TLS_RSA_WITH_RC4_128_SHA",
 ];
 
-/// The named suites that can be spoken. Names that etcd takes and this crate does not speak are
-/// passed over; other names are an error, with etcd's words.
+/// The supported suites among `names`. Names in [`IGNORED`] are skipped; unknown names fail with
+/// etcd's error message.
 pub(crate) fn chosen(names: &[String]) -> Result<Vec<CipherSuite>, Error> {
     let mut suites = Vec::new();
     for name in names {
-        if let Some((_, suite)) = SPOKEN.iter().find(|(spoken, _)| spoken == name) {
+        if let Some((_, suite)) = SUPPORTED.iter().find(|(supported, _)| supported == name) {
             suites.push(*suite);
-        } else if !PASSED_OVER.contains(&name.as_str()) {
+        } else if !IGNORED.contains(&name.as_str()) {
             return Err(Error::TlsSettings(format!("unexpected TLS cipher suite {name:?}")));
         }
     }
     Ok(suites)
 }
 
-/// The named suites of TLS 1.2 that are never spoken.
-pub(crate) fn unspoken(names: &[String]) -> Vec<&str> {
-    let passed_over = |name: &&str| PASSED_OVER.contains(name) && name.contains("_WITH_");
-    names.iter().map(String::as_str).filter(passed_over).collect()
+/// The unsupported TLS 1.2 suites among `names`.
+pub(crate) fn unsupported(names: &[String]) -> Vec<&str> {
+    let is_ignored = |name: &&str| IGNORED.contains(name) && name.contains("_WITH_");
+    names.iter().map(String::as_str).filter(is_ignored).collect()
 }
 
 #[cfg(test)]
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_chosen_passed_over_or_refused() {
+    fn suite_names_are_selected_ignored_or_rejected() {
         assert_eq!(check("TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"), Ok(1));
         assert_eq!(check("TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305"), Ok(1));
         assert_eq!(check("TLS_RSA_WITH_RC4_128_SHA"), Ok(0));
@@ -95,8 +95,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_spoken_is_known_by_name() {
+    fn unsupported_suites_are_listed() {
         let names = ["TLS_AES_128_GCM_SHA256", "TLS_RSA_WITH_RC4_128_SHA"].map(str::to_owned);
-        assert_eq!(unspoken(&names), ["TLS_RSA_WITH_RC4_128_SHA"]);
+        assert_eq!(unsupported(&names), ["TLS_RSA_WITH_RC4_128_SHA"]);
     }
 }

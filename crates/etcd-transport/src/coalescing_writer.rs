@@ -8,7 +8,8 @@ use std::task::{Context, Poll, ready};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The most that is buffered, in bytes. A write that does not fit is sent at once, after the buffer.
+/// The maximum size of the buffer, in bytes. A write that does not fit is sent at once, after the
+/// buffer.
 const MAX_BUFFERED: usize = 32 << 10;
 /// The buffer's first capacity, in bytes. An idle connection has no buffer.
 const INITIAL_CAPACITY: usize = 4 << 10;

@@ -1,20 +1,20 @@
-//! What is known about the connection a request came through.
+//! Metadata of the connection on which a request arrived.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-/// The connection a request came through: an extension of every request.
+/// The connection on which a request arrived. Every request has it as an extension.
 ///
-/// Cheap to clone: every request gets its own.
+/// It is cheap to clone.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Connection {
-    /// Who connected.
+    /// The address of the client.
     pub remote: Remote,
     /// The listen URL, as configured, that accepted the connection.
     pub listener: Arc<str>,
-    /// What the handshake told; none on a connection without TLS.
+    /// The client's identity from the TLS handshake; `None` without TLS.
     pub tls: Option<Arc<TlsFacts>>,
 }
 
@@ -23,7 +23,7 @@ pub struct Connection {
 pub enum Remote {
     /// A TCP peer. An IPv4 address that arrived through an IPv6 socket is given as IPv4.
     Tcp(SocketAddr),
-    /// A process of this machine, through a socket file. It has no address.
+    /// A local process that connected through a Unix socket. It has no address.
     Unix,
 }
 
@@ -47,8 +47,8 @@ impl fmt::Display for Remote {
     }
 }
 
-/// What a finished TLS handshake told about the client. Its certificate has been verified unless
-/// the listener asks for none.
+/// The client's identity from a completed TLS handshake. Its certificate has been verified, unless
+/// the listener requests none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct TlsFacts {

@@ -1,10 +1,11 @@
 //! Joins small DATA frames of an HTTP/2 connection (RFC 9113, 6.1).
 //!
-//! A client may create a hundred thousand watches at once on one stream, each in a frame of a few bytes.
-//! h2 buffers every frame by itself until its message is read, and closes a connection with many thousands
-//! of them. Joined frames take what their bytes take, which flow control bounds.
+//! A client may create a hundred thousand watches at once on one stream, each in a frame of a few
+//! bytes. h2 buffers every frame separately until its message is read, and closes a connection that
+//! has many thousands of them. The memory of joined frames depends only on their payload, which
+//! flow control bounds.
 
-/// The longest frame that is made: every HTTP/2 implementation accepts it.
+/// The maximum length of a joined frame. Every HTTP/2 implementation accepts it.
 const MAX_LENGTH: usize = 16 << 10;
 
 /// The length of a frame's header.
@@ -23,7 +24,7 @@ pub(crate) struct DataFrame {
 }
 
 impl DataFrame {
-    /// Returns nothing for other frames, and for empty ones: h2 counts those to stop floods.
+    /// Returns `None` for other frames, and for empty ones, which h2 counts to detect floods.
     pub(crate) fn new(header: [u8; FRAME_HEADER], at: usize) -> Option<DataFrame> {
         let [high, middle, low, kind, flags, stream @ ..] = header;
         let length = u32::from_be_bytes([0, high, middle, low]) as usize;

@@ -19,31 +19,31 @@ use tonic::transport::{Channel, Endpoint};
 use tower::Service;
 
 use crate::address::{Address, Security};
+use crate::client_stream::Stream;
 use crate::error::{REFUSED, handshake_reason, reason, with_sources};
 use crate::serve::{CONNECTION_WINDOW, STREAM_WINDOW};
 use crate::socket::Socket;
-use crate::stream::Stream;
 use crate::{ClientTls, Error};
 
-/// How to dial.
+/// The options of a [`Dialer`].
 #[derive(Clone)]
 pub struct DialOptions {
     /// TLS for `https` and `unixs` URLs.
     pub tls: Option<ClientTls>,
-    /// How long one URL may take to be connected, TLS included.
+    /// The timeout for connecting to one URL, including the TLS handshake.
     pub connect_timeout: Duration,
-    /// The address of this machine from which TCP connections are made, if not any.
+    /// The source address of TCP connections; `None` lets the system choose it.
     pub local_address: Option<IpAddr>,
-    /// How often a channel is pinged, also while it is idle: a member that vanished without a word
-    /// is noticed after this and `keepalive_timeout`.
+    /// How often a channel is pinged, even while it is idle. A member that stops responding is
+    /// detected after this interval plus `keepalive_timeout`.
     pub keepalive_interval: Duration,
-    /// How long a ping may stay unanswered before the channel connects anew.
+    /// How long a ping may stay unacknowledged before the channel reconnects.
     pub keepalive_timeout: Duration,
 }
 
 impl Default for DialOptions {
-    /// etcd's dial timeout with the default election timeout, and its 5 seconds for a peer
-    /// connection to stay silent.
+    /// Uses etcd's dial timeout for the default election timeout, and etcd's limit of 5 seconds for
+    /// a silent peer connection.
     fn default() -> DialOptions {
         DialOptions {
             tls: None,
@@ -69,15 +69,15 @@ impl Dialer {
 
     /// A gRPC channel to one member, which has several URLs.
     ///
-    /// It connects at its first use and again at the first use after a loss, trying the URLs in
-    /// turn, the one that worked last first. A request on a channel that cannot connect fails with
-    /// status `Unavailable` and a text that names every URL with its reason; it does not wait. A
-    /// connection that breaks later fails its requests with a status that [`Dialer::reason`]
-    /// explains.
+    /// The channel connects on first use, and again on the first use after a disconnect. It tries
+    /// the URLs in turn, starting with the one that worked last. If it cannot connect, a request
+    /// does not wait but fails with status `Unavailable` and a message that lists every URL with
+    /// its error. If a connection breaks later, its requests fail with a status that
+    /// [`Dialer::reason`] explains.
     ///
     /// # Errors
-    /// [`Error::Url`] when there is no URL or one cannot be dialled, [`Error::TlsSettings`] for a
-    /// URL that needs TLS on a dialer without.
+    /// [`Error::Url`] if there is no URL or one is invalid, [`Error::TlsSettings`] if a URL needs
+    /// TLS and the dialer has none.
     ///
     /// # Panics
     /// Outside a Tokio runtime.
@@ -87,7 +87,7 @@ impl Dialer {
         let Some(first) = targets.first() else {
             return Err(Error::Url("a member without URLs cannot be reached".to_owned()));
         };
-        // The endpoint's scheme stays `http`: TLS is this connector's business, not tonic's.
+        // The endpoint's scheme stays `http`, as the connector handles TLS instead of tonic.
         let scheme = match first.security {
             Security::Plain => "http",
             Security::Tls => "https",
@@ -114,8 +114,8 @@ impl Dialer {
         }))
     }
 
-    /// Why a request on a channel of a dialer failed, in one line: the status says little about a
-    /// connection that broke, and its sources say the URL and the reason.
+    /// Describes in one line why a request on a dialer's channel failed. The status itself says
+    /// little about a broken connection; its sources have the URL and the reason.
     pub fn reason(status: &Status) -> String {
         status.source().map_or_else(|| status.message().to_owned(), with_sources)
     }
@@ -156,11 +156,11 @@ impl Dialer {
         protocol: Protocol,
     ) -> Result<Stream, Error> {
         let limit = self.options.connect_timeout;
-        let connected = timeout(limit, self.connect_unlimited(target, protocol)).await;
+        let connected = timeout(limit, self.connect_without_timeout(target, protocol)).await;
         connected.unwrap_or_else(|_| Err(failed(target, format!("no connection within {limit:?}"))))
     }
 
-    async fn connect_unlimited(
+    async fn connect_without_timeout(
         &self,
         target: &Address,
         protocol: Protocol,
@@ -186,7 +186,7 @@ impl Dialer {
     }
 }
 
-/// What is spoken on a connection; TLS must announce it.
+/// The protocol of a connection, which TLS announces with ALPN.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Protocol {
     Http1,
@@ -202,13 +202,13 @@ fn failed(target: &Address, reason: String) -> Error {
     Error::Dial { url: target.url.to_string(), reason }
 }
 
-/// Gives tonic its connections.
+/// Opens the connections of a tonic channel.
 #[derive(Clone)]
 struct Connector {
     dialer: Dialer,
     /// Invariant: not empty.
     targets: Arc<Vec<Address>>,
-    /// The place in `targets` that worked last.
+    /// The index of the target that worked last.
     last_good: Arc<AtomicUsize>,
 }
 

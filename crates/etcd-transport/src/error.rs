@@ -17,7 +17,7 @@ pub enum Error {
     #[error("{0}")]
     TlsSettings(String),
 
-    /// A TLS file is missing or holds something else than it should: the file must change.
+    /// A TLS file is missing or has invalid contents: the file must change.
     #[error("{what} {}: {problem}; {remedy}", file.display())]
     TlsFile {
         /// What the file is for, such as `certificate file`.
@@ -30,7 +30,7 @@ pub enum Error {
         remedy: &'static str,
     },
 
-    /// The private key was not made for the certificate: one of the two files must change.
+    /// The private key does not match the certificate: one of the two files must change.
     #[error(
         "private key file {} does not match certificate file {}: they hold different public keys; \
          give the certificate and the key that were made together",
@@ -44,18 +44,18 @@ pub enum Error {
         key: PathBuf,
     },
 
-    /// An address could not be bound: it is taken, forbidden or not of this machine.
+    /// An address could not be bound: it is in use, not permitted, or not local.
     #[error("listen {network} {address}: bind: {}", reason(source))]
     Bind {
         /// `tcp` or `unix`.
         network: &'static str,
         /// The address or socket file.
         address: String,
-        /// The system's answer.
+        /// The operating system's error.
         source: io::Error,
     },
 
-    /// None of a member's URLs could be reached: it is worth trying again later.
+    /// A URL of a member could not be reached. The caller may retry later.
     #[error("cannot reach {url}: {reason}")]
     Dial {
         /// The URL that was dialled.
@@ -68,7 +68,7 @@ pub enum Error {
     #[error("{}", joined(.0))]
     DialAll(Vec<Error>),
 
-    /// A connection stood, but the HTTP exchange on it failed: it is worth trying again later.
+    /// A connection was established, but the HTTP request on it failed. The caller may retry later.
     #[error("{url}: {reason}")]
     Exchange {
         /// The URL with its path.
@@ -89,10 +89,10 @@ impl Error {
     }
 }
 
-/// The reason of a URL at which no process listens.
+/// The reason in a dial error if no process listens at the URL.
 pub(crate) const REFUSED: &str = "connection refused";
 
-/// The system's words for an I/O error, without the number: `address already in use`.
+/// The system's message for an I/O error, without the number: `address already in use`.
 ///
 /// Operators and their scripts know these texts from etcd, which starts them in lower case.
 pub(crate) fn reason(error: &io::Error) -> String {
@@ -123,12 +123,13 @@ pub(crate) fn with_sources(error: &(dyn std::error::Error + 'static)) -> String 
     text
 }
 
-/// The reason of somebody who left in the middle of a handshake.
+/// The reason of a rejection if the client disconnected during the handshake.
 pub(crate) const EOF: &str = "EOF";
 
-/// Why a TLS handshake failed, in the words Go's TLS library has for the commonest mistakes.
+/// Why a TLS handshake failed. The most common errors have the messages of Go's TLS library.
 ///
-/// rustls shows a refusal by a rule of ours, and by webpki, in the form of its debug output only.
+/// Certificate errors from this crate's checks and from webpki are unwrapped, as rustls prints them
+/// only in their `Debug` form.
 pub(crate) fn handshake_reason(error: &io::Error) -> String {
     use rustls::Error::{
         InvalidCertificate, InvalidMessage, NoCertificatesPresented, PeerIncompatible,
@@ -178,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_that_is_not_the_systems_keeps_its_words() {
+    fn a_custom_io_error_keeps_its_message() {
         assert_eq!(reason(&io::Error::other("TLS says No")), "TLS says No");
     }
 }

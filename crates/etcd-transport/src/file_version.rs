@@ -1,12 +1,12 @@
-//! Tells by a file's metadata whether it is still the one that was read.
+//! Detects changes of a file by its metadata.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// How long ago a file must have changed for a later change to be sure to show. A file system's
-/// clock ticks in steps of milliseconds, a second or, with FAT, two seconds.
+/// How old a file's last change must be for the next change to get a different timestamp. The
+/// resolution of timestamps is milliseconds, a second or, with FAT, two seconds.
 const MIN_AGE: Duration = Duration::from_secs(3);
 
 /// The metadata of a file at one moment.
@@ -21,7 +21,7 @@ pub(crate) enum FileVersion {
 }
 
 impl FileVersion {
-    /// Of the file at this path now; links are followed. Take it before you read the file.
+    /// The current version of a file; symbolic links are followed. Call it before reading the file.
     pub(crate) fn of(file: &Path) -> FileVersion {
         match fs::metadata(file) {
             Ok(found) => FileVersion::of_metadata(&found, SystemTime::now()),
@@ -32,7 +32,7 @@ impl FileVersion {
     fn of_metadata(found: &fs::Metadata, now: SystemTime) -> FileVersion {
         let now = now.duration_since(UNIX_EPOCH).unwrap_or_default();
         let changed = Duration::from_secs(u64::try_from(found.ctime()).unwrap_or_default());
-        // A time in the future is from another clock, and proves nothing.
+        // A timestamp in the future comes from another clock, so it counts as recent too.
         if now < changed + MIN_AGE {
             return FileVersion::Recent;
         }

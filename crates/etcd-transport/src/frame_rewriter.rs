@@ -14,7 +14,7 @@ const END_HEADERS: u8 = 0x4;
 const PADDED: u8 = 0x8;
 const PRIORITY: u8 = 0x20;
 
-/// A stream's dependency and weight, which may stand before a header block.
+/// The length of a stream's dependency and weight, which may precede a header block.
 const PRIORITY_LENGTH: usize = 5;
 
 /// Reads the bytes of a connection in pieces of any size. It rewrites authorities in place and joins
@@ -60,14 +60,14 @@ enum State {
 struct Fragment {
     left: usize,
     padding: usize,
-    /// Whether priority stands before it.
+    /// Whether the priority fields precede the fragment.
     has_priority: bool,
     ends_block: bool,
 }
 
 /// What one step has read.
 struct Step {
-    /// At least one byte.
+    /// The number of bytes read; at least one.
     length: usize,
     /// The frame header that these bytes complete.
     frame_header: Option<[u8; FRAME_HEADER]>,
@@ -91,7 +91,7 @@ impl FrameRewriter {
     /// Rewrites the next bytes of the connection. Returns how many remain, at the front of `bytes`.
     pub(crate) fn rewrite(&mut self, bytes: &mut [u8]) -> usize {
         let (mut read, mut written) = (0, 0);
-        // Only frames within these bytes can be joined: those before are with the HTTP library.
+        // Only frames within these bytes can be joined, as earlier ones were passed on already.
         let mut joinable: Option<DataFrame> = None;
         while read < bytes.len() {
             let Ok(Step { length, frame_header }) = self.step(&mut bytes[read..]) else {
@@ -203,12 +203,12 @@ impl FrameRewriter {
         if flags & PADDED == 0 {
             return self.before_fragment(fragment);
         }
-        // Without a byte for the padding's length there is no frame.
+        // A padded frame must have at least the byte with the padding's length.
         subtract(left, 1)?;
         Ok(State::PaddingLength(fragment))
     }
 
-    /// The next byte is the first of a fragment, or of the priority before it.
+    /// The state at the start of a fragment, or of the priority fields before it.
     fn before_fragment(&mut self, mut fragment: Fragment) -> Result<State, Malformed> {
         if !fragment.has_priority {
             return self.in_fragment(fragment);
@@ -217,7 +217,7 @@ impl FrameRewriter {
         Ok(State::Priority { left: PRIORITY_LENGTH, fragment })
     }
 
-    /// The next byte is the fragment's, if it has one left.
+    /// The state within a fragment, or after it if it has no bytes left.
     fn in_fragment(&mut self, fragment: Fragment) -> Result<State, Malformed> {
         if fragment.left > 0 {
             return Ok(State::Fragment(fragment));
@@ -232,7 +232,7 @@ impl FrameRewriter {
     }
 }
 
-/// What a frame has left after a part of it.
+/// The bytes left in a frame after `part`. Fails if the frame is too short.
 fn subtract(left: usize, part: usize) -> Result<usize, Malformed> {
     left.checked_sub(part).ok_or(Malformed)
 }
@@ -255,7 +255,7 @@ pub(crate) mod tests {
         [&header[..], payload].concat()
     }
 
-    /// The block as one frame with headers and some that continue it, cut at random.
+    /// Splits a header block at `cuts` into a HEADERS frame and CONTINUATION frames.
     fn header_frames(block: &[u8], cuts: &[Index], padding: Option<u8>, priority: u8) -> Vec<u8> {
         let mut cuts: Vec<usize> = cuts.iter().map(|cut| cut.index(block.len() + 1)).collect();
         cuts.extend([0, block.len()]);
@@ -292,7 +292,7 @@ pub(crate) mod tests {
         block
     }
 
-    /// A request or something else, and how it is seen.
+    /// A part of a connection: a request, or another frame.
     #[derive(Clone, Debug)]
     enum Part {
         Request { cuts: Vec<Index>, padding: Option<u8>, priority: u8, huffman: u8 },
@@ -360,7 +360,7 @@ pub(crate) mod tests {
         }
 
         #[test]
-        fn acceptable_connections_stay(
+        fn valid_connections_are_unchanged(
             parts in prop::collection::vec(part(), 1..8),
             cuts in prop::collection::vec(any::<Index>(), 0..40),
         ) {
@@ -371,7 +371,7 @@ pub(crate) mod tests {
         }
 
         #[test]
-        fn whatever_comes_is_read_without_a_panic(
+        fn arbitrary_input_does_not_panic(
             bytes in prop::collection::vec(any::<u8>(), 0..400),
             cuts in prop::collection::vec(any::<Index>(), 0..10),
         ) {
@@ -381,26 +381,27 @@ pub(crate) mod tests {
         }
     }
 
-    /// What comes after the preface, and before a request that would be rewritten otherwise.
-    fn check_given_up(bytes: &[u8]) {
+    /// Asserts that the rewriter stops after these bytes: a following request with an invalid
+    /// authority stays unchanged.
+    fn check_passed_through(bytes: &[u8]) {
         let request = header_frames(&block(&mut Encoder::default(), SENT, 0), &[], None, 0);
         let sent = [&PREFACE[..], bytes, &request].concat();
         assert_eq!(rewritten(&sent, &[]), sent);
     }
 
     #[test]
-    fn what_is_out_of_order_is_left_to_the_http_library() {
-        check_given_up(&frame(CONTINUATION, END_HEADERS, b""));
-        check_given_up(&frame(HEADERS, 0, b""));
-        check_given_up(&[frame(HEADERS, 0, b""), frame(0, 0, b"")].concat());
-        check_given_up(&frame(HEADERS, END_HEADERS | PADDED, b""));
-        check_given_up(&frame(HEADERS, END_HEADERS | PADDED, b"\x01"));
-        check_given_up(&frame(HEADERS, END_HEADERS | PRIORITY, b"1234"));
-        check_given_up(&frame(HEADERS, END_HEADERS, b"\x41\x05a"));
+    fn malformed_frames_are_left_to_the_http_library() {
+        check_passed_through(&frame(CONTINUATION, END_HEADERS, b""));
+        check_passed_through(&frame(HEADERS, 0, b""));
+        check_passed_through(&[frame(HEADERS, 0, b""), frame(0, 0, b"")].concat());
+        check_passed_through(&frame(HEADERS, END_HEADERS | PADDED, b""));
+        check_passed_through(&frame(HEADERS, END_HEADERS | PADDED, b"\x01"));
+        check_passed_through(&frame(HEADERS, END_HEADERS | PRIORITY, b"1234"));
+        check_passed_through(&frame(HEADERS, END_HEADERS, b"\x41\x05a"));
     }
 
     #[test]
-    fn a_connection_without_the_preface_stays() {
+    fn a_connection_without_the_preface_is_unchanged() {
         let sent = written(&[], SENT).split_off(1);
         assert_eq!(rewritten(&sent, &[]), sent);
         let request = b"GET http://a:1/ HTTP/1.1\r\nHost: http://a:1\r\n\r\n";

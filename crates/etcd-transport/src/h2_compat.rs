@@ -1,4 +1,4 @@
-//! A stream that h2 reads without refusing what etcd accepts.
+//! A stream adapter that makes h2 accept the requests that etcd accepts.
 
 use std::io;
 use std::pin::Pin;

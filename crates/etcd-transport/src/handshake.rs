@@ -11,16 +11,17 @@ use tokio_rustls::server::TlsStream;
 use crate::connection::{Connection, Remote, TlsFacts};
 use crate::error::{EOF, handshake_reason};
 use crate::socket::Socket;
-use crate::{ServerTls, certificate, names};
+use crate::{ServerTls, certificate, san_check};
 
-/// The first byte of a TLS connection: a handshake record (RFC 8446, 5.1). No HTTP begins so.
+/// The first byte of a TLS connection: a handshake record (RFC 8446, 5.1). No HTTP request starts
+/// with it.
 const TLS_HANDSHAKE: u8 = 0x16;
 
 /// Whether a peer's certificate must name the address it connects from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SanCheck {
-    /// The remote IP address must be one of the certificate's, be called as one of its DNS names
-    /// says, or be one that they resolve to. A certificate without alternative names passes.
+    /// The remote IP address must be in the certificate, or match one of its DNS names by a reverse
+    /// or forward lookup. A certificate without subject alternative names passes.
     Verify,
     /// The certificate may name any address (`--peer-skip-client-san-verification`).
     Skip,
@@ -66,11 +67,11 @@ impl Rejection {
     }
 
     pub(crate) fn ip_addresses(&self) -> Option<String> {
-        self.certificate.as_ref().map(|facts| format!("{:?}", facts.ip_addresses))
+        self.certificate.as_ref().map(|identity| format!("{:?}", identity.ip_addresses))
     }
 
     pub(crate) fn dns_names(&self) -> Option<String> {
-        self.certificate.as_ref().map(|facts| format!("{:?}", facts.dns_names))
+        self.certificate.as_ref().map(|identity| format!("{:?}", identity.dns_names))
     }
 }
 
@@ -98,12 +99,12 @@ pub(crate) async fn establish(
     };
     let limit = policy.handshake_timeout;
     let handshake = timeout(limit, accept_tls(socket, remote, tls, policy.san_check)).await;
-    let (stream, facts) = handshake.unwrap_or_else(|_| {
+    let (stream, identity) = handshake.unwrap_or_else(|_| {
         Err(Rejection::new(format!("TLS handshake took longer than {limit:?}")))
     })?;
     Ok(Established::Tls(
         Box::new(stream),
-        Connection { remote, listener, tls: Some(Arc::new(facts)) },
+        Connection { remote, listener, tls: Some(Arc::new(identity)) },
     ))
 }
 
@@ -124,13 +125,13 @@ async fn accept_tls(
     let stream =
         start.into_stream(config).await.map_err(|error| reject(handshake_reason(&error), None))?;
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-    let facts = match chain.first() {
-        Some(leaf) => certificate::facts(leaf).map_err(|reason| reject(reason, None))?,
+    let identity = match chain.first() {
+        Some(leaf) => certificate::identity(leaf).map_err(|reason| reject(reason, None))?,
         None => TlsFacts::default(),
     };
     let verified = async {
         if let (SanCheck::Verify, Some(ip)) = (san_check, remote.ip()) {
-            names::check(&facts, ip).await?;
+            san_check::check(&identity, ip).await?;
         }
         match tls.revocation() {
             Some(revocation) => revocation.check(chain).await,
@@ -138,7 +139,7 @@ async fn accept_tls(
         }
     };
     match verified.await {
-        Ok(()) => Ok((stream, facts)),
-        Err(reason) => Err(reject(reason, Some(Box::new(facts)))),
+        Ok(()) => Ok((stream, identity)),
+        Err(reason) => Err(reject(reason, Some(Box::new(identity)))),
     }
 }

@@ -1,4 +1,4 @@
-//! Bounds the number of handshakes under way.
+//! Limits the number of concurrent handshakes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,11 +6,11 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// The handshakes under way at one listener.
+/// The handshakes in progress at one listener.
 ///
-/// Clients that connect and stay silent could hold every connection of a listener until the handshake
-/// timeout. So a new handshake evicts the oldest one when there are too many: an honest client needs a
-/// moment, and most of those that wait longer are silent.
+/// Clients that connect and send nothing could use up a listener's connection limit until the
+/// handshake timeout. So a new handshake evicts the oldest one when there are too many: a working
+/// client finishes quickly, so most old handshakes are stalled.
 pub(crate) struct HandshakeLimiter {
     limit: usize,
     handshakes: Mutex<Handshakes>,
@@ -19,8 +19,8 @@ pub(crate) struct HandshakeLimiter {
 #[derive(Default)]
 struct Handshakes {
     next_number: u64,
-    /// In the order of their start.
-    under_way: BTreeMap<u64, Arc<Notify>>,
+    /// Ordered by start time.
+    in_progress: BTreeMap<u64, Arc<Notify>>,
 }
 
 /// One handshake. It counts until this is dropped.
@@ -39,15 +39,15 @@ impl HandshakeLimiter {
     /// Starts a handshake. At the limit this evicts the oldest one.
     pub(crate) fn start(self: &Arc<Self>) -> HandshakePermit {
         let mut handshakes = self.handshakes.lock();
-        while handshakes.under_way.len() >= self.limit
-            && let Some((_, oldest)) = handshakes.under_way.pop_first()
+        while handshakes.in_progress.len() >= self.limit
+            && let Some((_, oldest)) = handshakes.in_progress.pop_first()
         {
             oldest.notify_one();
         }
         let number = handshakes.next_number;
         handshakes.next_number += 1;
         let eviction = Arc::new(Notify::new());
-        handshakes.under_way.insert(number, Arc::clone(&eviction));
+        handshakes.in_progress.insert(number, Arc::clone(&eviction));
         HandshakePermit { limiter: Arc::clone(self), number, eviction }
     }
 }
@@ -63,7 +63,7 @@ impl HandshakePermit {
 
 impl Drop for HandshakePermit {
     fn drop(&mut self) {
-        self.limiter.handshakes.lock().under_way.remove(&self.number);
+        self.limiter.handshakes.lock().in_progress.remove(&self.number);
     }
 }
 
@@ -87,6 +87,6 @@ mod tests {
         assert_eq!(third.evicted().now_or_never(), None);
         assert_eq!(fourth.evicted().now_or_never(), None);
         drop((second, third, fourth));
-        assert!(limiter.handshakes.lock().under_way.is_empty());
+        assert!(limiter.handshakes.lock().in_progress.is_empty());
     }
 }

@@ -1,26 +1,25 @@
 //! Finds the authorities in the header blocks of a connection (RFC 7541, section 6).
 
-use crate::authority::Authority;
+use crate::authority_rewriter::AuthorityRewriter;
 
 /// The name whose values are rewritten, in the static table and as a literal in both codings.
 const AUTHORITY_INDEX: u32 = 1;
 const AUTHORITY: &[u8] = b":authority";
 const AUTHORITY_HUFFMAN: &[u8] = &[0xb8, 0x3b, 0x53, 0x39, 0xec, 0x32, 0x7d, 0x7f];
 
-/// How many bits of an integer may follow its first byte: the HTTP library takes no more.
+/// The maximum number of bits of an integer after its first byte, as in the HTTP library.
 const MAX_INTEGER_BITS: u32 = 28;
 
-/// The bytes cannot be a header block. What they mean is for the HTTP library to say.
+/// The bytes are not a valid header block. Reporting the error is left to the HTTP library.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Malformed;
 
 /// Reads header blocks in pieces of any size and rewrites the values of `:authority` in place.
 ///
-/// Neither coded nor decoded lengths change, so the tables of both ends keep the same entries in
-/// the same places. That is why this needs no table: a field that is nothing but an index was
-/// rewritten when it was sent in full.
-/// A value is missed only where its name is an index into the dynamic table, which no encoder has a
-/// reason to use for a name that the static table has too.
+/// Neither encoded nor decoded lengths change, so the dynamic tables of both ends keep the same
+/// entries at the same indices. The rewriter therefore needs no table: an indexed field was
+/// rewritten when it was sent as a literal. A value is missed only if its name is an index into the
+/// dynamic table, which no encoder has a reason to use for a name in the static table.
 #[derive(Debug, Default)]
 pub(crate) struct HeaderBlock {
     next: Next,
@@ -36,17 +35,17 @@ enum Next {
     Integer { value: u32, shift: u32, of: IntegerOf },
     /// The first byte of a string's length.
     Length(StringOf),
-    /// A literal name, and what it would have to go on with to be `:authority`.
+    /// A literal name. `unmatched` is the rest of `:authority`, or `None` if the name differs.
     Name { left: usize, unmatched: Option<&'static [u8]> },
     /// A value that may stay as it is.
     Value { left: usize },
     /// A value to rewrite.
-    Authority { left: usize, coding: Coding, authority: Authority },
+    Authority { left: usize, coding: Coding, authority: AuthorityRewriter },
 }
 
 #[derive(Clone, Copy, Debug)]
 enum IntegerOf {
-    /// A field that ends with it: an index, or the new size of the table.
+    /// The integer is the entire field: an index, or a dynamic table size update.
     WholeField,
     NameIndex,
     Length(StringOf, Coding),
@@ -71,11 +70,11 @@ impl HeaderBlock {
         matches!(self.next, Next::Field)
     }
 
-    /// Goes on with the next bytes of the block.
+    /// Rewrites the next bytes of the block.
     ///
     /// # Errors
     ///
-    /// When they make no sense. Nothing can be read after that.
+    /// Fails if the bytes are malformed. The rewriter cannot be used after that.
     pub(crate) fn rewrite(&mut self, mut bytes: &mut [u8]) -> Result<(), Malformed> {
         while let [first, ..] = *bytes {
             let taken = match &mut self.next {
@@ -131,7 +130,7 @@ impl HeaderBlock {
     }
 }
 
-/// What a field's first byte says (RFC 7541, 6.1 to 6.3).
+/// Decodes the first byte of a field (RFC 7541, 6.1 to 6.3).
 fn field(first: u8) -> Next {
     match first {
         0x80.. => integer(first, 7, IntegerOf::WholeField),
@@ -141,11 +140,11 @@ fn field(first: u8) -> Next {
     }
 }
 
-/// An integer whose first byte has this many bits for it (RFC 7541, 5.1).
+/// Starts to decode an integer with a prefix of `bits` bits (RFC 7541, 5.1).
 fn integer(first: u8, bits: u32, of: IntegerOf) -> Next {
-    let most = (1 << bits) - 1;
-    let value = u32::from(first) & most;
-    if value == most { Next::Integer { value, shift: 0, of } } else { after_integer(value, of) }
+    let max = (1 << bits) - 1;
+    let value = u32::from(first) & max;
+    if value == max { Next::Integer { value, shift: 0, of } } else { after_integer(value, of) }
 }
 
 fn rest_of_integer(byte: u8, value: u32, shift: u32, of: IntegerOf) -> Result<Next, Malformed> {
@@ -184,7 +183,7 @@ fn string(left: usize, of: StringOf, coding: Coding) -> Next {
         }
         (StringOf::Value, _) => Next::Value { left },
         (StringOf::Authority, _) => {
-            Next::Authority { left, coding, authority: Authority::default() }
+            Next::Authority { left, coding, authority: AuthorityRewriter::default() }
         }
     }
 }
@@ -199,7 +198,7 @@ mod tests {
 
     type Field = (Vec<u8>, Vec<u8>, u8);
 
-    /// One way to write a field: the encoder takes each of them.
+    /// The encoder flags for any representation of a field.
     fn flags() -> impl Strategy<Value = u8> {
         let form = prop_oneof![
             Just(0),
@@ -232,7 +231,7 @@ mod tests {
     fn expected((name, value, flags): &Field) -> Field {
         let mut value = value.clone();
         if name == AUTHORITY {
-            Authority::default().rewrite(&mut value);
+            AuthorityRewriter::default().rewrite(&mut value);
         }
         (name.clone(), value, *flags)
     }
@@ -281,7 +280,7 @@ mod tests {
         }
 
         #[test]
-        fn whatever_comes_is_read_without_a_panic(
+        fn arbitrary_input_does_not_panic(
             mut bytes in prop::collection::vec(any::<u8>(), 0..300),
         ) {
             let _ = HeaderBlock::default().rewrite(&mut bytes);
@@ -305,7 +304,7 @@ mod tests {
         let (sent, raw) =
             ("#initially=[http://a:1;http://b:2]", "'initially=[http:33a:1;http:33b:2]");
         check(sent, Encoder::BEST_FORMAT, raw);
-        // Its sign and the letter after it have 17 bits, and so do these two.
+        // `#i` is encoded in 17 bits, and so is `'-`.
         check(sent, Encoder::BEST_FORMAT | Encoder::HUFFMAN_VALUE, &raw.replacen("'i", "'-", 1));
     }
 

@@ -2,8 +2,8 @@
 
 /// How many bits each symbol's code word has; the last symbol is the end of string.
 ///
-/// The code is canonical: among words of one length, and from each length to the next, they count
-/// upwards in the order of the symbols. So the lengths are the whole code.
+/// The code is canonical: code words ascend by length, and within a length by symbol. So the
+/// lengths define the code.
 const LENGTHS: [u8; 257] = [
     13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28,
     28, 28, 28, 28, 28, 28, 28, 28, 6, 10, 10, 12, 13, 6, 8, 11, 10, 10, 8, 11, 8, 6, 6, 6, 5, 5,
@@ -17,21 +17,21 @@ const LENGTHS: [u8; 257] = [
     22, 25, 25, 24, 24, 26, 23, 26, 27, 26, 26, 27, 27, 27, 27, 27, 28, 27, 27, 27, 27, 27, 26, 30,
 ];
 
-/// The longest code word.
+/// The length of the longest code word, in bits.
 const LONGEST: usize = 30;
 
 static CODE: Code = Code::new();
 
-/// The code, arranged for reading.
+/// The decoding tables.
 struct Code {
     /// The symbols in the order of their code words.
     symbols: [u16; LENGTHS.len()],
-    /// By length: how many code words have it.
+    /// The number of code words of each length.
     count: [u32; LONGEST + 1],
-    /// By length: its lowest code word.
+    /// The lowest code word of each length.
     lowest: [u32; LONGEST + 1],
-    /// By length: where the symbol of that word stands in `symbols`.
-    place: [usize; LONGEST + 1],
+    /// For each length, the index in `symbols` of its lowest code word.
+    offset: [usize; LONGEST + 1],
 }
 
 impl Code {
@@ -40,12 +40,12 @@ impl Code {
             symbols: [0; LENGTHS.len()],
             count: [0; LONGEST + 1],
             lowest: [0; LONGEST + 1],
-            place: [0; LONGEST + 1],
+            offset: [0; LONGEST + 1],
         };
         let (mut next, mut word, mut length) = (0, 0, 1);
         while length <= LONGEST {
             word <<= 1;
-            (code.lowest[length], code.place[length]) = (word, next);
+            (code.lowest[length], code.offset[length]) = (word, next);
             let mut symbol = 0;
             while symbol < LENGTHS.len() {
                 if LENGTHS[symbol] as usize == length {
@@ -62,34 +62,34 @@ impl Code {
 
     fn symbol(&self, word: u32, length: usize) -> Option<u16> {
         let nth = word.wrapping_sub(self.lowest[length]);
-        (nth < self.count[length]).then(|| self.symbols[self.place[length] + nth as usize])
+        (nth < self.count[length]).then(|| self.symbols[self.offset[length] + nth as usize])
     }
 }
 
-/// A whole code word.
+/// A complete code word.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Leaf {
-    /// The byte it stands for, or 256, the end of string.
+    /// The decoded byte, or 256 for the end of string.
     pub(crate) symbol: u16,
-    /// The symbol that only the last bit tells from this one.
-    pub(crate) twin: Option<u16>,
+    /// The symbol whose code word differs from this one only in the last bit.
+    pub(crate) sibling: Option<u16>,
 }
 
-/// The way from the root of the code's tree to where the bits have led.
+/// The bits of a code word that have been read so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Walk {
+pub(crate) struct CodePrefix {
     pub(crate) word: u32,
     pub(crate) length: usize,
 }
 
-impl Walk {
-    /// Takes one bit. At a code word's end it gives the word and begins anew.
+impl CodePrefix {
+    /// Appends one bit. If it completes a code word, returns that and starts a new one.
     pub(crate) fn step(&mut self, bit: bool) -> Option<Leaf> {
         let (word, length) = (self.word << 1 | u32::from(bit), self.length + 1);
-        *self = Walk { word, length };
+        *self = CodePrefix { word, length };
         let symbol = CODE.symbol(word, length)?;
-        *self = Walk::default();
-        Some(Leaf { symbol, twin: CODE.symbol(word ^ 1, length) })
+        *self = CodePrefix::default();
+        Some(Leaf { symbol, sibling: CODE.symbol(word ^ 1, length) })
     }
 }
 
@@ -99,12 +99,12 @@ mod tests {
 
     use super::*;
 
-    /// One string, Huffman coded by somebody else's encoder.
+    /// Huffman-encodes a string with an independent encoder.
     fn encoded(bytes: &[u8]) -> Vec<u8> {
         let mut block = Vec::new();
         let field = (b"x".to_vec(), bytes.to_vec(), Encoder::HUFFMAN_VALUE);
         Encoder::default().encode(field, &mut block).expect("encoded");
-        // The literal's first byte, the name's length and the name, the value's length.
+        // Skips the literal's first byte, the name's length, the name and the value's length.
         assert!(block[3] & 0x7f < 0x7f, "a length of one byte");
         block.split_off(4)
     }
@@ -113,25 +113,28 @@ mod tests {
     fn every_byte_is_read_as_it_was_written() {
         for byte in 0..=u8::MAX {
             let bytes = [byte, b'a', byte];
-            let mut walk = Walk::default();
+            let mut prefix = CodePrefix::default();
             let mut read = Vec::new();
             for coded in encoded(&bytes) {
                 for shift in (0..8).rev() {
-                    read.extend(walk.step(coded >> shift & 1 == 1).map(|leaf| leaf.symbol));
+                    read.extend(prefix.step(coded >> shift & 1 == 1).map(|leaf| leaf.symbol));
                 }
             }
             assert_eq!(read, bytes.map(u16::from), "{byte}");
-            assert!(walk.length < 8 && walk.word == (1 << walk.length) - 1, "only padding is left");
+            assert!(
+                prefix.length < 8 && prefix.word == (1 << prefix.length) - 1,
+                "only padding is left"
+            );
         }
     }
 
     #[test]
-    fn every_way_ends_at_a_code_word() {
-        let mut walk = Walk::default();
+    fn every_bit_sequence_ends_at_a_code_word() {
+        let mut prefix = CodePrefix::default();
         for _ in 1..LONGEST {
-            assert_eq!(walk.step(true), None);
+            assert_eq!(prefix.step(true), None);
         }
-        assert_eq!(walk.step(true), Some(Leaf { symbol: 256, twin: Some(22) }));
-        assert_eq!(walk, Walk::default());
+        assert_eq!(prefix.step(true), Some(Leaf { symbol: 256, sibling: Some(22) }));
+        assert_eq!(prefix, CodePrefix::default());
     }
 }

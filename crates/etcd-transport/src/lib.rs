@@ -1,15 +1,16 @@
 //! The network of a member: listeners for clients and peers, the dialer to peers, and TLS for both.
 //!
-//! - [`Tls`] names the PEM files; [`Tls::server`] and [`Tls::client`] check them and give
-//!   [`ServerTls`] and [`ClientTls`], which notice by themselves when the files change.
+//! - [`Tls`] names the PEM files. [`Tls::server`] and [`Tls::client`] check them and return
+//!   [`ServerTls`] and [`ClientTls`], which reload the files when they change.
 //! - [`ClientListener`] and [`PeerListener`] bind URLs first and serve later: a gRPC service and a
 //!   router for plain HTTP, both on the same port, with or without TLS. A connection and its
 //!   requests share one task, and responses that are ready together leave in one write.
-//! - [`Connection`] is an extension of every request: who asked, through which listener, with
-//!   which certificate.
+//! - [`Connection`] is an extension of every request: the remote address, the listen URL, and the
+//!   names in the client's certificate.
 //! - [`Dialer`] makes a lazy gRPC channel to one member's URLs, and single HTTP requests.
 //!
-//! Never in it: a service, a path, a word of raft or of the key-value store, the parsing of flags.
+//! Never in this crate: a service, a route, anything about raft or the key-value store, the parsing
+//! of flags.
 
 mod error;
 mod address;
@@ -19,12 +20,12 @@ mod pem;
 mod file_version;
 mod x509_v1;
 mod trust_store;
-mod material;
+mod tls_files;
 mod revocation;
 mod verify;
 mod ciphers;
-mod settings;
-mod configure;
+mod tls_settings;
+mod rustls_config;
 mod reloading;
 mod tls;
 mod self_signed;
@@ -32,7 +33,7 @@ mod socket;
 mod bind;
 mod mux;
 mod huffman;
-mod authority;
+mod authority_rewriter;
 mod header_block;
 mod data_frame;
 mod frame_rewriter;
@@ -44,24 +45,27 @@ mod request_set;
 mod connection_driver;
 mod options;
 mod handshake_limiter;
-mod names;
+mod san_check;
 mod handshake;
 mod rejected_connections;
 mod serve;
 mod listener;
-mod stream;
+mod client_stream;
 mod dial;
-mod get;
+mod http_client;
+mod deprecated;
 
 pub use connection::{Connection, Remote, TlsFacts};
+#[expect(deprecated, reason = "programs that use the earlier names still compile")]
+pub use deprecated::{Answering, Answers};
 pub use dial::{DialOptions, Dialer};
 pub use error::Error;
 pub use handshake::SanCheck;
 pub use listener::{ClientListener, PeerListener};
-pub use mux::{Answering, Answers};
+pub use mux::{RequestHandler, ResponseFuture};
 pub use options::ListenOptions;
-pub use settings::{ServerVerification, Tls, TlsVersion};
 pub use tls::{ClientTls, ServerTls};
+pub use tls_settings::{ServerVerification, Tls, TlsVersion};
 pub use verify::AnyServer;
 
 #[cfg(doctest)]

@@ -1,4 +1,4 @@
-//! The two kinds of listeners: bound early, served later.
+//! The client and peer listeners. They bind their addresses first and start serving later.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use crate::address::{Address, Endpoint, Security};
 use crate::bind::{Acceptor, PortSharing};
 use crate::handshake::{AcceptPolicy, SanCheck};
-use crate::mux::{Answers, Routers};
+use crate::mux::{RequestHandler, Routers};
 use crate::options::ListenOptions;
 use crate::rejected_connections::Role;
 use crate::serve::{self, Limits, Listener};
@@ -34,11 +34,11 @@ impl ClientListener {
         Bound::new(options, Role::Client, SanCheck::Skip).map(ClientListener)
     }
 
-    /// The same for listeners whose clients' certificates must fit the addresses that they connect
-    /// from.
+    /// Like [`ClientListener::bind`], but a client's certificate must match the address that it
+    /// connects from ([`SanCheck::Verify`]).
     ///
     /// # Errors
-    /// As [`ClientListener::bind`].
+    /// Fails like [`ClientListener::bind`].
     ///
     /// # Panics
     /// Outside a Tokio runtime.
@@ -55,11 +55,10 @@ impl ClientListener {
     /// Serves until `shutdown` is cancelled and the open requests ended or ran out of time.
     ///
     /// HTTP/2 requests whose content type begins with `application/grpc` go to `grpc`, all others
-    /// to `http`. Every request carries a
-    /// [`Connection`](crate::Connection) extension. At the shutdown no connection is accepted any
-    /// more, handshakes are broken off, every HTTP/2 client is told to go away (GOAWAY), and what
-    /// is still open after [`ListenOptions::shutdown_grace`] is dropped.
-    pub async fn serve(self, grpc: impl Answers, http: Router, shutdown: CancellationToken) {
+    /// to `http`. Every request carries a [`Connection`](crate::Connection) extension. On shutdown
+    /// the listener stops accepting, aborts handshakes, sends GOAWAY to HTTP/2 clients, and drops
+    /// the connections that are still open after [`ListenOptions::shutdown_grace`].
+    pub async fn serve(self, grpc: impl RequestHandler, http: Router, shutdown: CancellationToken) {
         self.0.serve(Routers::new(grpc, http), shutdown).await;
     }
 }
@@ -68,7 +67,7 @@ impl PeerListener {
     /// Binds all URLs, as [`ClientListener::bind`].
     ///
     /// # Errors
-    /// As [`ClientListener::bind`].
+    /// Fails like [`ClientListener::bind`].
     ///
     /// # Panics
     /// Outside a Tokio runtime.
@@ -82,12 +81,12 @@ impl PeerListener {
     }
 
     /// Serves as [`ClientListener::serve`] does.
-    pub async fn serve(self, grpc: impl Answers, http: Router, shutdown: CancellationToken) {
+    pub async fn serve(self, grpc: impl RequestHandler, http: Router, shutdown: CancellationToken) {
         self.0.serve(Routers::new(grpc, http), shutdown).await;
     }
 }
 
-/// The bound addresses of either kind.
+/// The bound addresses of a client or peer listener.
 struct Bound {
     listeners: Vec<Listener>,
     limits: Limits,

@@ -15,28 +15,28 @@ use crate::Connection;
 
 /// The services of one listener.
 ///
-/// They are not merged into one: each has its own answer to an unknown path.
+/// They are not merged, as each has its own response to an unknown path.
 pub(crate) struct Routers {
-    grpc: Box<dyn Fn(Request<Incoming>) -> Answering + Send + Sync>,
+    grpc: Box<dyn Fn(Request<Incoming>) -> ResponseFuture + Send + Sync>,
     http: Router,
 }
 
 impl Routers {
-    pub(crate) fn new(grpc: impl Answers, http: Router) -> Routers {
+    pub(crate) fn new(grpc: impl RequestHandler, http: Router) -> Routers {
         Routers { grpc: Box::new(move |request| grpc.clone().answer(request)), http }
     }
 }
 
-/// An answer on its way.
-pub type Answering = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
+/// The future of a response.
+pub type ResponseFuture = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
 
 /// A service that listeners can use: always ready, cheap to clone, and without errors of its own.
-pub trait Answers: Clone + Send + Sync + 'static {
-    /// Answers one request.
-    fn answer(self, request: Request<Incoming>) -> Answering;
+pub trait RequestHandler: Clone + Send + Sync + 'static {
+    /// Handles one request.
+    fn answer(self, request: Request<Incoming>) -> ResponseFuture;
 }
 
-impl<S, B> Answers for S
+impl<S, B> RequestHandler for S
 where
     S: Service<Request<Incoming>, Response = Response<B>, Error = Infallible>,
     S: Clone + Send + Sync + 'static,
@@ -44,7 +44,7 @@ where
     B: HttpBody<Data = Bytes> + Send + 'static,
     B::Error: Into<BoxError>,
 {
-    fn answer(mut self, request: Request<Incoming>) -> Answering {
+    fn answer(mut self, request: Request<Incoming>) -> ResponseFuture {
         let response = self.call(request);
         Box::pin(async { Ok(response.await?.map(Body::new)) })
     }
@@ -59,7 +59,7 @@ pub(crate) struct Mux {
 impl hyper::service::Service<Request<Incoming>> for Mux {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = Answering;
+    type Future = ResponseFuture;
 
     fn call(&self, mut request: Request<Incoming>) -> Self::Future {
         request.extensions_mut().insert(self.connection.clone());

@@ -1,10 +1,10 @@
-//! How a listener listens.
+//! The options of a listener.
 
 use std::time::Duration;
 
 use crate::ServerTls;
 
-/// How to listen. `ListenOptions::default()` has etcd's values and no URL.
+/// The options of a listener. The default has etcd's values and no URL.
 #[derive(Clone)]
 pub struct ListenOptions {
     /// The URLs: `http`, `https`, `unix` or `unixs`; hosts are IP addresses or `localhost`. A URL
@@ -20,8 +20,8 @@ pub struct ListenOptions {
     pub keepalive_timeout: Duration,
     /// How long a TLS handshake may take.
     pub handshake_timeout: Duration,
-    /// How many TLS handshakes may be under way at one address; when there is one more, the oldest
-    /// is broken off. Without limit they could take all of `max_connections`.
+    /// The maximum number of concurrent TLS handshakes at one address. One more aborts the oldest.
+    /// Without a limit they could use up `max_connections`.
     pub max_handshakes: usize,
     /// How long a client may take for its first bytes, and for the headers of an HTTP/1 request.
     pub header_read_timeout: Duration,
@@ -29,7 +29,7 @@ pub struct ListenOptions {
     /// itself, so with open watches this is how long a shutdown takes.
     pub shutdown_grace: Duration,
     /// How many connections one address serves at a time; further ones wait to be accepted. etcd
-    /// takes the process's limit of file descriptors less 150.
+    /// uses the process's file descriptor limit minus 150.
     pub max_connections: usize,
     /// Whether other processes may listen on the same ports (`SO_REUSEPORT`). Ports that
     /// old connections linger on can always be bound (`SO_REUSEADDR`).

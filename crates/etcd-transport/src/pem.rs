@@ -1,10 +1,10 @@
-//! Reads PEM text: the only place that knows how, so that the reader can be exchanged here.
+//! Parses PEM. Only this module uses the PEM library, so that it can be replaced here.
 
 use std::io;
 
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer};
 
-/// All certificates of a file, the first one first.
+/// All certificates of a file, in order.
 pub(crate) fn certificates(mut text: &[u8]) -> io::Result<Vec<CertificateDer<'static>>> {
     rustls_pemfile::certs(&mut text).collect()
 }

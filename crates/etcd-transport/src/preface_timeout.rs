@@ -84,12 +84,12 @@ mod tests {
 
     const LIMIT: Duration = Duration::from_secs(300);
 
-    async fn read_after(said: &[u8]) -> io::Result<usize> {
+    async fn read_after(sent: &[u8]) -> io::Result<usize> {
         let (mut client, server) = duplex(64);
         let mut server = PrefaceTimeout::new(server, LIMIT, ());
-        client.write_all(said).await?;
+        client.write_all(sent).await?;
         let mut buffer = [0; 64];
-        server.read_exact(&mut buffer[..said.len()]).await?;
+        server.read_exact(&mut buffer[..sent.len()]).await?;
         let late = async {
             tokio::time::advance(LIMIT * 2).await;
             tokio::task::yield_now().await;
@@ -108,8 +108,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_client_without_a_preface_is_disconnected() {
-        for said in [&b""[..], b"PRI * HTTP"] {
-            let error = read_after(said).await.expect_err("closed");
+        for sent in [&b""[..], b"PRI * HTTP"] {
+            let error = read_after(sent).await.expect_err("closed");
             assert_eq!(error.kind(), io::ErrorKind::TimedOut);
         }
     }

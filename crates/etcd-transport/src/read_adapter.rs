@@ -1,4 +1,4 @@
-//! A stream of which only reading differs from the one below.
+//! A stream adapter that intercepts reads and passes writes through.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -8,7 +8,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// How a stream is read.
 pub(crate) trait PollRead {
-    /// Like [`AsyncRead::poll_read`], from the stream below.
+    /// Like [`AsyncRead::poll_read`], reading from the inner `stream`.
     fn poll_read<S: AsyncRead + Unpin>(
         &mut self,
         stream: &mut S,

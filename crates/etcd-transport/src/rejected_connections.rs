@@ -10,7 +10,7 @@ use tracing::{debug, warn};
 use crate::connection::Remote;
 use crate::handshake::Rejection;
 
-/// The most lines that are logged in one [`WINDOW`], as with etcd's logger.
+/// The maximum number of lines in one [`WINDOW`], as with etcd's logger.
 const MAX_LINES: u32 = 100;
 const WINDOW: Duration = Duration::from_secs(1);
 
@@ -55,7 +55,7 @@ struct RateLimit {
 #[derive(Debug, PartialEq, Eq)]
 enum Decision {
     Log,
-    /// The first line over the limit: somebody must log the count later.
+    /// The first line over the limit. The caller must log the count later.
     SuppressFirst,
     Suppress,
 }

@@ -7,11 +7,11 @@ use parking_lot::Mutex;
 
 use crate::Error;
 use crate::file_version::FileVersion;
-use crate::material::{Material, Paths};
-use crate::settings::Tls;
+use crate::tls_files::{FileContents, Paths};
+use crate::tls_settings::Tls;
 
-/// Makes a configuration of file contents.
-pub(crate) type Build<C> = fn(&Tls, &Paths, &Material) -> Result<C, Error>;
+/// Builds a configuration from the contents of the files.
+pub(crate) type Build<C> = fn(&Tls, &Paths, &FileContents) -> Result<C, Error>;
 
 /// Builds its configuration again when the files have changed.
 ///
@@ -29,15 +29,15 @@ pub(crate) struct ReloadingConfig<C> {
 
 /// A configuration and what it was built from.
 struct Built<C> {
-    /// Of the files that were read last. Unusable ones are not in `material`.
+    /// The versions of the files at the last read. If they were unusable, `contents` is older.
     versions: Vec<FileVersion>,
-    material: Arc<Material>,
+    contents: Arc<FileContents>,
     config: Arc<C>,
     /// Why the files that were read last are unusable.
     error: Option<String>,
 }
 
-/// What the log says about a reload.
+/// The result of a reload, for the log.
 #[derive(Debug, PartialEq, Eq)]
 enum Outcome {
     Unchanged,
@@ -52,9 +52,9 @@ impl<C: Send + Sync + 'static> ReloadingConfig<C> {
         build: Build<C>,
     ) -> Result<Arc<ReloadingConfig<C>>, Error> {
         let versions = paths.versions();
-        let material = paths.read()?;
-        let config = Arc::new(build(&settings, &paths, &material)?);
-        let built = Built { versions, material: Arc::new(material), config, error: None };
+        let contents = paths.read()?;
+        let config = Arc::new(build(&settings, &paths, &contents)?);
+        let built = Built { versions, contents: Arc::new(contents), config, error: None };
         let latest = ArcSwap::from_pointee(built);
         Ok(Arc::new(ReloadingConfig { settings, paths, build, latest, reload: Mutex::new(()) }))
     }
@@ -62,11 +62,11 @@ impl<C: Send + Sync + 'static> ReloadingConfig<C> {
     /// The configuration for one handshake.
     pub(crate) async fn current(self: &Arc<Self>) -> Arc<C> {
         let latest = self.latest.load_full();
-        if latest.is_of(&self.paths.versions()) {
+        if latest.is_current(&self.paths.versions()) {
             return Arc::clone(&latest.config);
         }
         let this = Arc::clone(self);
-        // Fails only while the process ends.
+        // This fails only while the process shuts down.
         let Ok((config, outcome)) = tokio::task::spawn_blocking(move || this.reload()).await else {
             return Arc::clone(&latest.config);
         };
@@ -89,21 +89,21 @@ impl<C: Send + Sync + 'static> ReloadingConfig<C> {
         let _reload = self.reload.lock();
         let latest = self.latest.load_full();
         let versions = self.paths.versions();
-        if latest.is_of(&versions) {
+        if latest.is_current(&versions) {
             return (Arc::clone(&latest.config), Outcome::Unchanged);
         }
         let kept = |error| Built {
             versions: versions.clone(),
-            material: Arc::clone(&latest.material),
+            contents: Arc::clone(&latest.contents),
             config: Arc::clone(&latest.config),
             error,
         };
-        let (built, outcome) = match self.read(&latest.material) {
+        let (built, outcome) = match self.read(&latest.contents) {
             Ok(None) => (kept(None), Outcome::Unchanged),
-            Ok(Some((material, config))) => {
-                let (material, config) = (Arc::new(material), Arc::new(config));
+            Ok(Some((contents, config))) => {
+                let (contents, config) = (Arc::new(contents), Arc::new(config));
                 let versions = versions.clone();
-                (Built { versions, material, config, error: None }, Outcome::Reloaded)
+                (Built { versions, contents, config, error: None }, Outcome::Reloaded)
             }
             Err(error) => {
                 let error = error.to_string();
@@ -118,20 +118,20 @@ impl<C: Send + Sync + 'static> ReloadingConfig<C> {
         (config, outcome)
     }
 
-    /// Returns nothing if the files hold the same as before.
-    fn read(&self, before: &Material) -> Result<Option<(Material, C)>, Error> {
-        let material = self.paths.read()?;
-        if material == *before {
+    /// Returns `None` if the contents of the files are unchanged.
+    fn read(&self, before: &FileContents) -> Result<Option<(FileContents, C)>, Error> {
+        let contents = self.paths.read()?;
+        if contents == *before {
             return Ok(None);
         }
-        let config = (self.build)(&self.settings, &self.paths, &material)?;
-        Ok(Some((material, config)))
+        let config = (self.build)(&self.settings, &self.paths, &contents)?;
+        Ok(Some((contents, config)))
     }
 }
 
 impl<C> Built<C> {
     /// Whether the files have certainly not changed since they were read.
-    fn is_of(&self, versions: &[FileVersion]) -> bool {
+    fn is_current(&self, versions: &[FileVersion]) -> bool {
         self.versions.len() == versions.len()
             && versions.iter().zip(&self.versions).all(|(now, then)| now.is_same(*then))
     }

@@ -1,4 +1,4 @@
-//! The requests of one connection that wait for something.
+//! The pending requests of one connection.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
@@ -41,8 +41,8 @@ struct ReadyQueue {
     task: Waker,
 }
 
-/// Wakes whatever request is in the slot. A waker that an earlier request left behind causes a poll too
-/// many, which does no harm.
+/// Wakes the request that is in the slot. A stale waker of an earlier request causes a spurious
+/// poll, which is harmless.
 struct SlotWaker {
     slot: usize,
     is_queued: AtomicBool,
@@ -150,7 +150,7 @@ mod tests {
         (RequestSet::new(Waker::from(wakeups.clone())), wakeups)
     }
 
-    /// Requests that each wait for a message, and the number of those that got theirs.
+    /// Requests that each wait for a message, with their senders and a count of finished requests.
     fn waiting(count: usize) -> (Vec<oneshot::Sender<()>>, Vec<Request>, Arc<AtomicUsize>) {
         let finished = Arc::new(AtomicUsize::new(0));
         let (senders, requests) = (0..count)
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crowd_is_polled_in_parts_and_its_slots_are_freed() {
+    fn many_ready_requests_are_polled_in_batches_and_their_slots_are_freed() {
         let (mut set, wakeups) = empty_set();
         let (senders, requests, finished) = waiting(2 * MAX_READY + 1);
         requests.into_iter().for_each(|request| set.insert(request));

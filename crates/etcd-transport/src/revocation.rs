@@ -1,8 +1,8 @@
 //! The list of revoked certificates, by etcd's rules.
 //!
-//! A certificate is refused when its serial number is on the list. Who issued either of them, the
-//! list's signature and its dates are not looked at. A list that cannot be read refuses everybody
-//! who shows a certificate, whatever it held before: nobody knows whom it would refuse.
+//! A certificate is rejected if its serial number is on the list. The issuers, the list's signature
+//! and its dates are not checked. While the list cannot be read, every certificate is rejected, as
+//! any of them may have been revoked.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -14,41 +14,41 @@ use rustls::pki_types::CertificateDer;
 use crate::file_version::FileVersion;
 use crate::{certificate, error, pem};
 
-/// A file with a list, read again when it has changed.
-pub(crate) struct Revocation {
+/// A revocation list file that is reloaded when it changes.
+pub(crate) struct RevocationList {
     file: PathBuf,
-    latest: ArcSwap<Known>,
+    latest: ArcSwap<LoadedList>,
 }
 
-/// What stood in the file at one moment.
-struct Known {
+/// The contents of one version of the file.
+struct LoadedList {
     version: FileVersion,
-    /// The serial numbers, or why there are none to be had.
+    /// The revoked serial numbers, or why they cannot be read.
     serials: Result<HashSet<Vec<u8>>, String>,
 }
 
-impl Revocation {
-    /// A member starts with a list that cannot be read, and tells of it: as etcd's it may come
-    /// later.
-    pub(crate) fn new(file: &Path) -> Arc<Revocation> {
-        let known = Known::read(file);
-        if let Err(error) = &known.serials {
+impl RevocationList {
+    /// Reads the list. An unreadable file only logs a warning: as with etcd, it may be created
+    /// after the member has started.
+    pub(crate) fn new(file: &Path) -> Arc<RevocationList> {
+        let loaded = LoadedList::read(file);
+        if let Err(error) = &loaded.serials {
             tracing::warn!(error, "refusing all certificates until their revocation list is there");
         }
-        Arc::new(Revocation { file: file.to_owned(), latest: ArcSwap::from_pointee(known) })
+        Arc::new(RevocationList { file: file.to_owned(), latest: ArcSwap::from_pointee(loaded) })
     }
 
-    /// Whether none of the certificates that somebody has shown is on the list.
+    /// Checks that no certificate of a client's chain is revoked.
     pub(crate) async fn check(
         self: &Arc<Self>,
-        shown: &[CertificateDer<'_>],
+        chain: &[CertificateDer<'_>],
     ) -> Result<(), String> {
-        if shown.is_empty() {
+        if chain.is_empty() {
             return Ok(());
         }
-        let known = self.current().await;
-        let revoked = known.serials.as_ref().map_err(Clone::clone)?;
-        for certificate in shown {
+        let loaded = self.current().await;
+        let revoked = loaded.serials.as_ref().map_err(Clone::clone)?;
+        for certificate in chain {
             let serial = certificate::serial_number(certificate)?;
             if revoked.contains(&serial) {
                 return Err(format!("transport: certificate serial {} revoked", hex(&serial)));
@@ -57,29 +57,30 @@ impl Revocation {
         Ok(())
     }
 
-    async fn current(self: &Arc<Self>) -> Arc<Known> {
+    async fn current(self: &Arc<Self>) -> Arc<LoadedList> {
         let latest = self.latest.load_full();
         if FileVersion::of(&self.file).is_same(latest.version) {
             return latest;
         }
         let revocation = Arc::clone(self);
         let read = tokio::task::spawn_blocking(move || {
-            let known = Arc::new(Known::read(&revocation.file));
-            revocation.latest.store(Arc::clone(&known));
-            known
+            let loaded = Arc::new(LoadedList::read(&revocation.file));
+            revocation.latest.store(Arc::clone(&loaded));
+            loaded
         });
         match read.await {
-            Ok(known) => known,
-            // The process ends.
-            Err(error) => {
-                Arc::new(Known { version: FileVersion::Recent, serials: Err(error.to_string()) })
-            }
+            Ok(loaded) => loaded,
+            // The process is shutting down.
+            Err(error) => Arc::new(LoadedList {
+                version: FileVersion::Recent,
+                serials: Err(error.to_string()),
+            }),
         }
     }
 }
 
-impl Known {
-    fn read(file: &Path) -> Known {
+impl LoadedList {
+    fn read(file: &Path) -> LoadedList {
         let version = FileVersion::of(file);
         let serials = match std::fs::read(file) {
             Ok(content) => serials(&content),
@@ -92,7 +93,7 @@ impl Known {
                 file.display()
             )
         });
-        Known { version, serials }
+        LoadedList { version, serials }
     }
 }
 

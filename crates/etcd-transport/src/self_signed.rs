@@ -1,4 +1,4 @@
-//! Certificates a member makes for itself: `--auto-tls` and `--peer-auto-tls`.
+//! Self-signed certificates for `--auto-tls` and `--peer-auto-tls`.
 
 use std::fs;
 use std::io::Write;
@@ -12,23 +12,23 @@ use rcgen::{
 };
 
 use crate::address::{Address, Endpoint};
-use crate::settings::{ServerVerification, Tls};
+use crate::tls_settings::{ServerVerification, Tls};
 use crate::{Error, error};
 
 const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 const REMEDY: &str = "check that this user may write the data directory";
 
 impl Tls {
-    /// Settings with a certificate this member made itself, in `directory/cert.pem` and
-    /// `directory/key.pem`. Files that are already there are used as they are.
+    /// Settings with a self-signed certificate, which is generated in `directory/cert.pem` and
+    /// `directory/key.pem`. Existing files are reused.
     ///
-    /// The certificate is as etcd's: ECDSA P-521, organisation `etcd`, a CA, valid for the hosts
-    /// of `listen_urls` and for `validity_years` times 365 days. Nobody can verify it, so dialers
-    /// with these settings accept any server certificate.
+    /// The certificate is like etcd's: ECDSA P-521, organisation `etcd`, a CA, valid for the hosts
+    /// of `listen_urls` and for `validity_years` times 365 days. Other members cannot verify it, so
+    /// dialers with these settings accept any server certificate.
     ///
     /// # Errors
-    /// [`Error::TlsSettings`] for a validity of no years, [`Error::Url`] for a bad URL,
-    /// [`Error::TlsFile`] when the files cannot be written.
+    /// [`Error::TlsSettings`] if `validity_years` is zero, [`Error::Url`] for an invalid URL,
+    /// [`Error::TlsFile`] if the files cannot be written.
     pub fn self_signed(
         directory: &Path,
         listen_urls: &[String],
@@ -79,22 +79,22 @@ fn generate(hosts: &[String], validity_years: u32) -> Result<(String, String), E
     let failed = |error: rcgen::Error| {
         Error::TlsSettings(format!("cannot make a self-signed certificate: {error}"))
     };
-    // rcgen takes every host that is an IP address for one, and the others for DNS names.
-    let mut wanted = CertificateParams::new(hosts).map_err(failed)?;
-    wanted.distinguished_name = DistinguishedName::new();
-    wanted.distinguished_name.push(DnType::OrganizationName, "etcd");
-    wanted.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    wanted.key_usages = vec![
+    // rcgen adds the hosts that parse as IP addresses as such, and the others as DNS names.
+    let mut params = CertificateParams::new(hosts).map_err(failed)?;
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::OrganizationName, "etcd");
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    params.key_usages = vec![
         KeyUsagePurpose::DigitalSignature,
         KeyUsagePurpose::KeyEncipherment,
         KeyUsagePurpose::CrlSign,
     ];
-    wanted.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     let now = SystemTime::now();
-    wanted.not_before = now.into();
-    wanted.not_after = (now + YEAR * validity_years).into();
+    params.not_before = now.into();
+    params.not_after = (now + YEAR * validity_years).into();
     let key = KeyPair::generate_for(&PKCS_ECDSA_P521_SHA512).map_err(failed)?;
-    let certificate = wanted.self_signed(&key).map_err(failed)?;
+    let certificate = params.self_signed(&key).map_err(failed)?;
     Ok((certificate.pem(), key.serialize_pem()))
 }
 

@@ -27,13 +27,14 @@ use crate::preface_timeout::PrefaceTimeout;
 use crate::rejected_connections::{RejectedConnections, Role};
 use crate::socket::Socket;
 
-/// The flow-control window of one stream, in bytes: the largest request of etcd's default limits and most
-/// batches then need not wait for a round trip. HTTP/2's own 64 KiB would hold a client 1 ms away at 64 MB/s,
-/// and one 50 ms away at 1.3 MB/s.
+/// The flow-control window of one stream, in bytes. The largest request within etcd's default
+/// limits and most batches fit, so they need not wait for a round trip. HTTP/2's default of 64 KiB
+/// would limit a client to 64 MB/s at a round-trip time of 1 ms, and to 1.3 MB/s at 50 ms.
 pub(crate) const STREAM_WINDOW: u32 = 2 << 20;
-/// The flow-control window of a connection: a few large requests side by side.
+/// The flow-control window of a connection, enough for a few concurrent large requests.
 pub(crate) const CONNECTION_WINDOW: u32 = 8 << 20;
-/// The largest HTTP/2 frame taken: fewer headers for large messages than with 16 KiB.
+/// The largest accepted HTTP/2 frame. Large messages need fewer frames than with the default of 16
+/// KiB.
 const MAX_FRAME_SIZE: u32 = 64 << 10;
 /// The largest header list that is accepted, in bytes: gRPC's limit without TLS and Go's with it, as in
 /// etcd.
@@ -43,9 +44,10 @@ const MAX_HEADER_LIST_SIZE_TLS: u32 = 1 << 20;
 /// each costs work. A controller that restarts cancels thousands at once.
 const MAX_CANCELLED_REQUESTS: usize = 10_000;
 
-/// The pauses after a failed accept, such as when there are no file descriptors left.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(5);
-const ACCEPT_PAUSE_LIMIT: Duration = Duration::from_secs(1);
+/// The initial and maximum backoff after a failed accept, such as when no file descriptors are
+/// left.
+const MIN_ACCEPT_BACKOFF: Duration = Duration::from_millis(5);
+const MAX_ACCEPT_BACKOFF: Duration = Duration::from_secs(1);
 
 /// One bound address.
 pub(crate) struct Listener {
@@ -53,7 +55,7 @@ pub(crate) struct Listener {
     pub(crate) policy: AcceptPolicy,
 }
 
-/// What holds for every connection of a listener.
+/// The limits and timeouts of a listener's connections.
 pub(crate) struct Limits {
     header_read_timeout: Duration,
     max_concurrent_streams: u32,
@@ -77,13 +79,13 @@ impl Limits {
         }
     }
 
-    /// How long a client may read nothing. HTTP/2's keepalive cannot close such a connection: its last
-    /// frames wait for the client, too.
+    /// How long a client may stop reading before TCP closes its connection. HTTP/2's keepalive
+    /// cannot close such a connection, as its final frames would also wait for the client.
     fn user_timeout(&self) -> Option<Duration> {
         Some(self.keepalive_interval?.saturating_add(self.keepalive_timeout))
     }
 
-    /// HTTP for one connection, which spawns its requests on `new_requests`.
+    /// Configures HTTP for one connection, which spawns its requests on `new_requests`.
     fn http(&self, connection: &Connection, new_requests: NewRequests) -> Builder<NewRequests> {
         let max_header_list_size = match connection.tls {
             Some(_) => MAX_HEADER_LIST_SIZE_TLS,
@@ -113,7 +115,7 @@ struct Shared {
     tasks: TaskTracker,
     /// Cancelled when no more connections and requests are accepted.
     shutdown: CancellationToken,
-    /// Cancelled when the time for open requests is over.
+    /// Cancelled when the grace period for open requests is over.
     drop_now: CancellationToken,
 }
 
@@ -125,7 +127,7 @@ pub(crate) async fn serve(
     routers: Arc<Routers>,
     shutdown: CancellationToken,
 ) {
-    // When the caller drops this future, the guards end what it started.
+    // If the caller drops this future, the guards stop the tasks that it has spawned.
     let shutdown = shutdown.child_token();
     let drop_now = CancellationToken::new();
     let _guards = (shutdown.clone().drop_guard(), drop_now.clone().drop_guard());
@@ -172,7 +174,7 @@ async fn accept_all(listener: Listener, shared: Arc<Shared>) {
     let policy = Arc::new(policy);
     let connections = Arc::new(Semaphore::new(shared.limits.max_connections));
     let handshakes = HandshakeLimiter::new(shared.limits.max_handshakes);
-    let mut pause = ACCEPT_PAUSE;
+    let mut backoff = MIN_ACCEPT_BACKOFF;
     loop {
         let permit = tokio::select! {
             biased;
@@ -186,7 +188,7 @@ async fn accept_all(listener: Listener, shared: Arc<Shared>) {
         };
         match accepted {
             Ok((socket, remote)) => {
-                pause = ACCEPT_PAUSE;
+                backoff = MIN_ACCEPT_BACKOFF;
                 if let Some(limit) = shared.limits.user_timeout() {
                     socket.set_user_timeout(limit);
                 }
@@ -196,14 +198,14 @@ async fn accept_all(listener: Listener, shared: Arc<Shared>) {
                     serve_connection(socket, remote, &policy, &handshakes, &shared, permit).await;
                 });
             }
-            Err(error) if is_of_one_connection(&error) => {}
-            // The process ends without an orderly stop.
+            Err(error) if is_connection_error(&error) => {}
+            // The runtime is shutting down without a graceful stop.
             Err(error) if tokio::runtime::is_rt_shutdown_err(&error) => return,
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection; trying again");
                 tokio::select! {
                     () = shared.shutdown.cancelled() => return,
-                    () = sleep(pause) => pause = (pause * 2).min(ACCEPT_PAUSE_LIMIT),
+                    () = sleep(backoff) => backoff = (backoff * 2).min(MAX_ACCEPT_BACKOFF),
                 }
             }
         }
@@ -211,7 +213,7 @@ async fn accept_all(listener: Listener, shared: Arc<Shared>) {
 }
 
 /// Whether only the connection that was being accepted failed, and not the listener.
-fn is_of_one_connection(error: &io::Error) -> bool {
+fn is_connection_error(error: &io::Error) -> bool {
     use io::ErrorKind::{ConnectionAborted, ConnectionReset, InvalidInput, NotConnected};
     matches!(error.kind(), ConnectionAborted | ConnectionReset | InvalidInput | NotConnected)
 }

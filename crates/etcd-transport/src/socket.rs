@@ -1,4 +1,4 @@
-//! One type for a stream over TCP and over a socket file.
+//! A TCP or Unix socket.
 
 use std::io::{self, IoSlice};
 use std::net::{IpAddr, SocketAddr};
@@ -15,8 +15,8 @@ use crate::address::Endpoint;
 /// How often the kernel probes an idle TCP connection, as in etcd.
 const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
 
-/// How long the kernel keeps what a closed connection has not sent while the other side takes nothing:
-/// by itself it would do so for minutes.
+/// How long the kernel keeps the unsent data of a closed connection whose peer does not read. By
+/// default it would keep them for minutes.
 const CLOSED_USER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A connected stream.
@@ -27,7 +27,8 @@ pub(crate) enum Socket {
 }
 
 impl Socket {
-    /// A TCP connection that sends small messages at once and notices a dead other side.
+    /// Enables `TCP_NODELAY`, so that small messages are sent at once, and keepalive probes, which
+    /// detect a dead peer.
     pub(crate) fn tcp(stream: TcpStream) -> io::Result<Socket> {
         stream.set_nodelay(true)?;
         sockopt::set_socket_keepalive(&stream, true)?;
@@ -36,8 +37,8 @@ impl Socket {
         Ok(Socket::Tcp(stream))
     }
 
-    /// Sets `TCP_USER_TIMEOUT`: the connection fails once the other side has taken nothing for so long of
-    /// what there is to send.
+    /// Sets `TCP_USER_TIMEOUT`: the connection fails if the peer accepts none of the pending data
+    /// for this long.
     pub(crate) fn set_user_timeout(&self, limit: Duration) {
         if let Socket::Tcp(stream) = self {
             let limit = u32::try_from(limit.as_millis()).unwrap_or(u32::MAX);
@@ -46,7 +47,7 @@ impl Socket {
         }
     }
 
-    /// Connects from an address of this machine, if one is given.
+    /// Connects to an endpoint, from the source address `from` if it is given.
     pub(crate) async fn connect(endpoint: &Endpoint, from: Option<IpAddr>) -> io::Result<Socket> {
         match (endpoint, from) {
             (Endpoint::Tcp { host, port }, None) => {
@@ -59,7 +60,7 @@ impl Socket {
         }
     }
 
-    /// The first byte the other side sent, left in the stream; none at its end.
+    /// Returns the first received byte without consuming it; `None` at the end of the stream.
     pub(crate) async fn peek(&self) -> io::Result<Option<u8>> {
         let mut byte = [0; 1];
         let received = match self {
@@ -83,7 +84,7 @@ impl Drop for Socket {
     }
 }
 
-/// Tries the addresses of a host that are of the same kind, one after the other.
+/// Tries each address of a host that has the address family of `from`.
 async fn connect_from(from: IpAddr, host: &str, port: u16) -> io::Result<TcpStream> {
     let none = format!("{host} has no address that can be reached from {from}");
     let mut failure = io::Error::new(io::ErrorKind::AddrNotAvailable, none);
@@ -102,7 +103,7 @@ async fn connect_from(from: IpAddr, host: &str, port: u16) -> io::Result<TcpStre
     Err(failure)
 }
 
-/// An IPv4 address that reached an IPv6 socket, as IPv4.
+/// Converts an IPv4-mapped IPv6 address to IPv4.
 pub(crate) fn canonical(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())
 }

@@ -1,34 +1,35 @@
-//! The two sides' TLS, which follow their files.
+//! The TLS configurations of listeners and dialers, which reload their files.
 
 use std::sync::Arc;
 
 use rustls::ServerConfig;
 
-use crate::configure::{self, ClientConfigs};
-use crate::material::Paths;
 use crate::reloading::ReloadingConfig;
-use crate::revocation::Revocation;
-use crate::settings::Tls;
+use crate::revocation::RevocationList;
+use crate::rustls_config::{self, ClientConfigs};
+use crate::tls_files::Paths;
+use crate::tls_settings::Tls;
 use crate::{Error, ciphers};
 
-/// What a listener needs for TLS. Cheap to clone.
+/// The TLS configuration of a listener. It is cheap to clone.
 ///
-/// Every handshake looks whether the files have changed and takes what they hold now. Files that
-/// cannot be used leave everything as it was, and the log says why, once. The revocation list is
-/// another matter: while it cannot be read, every client that shows a certificate is refused, as
-/// by etcd.
+/// Every handshake checks whether the files have changed, and reloads them if so. If they are
+/// unusable, the previous configuration stays in use, and the error is logged once. The revocation
+/// list is an exception: while it cannot be read, every client that presents a certificate is
+/// rejected, as in etcd.
 #[derive(Clone)]
 pub struct ServerTls {
     config: Arc<ReloadingConfig<ServerConfig>>,
-    revocation: Option<Arc<Revocation>>,
+    revocation: Option<Arc<RevocationList>>,
 }
 
-/// What a dialer needs for TLS. Cheap to clone; it follows its files as [`ServerTls`] does.
+/// The TLS configuration of a dialer. It is cheap to clone, and reloads its files as [`ServerTls`]
+/// does.
 #[derive(Clone)]
 pub struct ClientTls(Arc<ReloadingConfig<ClientConfigs>>);
 
 impl Tls {
-    /// Reads and checks what a listener needs.
+    /// Loads and validates the configuration of a listener.
     ///
     /// # Errors
     /// [`Error::TlsSettings`] for settings that contradict each other, [`Error::TlsFile`] or
@@ -40,30 +41,31 @@ impl Tls {
                     .to_owned(),
             ));
         };
-        // The dialers' pair is checked here too, so that one start finds every mistake.
+        // The dialers' certificate and key settings are checked too, so that one start finds every
+        // mistake.
         self.client_identity()?;
         let paths = Paths { identity: Some(identity), authorities: self.trusted_ca_file.clone() };
-        let unspoken = ciphers::unspoken(&self.cipher_suites);
-        if !unspoken.is_empty() {
-            tracing::warn!(suites = ?unspoken, "these cipher suites are not safe and never spoken");
+        let unsupported = ciphers::unsupported(&self.cipher_suites);
+        if !unsupported.is_empty() {
+            tracing::warn!(suites = ?unsupported, "ignoring insecure cipher suites");
         }
         let crl_file = self.crl_file.clone();
-        let config = ReloadingConfig::start(self, paths, configure::server)?;
-        Ok(ServerTls { config, revocation: crl_file.as_deref().map(Revocation::new) })
+        let config = ReloadingConfig::start(self, paths, rustls_config::server)?;
+        Ok(ServerTls { config, revocation: crl_file.as_deref().map(RevocationList::new) })
     }
 
-    /// Reads and checks what a dialer needs. It shows `client_cert_file`, else `cert_file`, else
-    /// no certificate.
+    /// Loads and validates the configuration of a dialer. The dialer presents `client_cert_file` if
+    /// it is set, otherwise `cert_file`, if any.
     ///
     /// # Errors
-    /// As [`Tls::server`].
+    /// Fails like [`Tls::server`].
     pub fn client(self) -> Result<ClientTls, Error> {
         let identity = match self.client_identity()? {
             Some(identity) => Some(identity),
             None => self.identity()?,
         };
         let paths = Paths { identity, authorities: self.trusted_ca_file.clone() };
-        ReloadingConfig::start(self, paths, configure::client).map(ClientTls)
+        ReloadingConfig::start(self, paths, rustls_config::client).map(ClientTls)
     }
 }
 
@@ -73,8 +75,7 @@ impl ServerTls {
         self.config.current().await
     }
 
-    /// The list of those that are refused though their certificates are in order.
-    pub(crate) fn revocation(&self) -> Option<&Arc<Revocation>> {
+    pub(crate) fn revocation(&self) -> Option<&Arc<RevocationList>> {
         self.revocation.as_ref()
     }
 }

@@ -1,9 +1,9 @@
-//! The certificates an operator trusts, and whom each of them vouches for.
+//! Verifies certificate chains against the trusted certificates.
 //!
-//! The rules are those of Go's `x509.Certificate.Verify`, and so etcd's: a certificate that is
-//! trusted itself needs nobody to vouch for it, and only one that may sign vouches for others.
-//! webpki builds the chains. Its trust anchors have neither dates nor limits, so both are checked
-//! here.
+//! The rules are those of Go's `x509.Certificate.Verify`, and so etcd's: a certificate in the store
+//! is accepted without an issuer, and it is a trust anchor only if it may sign certificates. webpki
+//! builds the chains. Its trust anchors have no validity period, key usage or path length limit, so
+//! these are checked here.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use x509_parser::prelude::{FromDer, X509Certificate, X509Version};
 
 use crate::x509_v1;
 
-/// What the other side shows its certificate as.
+/// The role in which the remote side presents its certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
     Client,
@@ -27,13 +27,13 @@ pub(crate) enum Role {
 #[derive(Debug, Default)]
 pub(crate) struct TrustStore {
     certificates: Vec<CertificateDer<'static>>,
-    /// Those of the certificates that may sign others.
+    /// The trusted certificates that may sign others.
     authorities: Vec<CertificateDer<'static>>,
-    /// Invariant: the n-th is the n-th of `authorities`, as webpki takes it.
+    /// Invariant: `anchors[n]` is `authorities[n]` in webpki's format.
     anchors: Vec<TrustAnchor<'static>>,
 }
 
-/// Why a certificate does not count, or does not vouch for another.
+/// Why a certificate or its issuer is rejected.
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
     #[error("{whose} {subject} is valid only from {from} to {to}")]
@@ -55,7 +55,7 @@ impl From<Refusal> for Error {
 }
 
 impl TrustStore {
-    /// Adds a certificate, or tells why it cannot be used.
+    /// Adds a certificate. Fails with the reason if it is unusable.
     pub(crate) fn add(&mut self, certificate: CertificateDer<'static>) -> Result<(), String> {
         let parsed = parse(&certificate).map_err(|refusal| refusal.to_string())?;
         if may_sign(&parsed) {
@@ -71,14 +71,14 @@ impl TrustStore {
         self.certificates.is_empty()
     }
 
-    /// The names by which a client picks the certificate that it shows. Go's clients show one that
-    /// is trusted itself only when its own name is among them.
+    /// The subject names by which a client selects its certificate. Go clients present a directly
+    /// trusted certificate only if its own name is among them.
     pub(crate) fn subjects(&self) -> Vec<DistinguishedName> {
         let parsed = self.certificates.iter().filter_map(|certificate| parse(certificate).ok());
         parsed.map(|certificate| certificate.subject().as_raw().to_vec().into()).collect()
     }
 
-    /// Checks that a certificate is trusted now: itself, or because an authority vouches for it.
+    /// Checks that a certificate is valid now, and is in the store or chains to one of its CAs.
     pub(crate) fn verify(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -88,7 +88,7 @@ impl TrustStore {
         algorithms: &WebPkiSupportedAlgorithms,
     ) -> Result<(), Error> {
         if self.certificates.contains(end_entity) {
-            return Ok(check_terms("certificate", &parse(end_entity)?, role, now)?);
+            return Ok(check_validity_and_usage("certificate", &parse(end_entity)?, role, now)?);
         }
         if role == Role::Client && x509_v1::is_version_1(end_entity) {
             return self.verify_version_1(end_entity, now, algorithms);
@@ -97,7 +97,7 @@ impl TrustStore {
             Role::Client => KeyUsage::client_auth(),
             Role::Server => KeyUsage::server_auth(),
         };
-        // webpki tries other paths after a refusal, and its own errors have no room for reasons.
+        // The reason is kept here, as webpki goes on to other paths and its errors cannot carry it.
         let refusal = RefCell::new(None);
         let check_path = |path: &VerifiedPath<'_>| {
             self.check_path(path, role, now).map_err(|reason| {
@@ -105,7 +105,7 @@ impl TrustStore {
                 webpki::Error::UnknownIssuer
             })
         };
-        let certificate = EndEntityCert::try_from(end_entity).map_err(in_words_of_rustls)?;
+        let certificate = EndEntityCert::try_from(end_entity).map_err(to_rustls_error)?;
         let verified = certificate.verify_for_usage(
             algorithms.all,
             &self.anchors,
@@ -117,13 +117,12 @@ impl TrustStore {
         );
         match verified {
             Ok(_) => Ok(()),
-            Err(error) => {
-                Err(refusal.take().map_or_else(|| in_words_of_rustls(error), Error::from))
-            }
+            Err(error) => Err(refusal.take().map_or_else(|| to_rustls_error(error), Error::from)),
         }
     }
 
-    /// Checks what webpki leaves out: the authority itself, and who may sign below it.
+    /// Checks what webpki does not: the root CA's validity, usage and path length, and that the
+    /// intermediates may sign.
     fn check_path(
         &self,
         path: &VerifiedPath<'_>,
@@ -132,7 +131,7 @@ impl TrustStore {
     ) -> Result<(), Refusal> {
         let at = self.anchors.iter().position(|anchor| std::ptr::eq(anchor, path.anchor()));
         let authority = parse(&self.authorities[at.expect("a path ends at one of the anchors")])?;
-        check_terms("authority", &authority, role, now)?;
+        check_validity_and_usage("authority", &authority, role, now)?;
         let mut intermediates = 0;
         for intermediate in path.intermediate_certificates() {
             if !may_sign(&parse(&intermediate.der())?) {
@@ -141,26 +140,26 @@ impl TrustStore {
             intermediates += 1;
         }
         match path_length(&authority) {
-            Some(most) if intermediates > most => {
+            Some(max) if intermediates > max => {
                 Err(Refusal::TooManyIntermediates(authority.subject().to_string()))
             }
             _ => Ok(()),
         }
     }
 
-    /// The same for a certificate of version 1, which an authority must have signed directly.
+    /// Verifies a version 1 certificate, which a trusted CA must have signed directly.
     fn verify_version_1(
         &self,
         end_entity: &CertificateDer<'_>,
         now: UnixTime,
         algorithms: &WebPkiSupportedAlgorithms,
     ) -> Result<(), Error> {
-        check_terms("certificate", &parse(end_entity)?, Role::Client, now)?;
+        check_validity_and_usage("certificate", &parse(end_entity)?, Role::Client, now)?;
         let mut refused = CertificateError::UnknownIssuer.into();
         for authority in &self.authorities {
             let authority = parse(authority)?;
             if x509_v1::is_issued_by(end_entity, &authority, algorithms)? {
-                match check_terms("authority", &authority, Role::Client, now) {
+                match check_validity_and_usage("authority", &authority, Role::Client, now) {
                     Ok(()) => return Ok(()),
                     Err(refusal) => refused = refusal.into(),
                 }
@@ -170,7 +169,8 @@ impl TrustStore {
     }
 }
 
-/// Whether a certificate may sign others. Version 1 cannot say so, and all of its roots may.
+/// Whether a certificate may sign others. Version 1 has no extension for this, so all version 1
+/// roots may.
 fn may_sign(certificate: &X509Certificate<'_>) -> bool {
     let is_authority = match certificate.basic_constraints() {
         Ok(Some(constraints)) => constraints.value.ca,
@@ -185,13 +185,13 @@ fn may_sign(certificate: &X509Certificate<'_>) -> bool {
     is_authority && may_sign_certificates
 }
 
-/// The most intermediate authorities below this one, if it says so.
+/// The maximum number of intermediate CAs below this one, if it has a limit.
 fn path_length(certificate: &X509Certificate<'_>) -> Option<u32> {
     certificate.basic_constraints().ok().flatten()?.value.path_len_constraint
 }
 
-/// Checks a certificate's dates and what it is made for.
-fn check_terms(
+/// Checks a certificate's validity period and extended key usage.
+fn check_validity_and_usage(
     whose: &'static str,
     certificate: &X509Certificate<'_>,
     role: Role,
@@ -226,8 +226,9 @@ fn parse<'d>(der: &'d CertificateDer<'_>) -> Result<X509Certificate<'d>, Refusal
     parsed.map(|(_, parsed)| parsed).map_err(|error| Refusal::Unreadable(error.to_string()))
 }
 
-/// A refusal of webpki as rustls tells it, which decides on the alert that the other side gets.
-fn in_words_of_rustls(error: webpki::Error) -> Error {
+/// Converts an error of webpki to one of rustls, which determines the alert that the remote side
+/// gets.
+fn to_rustls_error(error: webpki::Error) -> Error {
     use webpki::Error::{
         BadDer, CertExpired, CertNotValidYet, InvalidSignatureForPublicKey,
         RequiredEkuNotFoundContext, UnknownIssuer,
@@ -262,19 +263,19 @@ mod tests {
     }
 
     #[test]
-    fn dates_are_looked_at_each_time() {
-        let folder = tempfile::tempdir().expect("a folder");
-        let authority = Authority::flawed(folder.path(), "ca", Flaw::Expired);
+    fn validity_is_checked_at_each_verification() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let authority = Authority::flawed(directory.path(), "ca", Flaw::Expired);
         let client = authority.issue("client", &[]);
         let signed = certificate(&client.certificate);
         client.make_version_1(&authority);
-        let shown = [certificate(&authority.file()), signed, certificate(&client.certificate)];
+        let presented = [certificate(&authority.file()), signed, certificate(&client.certificate)];
         let mut trusted = TrustStore::default();
-        trusted.add(shown[0].clone()).expect("a good certificate");
+        trusted.add(presented[0].clone()).expect("a good certificate");
         let algorithms = aws_lc_rs::default_provider().signature_verification_algorithms;
         for (seconds, is_valid) in [(1_500_000_000, true), (1_600_000_000, false)] {
             let now = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
-            for certificate in &shown {
+            for certificate in &presented {
                 let verified = trusted.verify(certificate, &[], Role::Client, now, &algorithms);
                 assert_eq!(verified.is_ok(), is_valid, "{seconds}: {verified:?}");
             }

@@ -1,4 +1,4 @@
-//! What etcd asks of the other side's certificate beyond a valid chain.
+//! Certificate verifiers for rustls. Beyond the chain, they check etcd's lists of allowed names.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -17,10 +17,10 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 use crate::trust_store::{Role, TrustStore};
 use crate::{certificate, x509_v1};
 
-/// A refusal by a rule of etcd's own.
+/// Why a certificate fails the check of allowed names.
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
-    /// etcd's words, which operators look for.
+    /// The message is etcd's, as operators search logs for it.
     #[error("client certificate authentication failed")]
     NotAllowed,
     #[error("certificate cannot be read: {0}")]
@@ -33,27 +33,27 @@ impl From<Refusal> for Error {
     }
 }
 
-/// The rules, the same for both directions.
+/// The allowed names. They apply to both client and server certificates.
 #[derive(Debug, Default)]
-pub(crate) struct Rules {
+pub(crate) struct AllowedNames {
     /// When not empty, the leaf's common name must be one of these.
     pub(crate) common_names: Vec<String>,
     /// When not empty, the leaf must be valid for one of these host names or IP addresses.
     pub(crate) hostnames: Vec<String>,
 }
 
-impl Rules {
+impl AllowedNames {
     fn check(&self, end_entity: &CertificateDer<'_>) -> Result<(), Error> {
         if !self.common_names.is_empty() {
-            let facts = certificate::facts(end_entity).map_err(Refusal::Unreadable)?;
-            if !facts.common_name.is_some_and(|name| self.common_names.contains(&name)) {
+            let identity = certificate::identity(end_entity).map_err(Refusal::Unreadable)?;
+            if !identity.common_name.is_some_and(|name| self.common_names.contains(&name)) {
                 return Err(Refusal::NotAllowed.into());
             }
         }
         if !self.hostnames.is_empty() {
             let leaf = ParsedCertificate::try_from(end_entity)?;
-            let facts = certificate::facts(end_entity).map_err(Refusal::Unreadable)?;
-            if !self.hostnames.iter().any(|name| is_valid_for(&leaf, &facts.dns_names, name)) {
+            let identity = certificate::identity(end_entity).map_err(Refusal::Unreadable)?;
+            if !self.hostnames.iter().any(|name| is_valid_for(&leaf, &identity.dns_names, name)) {
                 return Err(Refusal::NotAllowed.into());
             }
         }
@@ -61,8 +61,8 @@ impl Rules {
     }
 }
 
-/// Whether a certificate is valid for a name that the operator allows. What is neither a DNS name
-/// nor an address, such as `*.example.com`, must stand in the certificate as it is.
+/// Whether a certificate is valid for an allowed name. A name that is neither a DNS name nor an IP
+/// address, such as `*.example.com`, must appear literally in the certificate.
 fn is_valid_for(leaf: &ParsedCertificate<'_>, dns_names: &[String], allowed: &str) -> bool {
     let address = allowed.strip_prefix('[').and_then(|inner| inner.strip_suffix(']'));
     match ServerName::try_from(address.unwrap_or(allowed)) {
@@ -71,12 +71,12 @@ fn is_valid_for(leaf: &ParsedCertificate<'_>, dns_names: &[String], allowed: &st
     }
 }
 
-/// Believes those who are trusted and whom the rules allow.
+/// Accepts certificates that are trusted and have an allowed name.
 #[derive(Debug)]
 pub(crate) struct Verifier {
-    pub(crate) rules: Rules,
+    pub(crate) allowed_names: AllowedNames,
     pub(crate) trusted: TrustStore,
-    /// What clients are told of whom this server trusts.
+    /// The CA names that the server sends in its certificate request.
     pub(crate) hints: Vec<DistinguishedName>,
     pub(crate) algorithms: WebPkiSupportedAlgorithms,
 }
@@ -93,7 +93,7 @@ impl ClientCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         self.trusted.verify(end_entity, intermediates, Role::Client, now, &self.algorithms)?;
-        self.rules.check(end_entity)?;
+        self.allowed_names.check(end_entity)?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -139,7 +139,7 @@ impl ServerCertVerifier for Verifier {
     ) -> Result<ServerCertVerified, Error> {
         self.trusted.verify(end_entity, intermediates, Role::Server, now, &self.algorithms)?;
         verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
-        self.rules.check(end_entity)?;
+        self.allowed_names.check(end_entity)?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -166,13 +166,13 @@ impl ServerCertVerifier for Verifier {
     }
 }
 
-/// Believes every server that can prove it owns its key, whatever certificate it shows: for
-/// clusters whose members made their certificates themselves.
+/// Accepts any certificate of a server that proves possession of its key. This is for clusters with
+/// self-signed certificates.
 #[derive(Debug)]
 pub struct AnyServer(Arc<CryptoProvider>);
 
 impl AnyServer {
-    /// Signatures are verified as this provider does it.
+    /// A verifier that checks handshake signatures with the algorithms of `provider`.
     pub fn new(provider: Arc<CryptoProvider>) -> AnyServer {
         AnyServer(provider)
     }

@@ -1,4 +1,4 @@
-//! Client certificates of X.509 version 1, which webpki refuses and etcd takes.
+//! X.509 version 1 client certificates, which webpki rejects and etcd accepts.
 //!
 //! `openssl x509 -req` makes them when it is given no extensions, so many hand-made setups have
 //! them. They carry no names beyond their subject and so serve for clients only. One is accepted
@@ -13,7 +13,7 @@ use x509_parser::prelude::{X509Certificate, X509Version};
 
 const BAD_ENCODING: Error = Error::InvalidCertificate(CertificateError::BadEncoding);
 
-/// Whether a certificate is of version 1. One that cannot be read is not.
+/// Whether a certificate has version 1. Returns `false` if it cannot be parsed.
 pub(crate) fn is_version_1(der: &[u8]) -> bool {
     parse(der).is_ok_and(|certificate| certificate.version == X509Version::V1)
 }
@@ -70,8 +70,8 @@ pub(crate) fn check_tls13_signature(
     verify_tls13_signature_with_raw_key(message, &key, signature, algorithms)
 }
 
-/// Whether one of the algorithms that fit the key, and the named signature algorithm if there is
-/// one, accepts the signature.
+/// Whether the signature is valid by one of the algorithms that match the key and, if it is given,
+/// `signature_algorithm`.
 fn is_signed(
     key: &[u8],
     signature_algorithm: Option<&[u8]>,

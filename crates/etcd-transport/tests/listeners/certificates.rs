@@ -1,25 +1,25 @@
-//! The settings of those who show a certificate.
+//! Helpers that build TLS settings and revocation lists.
 
 use std::path::PathBuf;
 
 use etcd_transport::Tls;
 use etcd_visitors::{Authority, Identity};
 
-/// Settings that show a certificate, without an authority to verify the other side.
-pub(crate) fn showing(shown: &Identity) -> Tls {
+/// Settings that present a certificate and have no trusted CA file.
+pub(crate) fn presenting(presented: &Identity) -> Tls {
     Tls {
-        cert_file: Some(shown.certificate.clone()),
-        key_file: Some(shown.key.clone()),
+        cert_file: Some(presented.certificate.clone()),
+        key_file: Some(presented.key.clone()),
         ..Tls::default()
     }
 }
 
-/// Settings that show a certificate and trust an authority.
-pub(crate) fn trusting(authority: &Authority, shown: &Identity) -> Tls {
-    Tls { trusted_ca_file: Some(authority.file()), ..showing(shown) }
+/// Settings that present a certificate and trust a CA.
+pub(crate) fn trusting(authority: &Authority, presented: &Identity) -> Tls {
+    Tls { trusted_ca_file: Some(authority.file()), ..presenting(presented) }
 }
 
-/// A file that revokes one of an authority's serial numbers.
+/// Writes a CA's revocation list with one serial number.
 pub(crate) fn revoke(authority: &Authority, serial: u64) -> PathBuf {
     let file = authority.file().with_extension("crl");
     std::fs::write(&file, authority.list(serial)).expect("written");

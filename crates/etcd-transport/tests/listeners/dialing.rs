@@ -1,4 +1,4 @@
-//! How members are reached, lost and reached again.
+//! Tests of connecting and reconnecting to members.
 
 use std::net::TcpListener;
 
@@ -7,10 +7,10 @@ use tonic::Code;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_client::HealthClient;
 
-use crate::member::{Member, PATIENCE, dialer, listen, who};
+use crate::member::{Member, TIMEOUT, dialer, get_who, listen};
 
-/// An address where nobody listens.
-fn vacant() -> String {
+/// A URL on which no process listens.
+fn unused_url() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     format!("http://{}", listener.local_addr().expect("an address"))
 }
@@ -33,9 +33,9 @@ async fn a_channel_connects_again_when_the_member_is_back() {
 }
 
 #[tokio::test]
-async fn a_channel_takes_the_first_url_that_answers() {
+async fn a_channel_uses_the_first_reachable_url() {
     let member = Member::client_listener(listen(&["http://127.0.0.1:0"], None));
-    let urls = [vacant(), "unix:///nowhere/at/all".to_owned(), member.url("http")];
+    let urls = [unused_url(), "unix:///nowhere/at/all".to_owned(), member.url("http")];
     let mut client = HealthClient::new(dialer(None).channel(&urls).expect("good URLs"));
     client.check(HealthCheckRequest::default()).await.expect("the third URL");
     member.stop().await;
@@ -43,9 +43,9 @@ async fn a_channel_takes_the_first_url_that_answers() {
 
 #[tokio::test]
 async fn a_member_that_cannot_be_reached_is_named_with_the_reason() {
-    let urls = [vacant(), "unix:///nowhere/at/all".to_owned()];
+    let urls = [unused_url(), "unix:///nowhere/at/all".to_owned()];
     let expected = format!("cannot reach {}: connection refused", urls[0]);
-    let error = who(&dialer(None), &urls[0]).await.expect_err("nobody listens");
+    let error = get_who(&dialer(None), &urls[0]).await.expect_err("nobody listens");
     assert_eq!(error.to_string(), expected);
 
     let mut client = HealthClient::new(dialer(None).channel(&urls).expect("good URLs"));
@@ -65,7 +65,7 @@ async fn urls_that_cannot_be_dialled_are_refused_at_once() {
 }
 
 #[tokio::test]
-async fn a_get_that_is_not_answered_ends_in_time() {
+async fn a_get_without_a_response_times_out() {
     let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let url = format!("http://{}", silent.local_addr().expect("an address"));
     let limit = std::time::Duration::from_millis(50);
@@ -75,11 +75,11 @@ async fn a_get_that_is_not_answered_ends_in_time() {
 }
 
 #[tokio::test]
-async fn a_get_gives_any_status_as_an_answer() {
+async fn a_get_returns_responses_with_any_status() {
     let member = Member::client_listener(listen(&["http://127.0.0.1:0"], None));
-    let answer =
-        dialer(None).get(&member.url("http"), "/nowhere", PATIENCE).await.expect("an answer");
-    let status = answer.status();
+    let response =
+        dialer(None).get(&member.url("http"), "/nowhere", TIMEOUT).await.expect("a response");
+    let status = response.status();
     assert_eq!(status, http::StatusCode::NOT_FOUND);
     member.stop().await;
 }

@@ -5,7 +5,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::member::{Member, PATIENCE};
+use crate::member::{Member, TIMEOUT};
 
 pub(crate) const HEADERS: u8 = 0x1;
 pub(crate) const RST_STREAM: u8 = 0x3;
@@ -30,7 +30,7 @@ pub(crate) fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8>
     [&length[..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
-/// A request for `/who`, with more fields behind the usual ones.
+/// A request for `/who`, with the fields in `more` after the pseudo-headers.
 pub(crate) fn request(
     encoder: &mut Encoder<'_>,
     stream: u32,
@@ -58,12 +58,12 @@ pub(crate) fn request(
     frames
 }
 
-/// The first frame that answers a request or ends the connection: its kind and its stream.
-pub(crate) async fn answer(stream: &mut TcpStream) -> (u8, u32) {
-    timeout(PATIENCE, read_answer(stream)).await.expect("in time")
+/// The type and stream id of the next frame that responds to a request or ends the connection.
+pub(crate) async fn response(stream: &mut TcpStream) -> (u8, u32) {
+    timeout(TIMEOUT, read_response(stream)).await.expect("in time")
 }
 
-async fn read_answer(stream: &mut TcpStream) -> (u8, u32) {
+async fn read_response(stream: &mut TcpStream) -> (u8, u32) {
     loop {
         let mut header = [0; 9];
         stream.read_exact(&mut header).await.expect("a frame");

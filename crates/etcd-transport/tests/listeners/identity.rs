@@ -1,39 +1,39 @@
-//! Who is let in, and as whom.
+//! Tests of certificate verification, and of the client identity that handlers see.
 
 use etcd_transport::{Dialer, Error, SanCheck, Tls, TlsVersion};
 use etcd_visitors::{Authority, own_authority};
 
-use crate::certificates::{showing, trusting};
-use crate::journal::Journal;
-use crate::member::{Member, check_health, dialer, listen, who};
+use crate::certificates::{presenting, trusting};
+use crate::log_capture::LogCapture;
+use crate::member::{Member, check_health, dialer, get_who, listen};
 
-/// Two authorities, and a server of the first that asks for certificates of the first.
-pub(crate) struct World {
+/// Two CAs. The server has a certificate of the trusted CA, and requires one from clients.
+pub(crate) struct TestPki {
     pub(crate) directory: tempfile::TempDir,
     pub(crate) trusted: Authority,
-    pub(crate) strange: Authority,
+    pub(crate) untrusted: Authority,
 }
 
-impl World {
-    pub(crate) fn new() -> World {
+impl TestPki {
+    pub(crate) fn new() -> TestPki {
         let directory = tempfile::tempdir().expect("a directory");
         let trusted = Authority::new(directory.path(), "trusted");
-        let strange = Authority::new(directory.path(), "strange");
-        World { directory, trusted, strange }
+        let untrusted = Authority::new(directory.path(), "strange");
+        TestPki { directory, trusted, untrusted }
     }
 
     pub(crate) fn server(&self) -> Tls {
         trusting(&self.trusted, &self.trusted.issue("server", &["127.0.0.1"]))
     }
 
-    /// A client that trusts the server's authority and shows a certificate of `authority`.
+    /// A client that trusts the server's CA and presents a certificate of `authority`.
     pub(crate) fn client(&self, authority: &Authority, name: &str) -> Dialer {
         dialer(Some(trusting(&self.trusted, &authority.issue(name, &[]))))
     }
 }
 
 pub(crate) async fn refused(dialer: &Dialer, url: &str) -> String {
-    let error = who(dialer, url).await.expect_err("refused");
+    let error = get_who(dialer, url).await.expect_err("refused");
     let status = check_health(dialer, &[url.to_owned()]).await.expect_err("refused for gRPC too");
     let reason = Dialer::reason(&status);
     assert!(reason.contains(&format!("{url}: ")), "{reason}");
@@ -43,118 +43,116 @@ pub(crate) async fn refused(dialer: &Dialer, url: &str) -> String {
 
 #[tokio::test]
 async fn the_common_name_of_the_client_reaches_the_handler() {
-    let world = World::new();
-    let member = Member::secure(world.server());
-    let client = world.client(&world.trusted, "root");
-    let answer = who(&client, &member.url("https")).await.expect("let in");
-    assert!(answer.ends_with("as Some(\"root\")"), "{answer}");
-    check_health(&client, &[member.url("https")]).await.expect("let in for gRPC");
+    let pki = TestPki::new();
+    let member = Member::secure(pki.server());
+    let client = pki.client(&pki.trusted, "root");
+    let response = get_who(&client, &member.url("https")).await.expect("accepted");
+    assert!(response.ends_with("as Some(\"root\")"), "{response}");
+    check_health(&client, &[member.url("https")]).await.expect("accepted for gRPC");
     member.stop().await;
 }
 
 #[tokio::test]
 async fn one_certificate_serves_a_member_as_server_and_as_client() {
-    let world = World::new();
-    let tls = world.server();
+    let pki = TestPki::new();
+    let tls = pki.server();
     let member = Member::peer_listener(
         listen(&["https://127.0.0.1:0"], Some(tls.clone())),
         SanCheck::Verify,
     );
-    let answer = who(&dialer(Some(tls)), &member.url("https")).await.expect("let in");
-    assert!(answer.ends_with("as Some(\"server\")"), "{answer}");
+    let response = get_who(&dialer(Some(tls)), &member.url("https")).await.expect("accepted");
+    assert!(response.ends_with("as Some(\"server\")"), "{response}");
     member.stop().await;
 }
 
 #[tokio::test]
-async fn a_trusted_ca_file_alone_asks_for_client_certificates() {
-    let mut journal = Journal::open();
-    let world = World::new();
-    let member = Member::secure(world.server());
-    let bare = Tls { trusted_ca_file: Some(world.trusted.file()), ..Tls::default() };
+async fn a_trusted_ca_file_alone_requires_client_certificates() {
+    let mut log = LogCapture::open();
+    let pki = TestPki::new();
+    let member = Member::secure(pki.server());
+    let bare = Tls { trusted_ca_file: Some(pki.trusted.file()), ..Tls::default() };
     let error = refused(&dialer(Some(bare)), &member.url("https")).await;
     assert!(error.contains("CertificateRequired"), "{error}");
-    let words = [
+    let substrings = [
         "WARN",
         "rejected connection on client endpoint",
         "127.0.0.1:",
         "didn't provide a certificate",
     ];
-    journal.line_with(&words).await;
+    log.line_with(&substrings).await;
     member.stop().await;
 }
 
 #[tokio::test]
 async fn a_certificate_of_another_authority_is_refused() {
-    let mut journal = Journal::open();
-    let world = World::new();
-    let options = listen(&["https://127.0.0.1:0"], Some(world.server()));
+    let mut log = LogCapture::open();
+    let pki = TestPki::new();
+    let options = listen(&["https://127.0.0.1:0"], Some(pki.server()));
     let member = Member::peer_listener(options, SanCheck::Verify);
-    refused(&world.client(&world.strange, "root"), &member.url("https")).await;
-    journal.line_with(&["rejected connection on peer endpoint", "UnknownIssuer"]).await;
+    refused(&pki.client(&pki.untrusted, "root"), &member.url("https")).await;
+    log.line_with(&["rejected connection on peer endpoint", "UnknownIssuer"]).await;
     member.stop().await;
 }
 
 #[tokio::test]
-async fn a_server_of_another_authority_or_name_is_not_believed() {
-    let world = World::new();
-    let member = Member::secure(world.server());
-    let doubtful =
-        dialer(Some(Tls { trusted_ca_file: Some(world.strange.file()), ..world.server() }));
+async fn a_server_with_another_ca_or_name_is_rejected() {
+    let pki = TestPki::new();
+    let member = Member::secure(pki.server());
+    let distrusting =
+        dialer(Some(Tls { trusted_ca_file: Some(pki.untrusted.file()), ..pki.server() }));
     let url = member.url("https");
-    let error = refused(&doubtful, &url).await;
+    let error = refused(&distrusting, &url).await;
     assert!(error.starts_with(&format!("cannot reach {url}: ")), "{error}");
     assert!(error.contains("UnknownIssuer"), "{error}");
     let by_name = format!("https://localhost:{}", member.address.port());
-    let error = refused(&dialer(Some(world.server())), &by_name).await;
+    let error = refused(&dialer(Some(pki.server())), &by_name).await;
     assert!(error.contains("not valid for name"), "{error}");
     member.stop().await;
 }
 
 #[tokio::test]
 async fn a_peer_must_connect_from_an_address_its_certificate_names() {
-    let mut journal = Journal::open();
-    let world = World::new();
-    let options = listen(&["https://127.0.0.1:0"], Some(world.server()));
-    let elsewhere = trusting(&world.trusted, &world.trusted.issue("elsewhere", &["10.9.8.7"]));
+    let mut log = LogCapture::open();
+    let pki = TestPki::new();
+    let options = listen(&["https://127.0.0.1:0"], Some(pki.server()));
+    let elsewhere = trusting(&pki.trusted, &pki.trusted.issue("elsewhere", &["10.9.8.7"]));
     let elsewhere = dialer(Some(elsewhere));
     let strict = Member::peer_listener(options.clone(), SanCheck::Verify);
     refused(&elsewhere, &strict.url("https")).await;
-    journal
-        .line_with(&["rejected connection on peer endpoint", "valid for 10.9.8.7, not 127.0.0.1"])
+    log.line_with(&["rejected connection on peer endpoint", "valid for 10.9.8.7, not 127.0.0.1"])
         .await;
-    who(&world.client(&world.trusted, "nameless"), &strict.url("https"))
+    get_who(&pki.client(&pki.trusted, "nameless"), &strict.url("https"))
         .await
         .expect("a certificate without names may come from anywhere");
     let metrics = Member::metrics_listener(options.clone());
     refused(&elsewhere, &metrics.url("https")).await;
-    journal
-        .line_with(&["rejected connection on client endpoint", "valid for 10.9.8.7, not 127.0.0.1"])
+    log.line_with(&["rejected connection on client endpoint", "valid for 10.9.8.7, not 127.0.0.1"])
         .await;
     metrics.stop().await;
     let lax = Member::peer_listener(options.clone(), SanCheck::Skip);
-    who(&elsewhere, &lax.url("https")).await.expect("the check can be left out");
+    get_who(&elsewhere, &lax.url("https")).await.expect("the check can be left out");
     let client_listener = Member::client_listener(options);
-    who(&elsewhere, &client_listener.url("https")).await.expect("clients are not checked");
+    get_who(&elsewhere, &client_listener.url("https")).await.expect("clients are not checked");
 }
 
 #[tokio::test]
-async fn only_allowed_common_names_are_let_in() {
-    let mut journal = Journal::open();
-    let world = World::new();
-    let tls = Tls { allowed_common_names: vec!["alice".to_owned()], ..world.server() };
+async fn only_allowed_common_names_are_accepted() {
+    let mut log = LogCapture::open();
+    let pki = TestPki::new();
+    let tls = Tls { allowed_common_names: vec!["alice".to_owned()], ..pki.server() };
     let member = Member::secure(tls);
     let url = member.url("https");
-    who(&world.client(&world.trusted, "alice"), &url).await.expect("allowed");
-    refused(&world.client(&world.trusted, "mallory"), &url).await;
-    journal.line_with(&["client certificate authentication failed"]).await;
+    get_who(&pki.client(&pki.trusted, "alice"), &url).await.expect("allowed");
+    refused(&pki.client(&pki.trusted, "mallory"), &url).await;
+    log.line_with(&["client certificate authentication failed"]).await;
     member.stop().await;
 }
 
 #[tokio::test]
-async fn only_allowed_hostnames_are_let_in() {
-    let world = World::new();
+async fn only_allowed_hostnames_are_accepted() {
+    let pki = TestPki::new();
     let allowed = ["a.example.com", "*.example.org", "10.1.2.3", "[::9]"].map(str::to_owned);
-    let tls = Tls { allowed_hostnames: allowed.to_vec(), ..world.server() };
+    let tls = Tls { allowed_hostnames: allowed.to_vec(), ..pki.server() };
     let member = Member::secure(tls);
     let url = member.url("https");
     for (common_name, name, is_allowed) in [
@@ -167,16 +165,16 @@ async fn only_allowed_hostnames_are_let_in() {
         ("bracketed", "::9", true),
         ("neighbour", "10.1.2.4", false),
     ] {
-        let identity = trusting(&world.trusted, &world.trusted.issue(common_name, &[name]));
-        let answer = who(&dialer(Some(identity)), &url).await;
-        assert_eq!(answer.is_ok(), is_allowed, "{name}: {answer:?}");
+        let identity = trusting(&pki.trusted, &pki.trusted.issue(common_name, &[name]));
+        let response = get_who(&dialer(Some(identity)), &url).await;
+        assert_eq!(response.is_ok(), is_allowed, "{name}: {response:?}");
     }
     member.stop().await;
 }
 
 #[tokio::test]
 async fn keys_of_every_kind_serve_and_dial() {
-    let world = World::new();
+    let pki = TestPki::new();
     let kinds = [
         ("p256", &rcgen::PKCS_ECDSA_P256_SHA256),
         ("p384", &rcgen::PKCS_ECDSA_P384_SHA384),
@@ -186,33 +184,33 @@ async fn keys_of_every_kind_serve_and_dial() {
     ];
     for (name, kind) in kinds {
         let key = rcgen::KeyPair::generate_for(kind).expect("a key");
-        let identity = world.trusted.issue_for(&key, name, &["127.0.0.1"]);
-        let tls = trusting(&world.trusted, &identity);
+        let identity = pki.trusted.issue_for(&key, name, &["127.0.0.1"]);
+        let tls = trusting(&pki.trusted, &identity);
         let member = Member::secure(tls.clone());
-        let answer = who(&dialer(Some(tls)), &member.url("https")).await.expect(name);
-        assert!(answer.ends_with(&format!("as Some({name:?})")), "{answer}");
+        let response = get_who(&dialer(Some(tls)), &member.url("https")).await.expect(name);
+        assert!(response.ends_with(&format!("as Some({name:?})")), "{response}");
         member.stop().await;
     }
 }
 
 #[tokio::test]
-async fn a_client_certificate_of_version_1_counts_when_its_authority_signed_it() {
-    let mut journal = Journal::open();
-    let world = World::new();
+async fn a_version_1_client_certificate_is_accepted_if_a_trusted_ca_signed_it() {
+    let mut log = LogCapture::open();
+    let pki = TestPki::new();
     for version in [TlsVersion::Tls12, TlsVersion::Tls13] {
-        let member = Member::secure(Tls { max_version: Some(version), ..world.server() });
+        let member = Member::secure(Tls { max_version: Some(version), ..pki.server() });
         let url = member.url("https");
-        let old = world.trusted.issue("old", &[]);
-        old.make_version_1(&world.trusted);
-        let old = trusting(&world.trusted, &old);
-        let answer = who(&dialer(Some(old)), &url).await.expect("let in");
-        assert!(answer.ends_with("as Some(\"old\")"), "{answer}");
+        let old = pki.trusted.issue("old", &[]);
+        old.make_version_1(&pki.trusted);
+        let old = trusting(&pki.trusted, &old);
+        let response = get_who(&dialer(Some(old)), &url).await.expect("accepted");
+        assert!(response.ends_with("as Some(\"old\")"), "{response}");
 
-        let forged = world.trusted.issue("forged", &[]);
-        forged.make_version_1(&world.strange);
-        let forged = dialer(Some(trusting(&world.trusted, &forged)));
+        let forged = pki.trusted.issue("forged", &[]);
+        forged.make_version_1(&pki.untrusted);
+        let forged = dialer(Some(trusting(&pki.trusted, &forged)));
         refused(&forged, &url).await;
-        journal.line_with(&["rejected connection", "UnknownIssuer"]).await;
+        log.line_with(&["rejected connection", "UnknownIssuer"]).await;
         member.stop().await;
     }
 }
@@ -221,16 +219,16 @@ async fn a_client_certificate_of_version_1_counts_when_its_authority_signed_it()
 async fn a_certificate_that_is_its_own_authority_serves_a_cluster() {
     let directory = tempfile::tempdir().expect("a directory");
     let own = own_authority(directory.path(), &["127.0.0.1"]);
-    let tls = Tls { trusted_ca_file: Some(own.certificate.clone()), ..showing(&own) };
+    let tls = Tls { trusted_ca_file: Some(own.certificate.clone()), ..presenting(&own) };
     let member = Member::secure(tls.clone());
-    who(&dialer(Some(tls.clone())), &member.url("https")).await.expect("trusted by itself");
+    get_who(&dialer(Some(tls.clone())), &member.url("https")).await.expect("trusted by itself");
     let by_name = format!("https://localhost:{}", member.address.port());
-    who(&dialer(Some(tls)), &by_name).await.expect_err("its name still counts");
+    get_who(&dialer(Some(tls)), &by_name).await.expect_err("the name is still checked");
     member.stop().await;
 }
 
 #[tokio::test]
-async fn members_with_certificates_of_their_own_making_talk_to_each_other() {
+async fn members_with_self_signed_certificates_connect_to_each_other() {
     let directory = tempfile::tempdir().expect("a directory");
     let urls = ["https://127.0.0.1:0".to_owned(), "https://localhost:0".to_owned()];
     let make = |name: &str| {
@@ -240,12 +238,12 @@ async fn members_with_certificates_of_their_own_making_talk_to_each_other() {
     let (one, other) = (make("one"), make("other"));
     let key_before = std::fs::read(directory.path().join("fixtures/one/key.pem")).expect("read");
     let member = Member::secure(one);
-    who(&dialer(Some(other)), &member.url("https")).await.expect("not verified");
+    get_who(&dialer(Some(other)), &member.url("https")).await.expect("not verified");
     let verifying = Tls {
         trusted_ca_file: Some(directory.path().join("fixtures/one/cert.pem")),
         ..Tls::default()
     };
-    who(&dialer(Some(verifying)), &member.url("https")).await.expect("names its listen hosts");
+    get_who(&dialer(Some(verifying)), &member.url("https")).await.expect("names its listen hosts");
     make("one");
     let key_after = std::fs::read(directory.path().join("fixtures/one/key.pem")).expect("read");
     assert_eq!(key_before, key_after, "files that are there are used as they are");

@@ -1,16 +1,16 @@
-//! Listeners and dialers from outside, with certificates made on the spot.
+//! Integration tests of listeners and dialers, with generated certificates.
 
 mod certificates;
 mod member;
-mod journal;
+mod log_capture;
 mod http2;
 
-mod authorities;
-mod crowds;
+mod authority_header;
+mod handshake_limits;
 mod dialing;
-mod files;
+mod tls_errors;
 mod identity;
-mod limits;
+mod http2_limits;
 mod ports;
 mod revocation;
 mod rotation;

@@ -1,4 +1,4 @@
-//! A running listener with two small routers, and the ways the tests talk to it.
+//! A running listener with two small routers, and client helpers for it.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -19,10 +19,10 @@ use tokio_util::sync::CancellationToken;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_client::HealthClient;
 
-/// No test waits longer for anything.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
+/// The timeout of waits in these tests.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A listener that serves.
+/// A running listener.
 pub(crate) struct Member {
     pub(crate) address: SocketAddr,
     pub(crate) shutdown: CancellationToken,
@@ -38,7 +38,7 @@ impl Member {
         Member { address, shutdown, task }
     }
 
-    /// As for those who only look on.
+    /// A client listener that checks alternative names, as the metrics listener does.
     pub(crate) fn metrics_listener(options: ListenOptions) -> Member {
         let listener = ClientListener::bind_checking_names(options).expect("bound");
         let address = first(&listener.local_addresses());
@@ -66,7 +66,7 @@ impl Member {
 
     pub(crate) async fn stop(self) {
         self.shutdown.cancel();
-        timeout(PATIENCE, self.task).await.expect("in time").expect("no panic");
+        timeout(TIMEOUT, self.task).await.expect("in time").expect("no panic");
     }
 }
 
@@ -88,10 +88,9 @@ pub(crate) fn grpc() -> Router {
     tonic::service::Routes::new(service).prepare().into_axum_router()
 }
 
-/// `/who` tells the connection the request came through; `/other` makes it one of something else
-/// than HTTP.
+/// `/who` describes the request's connection; `/other` upgrades it to another protocol.
 pub(crate) fn http() -> Router {
-    Router::new().route("/other", get(become_other)).route(
+    Router::new().route("/other", get(upgrade_to_echo)).route(
         "/who",
         get(async |Extension(connection): Extension<Connection>| {
             let name = connection.tls.map(|tls| tls.common_name.clone().unwrap_or_default());
@@ -101,8 +100,8 @@ pub(crate) fn http() -> Router {
     )
 }
 
-/// The other protocol: everything comes back.
-async fn become_other(request: Request) -> impl IntoResponse {
+/// Upgrades the connection to an echo protocol.
+async fn upgrade_to_echo(request: Request) -> impl IntoResponse {
     let upgrade = hyper::upgrade::on(request);
     tokio::spawn(async {
         let upgraded = upgrade.await.expect("a connection");
@@ -118,15 +117,15 @@ pub(crate) fn dialer(tls: Option<Tls>) -> Dialer {
     Dialer::new(DialOptions { tls, ..DialOptions::default() })
 }
 
-/// What `/who` answers.
-pub(crate) async fn who(dialer: &Dialer, url: &str) -> Result<String, Error> {
-    let (head, body) = dialer.get(url, "/who", PATIENCE).await?.into_parts();
+/// Requests `/who`, and returns the response body.
+pub(crate) async fn get_who(dialer: &Dialer, url: &str) -> Result<String, Error> {
+    let (head, body) = dialer.get(url, "/who", TIMEOUT).await?.into_parts();
     let status = head.status;
     assert_eq!(status, StatusCode::OK);
     Ok(String::from_utf8(body.to_vec()).expect("text"))
 }
 
-/// One gRPC request.
+/// Sends one gRPC request.
 pub(crate) async fn check_health(dialer: &Dialer, urls: &[String]) -> Result<(), tonic::Status> {
     let mut client = HealthClient::new(dialer.channel(urls).expect("good URLs"));
     client.check(HealthCheckRequest::default()).await.map(drop)

@@ -1,4 +1,4 @@
-//! What is spoken on one port.
+//! Tests of the protocols that a port or a socket file serves.
 
 use std::sync::Arc;
 
@@ -14,9 +14,9 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::certificates::{showing, trusting};
-use crate::journal::Journal;
-use crate::member::{Member, check_health, dialer, listen, who};
+use crate::certificates::{presenting, trusting};
+use crate::log_capture::LogCapture;
+use crate::member::{Member, check_health, dialer, get_who, listen};
 
 #[tokio::test]
 async fn grpc_and_http_share_a_plain_port() {
@@ -24,7 +24,7 @@ async fn grpc_and_http_share_a_plain_port() {
     let (dialer, url) = (dialer(None), member.url("http"));
     check_health(&dialer, std::slice::from_ref(&url)).await.expect("gRPC");
     assert_eq!(
-        who(&dialer, &url).await.expect("HTTP/1.1"),
+        get_who(&dialer, &url).await.expect("HTTP/1.1"),
         "127.0.0.1 via http://127.0.0.1:0 as None"
     );
     member.stop().await;
@@ -36,23 +36,23 @@ async fn plain_and_tls_share_a_port() {
     let authority = Authority::new(directory.path(), "ca");
     let server = authority.issue("server", &["127.0.0.1"]);
     let urls = ["http://127.0.0.1:0", "https://127.0.0.1:0"];
-    let member = Member::client_listener(listen(&urls, Some(showing(&server))));
+    let member = Member::client_listener(listen(&urls, Some(presenting(&server))));
     let dialer = dialer(Some(trusting(&authority, &server)));
     for scheme in ["http", "https"] {
         let url = member.url(scheme);
-        let answer = who(&dialer, &url).await.expect("HTTP/1.1");
-        assert!(answer.contains(&format!("via {scheme}://127.0.0.1:0")), "{answer}");
+        let response = get_who(&dialer, &url).await.expect("HTTP/1.1");
+        assert!(response.contains(&format!("via {scheme}://127.0.0.1:0")), "{response}");
         check_health(&dialer, &[url]).await.expect("gRPC");
     }
     member.stop().await;
 }
 
 #[tokio::test]
-async fn plain_and_tls_stand_side_by_side_on_different_ports() {
+async fn plain_and_tls_are_served_on_different_ports() {
     let directory = tempfile::tempdir().expect("a directory");
     let authority = Authority::new(directory.path(), "ca");
     let server = authority.issue("server", &["localhost", "127.0.0.1"]);
-    let options = listen(&["http://localhost:0", "https://127.0.0.1:0"], Some(showing(&server)));
+    let options = listen(&["http://localhost:0", "https://127.0.0.1:0"], Some(presenting(&server)));
     let listener = ClientListener::bind(options).expect("bound");
     let [plain, secure] = listener.local_addresses()[..] else { panic!("two addresses") };
     assert_eq!(plain.ip().to_string(), "127.0.0.1", "localhost is the IPv4 loopback address");
@@ -62,9 +62,9 @@ async fn plain_and_tls_stand_side_by_side_on_different_ports() {
         tokio_util::sync::CancellationToken::new(),
     ));
     let dialer = dialer(Some(trusting(&authority, &server)));
-    who(&dialer, &format!("http://{plain}")).await.expect("plain");
-    who(&dialer, &format!("https://localhost:{}", secure.port())).await.expect("TLS by name");
-    who(&dialer, &format!("https://{plain}")).await.expect_err("no TLS on the plain port");
+    get_who(&dialer, &format!("http://{plain}")).await.expect("plain");
+    get_who(&dialer, &format!("https://localhost:{}", secure.port())).await.expect("TLS by name");
+    get_who(&dialer, &format!("https://{plain}")).await.expect_err("no TLS on the plain port");
     serving.abort();
 }
 
@@ -81,16 +81,16 @@ async fn http2_that_is_not_grpc_reaches_the_http_router() {
         let request = Request::get(format!("http://{}{path}", member.address))
             .body(Empty::<Bytes>::new())
             .expect("a request");
-        let answer = sender.send_request(request).await.expect("an answer");
-        assert_eq!(answer.status(), status);
+        let response = sender.send_request(request).await.expect("a response");
+        assert_eq!(response.status(), status);
     }
     drop(sender);
-    connection.await.expect("no panic").expect("closed in order");
+    connection.await.expect("no panic").expect("closed cleanly");
     member.stop().await;
 }
 
-/// The answer to an HTTP/1.1 request by a client that offers these protocols in its handshake.
-async fn answer_to_alpn(authority: &Authority, member: &Member, offered: &[&str]) -> String {
+/// Sends an HTTP/1.1 request after offering these ALPN protocols, and returns the status line.
+async fn get_with_alpn(authority: &Authority, member: &Member, offered: &[&str]) -> String {
     let mut roots = RootCertStore::empty();
     let pem = std::fs::read(authority.file()).expect("read");
     for certificate in rustls_pemfile::certs(&mut &pem[..]) {
@@ -109,18 +109,18 @@ async fn answer_to_alpn(authority: &Authority, member: &Member, offered: &[&str]
         TlsConnector::from(Arc::new(config)).connect(name, stream).await.expect("a handshake");
     let request = b"GET /who HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
     stream.write_all(request).await.expect("sent");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.expect("an answer");
-    answer.lines().next().unwrap_or_default().to_owned()
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.expect("a response");
+    response.lines().next().unwrap_or_default().to_owned()
 }
 
 #[tokio::test]
 async fn clients_without_http2_in_their_handshake_are_served() {
     let directory = tempfile::tempdir().expect("a directory");
     let authority = Authority::new(directory.path(), "ca");
-    let member = Member::secure(showing(&authority.issue("server", &["127.0.0.1"])));
-    assert_eq!(answer_to_alpn(&authority, &member, &["http/1.1"]).await, "HTTP/1.1 200 OK");
-    assert_eq!(answer_to_alpn(&authority, &member, &[]).await, "HTTP/1.1 200 OK");
+    let member = Member::secure(presenting(&authority.issue("server", &["127.0.0.1"])));
+    assert_eq!(get_with_alpn(&authority, &member, &["http/1.1"]).await, "HTTP/1.1 200 OK");
+    assert_eq!(get_with_alpn(&authority, &member, &[]).await, "HTTP/1.1 200 OK");
     member.stop().await;
 }
 
@@ -137,11 +137,11 @@ async fn socket_files_are_served_with_and_without_tls() {
         format!("unixs://{}", path("both.sock")),
     ];
     let listened: Vec<&str> = urls.iter().map(String::as_str).collect();
-    let member = Member::client_listener(listen(&listened, Some(showing(&server))));
+    let member = Member::client_listener(listen(&listened, Some(presenting(&server))));
     let dialer = dialer(Some(trusting(&authority, &server)));
     for url in &urls {
-        let answer = who(&dialer, url).await.expect("HTTP/1.1");
-        assert!(answer.contains(url), "{answer}");
+        let response = get_who(&dialer, url).await.expect("HTTP/1.1");
+        assert!(response.contains(url), "{response}");
         check_health(&dialer, std::slice::from_ref(url)).await.expect("gRPC");
     }
     member.stop().await;
@@ -150,31 +150,31 @@ async fn socket_files_are_served_with_and_without_tls() {
 
 #[tokio::test]
 async fn a_client_that_speaks_no_tls_on_a_tls_port_is_logged() {
-    let mut journal = Journal::open();
+    let mut log = LogCapture::open();
     let directory = tempfile::tempdir().expect("a directory");
     let authority = Authority::new(directory.path(), "ca");
-    let member = Member::secure(showing(&authority.issue("server", &["127.0.0.1"])));
+    let member = Member::secure(presenting(&authority.issue("server", &["127.0.0.1"])));
     let rejected = "rejected connection on client endpoint";
-    who(&dialer(None), &member.url("http")).await.expect_err("no TLS");
-    journal.line_with(&[rejected, "first record does not look like a TLS handshake"]).await;
+    get_who(&dialer(None), &member.url("http")).await.expect_err("no TLS");
+    log.line_with(&[rejected, "first record does not look like a TLS handshake"]).await;
     member.stop().await;
-    assert!(journal.lines().is_empty(), "one line for one client");
+    assert!(log.lines().is_empty(), "one line for one client");
 }
 
 #[tokio::test]
-async fn a_client_that_only_leaves_is_not_worth_a_line() {
-    let mut journal = Journal::open();
+async fn a_client_that_only_disconnects_causes_no_warning() {
+    let mut log = LogCapture::open();
     let directory = tempfile::tempdir().expect("a directory");
     let authority = Authority::new(directory.path(), "ca");
-    let member = Member::secure(showing(&authority.issue("server", &["127.0.0.1"])));
+    let member = Member::secure(presenting(&authority.issue("server", &["127.0.0.1"])));
     drop(TcpStream::connect(member.address).await.expect("connected"));
-    // Connections are taken in order, so the first has been seen when the second is refused.
-    who(&dialer(None), &member.url("http")).await.expect_err("no TLS");
+    // Connections are accepted in order, so the first has been handled when the second is rejected.
+    get_who(&dialer(None), &member.url("http")).await.expect_err("no TLS");
     let rejected = "rejected connection on client endpoint";
-    let line = journal.line_with(&[rejected]).await;
+    let line = log.line_with(&[rejected]).await;
     assert!(line.contains("first record does not look"), "{line}");
     member.stop().await;
-    assert!(!journal.lines().iter().any(|line| line.contains(rejected)));
+    assert!(!log.lines().iter().any(|line| line.contains(rejected)));
 }
 
 #[tokio::test]
@@ -187,7 +187,7 @@ async fn a_port_in_use_is_an_error_that_names_it() {
         format!("listen tcp {}: bind: address already in use", member.address)
     );
     let address = member.url("http");
-    who(&dialer(None), &address).await.expect("one connection that lingers");
+    get_who(&dialer(None), &address).await.expect("one connection that lingers");
     member.stop().await;
     ClientListener::bind(listen(&[&address], None)).expect("free at once after the end");
 }
@@ -203,7 +203,7 @@ async fn a_tls_url_without_files_is_an_error() {
 }
 
 #[tokio::test]
-async fn connections_beyond_the_limit_wait_for_a_place() {
+async fn connections_beyond_the_limit_wait_until_one_closes() {
     let mut options = listen(&["http://127.0.0.1:0"], None);
     options.max_connections = 1;
     let member = Member::client_listener(options);
@@ -213,10 +213,10 @@ async fn connections_beyond_the_limit_wait_for_a_place() {
     let mut answered = [0; 12];
     first.read_exact(&mut answered).await.expect("answered");
     let (url, dialer) = (member.url("http"), dialer(None));
-    let mut second = Box::pin(who(&dialer, &url));
+    let mut second = Box::pin(get_who(&dialer, &url));
     let waiting = tokio::time::timeout(std::time::Duration::from_millis(200), &mut second).await;
-    assert!(waiting.is_err(), "the only place is taken");
+    assert!(waiting.is_err(), "the connection limit is reached");
     drop(first);
-    second.await.expect("the place is free");
+    second.await.expect("the first connection is closed");
     member.stop().await;
 }

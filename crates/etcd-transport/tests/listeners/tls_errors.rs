@@ -1,4 +1,4 @@
-//! What is said about TLS files and settings that cannot be used.
+//! Tests of the error messages for invalid TLS files and settings.
 
 use std::path::{Path, PathBuf};
 
@@ -26,7 +26,7 @@ impl Files {
         file
     }
 
-    /// The error's text, with the directory taken out. The dialer's side says the same.
+    /// The error message without the directory. Listener and dialer must report the same one.
     fn check(&self, tls: &Tls) -> String {
         let error = tls.clone().server().err().expect("refused").to_string();
         assert_eq!(error, tls.clone().client().err().expect("refused").to_string());
@@ -88,7 +88,7 @@ fn a_key_of_another_certificate_is_refused_with_both_names() {
 }
 
 #[test]
-fn half_a_pair_is_refused_in_etcds_words() {
+fn a_key_without_a_certificate_fails_with_etcds_message() {
     let files = Files::new();
     let key = files.good.key_file.as_ref().expect("set").display().to_string();
     let half = Tls { cert_file: None, ..files.good.clone() };
@@ -107,7 +107,7 @@ fn half_a_pair_is_refused_in_etcds_words() {
 }
 
 #[test]
-fn settings_that_contradict_each_other_are_refused_in_etcds_words() {
+fn conflicting_settings_fail_with_etcds_messages() {
     let files = Files::new();
     let versions = Tls {
         min_version: Some(TlsVersion::Tls13),

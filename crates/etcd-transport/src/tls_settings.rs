@@ -1,4 +1,4 @@
-//! TLS settings as an operator gives them, and what follows from them without opening a file.
+//! The TLS settings, and those checks of them that need no file access.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rustls::SupportedProtocolVersion;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 
-use crate::verify::Rules;
+use crate::verify::AllowedNames;
 use crate::{Error, ciphers};
 
 /// TLS settings of a member's client or peer traffic.
@@ -14,30 +14,30 @@ use crate::{Error, ciphers};
 /// All files are PEM. Nothing is opened before [`Tls::server`] or [`Tls::client`].
 #[derive(Clone, Debug, Default)]
 pub struct Tls {
-    /// The certificate shown by listeners, and by dialers without one of their own.
+    /// The certificate that listeners present, and dialers too unless `client_cert_file` is set.
     pub cert_file: Option<PathBuf>,
     /// The key of `cert_file`.
     pub key_file: Option<PathBuf>,
-    /// The certificate shown by dialers, when it differs from `cert_file`.
+    /// The certificate that dialers present, if it differs from `cert_file`.
     pub client_cert_file: Option<PathBuf>,
     /// The key of `client_cert_file`.
     pub client_key_file: Option<PathBuf>,
-    /// The authorities the other side's certificate must come from. A listener that has this asks
-    /// for client certificates, as etcd does. Without it the machine's own authorities count.
+    /// The CAs that verify the remote certificate. If it is set, listeners require client
+    /// certificates, as in etcd. Otherwise the system roots are used.
     pub trusted_ca_file: Option<PathBuf>,
-    /// A revocation list, DER or PEM: listeners refuse every client that shows a certificate whose
-    /// serial number stands on it, and while it cannot be read, every client that shows one.
+    /// A revocation list in DER or PEM. Listeners reject clients whose certificate's serial number
+    /// is on it. While it cannot be read, they reject every client that presents a certificate.
     pub crl_file: Option<PathBuf>,
-    /// Whether listeners ask for client certificates also without `trusted_ca_file`.
+    /// Whether listeners require client certificates even without `trusted_ca_file`.
     pub client_cert_auth: bool,
     /// When not empty, the other side's common name must be one of these.
     pub allowed_common_names: Vec<String>,
     /// When not empty, the other side's certificate must be valid for one of these names or IP
-    /// addresses. Not together with `allowed_common_names`.
+    /// addresses. Mutually exclusive with `allowed_common_names`.
     pub allowed_hostnames: Vec<String>,
-    /// The oldest version spoken; TLS 1.2 when absent.
+    /// The minimum version; TLS 1.2 by default.
     pub min_version: Option<TlsVersion>,
-    /// The newest version spoken; TLS 1.3 when absent.
+    /// The maximum version; TLS 1.3 by default.
     pub max_version: Option<TlsVersion>,
     /// The TLS 1.2 cipher suites to offer, by their IANA names; empty means all that are safe. The
     /// suites of TLS 1.3 are always on, as in etcd.
@@ -71,7 +71,7 @@ pub enum ServerVerification {
     /// The certificate must come from a trusted authority and name the host that was dialled.
     #[default]
     Required,
-    /// Any certificate will do: for members with certificates they made themselves.
+    /// Any certificate is accepted. This is for members with self-signed certificates.
     Skip,
 }
 
@@ -109,7 +109,7 @@ impl Tls {
         }
     }
 
-    pub(crate) fn rules(&self) -> Result<Rules, Error> {
+    pub(crate) fn allowed_names(&self) -> Result<AllowedNames, Error> {
         if !self.allowed_common_names.is_empty() && !self.allowed_hostnames.is_empty() {
             let quoted = |names: &[String]| {
                 names.iter().map(|name| format!("{name:?}")).collect::<Vec<_>>().join(" ")
@@ -120,13 +120,13 @@ impl Tls {
                 quoted(&self.allowed_hostnames),
             )));
         }
-        Ok(Rules {
+        Ok(AllowedNames {
             common_names: self.allowed_common_names.clone(),
             hostnames: self.allowed_hostnames.clone(),
         })
     }
 
-    /// The cryptography, with only the chosen TLS 1.2 cipher suites.
+    /// The crypto provider, restricted to the configured TLS 1.2 cipher suites.
     pub(crate) fn provider(&self) -> Result<Arc<CryptoProvider>, Error> {
         let mut provider = aws_lc_rs::default_provider();
         if self.cipher_suites.is_empty() {
@@ -145,7 +145,7 @@ impl Tls {
     }
 }
 
-/// A pair of files of which both or neither must be given; the error is what was given.
+/// Checks that both files or neither are set. The error holds the two paths as text.
 fn pair(
     certificate: Option<&PathBuf>,
     key: Option<&PathBuf>,

@@ -1,22 +1,22 @@
-//! Which bytes of an authority the HTTP library would refuse, and what stands in their place.
+//! Replaces the bytes of an `:authority` value that the HTTP library would reject.
 
-use crate::huffman::Walk;
+use crate::huffman::CodePrefix;
 
-/// As many colons as the HTTP library takes before the end of a bracket.
+/// The maximum number of colons that the HTTP library accepts before a closing bracket.
 const MAX_COLONS: u8 = 8;
 
-/// Five bits that begin the code words of the space (and then 0) and of `%` (and then 1), and no
-/// other. With the last of them set they begin those of `-` and `.`.
-const SPACE_OR_PERCENT: Walk = Walk { word: 0b01010, length: 5 };
+/// The five-bit prefix that only the codes of the space (followed by 0) and of `%` (followed by 1)
+/// have. With its last bit set, it is the prefix of `-` and `.`.
+const SPACE_OR_PERCENT: CodePrefix = CodePrefix { word: 0b01010, length: 5 };
 
-/// Eight bits of the twelve of `#`.
-const FIRST_OF_FRAGMENT: Walk = Walk { word: 0xff, length: 8 };
-/// The rest of `#`, and four of the five bits of either `i` or `o`.
-const REST_OF_FRAGMENT: u8 = 0b1010_0011;
-/// What makes `'` of the eight bits, and then has five of the six bits of either `-` or `.`.
-const NO_FRAGMENT: u8 = 0b0100_1011;
+/// The first eight of the twelve bits of `#`.
+const HASH_SIGN_PREFIX: CodePrefix = CodePrefix { word: 0xff, length: 8 };
+/// The last four bits of `#`, followed by four of the five bits of either `i` or `o`.
+const HASH_SIGN_SUFFIX: u8 = 0b1010_0011;
+/// Completes the eight bits to `'`, followed by five of the six bits of either `-` or `.`.
+const APOSTROPHE_SUFFIX: u8 = 0b0100_1011;
 
-/// A square bracket, of which an authority has one pair at most.
+/// The state of the square brackets. An authority has at most one pair.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Bracket {
     #[default]
@@ -25,21 +25,21 @@ enum Bracket {
     Closed,
 }
 
-/// The value of one `:authority` field, made acceptable byte by byte.
+/// Rewrites the value of one `:authority` field byte by byte, so that it becomes valid.
 ///
-/// A name with or without a port, an IPv4 address, and an IPv6 address in brackets, also with a
-/// zone, stay what they are. A user before an `@`, which RFC 9113 (8.3.1) forbids here, may be
-/// altered.
+/// A host name with or without a port, an IPv4 address, and an IPv6 address in brackets, with or
+/// without a zone, are not changed. User information before an `@`, which RFC 9113 (8.3.1) forbids
+/// here, may be changed.
 #[derive(Debug, Default)]
-pub(crate) struct Authority {
+pub(crate) struct AuthorityRewriter {
     bracket: Bracket,
-    /// The colons that count: `]` and `@` forget those before them.
+    /// The number of colons since the start, or since the last `]` or `@`.
     colons: u8,
-    /// The code word that was begun, when the value is Huffman coded.
-    walk: Walk,
+    /// The bits of the current code word, if the value is Huffman coded.
+    prefix: CodePrefix,
 }
 
-impl Authority {
+impl AuthorityRewriter {
     /// Rewrites the next bytes of a value without Huffman coding.
     pub(crate) fn rewrite(&mut self, bytes: &mut [u8]) {
         for byte in bytes {
@@ -49,42 +49,42 @@ impl Authority {
 
     /// Rewrites the next bytes of a Huffman coded value.
     ///
-    /// The bytes before them are gone. So a code word can only become one that differs in nothing
-    /// but bits yet to come: its twin, mostly.
+    /// Earlier bytes have been passed on already. So a code word can only be replaced by one that
+    /// differs in the remaining bits, which usually is its sibling in the code tree.
     pub(crate) fn rewrite_huffman(&mut self, bytes: &mut [u8]) {
         for byte in bytes {
-            if self.walk == FIRST_OF_FRAGMENT && *byte == REST_OF_FRAGMENT {
-                *byte = NO_FRAGMENT;
+            if self.prefix == HASH_SIGN_PREFIX && *byte == HASH_SIGN_SUFFIX {
+                *byte = APOSTROPHE_SUFFIX;
             }
             for shift in (0..8).rev() {
-                *byte ^= u8::from(self.is_to_flip(*byte >> shift & 1 == 1)) << shift;
+                *byte ^= u8::from(self.must_flip(*byte >> shift & 1 == 1)) << shift;
             }
         }
     }
 
-    fn is_to_flip(&mut self, bit: bool) -> bool {
-        let before = self.walk;
-        if let Some(leaf) = self.walk.step(bit) {
+    fn must_flip(&mut self, bit: bool) -> bool {
+        let before = self.prefix;
+        if let Some(leaf) = self.prefix.step(bit) {
             return u8::try_from(leaf.symbol).is_ok_and(|byte| {
                 let acceptable = self.acceptable(byte);
-                acceptable != byte && leaf.twin == Some(u16::from(acceptable))
+                acceptable != byte && leaf.sibling == Some(u16::from(acceptable))
             });
         }
-        let flip = self.walk == SPACE_OR_PERCENT && self.bracket != Bracket::Open;
+        let flip = self.prefix == SPACE_OR_PERCENT && self.bracket != Bracket::Open;
         if flip {
-            self.walk = before;
-            self.walk.step(!bit);
+            self.prefix = before;
+            self.prefix.step(!bit);
         }
         flip
     }
 
-    /// The byte, or the one that takes its place.
+    /// Returns the byte if it is valid here, and its replacement otherwise.
     ///
-    /// Where it can be, that is the byte's twin in the Huffman code.
+    /// Where possible, the replacement is the byte's sibling in the Huffman code tree.
     fn acceptable(&mut self, byte: u8) -> u8 {
-        let most_colons = if self.bracket == Bracket::Open { MAX_COLONS } else { 1 };
+        let max_colons = if self.bracket == Bracket::Open { MAX_COLONS } else { 1 };
         let acceptable = match byte {
-            b':' if self.colons >= most_colons => b'B',
+            b':' if self.colons >= max_colons => b'B',
             b'[' if self.bracket != Bracket::None => b'@',
             b']' if self.bracket != Bracket::Open => b'~',
             b'%' if self.bracket != Bracket::Open => b'.',
@@ -93,7 +93,7 @@ impl Authority {
             b'"' => b'!',
             b'#' => b'\'',
             b'<' | b'>' | b'?' | b'\\' | b'^' | b'`' | b'{' | b'|' | b'}' | 0x80.. => b'-',
-            // Control characters are among these: no HTTP/2 server takes them.
+            // Control characters are not replaced, as no HTTP/2 server accepts them.
             other => other,
         };
         match acceptable {
@@ -113,10 +113,10 @@ mod tests {
 
     use super::*;
 
-    /// What becomes of a value that is not Huffman coded.
+    /// Rewrites a value that is not Huffman coded.
     fn rewritten(value: &str) -> String {
         let mut bytes = value.as_bytes().to_vec();
-        Authority::default().rewrite(&mut bytes);
+        AuthorityRewriter::default().rewrite(&mut bytes);
         String::from_utf8(bytes).expect("ASCII")
     }
 
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_clients_send_becomes_acceptable() {
+    fn authorities_of_etcd_clients_become_valid() {
         check("http://127.0.0.1:2379", "http:33127.0.0.1B2379");
         check("http://[::1]:2379", "http:33[::1]:2379");
         check("unix:///tmp/x.sock", "unix:333tmp3x.sock");
@@ -146,7 +146,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_valid_authority_stays(
+        fn a_valid_authority_is_unchanged(
             value in prop_oneof![
                 r"[a-z0-9._~!$&'()*+,;=-]{1,30}(:[0-9]{0,5})?",
                 r"\[[0-9a-f:]{0,4}:[0-9a-f.]{0,8}(%25[a-z0-9]{1,6})?\](:[0-9]{1,5})?",
@@ -157,10 +157,10 @@ mod tests {
         }
 
         #[test]
-        fn whatever_is_printed_becomes_acceptable(value in "[ -~]{1,60}") {
+        fn any_printable_value_becomes_valid(value in "[ -~]{1,60}") {
             let seen = rewritten(&value);
             prop_assert_eq!(seen.len(), value.len());
-            // The last byte and a bracket left open would take a look ahead.
+            // Repairing a trailing `@` or an unclosed bracket would need lookahead.
             let open = seen.contains('[') && !seen.contains(']');
             prop_assert!(is_valid(&seen) || open || seen.ends_with('@'), "{}", seen);
         }

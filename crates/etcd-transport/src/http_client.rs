@@ -1,4 +1,5 @@
-//! Single HTTP requests to other members, for what a member asks before it speaks raft.
+//! Single HTTP/1.1 requests to other members, such as those that a member sends before it starts
+//! raft.
 
 use std::time::Duration;
 
@@ -14,16 +15,16 @@ use crate::Error;
 use crate::dial::{Dialer, Protocol};
 use crate::error::with_sources;
 
-/// The longest answer taken: far more than the member list of any cluster.
+/// The maximum size of a response body: far more than the member list of any cluster.
 const MAX_BODY: usize = 4 << 20;
 
 impl Dialer {
-    /// The answer to `GET path` at a member's URL, over HTTP/1.1, within `limit`.
+    /// Sends `GET path` to a member's URL over HTTP/1.1, and waits up to `limit` for the response.
     ///
     /// # Errors
     /// [`Error::Url`] or [`Error::TlsSettings`] for a URL that cannot be dialled, [`Error::Dial`]
-    /// when no connection stood, [`Error::Exchange`] when the answer failed, took longer than
-    /// `limit` or was longer than 4 MiB. Any status is an answer.
+    /// if connecting fails, [`Error::Exchange`] if the request fails or takes longer than `limit`,
+    /// or the response is larger than 4 MiB. No HTTP status counts as an error.
     pub async fn get(
         &self,
         url: &str,
@@ -33,10 +34,10 @@ impl Dialer {
         self.get_with(url, path, HeaderMap::new(), Bytes::new(), limit).await
     }
 
-    /// The same, with headers and a body in the request, as a few of etcd's paths want it.
+    /// Like [`Dialer::get`], with request headers and a body, which some of etcd's routes need.
     ///
     /// # Errors
-    /// As [`Dialer::get`].
+    /// Fails like [`Dialer::get`].
     pub async fn get_with(
         &self,
         url: &str,
@@ -49,10 +50,10 @@ impl Dialer {
         self.exchange(url, path, request, headers, limit).await
     }
 
-    /// The answer to `POST path` without a body.
+    /// Like [`Dialer::get`], but sends `POST path` with headers and no body.
     ///
     /// # Errors
-    /// As [`Dialer::get`].
+    /// Fails like [`Dialer::get`].
     pub async fn post(
         &self,
         url: &str,
@@ -85,16 +86,16 @@ impl Dialer {
             let host = host.map_err(|error| failed(error.to_string()))?;
             request.headers_mut().insert(header::HOST, host);
             request.headers_mut().extend(headers);
-            let answer =
+            let response =
                 sender.send_request(request).await.map_err(|error| failed(with_sources(&error)))?;
-            let (head, body) = answer.into_parts();
+            let (head, body) = response.into_parts();
             let body = Limited::new(body, MAX_BODY)
                 .collect()
                 .await
                 .map_err(|error| failed(with_sources(&*error)))?;
             Ok(Response::from_parts(head, body.to_bytes()))
         };
-        let answered = timeout(limit, exchange).await;
-        answered.unwrap_or_else(|_| Err(failed(format!("no answer within {limit:?}"))))
+        let result = timeout(limit, exchange).await;
+        result.unwrap_or_else(|_| Err(failed(format!("no answer within {limit:?}"))))
     }
 }

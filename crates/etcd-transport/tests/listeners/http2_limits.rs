@@ -1,9 +1,9 @@
-//! What one connection may send.
+//! Tests of the HTTP/2 limits of one connection.
 
 use httlib_hpack::Encoder;
 use tokio::io::AsyncWriteExt;
 
-use crate::http2::{HEADERS, RST_STREAM, answer, connect, frame, request};
+use crate::http2::{HEADERS, RST_STREAM, connect, frame, request, response};
 use crate::member::{Member, listen};
 
 const CANCEL: [u8; 4] = [0, 0, 0, 8];
@@ -25,7 +25,7 @@ async fn a_connection_outlives_thousands_of_cancelled_requests() {
     frames.extend(request(&mut encoder, last, "localhost", &[], 0));
     stream.write_all(&frames).await.expect("sent");
     // Some were answered before they were cancelled.
-    while answer(&mut stream).await != (HEADERS, last) {}
+    while response(&mut stream).await != (HEADERS, last) {}
     member.stop().await;
 }
 
@@ -36,6 +36,6 @@ async fn a_megabyte_of_headers_is_accepted() {
     let long = "x".repeat(1 << 20);
     let request = request(&mut Encoder::default(), 1, "localhost", &[("x-long", &long)], 0);
     stream.write_all(&request).await.expect("sent");
-    assert_eq!(answer(&mut stream).await, (HEADERS, 1));
+    assert_eq!(response(&mut stream).await, (HEADERS, 1));
     member.stop().await;
 }

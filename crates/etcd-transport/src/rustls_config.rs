@@ -1,4 +1,4 @@
-//! Turns settings and file contents into the TLS library's configurations.
+//! Builds rustls configurations from the settings and the contents of the TLS files.
 
 use std::sync::Arc;
 
@@ -11,14 +11,14 @@ use rustls::sign::SingleCertAndKey;
 use rustls::{ClientConfig, ServerConfig};
 
 use crate::Error;
-use crate::material::{Material, Paths};
-use crate::settings::{ServerVerification, Tls};
+use crate::tls_files::{FileContents, Paths};
+use crate::tls_settings::{ServerVerification, Tls};
 use crate::verify::{AnyServer, Verifier};
 
 const HTTP2: &[u8] = b"h2";
 const HTTP1: &[u8] = b"http/1.1";
 
-/// One configuration for each protocol a dialer asks for.
+/// One configuration for each ALPN protocol of a dialer.
 pub(crate) struct ClientConfigs {
     pub(crate) http2: Arc<ClientConfig>,
     pub(crate) http1: Arc<ClientConfig>,
@@ -26,22 +26,22 @@ pub(crate) struct ClientConfigs {
 
 /// A listener's configuration.
 ///
-/// No session is ever resumed: every connection proves its certificate anew, so one that expired
-/// or was revoked gets in no more. Connections live long, so whole handshakes cost little.
+/// Sessions are never resumed, so every connection presents its certificate, and an expired or
+/// revoked one is rejected. Connections are long-lived, so full handshakes cost little.
 pub(crate) fn server(
     settings: &Tls,
     paths: &Paths,
-    material: &Material,
+    contents: &FileContents,
 ) -> Result<ServerConfig, Error> {
     let provider = settings.provider()?;
     let identity = paths
-        .certified_key(material, &provider)?
-        .expect("Tls::server makes no paths without an identity");
+        .certified_key(contents, &provider)?
+        .expect("Tls::server requires a certificate and a key");
     let builder = ServerConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&settings.versions()?)
-        .map_err(refused)?;
+        .map_err(settings_error)?;
     let builder = if settings.client_cert_auth || settings.trusted_ca_file.is_some() {
-        builder.with_client_cert_verifier(client_verifier(settings, paths, material, &provider)?)
+        builder.with_client_cert_verifier(client_verifier(settings, paths, contents, &provider)?)
     } else {
         builder.with_no_client_auth()
     };
@@ -56,14 +56,14 @@ pub(crate) fn server(
 pub(crate) fn client(
     settings: &Tls,
     paths: &Paths,
-    material: &Material,
+    contents: &FileContents,
 ) -> Result<ClientConfigs, Error> {
     let provider = settings.provider()?;
-    let identity = paths.certified_key(material, &provider)?;
-    let verifier = server_verifier(settings, paths, material, &provider)?;
+    let identity = paths.certified_key(contents, &provider)?;
+    let verifier = server_verifier(settings, paths, contents, &provider)?;
     let builder = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&settings.versions()?)
-        .map_err(refused)?
+        .map_err(settings_error)?
         .dangerous()
         .with_custom_certificate_verifier(verifier);
     let mut config = match identity {
@@ -80,14 +80,14 @@ pub(crate) fn client(
 fn client_verifier(
     settings: &Tls,
     paths: &Paths,
-    material: &Material,
+    contents: &FileContents,
     provider: &CryptoProvider,
 ) -> Result<Arc<dyn ClientCertVerifier>, Error> {
-    let trusted = paths.trusted(material)?;
-    // The names of all of a machine's authorities would only make the handshake long.
+    let trusted = paths.trusted(contents)?;
+    // System roots are not sent as hints, as their names would only make the handshake large.
     let hints = if paths.authorities.is_some() { trusted.subjects() } else { Vec::new() };
     Ok(Arc::new(Verifier {
-        rules: settings.rules()?,
+        allowed_names: settings.allowed_names()?,
         trusted,
         hints,
         algorithms: provider.signature_verification_algorithms,
@@ -97,20 +97,20 @@ fn client_verifier(
 fn server_verifier(
     settings: &Tls,
     paths: &Paths,
-    material: &Material,
+    contents: &FileContents,
     provider: &Arc<CryptoProvider>,
 ) -> Result<Arc<dyn ServerCertVerifier>, Error> {
     if settings.server_verification == ServerVerification::Skip {
         return Ok(Arc::new(AnyServer::new(Arc::clone(provider))));
     }
     Ok(Arc::new(Verifier {
-        rules: settings.rules()?,
-        trusted: paths.trusted(material)?,
+        allowed_names: settings.allowed_names()?,
+        trusted: paths.trusted(contents)?,
         hints: Vec::new(),
         algorithms: provider.signature_verification_algorithms,
     }))
 }
 
-fn refused(error: impl std::fmt::Display) -> Error {
+fn settings_error(error: impl std::fmt::Display) -> Error {
     Error::TlsSettings(format!("these TLS settings cannot work together: {error}"))
 }

@@ -1,9 +1,9 @@
-//! Requests with malformed authorities, as some of etcd's clients send them.
+//! Tests of requests with a malformed `:authority`, as some of etcd's clients send it.
 
 use httlib_hpack::Encoder;
 use tokio::io::AsyncWriteExt;
 
-use crate::http2::{HEADERS, answer, connect, request};
+use crate::http2::{HEADERS, connect, request, response};
 use crate::member::{Member, listen};
 
 async fn check_answered(authority: &str) {
@@ -12,11 +12,12 @@ async fn check_answered(authority: &str) {
     for flags in [0, Encoder::HUFFMAN_VALUE, indexed, indexed | Encoder::HUFFMAN_VALUE] {
         let mut stream = connect(&member).await;
         let mut encoder = Encoder::default();
-        // With an index, the second request has nothing but the index.
+        // With indexing, the second request refers to the dynamic table instead of repeating the
+        // value.
         for id in [1, 3] {
             let request = request(&mut encoder, id, authority, &[], flags);
             stream.write_all(&request).await.expect("sent");
-            assert_eq!(answer(&mut stream).await, (HEADERS, id), "{authority}, {flags}");
+            assert_eq!(response(&mut stream).await, (HEADERS, id), "{authority}, {flags}");
         }
     }
     member.stop().await;

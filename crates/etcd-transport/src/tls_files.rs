@@ -1,4 +1,4 @@
-//! Reads the TLS files and says clearly what is wrong with one that cannot be used.
+//! Reads and validates the certificate, key and CA files.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -16,8 +16,8 @@ const CERTIFICATE: &str = "certificate file";
 const KEY: &str = "private key file";
 const AUTHORITIES: &str = "trusted CA file";
 
-/// Where Linux distributions keep the certificate authorities a machine trusts, as Go's TLS
-/// library, and with it etcd, looks for them. `SSL_CERT_FILE` comes before all of them.
+/// The CA bundles of Linux distributions, which Go's TLS library, and so etcd, searches.
+/// `SSL_CERT_FILE` takes precedence.
 const SYSTEM_AUTHORITIES: [&str; 6] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
@@ -27,7 +27,7 @@ const SYSTEM_AUTHORITIES: [&str; 6] = [
     "/etc/ssl/cert.pem",
 ];
 
-/// The paths of one side's TLS files.
+/// The paths of a listener's or a dialer's TLS files.
 #[derive(Clone, Debug)]
 pub(crate) struct Paths {
     /// The certificate and its key.
@@ -35,15 +35,15 @@ pub(crate) struct Paths {
     pub(crate) authorities: Option<PathBuf>,
 }
 
-/// What stands in the files at one moment. Equal contents need no new configuration.
+/// The contents of the TLS files. The configuration is rebuilt only if they change.
 #[derive(PartialEq, Eq)]
-pub(crate) struct Material {
+pub(crate) struct FileContents {
     identity: Option<(Vec<u8>, Vec<u8>)>,
     authorities: Option<Vec<u8>>,
 }
 
 #[cfg(test)]
-impl Material {
+impl FileContents {
     pub(crate) fn authorities(&self) -> Option<&[u8]> {
         self.authorities.as_deref()
     }
@@ -69,25 +69,25 @@ impl Paths {
     }
 
     /// Reads all the files.
-    pub(crate) fn read(&self) -> Result<Material, Error> {
+    pub(crate) fn read(&self) -> Result<FileContents, Error> {
         let identity = match &self.identity {
             Some((certificate, key)) => Some((read(CERTIFICATE, certificate)?, read(KEY, key)?)),
             None => None,
         };
-        Ok(Material {
+        Ok(FileContents {
             identity,
             authorities: read_optional(AUTHORITIES, self.authorities.as_deref())?,
         })
     }
 
-    /// The own certificate with its key, proven to belong together.
+    /// Parses this member's certificate and key, and checks that they match.
     pub(crate) fn certified_key(
         &self,
-        material: &Material,
+        contents: &FileContents,
         provider: &CryptoProvider,
     ) -> Result<Option<Arc<CertifiedKey>>, Error> {
         let (Some((certificate_file, key_file)), Some((certificate, key))) =
-            (&self.identity, &material.identity)
+            (&self.identity, &contents.identity)
         else {
             return Ok(None);
         };
@@ -99,7 +99,7 @@ impl Paths {
             problem: format!("not a usable private key ({error})"),
             remedy: "give an RSA (2048 bits or more), ECDSA (P-256, P-384, P-521) or Ed25519 key",
         })?;
-        // A key that cannot tell its public half cannot be compared; the handshake will tell.
+        // If the public key cannot be derived, a mismatch only shows in the handshake.
         if let (Some(leaf), Some(public_key)) = (chain.first(), key.public_key()) {
             let certified = certificate::public_key(leaf).map_err(|error| {
                 unreadable_certificate(CERTIFICATE, certificate_file, 1, &error)
@@ -114,10 +114,10 @@ impl Paths {
         Ok(Some(Arc::new(CertifiedKey::new(chain, key))))
     }
 
-    /// What the other side's certificate is verified by: the certificates of the file, else those
-    /// of the machine.
-    pub(crate) fn trusted(&self, material: &Material) -> Result<TrustStore, Error> {
-        let (Some(file), Some(text)) = (&self.authorities, &material.authorities) else {
+    /// The trust store that verifies the remote certificate: the trusted CA file if there is one,
+    /// otherwise the system roots.
+    pub(crate) fn trusted(&self, contents: &FileContents) -> Result<TrustStore, Error> {
+        let (Some(file), Some(text)) = (&self.authorities, &contents.authorities) else {
             return system_trust();
         };
         let mut trusted = TrustStore::default();
@@ -163,7 +163,7 @@ fn certificates(
         return Err(wrong("holds no certificate".to_owned()));
     }
     for (at, certificate) in certificates.iter().enumerate() {
-        certificate::check_form(certificate)
+        certificate::check_syntax(certificate)
             .map_err(|error| unreadable_certificate(what, file, at + 1, &error))?;
     }
     Ok(certificates)
@@ -204,7 +204,7 @@ fn system_trust() -> Result<TrustStore, Error> {
     let mut trusted = TrustStore::default();
     let found = named.into_iter().chain(known).find_map(|file| std::fs::read(file).ok());
     for certificate in found.and_then(|text| pem::certificates(&text).ok()).unwrap_or_default() {
-        // A machine's bundle may hold certificates of forms nobody reads any more.
+        // A system bundle may contain obsolete certificates that cannot be parsed.
         let _ = trusted.add(certificate);
     }
     if trusted.is_empty() {

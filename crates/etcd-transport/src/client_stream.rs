@@ -13,9 +13,8 @@ use crate::socket::Socket;
 
 /// A dialled stream.
 ///
-/// With TLS 1.3 a server can refuse the client's certificate only after the handshake has ended for
-/// the client, so the reason comes with the first read. Errors of reads therefore tell it, with
-/// the URL.
+/// With TLS 1.3 the client finishes its handshake before the server can reject its certificate, so
+/// the rejection arrives with the first read. Read errors therefore include the reason and the URL.
 pub(crate) struct Stream {
     inner: Inner,
     url: Arc<str>,

@@ -1,0 +1,11 @@
+//! Earlier names of public items.
+
+use crate::ResponseFuture;
+
+/// The earlier name of [`RequestHandler`](crate::RequestHandler).
+#[deprecated(note = "renamed to `RequestHandler`")]
+pub use crate::mux::RequestHandler as Answers;
+
+/// The earlier name of [`ResponseFuture`].
+#[deprecated(note = "renamed to `ResponseFuture`")]
+pub type Answering = ResponseFuture;
