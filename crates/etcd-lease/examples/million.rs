@@ -1,6 +1,6 @@
 //! Measures many leases: `cargo run --release -p etcd-lease --example million DIRECTORY`.
 //!
-//! A second argument is the number of leases, else it is a million.
+//! An optional second argument is the number of leases. The default is a million.
 
 #![allow(clippy::print_stdout, reason = "an example shows what it measures")]
 
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use etcd_lease::{Clock, Leadership, Lessor, Renewal, Writer};
 use etcd_storage::{Batch, Storage, StorageOptions};
 
-/// Leases of one batch, as an applier groups them.
+/// The number of leases that are granted in one batch.
 const BATCH: u64 = 200;
 const TTL_SECONDS: i64 = 60;
 /// How many leases a leader revokes at once.

@@ -69,13 +69,13 @@ impl Timestamp {
     /// Seconds from `now` until this time, rounded towards zero. Negative if it is past.
     pub(crate) fn seconds_from(self, now: Timestamp) -> i64 {
         let nanoseconds = i128::from(self.0) - i128::from(now.0);
-        i64::try_from(nanoseconds / 1_000_000_000).expect("u64 nanoseconds are fewer seconds")
+        i64::try_from(nanoseconds / 1_000_000_000).expect("the seconds fit an i64")
     }
 
     /// Seconds from `now` until this time, rounded up. Zero if it is past.
     pub(crate) fn seconds_from_rounded_up(self, now: Timestamp) -> i64 {
         let left = self.0.saturating_sub(now.0).div_ceil(1_000_000_000);
-        i64::try_from(left).expect("u64 nanoseconds are fewer seconds")
+        i64::try_from(left).expect("the seconds fit an i64")
     }
 }
 

@@ -15,7 +15,7 @@ pub enum Error {
     /// This member is not the leader, which alone knows when leases expire.
     #[error("not a primary lessor")]
     NotPrimary,
-    /// A stored row is no valid lease. The process must stop.
+    /// A stored row is not a valid lease. The process must stop.
     #[error("damaged row in lease: {0}")]
     Damaged(String),
     /// The storage failed. The process must stop.

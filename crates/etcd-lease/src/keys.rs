@@ -43,8 +43,7 @@ impl Keys {
         }
     }
 
-    /// The first keys after `after`, or of the whole set if it is `None`. There are at most
-    /// `limit`.
+    /// Up to `limit` keys after `after`, or from the start if it is `None`.
     pub(crate) fn page(&self, after: Option<&[u8]>, limit: usize) -> Vec<Bytes> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);
         match self {

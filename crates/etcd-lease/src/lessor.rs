@@ -87,7 +87,7 @@ impl Lessor {
     /// lease does not exist are ignored.
     ///
     /// # Errors
-    /// `Damaged` if a row is no valid lease, `Storage` if reading fails.
+    /// `Damaged` if a row is not a valid lease, `Storage` if reading fails.
     pub fn open(
         storage: &Storage,
         leased: impl IntoIterator<Item = (Bytes, i64)>,
@@ -107,7 +107,7 @@ impl Lessor {
     pub fn promote(&self, leadership: Leadership) {
         let Leadership { term, extension, checkpoint_interval } = leadership;
         let mut state = self.shared.state.lock();
-        if state.promoted_term().is_some_and(|led| led >= term) {
+        if state.promoted_term().is_some_and(|promoted| promoted >= term) {
             return;
         }
         let now = self.shared.clock.now();

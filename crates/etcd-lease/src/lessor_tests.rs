@@ -17,7 +17,7 @@ use crate::{Clock, Due, Error, Leadership, Lessor, MAX_TTL_SECONDS, Renewal, Wri
 const RETRY: Duration = Duration::from_secs(7);
 const EXTENSION: Duration = Duration::from_secs(1);
 
-struct Bench {
+struct Harness {
     storage: Storage,
     clock: Clock,
     lessor: Lessor,
@@ -27,17 +27,17 @@ struct Bench {
     _directory: TempDir,
 }
 
-impl Bench {
-    fn new() -> Bench {
+impl Harness {
+    fn new() -> Harness {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let storage = Storage::open(&directory.path().join("state"), StorageOptions::default())
             .expect("an empty storage");
         let clock = Clock::manual();
         let (lessor, writer) = Lessor::open(&storage, [], clock.clone()).expect("no leases");
-        Bench { _directory: directory, storage, clock, lessor, writer }
+        Harness { _directory: directory, storage, clock, lessor, writer }
     }
 
-    /// Removes all leases. This is faster than a new bench.
+    /// Removes all leases. This is faster than creating a new harness.
     fn clear(&mut self) {
         let mut batch = Batch::new();
         batch.delete_range(Table::Lease, &[]..&[]);
@@ -46,13 +46,13 @@ impl Bench {
         self.reopen(&[]);
     }
 
-    fn leading() -> Bench {
-        let bench = Bench::new();
-        bench.lead(1);
-        bench
+    fn leading() -> Harness {
+        let harness = Harness::new();
+        harness.promote(1);
+        harness
     }
 
-    fn lead(&self, term: u64) {
+    fn promote(&self, term: u64) {
         self.lessor.promote(Leadership { term, extension: EXTENSION, checkpoint_interval: None });
     }
 
@@ -68,7 +68,7 @@ impl Bench {
     }
 
     fn revoke(&mut self, id: i64) -> Vec<Bytes> {
-        self.change(|writer, batch| writer.revoke(id, batch)).expect("it was there")
+        self.change(|writer, batch| writer.revoke(id, batch)).expect("the lease exists")
     }
 
     fn wait(&self, seconds: f64) {
@@ -79,8 +79,8 @@ impl Bench {
         self.lessor.due(500, RETRY).ids
     }
 
-    fn left(&self, id: i64) -> i64 {
-        self.lessor.time_to_live(id).expect("it is there").left_seconds
+    fn remaining(&self, id: i64) -> i64 {
+        self.lessor.time_to_live(id).expect("the lease exists").left_seconds
     }
 
     fn is_renewed(&self, id: i64) -> bool {
@@ -110,10 +110,10 @@ impl Bench {
 
 #[test]
 fn a_lease_is_granted_once_and_stored_as_etcd_stores_it() {
-    let mut bench = Bench::new();
-    bench.grant(7, 10);
-    bench.grant(-1, MAX_TTL_SECONDS);
-    bench.change(|writer, batch| {
+    let mut harness = Harness::new();
+    harness.grant(7, 10);
+    harness.grant(-1, MAX_TTL_SECONDS);
+    harness.change(|writer, batch| {
         assert!(matches!(writer.grant(7, 20, batch), Err(Error::Exists)));
         assert!(matches!(writer.grant(0, 20, batch), Err(Error::NotFound)));
         let too_large = writer.grant(7, MAX_TTL_SECONDS + 1, batch);
@@ -125,92 +125,92 @@ fn a_lease_is_granted_once_and_stored_as_etcd_stores_it() {
         assert!(batch.is_empty());
     });
     let row = |id, ttl| leasepb::Lease { id, ttl, remaining_ttl: 0 };
-    assert_eq!(bench.rows(), [row(7, 10), row(-1, MAX_TTL_SECONDS)]);
-    bench.revoke(7);
-    assert_eq!(bench.rows(), [row(-1, MAX_TTL_SECONDS)]);
-    assert!(!bench.lessor.contains(7) && bench.lessor.contains(-1));
+    assert_eq!(harness.rows(), [row(7, 10), row(-1, MAX_TTL_SECONDS)]);
+    harness.revoke(7);
+    assert_eq!(harness.rows(), [row(-1, MAX_TTL_SECONDS)]);
+    assert!(!harness.lessor.contains(7) && harness.lessor.contains(-1));
 }
 
 #[test]
 fn the_keys_of_a_lease_are_sorted_and_survive_a_restart() {
-    let mut bench = Bench::new();
-    bench.grant(7, 10);
-    bench.grant(8, 10);
+    let mut harness = Harness::new();
+    harness.grant(7, 10);
+    harness.grant(8, 10);
     for key in ["b", "c", "a", "b"] {
-        bench.writer.attach(7, key.as_bytes());
+        harness.writer.attach(7, key.as_bytes());
     }
-    bench.writer.attach(9, b"nobody's");
-    bench.writer.detach(7, b"c");
-    bench.writer.detach(8, b"a");
-    assert_eq!(bench.lessor.keys(7), ["a", "b"]);
-    assert!(bench.lessor.keys(8).is_empty() && bench.lessor.keys(9).is_empty());
-    bench.reopen(&[("b", 7), ("lost", 9), ("a", 7), ("z", 8)]);
-    assert_eq!(bench.lessor.keys(7), ["a", "b"]);
-    assert_eq!(bench.revoke(7), ["a", "b"]);
-    assert_eq!(bench.revoke(8), ["z"]);
+    harness.writer.attach(9, b"nobody's");
+    harness.writer.detach(7, b"c");
+    harness.writer.detach(8, b"a");
+    assert_eq!(harness.lessor.keys(7), ["a", "b"]);
+    assert!(harness.lessor.keys(8).is_empty() && harness.lessor.keys(9).is_empty());
+    harness.reopen(&[("b", 7), ("lost", 9), ("a", 7), ("z", 8)]);
+    assert_eq!(harness.lessor.keys(7), ["a", "b"]);
+    assert_eq!(harness.revoke(7), ["a", "b"]);
+    assert_eq!(harness.revoke(8), ["z"]);
 }
 
 #[test]
 fn a_lease_can_have_many_keys() {
-    let mut bench = Bench::new();
-    bench.grant(7, 10);
+    let mut harness = Harness::new();
+    harness.grant(7, 10);
     let keys: Vec<String> = (0..3000).map(|number| format!("{number:04}")).collect();
     for key in keys.iter().rev() {
-        bench.writer.attach(7, key.as_bytes());
+        harness.writer.attach(7, key.as_bytes());
     }
-    assert_eq!(bench.lessor.keys(7), keys);
-    assert_eq!(bench.revoke(7), keys);
+    assert_eq!(harness.lessor.keys(7), keys);
+    assert_eq!(harness.revoke(7), keys);
 }
 
 #[test]
 fn a_lease_expires_after_its_time_unless_it_is_renewed() {
-    let mut bench = Bench::leading();
-    bench.grant(7, 10);
-    bench.grant(8, 10);
-    assert_eq!(bench.left(7), 10);
-    bench.wait(9.5);
-    assert_eq!((bench.left(7), bench.due()), (0, vec![]));
-    assert!(bench.is_renewed(7));
-    bench.wait(0.5);
-    assert_eq!(bench.due(), [8]);
-    assert_eq!(bench.left(7), 9);
-    bench.wait(9.5);
-    assert_eq!(bench.due(), [8, 7], "the first one has waited long enough to be tried again");
-    bench.wait(3.0);
-    assert_eq!((bench.left(7), bench.left(8)), (-3, -12));
+    let mut harness = Harness::leading();
+    harness.grant(7, 10);
+    harness.grant(8, 10);
+    assert_eq!(harness.remaining(7), 10);
+    harness.wait(9.5);
+    assert_eq!((harness.remaining(7), harness.due()), (0, vec![]));
+    assert!(harness.is_renewed(7));
+    harness.wait(0.5);
+    assert_eq!(harness.due(), [8]);
+    assert_eq!(harness.remaining(7), 9);
+    harness.wait(9.5);
+    assert_eq!(harness.due(), [8, 7], "the first one has waited long enough to be tried again");
+    harness.wait(3.0);
+    assert_eq!((harness.remaining(7), harness.remaining(8)), (-3, -12));
 }
 
 #[test]
 fn an_expired_lease_is_due_again_only_after_a_while() {
-    let mut bench = Bench::leading();
-    bench.grant(7, 2);
-    bench.wait(2.0);
-    assert_eq!(bench.due(), [7]);
-    bench.wait(6.9);
-    assert!(bench.due().is_empty());
-    bench.wait(0.1);
-    assert_eq!(bench.due(), [7]);
-    bench.revoke(7);
-    bench.wait(60.0);
-    assert!(bench.due().is_empty());
+    let mut harness = Harness::leading();
+    harness.grant(7, 2);
+    harness.wait(2.0);
+    assert_eq!(harness.due(), [7]);
+    harness.wait(6.9);
+    assert!(harness.due().is_empty());
+    harness.wait(0.1);
+    assert_eq!(harness.due(), [7]);
+    harness.revoke(7);
+    harness.wait(60.0);
+    assert!(harness.due().is_empty());
 }
 
 #[test]
 fn expired_leases_are_returned_by_expiry_and_up_to_the_limit() {
-    let mut bench = Bench::leading();
+    let mut harness = Harness::leading();
     for id in 1..=5000 {
-        bench.grant(id, 10 + id % 7);
+        harness.grant(id, 10 + id % 7);
     }
     // A renewal leaves the entry in the queue where it is. The order must still be that of the
     // expiries.
-    bench.wait(5.0);
+    harness.wait(5.0);
     for id in (1..=5000).step_by(3) {
-        assert!(bench.is_renewed(id));
+        assert!(harness.is_renewed(id));
     }
-    bench.wait(60.0);
+    harness.wait(60.0);
     let mut seen = Vec::new();
     loop {
-        let due = bench.lessor.due(500, RETRY);
+        let due = harness.lessor.due(500, RETRY);
         assert!(due.ids.len() <= 500 && due.term == 1);
         if due.ids.is_empty() {
             break;
@@ -225,29 +225,29 @@ fn expired_leases_are_returned_by_expiry_and_up_to_the_limit() {
 
 #[tokio::test]
 async fn the_renewal_of_an_expired_lease_waits_for_its_revocation() {
-    let mut bench = Bench::leading();
-    bench.grant(7, 10);
-    bench.grant(8, 10);
-    bench.wait(10.0);
-    let expired = |id| match bench.lessor.renew(id) {
-        Ok(Renewal::Expired(ending)) => ending,
+    let mut harness = Harness::leading();
+    harness.grant(7, 10);
+    harness.grant(8, 10);
+    harness.wait(10.0);
+    let expired = |id| match harness.lessor.renew(id) {
+        Ok(Renewal::Expired(revocation)) => revocation,
         other => panic!("{other:?}"),
     };
     let (revoked, demoted) = (expired(7), expired(8));
     let mut revoked = Box::pin(revoked.reached());
-    assert!(futures_are_pending(&mut revoked).await);
-    bench.revoke(7);
+    assert!(is_pending(&mut revoked).await);
+    harness.revoke(7);
     revoked.await;
-    assert!(matches!(bench.lessor.renew(7), Err(Error::NotFound)));
+    assert!(matches!(harness.lessor.renew(7), Err(Error::NotFound)));
     let mut demoted = Box::pin(demoted.reached());
-    assert!(futures_are_pending(&mut demoted).await);
-    bench.lessor.demote();
+    assert!(is_pending(&mut demoted).await);
+    harness.lessor.demote();
     demoted.await;
-    assert!(matches!(bench.lessor.renew(8), Err(Error::NotPrimary)));
+    assert!(matches!(harness.lessor.renew(8), Err(Error::NotPrimary)));
 }
 
 /// Whether a future is not ready when it is polled.
-async fn futures_are_pending(future: &mut (impl Future<Output = ()> + Unpin)) -> bool {
+async fn is_pending(future: &mut (impl Future<Output = ()> + Unpin)) -> bool {
     tokio::select! {
         biased;
         () = future => false,
@@ -257,122 +257,122 @@ async fn futures_are_pending(future: &mut (impl Future<Output = ()> + Unpin)) ->
 
 #[test]
 fn only_the_leader_knows_when_a_lease_expires() {
-    let mut bench = Bench::new();
-    bench.grant(7, 2);
-    bench.wait(100.0);
-    assert!(bench.lessor.due(500, RETRY).ids.is_empty());
-    assert!(matches!(bench.lessor.renew(7), Err(Error::NotPrimary)));
-    assert!(matches!(bench.lessor.time_to_live(7), Err(Error::NotPrimary)));
-    assert!(matches!(bench.lessor.time_to_live(8), Err(Error::NotFound)));
-    assert_eq!((bench.lessor.ids(), bench.lessor.term()), (vec![7], None));
+    let mut harness = Harness::new();
+    harness.grant(7, 2);
+    harness.wait(100.0);
+    assert!(harness.lessor.due(500, RETRY).ids.is_empty());
+    assert!(matches!(harness.lessor.renew(7), Err(Error::NotPrimary)));
+    assert!(matches!(harness.lessor.time_to_live(7), Err(Error::NotPrimary)));
+    assert!(matches!(harness.lessor.time_to_live(8), Err(Error::NotFound)));
+    assert_eq!((harness.lessor.ids(), harness.lessor.term()), (vec![7], None));
 }
 
 #[test]
 fn a_promotion_extends_every_lease() {
-    let mut bench = Bench::leading();
-    bench.grant(7, 10);
-    bench.wait(9.0);
-    bench.lead(1);
-    assert_eq!(bench.left(7), 1, "it was promoted in this term already");
-    bench.lessor.demote();
-    bench.wait(100.0);
-    bench.lead(2);
-    assert_eq!(bench.left(7), 11);
-    bench.wait(10.9);
-    assert!(bench.due().is_empty());
-    bench.wait(0.1);
-    let due = bench.lessor.due(500, RETRY);
+    let mut harness = Harness::leading();
+    harness.grant(7, 10);
+    harness.wait(9.0);
+    harness.promote(1);
+    assert_eq!(harness.remaining(7), 1, "it was promoted in this term already");
+    harness.lessor.demote();
+    harness.wait(100.0);
+    harness.promote(2);
+    assert_eq!(harness.remaining(7), 11);
+    harness.wait(10.9);
+    assert!(harness.due().is_empty());
+    harness.wait(0.1);
+    let due = harness.lessor.due(500, RETRY);
     assert_eq!((due.ids, due.term), (vec![7], 2));
     // A promotion in a later term does not need a demotion before it.
-    bench.lead(3);
-    assert_eq!((bench.left(7), bench.due()), (11, vec![]));
+    harness.promote(3);
+    assert_eq!((harness.remaining(7), harness.due()), (11, vec![]));
     // A renewal before the leases are queued replaces the extended time to live.
-    bench.lead(4);
-    assert!(bench.is_renewed(7));
-    assert_eq!(bench.left(7), 10);
-    bench.wait(10.0);
-    assert_eq!(bench.due(), [7]);
+    harness.promote(4);
+    assert!(harness.is_renewed(7));
+    assert_eq!(harness.remaining(7), 10);
+    harness.wait(10.0);
+    assert_eq!(harness.due(), [7]);
 }
 
 #[test]
 fn a_renewal_right_after_a_promotion_can_make_a_lease_expire_earlier() {
-    let mut bench = Bench::new();
-    bench.grant(7, 10);
-    bench.lead(2);
-    assert!(bench.due().is_empty());
-    assert!(bench.is_renewed(7));
-    bench.wait(10.0);
-    assert_eq!(bench.due(), [7]);
+    let mut harness = Harness::new();
+    harness.grant(7, 10);
+    harness.promote(2);
+    assert!(harness.due().is_empty());
+    assert!(harness.is_renewed(7));
+    harness.wait(10.0);
+    assert_eq!(harness.due(), [7]);
 }
 
 #[test]
 fn a_lease_granted_in_the_leaders_own_term_is_not_extended() {
-    let mut bench = Bench::new();
-    bench.grant(7, 10);
-    bench.writer.enter_term(2);
+    let mut harness = Harness::new();
+    harness.grant(7, 10);
+    harness.writer.enter_term(2);
     // The member is the leader already, but the lessor is not promoted yet.
-    bench.grant(8, 10);
-    bench.wait(3.0);
-    bench.lead(2);
-    assert_eq!((bench.left(7), bench.left(8)), (11, 7));
-    bench.wait(7.0);
-    assert_eq!(bench.due(), [8]);
+    harness.grant(8, 10);
+    harness.wait(3.0);
+    harness.promote(2);
+    assert_eq!((harness.remaining(7), harness.remaining(8)), (11, 7));
+    harness.wait(7.0);
+    assert_eq!(harness.due(), [8]);
     // In the next term another leader may have renewed it.
-    bench.writer.enter_term(3);
-    bench.grant(9, 10);
-    assert!(bench.due().is_empty());
-    bench.lead(3);
-    assert_eq!((bench.left(7), bench.left(8), bench.left(9)), (11, 11, 10));
+    harness.writer.enter_term(3);
+    harness.grant(9, 10);
+    assert!(harness.due().is_empty());
+    harness.promote(3);
+    assert_eq!((harness.remaining(7), harness.remaining(8), harness.remaining(9)), (11, 11, 10));
 }
 
 #[test]
 fn expiries_start_anew_after_a_long_time_without_a_quorum() {
-    let mut bench = Bench::leading();
+    let mut harness = Harness::leading();
     let seconds = Duration::from_secs_f64;
-    bench.grant(7, 2);
-    bench.wait(1.0);
-    bench.lessor.confirm(1, Duration::ZERO);
-    assert_eq!(bench.left(7), 1);
-    bench.wait(1.5);
-    let due = bench.lessor.due(500, RETRY);
+    harness.grant(7, 2);
+    harness.wait(1.0);
+    harness.lessor.confirm(1, Duration::ZERO);
+    assert_eq!(harness.remaining(7), 1);
+    harness.wait(1.5);
+    let due = harness.lessor.due(500, RETRY);
     assert_eq!(due.ids, [7]);
-    bench.lessor.confirm(2, Duration::ZERO);
-    assert_eq!(bench.lessor.expired(due), [7], "that was another term");
+    harness.lessor.confirm(2, Duration::ZERO);
+    assert_eq!(harness.lessor.expired(due), [7], "that was another term");
     let due = Due { term: 1, ids: vec![7] };
     // The quorum was asked early enough, although it answers only now.
-    bench.lessor.confirm(1, seconds(0.6));
-    assert_eq!(bench.lessor.expired(due), [7]);
-    bench.wait(0.5);
-    bench.lessor.confirm(1, Duration::ZERO);
-    assert_eq!((bench.left(7), bench.due()), (3, vec![]));
-    assert!(bench.lessor.expired(Due { term: 1, ids: vec![7] }).is_empty());
-    bench.wait(3.0);
-    assert_eq!(bench.due(), [7]);
+    harness.lessor.confirm(1, seconds(0.6));
+    assert_eq!(harness.lessor.expired(due), [7]);
+    harness.wait(0.5);
+    harness.lessor.confirm(1, Duration::ZERO);
+    assert_eq!((harness.remaining(7), harness.due()), (3, vec![]));
+    assert!(harness.lessor.expired(Due { term: 1, ids: vec![7] }).is_empty());
+    harness.wait(3.0);
+    assert_eq!(harness.due(), [7]);
 }
 
 #[test]
 fn a_lease_that_could_not_be_revoked_is_due_again_at_once() {
-    let mut bench = Bench::leading();
-    bench.grant(7, 2);
-    bench.grant(8, 20);
-    bench.wait(2.0);
-    assert_eq!((bench.due(), bench.due()), (vec![7], vec![]));
-    bench.lessor.put_back(&[7, 8, 9]);
-    assert_eq!((bench.due(), bench.due()), (vec![7], vec![]));
+    let mut harness = Harness::leading();
+    harness.grant(7, 2);
+    harness.grant(8, 20);
+    harness.wait(2.0);
+    assert_eq!((harness.due(), harness.due()), (vec![7], vec![]));
+    harness.lessor.put_back(&[7, 8, 9]);
+    assert_eq!((harness.due(), harness.due()), (vec![7], vec![]));
 }
 
 #[test]
 fn expiries_are_spread_after_a_promotion() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     for id in 1..=4000 {
-        bench.grant(id, 10);
+        harness.grant(id, 10);
     }
-    bench.lead(2);
-    assert!(bench.due().is_empty());
+    harness.promote(2);
+    assert!(harness.due().is_empty());
     let mut expired = 0;
     for second in 0..20 {
-        bench.wait(1.0);
-        let now = bench.lessor.due(5000, RETRY * 100).ids.len();
+        harness.wait(1.0);
+        let now = harness.lessor.due(5000, RETRY * 100).ids.len();
         assert!(now <= 751, "{now} in second {second}");
         assert!(now == 0 || second >= 10);
         expired += now;
@@ -382,84 +382,84 @@ fn expiries_are_spread_after_a_promotion() {
 
 #[test]
 fn ids_are_ordered_by_expiry_on_the_leader() {
-    let mut bench = Bench::new();
-    bench.grant(3, 10);
-    bench.grant(-5, 30);
-    bench.grant(1, 20);
-    assert_eq!(bench.lessor.ids(), [-5, 1, 3]);
-    bench.lead(1);
-    assert_eq!(bench.lessor.ids(), [3, 1, -5]);
-    bench.wait(15.0);
-    assert!(matches!(bench.lessor.renew(3), Ok(Renewal::Expired(_))));
-    assert!(bench.is_renewed(1));
-    assert_eq!(bench.lessor.ids(), [3, -5, 1]);
+    let mut harness = Harness::new();
+    harness.grant(3, 10);
+    harness.grant(-5, 30);
+    harness.grant(1, 20);
+    assert_eq!(harness.lessor.ids(), [-5, 1, 3]);
+    harness.promote(1);
+    assert_eq!(harness.lessor.ids(), [3, 1, -5]);
+    harness.wait(15.0);
+    assert!(matches!(harness.lessor.renew(3), Ok(Renewal::Expired(_))));
+    assert!(harness.is_renewed(1));
+    assert_eq!(harness.lessor.ids(), [3, -5, 1]);
 }
 
 #[test]
 fn the_remaining_time_of_long_leases_is_checkpointed() {
-    let mut bench = Bench::new();
+    let mut harness = Harness::new();
     let interval = Duration::from_secs(300);
-    bench.grant(7, 1000);
-    bench.grant(8, 300);
-    let lead = |bench: &Bench, term| {
-        bench.lessor.promote(Leadership {
+    harness.grant(7, 1000);
+    harness.grant(8, 300);
+    let promote = |harness: &Harness, term| {
+        harness.lessor.promote(Leadership {
             term,
             extension: EXTENSION,
             checkpoint_interval: Some(interval),
         });
-        assert!(bench.due().is_empty());
+        assert!(harness.due().is_empty());
     };
-    lead(&bench, 1);
-    bench.grant(9, 2000);
-    assert!(bench.lessor.due_checkpoints(10).is_empty());
-    bench.wait(300.0);
-    assert_eq!(bench.lessor.due_checkpoints(1), [(7, 701)]);
-    assert_eq!(bench.lessor.due_checkpoints(10), [(9, 1700)]);
-    assert!(bench.lessor.due_checkpoints(10).is_empty());
-    bench.change(|writer, batch| {
+    promote(&harness, 1);
+    harness.grant(9, 2000);
+    assert!(harness.lessor.due_checkpoints(10).is_empty());
+    harness.wait(300.0);
+    assert_eq!(harness.lessor.due_checkpoints(1), [(7, 701)]);
+    assert_eq!(harness.lessor.due_checkpoints(10), [(9, 1700)]);
+    assert!(harness.lessor.due_checkpoints(10).is_empty());
+    harness.change(|writer, batch| {
         writer.checkpoint(7, 701, batch);
         writer.checkpoint(6, 1, batch);
     });
-    assert_eq!((bench.left(7), bench.lessor.remaining_at_checkpoint(7)), (701, 701));
-    bench.wait(300.0);
-    assert_eq!(bench.lessor.due_checkpoints(10), [(7, 401)]);
-    bench.change(|writer, batch| writer.checkpoint(7, 401, batch));
-    bench.reopen(&[]);
-    lead(&bench, 2);
-    assert_eq!((bench.left(7), bench.left(9)), (402, 2001));
+    assert_eq!((harness.remaining(7), harness.lessor.remaining_at_checkpoint(7)), (701, 701));
+    harness.wait(300.0);
+    assert_eq!(harness.lessor.due_checkpoints(10), [(7, 401)]);
+    harness.change(|writer, batch| writer.checkpoint(7, 401, batch));
+    harness.reopen(&[]);
+    promote(&harness, 2);
+    assert_eq!((harness.remaining(7), harness.remaining(9)), (402, 2001));
     // Zero means the whole time to live.
-    bench.change(|writer, batch| writer.checkpoint(7, 0, batch));
-    lead(&bench, 3);
-    assert_eq!(bench.left(7), 1001);
-    assert_eq!(bench.lessor.remaining_at_checkpoint(8), 0);
+    harness.change(|writer, batch| writer.checkpoint(7, 0, batch));
+    promote(&harness, 3);
+    assert_eq!(harness.remaining(7), 1001);
+    assert_eq!(harness.lessor.remaining_at_checkpoint(8), 0);
 }
 
 #[test]
 fn a_snapshot_replaces_all_leases_and_demotes_the_lessor() {
-    let mut bench = Bench::leading();
-    bench.grant(7, 10);
-    bench.writer.attach(7, b"a");
-    let other = Bench::new();
+    let mut harness = Harness::leading();
+    harness.grant(7, 10);
+    harness.writer.attach(7, b"a");
+    let other = Harness::new();
     let mut batch = Batch::new();
     let row = leasepb::Lease { id: 8, ttl: 20, remaining_ttl: 5 };
     batch.put(Table::Lease, &8i64.to_be_bytes(), &row.encode_to_vec());
     other.storage.commit(batch).expect("the storage works");
     let leased = [(Bytes::from_static(b"b"), 8)];
-    bench.writer.reload(&other.storage, leased).expect("leases");
-    assert_eq!((bench.lessor.ids(), bench.lessor.term()), (vec![8], None));
-    assert_eq!(bench.lessor.keys(8), ["b"]);
-    bench.lead(2);
-    assert_eq!(bench.left(8), 6);
+    harness.writer.reload(&other.storage, leased).expect("leases");
+    assert_eq!((harness.lessor.ids(), harness.lessor.term()), (vec![8], None));
+    assert_eq!(harness.lessor.keys(8), ["b"]);
+    harness.promote(2);
+    assert_eq!(harness.remaining(8), 6);
 }
 
 #[test]
 fn an_invalid_row_is_reported() {
-    let bench = Bench::new();
+    let harness = Harness::new();
     for (key, value) in [(&b"12345678"[..], &b"\xff"[..]), (b"12345678", b"\x08\x01")] {
         let mut batch = Batch::new();
         batch.put(Table::Lease, key, value);
-        bench.storage.commit(batch).expect("the storage works");
-        let opened = Lessor::open(&bench.storage, [], Clock::manual());
+        harness.storage.commit(batch).expect("the storage works");
+        let opened = Lessor::open(&harness.storage, [], Clock::manual());
         assert!(matches!(opened, Err(Error::Damaged(_))));
     }
 }
@@ -471,8 +471,8 @@ enum Step {
     Revoke(i64),
     Renew(i64),
     Wait(u64),
-    Lead,
-    Follow,
+    Promote,
+    Demote,
 }
 
 fn step() -> impl Strategy<Value = Step> {
@@ -482,8 +482,8 @@ fn step() -> impl Strategy<Value = Step> {
         id.clone().prop_map(Step::Revoke),
         id.prop_map(Step::Renew),
         (1..8000u64).prop_map(Step::Wait),
-        Just(Step::Lead),
-        Just(Step::Follow),
+        Just(Step::Promote),
+        Just(Step::Demote),
     ]
 }
 
@@ -503,11 +503,11 @@ impl Model {
         expired.filter(|(_, (_, expiry))| expiry.is_some()).map(|(id, _)| *id).collect()
     }
 
-    /// Applies a step to the model and the bench, and compares them.
-    fn follow(&mut self, bench: &mut Bench, step: Step) -> Result<(), TestCaseError> {
+    /// Applies a step to the model and to the lessor, and compares them.
+    fn apply(&mut self, harness: &mut Harness, step: Step) -> Result<(), TestCaseError> {
         match step {
             Step::Grant(id, ttl) if !self.leases.contains_key(&id) => {
-                bench.grant(id, ttl);
+                harness.grant(id, ttl);
                 let ttl = ttl as u64 * 1_000_000;
                 let expiry = self.is_leading.then_some(self.now + ttl);
                 self.leases.insert(id, (ttl, expiry));
@@ -515,7 +515,7 @@ impl Model {
             Step::Grant(..) => {}
             Step::Revoke(id) => {
                 if self.leases.remove(&id).is_some() {
-                    bench.revoke(id);
+                    harness.revoke(id);
                 }
             }
             Step::Renew(id) => {
@@ -525,29 +525,29 @@ impl Model {
                 if let Some((ttl, expiry)) = lease {
                     *expiry = Some(self.now + *ttl);
                 }
-                prop_assert_eq!(bench.is_renewed(id), is_live);
+                prop_assert_eq!(harness.is_renewed(id), is_live);
             }
             Step::Wait(milliseconds) => {
                 self.now += milliseconds * 1000;
-                bench.clock.advance(Duration::from_millis(milliseconds));
+                harness.clock.advance(Duration::from_millis(milliseconds));
             }
-            Step::Lead => {
+            Step::Promote => {
                 self.term += 1;
                 self.is_leading = true;
                 let now = self.now;
                 self.set_all(|ttl| Some(now + 1_000_000 + ttl));
-                bench.lead(self.term);
+                harness.promote(self.term);
             }
-            Step::Follow => {
+            Step::Demote => {
                 self.is_leading = false;
                 self.set_all(|_| None);
-                bench.lessor.demote();
+                harness.lessor.demote();
             }
         }
         // With so short a retry time all expired leases are returned each time.
         self.now += 1;
-        bench.clock.advance(Duration::from_micros(1));
-        let mut due = bench.lessor.due(500, Duration::from_nanos(1)).ids;
+        harness.clock.advance(Duration::from_micros(1));
+        let mut due = harness.lessor.due(500, Duration::from_nanos(1)).ids;
         due.sort_unstable();
         prop_assert_eq!(due, self.expired());
         Ok(())
@@ -562,13 +562,13 @@ impl Model {
 
 #[test]
 fn leases_expire_as_in_the_model() {
-    let bench = RefCell::new(Bench::new());
+    let harness = RefCell::new(Harness::new());
     let steps = prop::collection::vec(step(), 0..80);
     let outcome = TestRunner::default().run(&steps, |steps| {
-        let mut bench = bench.borrow_mut();
-        bench.clear();
+        let mut harness = harness.borrow_mut();
+        harness.clear();
         let mut model = Model::default();
-        steps.into_iter().try_for_each(|step| model.follow(&mut bench, step))
+        steps.into_iter().try_for_each(|step| model.apply(&mut harness, step))
     });
-    outcome.expect("bench and model agree");
+    outcome.expect("lessor and model agree");
 }

@@ -31,7 +31,7 @@ pub(crate) fn load(storage: &Storage) -> Result<BTreeMap<i64, Lease>, Error> {
             ControlFlow::Continue(())
         }
         Ok(row) => {
-            failure = Err(Error::Damaged(format!("lease {:x} stands at {key:02x?}", row.id)));
+            failure = Err(Error::Damaged(format!("lease {:x} has key {key:02x?}", row.id)));
             ControlFlow::Break(())
         }
         Err(error) => {

@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use crate::clock::Timestamp;
 
-/// With fewer leases there is no need to spread them: so many can be revoked in a second (etcd's
-/// number).
+/// Fewer leases than this are not spread, as this many can be revoked in a second (etcd's number).
 pub(crate) const SPREAD_MIN: usize = 1000;
 
 /// How many leases may expire in a second after a change of the leader: three quarters of those

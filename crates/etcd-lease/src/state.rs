@@ -13,15 +13,15 @@ use crate::keys::Keys;
 pub(crate) struct Lease {
     /// The granted time to live. Replicated.
     pub(crate) ttl_seconds: i64,
-    /// The remaining time to live at the last checkpoint; zero means the whole. Replicated.
+    /// The remaining time to live at the last checkpoint; zero means the full TTL. Replicated.
     pub(crate) remaining_seconds: i64,
-    /// Replicated.
+    /// The attached keys. Replicated.
     pub(crate) keys: Keys,
     /// When the lease expires. Only valid in `epoch`.
     expiry: Timestamp,
     /// The time of its entry in the expiry queue; `NEVER` if it has none. Only valid in `epoch`.
     queued: Timestamp,
-    /// The epoch in which the two were set.
+    /// The epoch in which `expiry` and `queued` were set.
     epoch: u32,
 }
 
@@ -362,7 +362,7 @@ mod tests {
         );
         assert_eq!(check(11, 1), (vec![], false));
         // Each renewed lease is checked once more, when its old time is over.
-        let once = usize::try_from(MANY).expect("it is no less than zero") + 2;
+        let once = usize::try_from(MANY).expect("it is not negative") + 2;
         assert_eq!(check(60, once), (vec![-1], false));
         assert_eq!(check(64, 1), (vec![], false));
         assert_eq!(check(65, 500), ((1..=500).collect(), true), "no more than the limit");

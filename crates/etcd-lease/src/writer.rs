@@ -71,8 +71,8 @@ impl Writer {
         Ok(keys.into_vec())
     }
 
-    /// Stores the remaining time to live of a lease for the next leader; zero means the whole. Has
-    /// no effect if the lease does not exist.
+    /// Stores the remaining time to live of a lease for the next leader; zero means the full TTL.
+    /// Has no effect if the lease does not exist.
     pub fn checkpoint(&mut self, id: i64, remaining_seconds: i64, batch: &mut Batch) {
         let mut state = self.shared.state.lock();
         let Some(lease) = state.leases.get_mut(&id) else { return };
