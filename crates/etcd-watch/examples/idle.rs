@@ -1,4 +1,4 @@
-//! What watchers that have nothing to tell take in memory, and what they cost a put.
+//! Measures the memory of idle watchers, and how much they slow down puts.
 //!
 //! `cargo run --release -p etcd-watch --example idle`
 
@@ -9,19 +9,19 @@ use etcd_mvcc::{KeyRange, LeaseChange, Mvcc, Previous, PutArgs, Writer};
 use etcd_storage::{Batch, Storage, StorageOptions};
 use etcd_watch::{Filter, Hub, Interest, WatchStream};
 
-/// Watchers of a measurement, each of a stream of its own.
+/// The number of watchers in a measurement. Each has its own stream.
 const WATCHERS: usize = 10_000;
-/// Puts of a measurement, and how many of them share a batch.
+/// The number of puts in a measurement, and in one batch.
 const PUTS: usize = 50_000;
 const BATCH: usize = 50;
 
-#[expect(clippy::print_stdout, reason = "it is a program for people")]
+#[expect(clippy::print_stdout, reason = "an example prints what it measures")]
 fn main() -> Result<(), Box<dyn Error>> {
     let directory = tempfile::tempdir()?;
     let storage = Storage::open(&directory.path().join("state"), StorageOptions::default())?;
     let (mvcc, mut writer) = Mvcc::open(storage.clone())?;
     let hub = Hub::new(mvcc);
-    // What the store itself takes for its first puts shall not count.
+    // Warms up, so that the memory that the store allocates for its first puts is not counted.
     measure(&storage, &mut writer, &hub)?;
     println!("none:           {:>7.0} puts/s", measure(&storage, &mut writer, &hub)?);
     let mut streams = Vec::new();
@@ -57,19 +57,19 @@ fn span(number: usize) -> KeyRange {
     KeyRange::Span(start.into(), end.into())
 }
 
-/// Puts a second, as the applier does them.
+/// Executes puts as the applier does, and returns the puts per second.
 fn measure(storage: &Storage, writer: &mut Writer, hub: &Hub) -> Result<f64, Box<dyn Error>> {
     let begin = Instant::now();
     for number in 0..PUTS / BATCH {
         let mut events = hub.event_batch();
         let mut batch = Batch::new();
-        for place in 0..BATCH {
+        for position in 0..BATCH {
             let mut txn = writer.begin(&mut batch);
             if !events.is_wanted() {
                 txn.skip_events();
             }
             txn.put(PutArgs {
-                key: format!("busy/{}", (number * BATCH + place) % 1000).as_bytes(),
+                key: format!("busy/{}", (number * BATCH + position) % 1000).as_bytes(),
                 value: Some(&[7; 256]),
                 lease: LeaseChange::Set(0),
                 previous: Previous::Ignored,

@@ -1,4 +1,4 @@
-//! The changes of one revision, as all their watchers share them.
+//! The changes of one revision, shared by all their watchers.
 
 use std::sync::{Arc, OnceLock};
 
@@ -23,8 +23,8 @@ pub struct Change {
     pub kv: KeyValue,
     /// `kv` in its encoded form. After a put these are the stored bytes, and `kv` shares their memory.
     pub record: Bytes,
-    /// Memory, in bytes.
-    weight: usize,
+    /// The size in memory, in bytes.
+    byte_size: usize,
     /// The previous key-value, once a watcher has read it.
     previous: OnceLock<Option<Box<KeyValue>>>,
 }
@@ -32,7 +32,7 @@ pub struct Change {
 impl Change {
     fn new(event: Event) -> Result<Change, prost::DecodeError> {
         let Event { kind, revision, record, .. } = event;
-        let weight = record.len() + CHANGE_OVERHEAD_BYTES;
+        let byte_size = record.len() + CHANGE_OVERHEAD_BYTES;
         // Key and value share the record's memory.
         let mut kv = KeyValue::decode(record.clone())?;
         let record = match kind {
@@ -42,7 +42,7 @@ impl Change {
                 kv.encode_to_vec().into()
             }
         };
-        Ok(Change { kind, kv, record, weight, previous: OnceLock::new() })
+        Ok(Change { kind, kv, record, byte_size, previous: OnceLock::new() })
     }
 
     /// The previous key-value. `None` for a created key, and if the revision is compacted, as in etcd. This
@@ -52,7 +52,8 @@ impl Change {
         if self.kind == Kind::Put && create_revision == mod_revision {
             return None;
         }
-        // Also if an earlier watcher has read it before the compaction.
+        // This check comes first, as another watcher may have cached the value before the
+        // compaction.
         if mod_revision - 1 < mvcc.compact_revision() {
             return None;
         }
@@ -67,8 +68,8 @@ impl Change {
         let record = mvcc.range(&query).ok().and_then(|mut found| found.kvs.pop());
         let bytes = record.as_ref().map_or(0, Bytes::len);
         let previous = record.and_then(|record| KeyValue::decode(record).ok());
-        // The hub counts what a change weighs without it.
-        if bytes <= self.weight + PREVIOUS_KEPT_BYTES {
+        // Large values are not cached, as the memory limits do not count them.
+        if bytes <= self.byte_size + PREVIOUS_KEPT_BYTES {
             let _ = self.previous.set(previous.clone().map(Box::new));
         }
         previous
@@ -80,8 +81,8 @@ impl Change {
 pub(crate) struct Changes {
     pub(crate) revision: i64,
     pub(crate) list: Box<[Change]>,
-    /// Memory of all of them, in bytes.
-    pub(crate) weight: usize,
+    /// The size of all changes in memory, in bytes.
+    pub(crate) byte_size: usize,
 }
 
 impl Changes {
@@ -91,11 +92,11 @@ impl Changes {
             key: format!("of revision {revision}"),
             reason: error.to_string(),
         })?;
-        let weight = list.iter().map(|change| change.weight).sum();
-        Ok(Changes { revision, list, weight })
+        let byte_size = list.iter().map(|change| change.byte_size).sum();
+        Ok(Changes { revision, list, byte_size })
     }
 
-    /// The changes of one transaction, none if it made none.
+    /// The changes of one transaction; `None` if it has no events.
     pub(crate) fn of_txn(events: Vec<Event>) -> Option<Arc<Changes>> {
         let revision = events.first()?.revision.main;
         let changes = Changes::new(revision, events.into_iter());
@@ -119,7 +120,7 @@ impl Changes {
 #[derive(Debug, Clone)]
 pub(crate) enum Selection {
     All,
-    /// By their positions, ascending.
+    /// The indices of the selected changes, ascending.
     Some(Box<[u32]>),
 }
 
@@ -131,25 +132,24 @@ pub(crate) struct SelectedChanges {
 }
 
 impl SelectedChanges {
-    /// How many changes.
     pub(crate) fn count(&self) -> usize {
         match &self.selection {
             Selection::All => self.changes.list.len(),
-            Selection::Some(places) => places.len(),
+            Selection::Some(positions) => positions.len(),
         }
     }
 
     /// The changes, in order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Change> {
-        let (all, places): (_, &[u32]) = match &self.selection {
+        let (all, positions): (_, &[u32]) = match &self.selection {
             Selection::All => (&self.changes.list[..], &[]),
-            Selection::Some(places) => (&[][..], places),
+            Selection::Some(positions) => (&[][..], positions),
         };
-        all.iter().chain(places.iter().map(|place| &self.changes.list[*place as usize]))
+        all.iter().chain(positions.iter().map(|position| &self.changes.list[*position as usize]))
     }
 
     /// The memory that this keeps alive, in bytes: all changes of the revision.
-    pub(crate) fn weight(&self) -> usize {
-        self.changes.weight
+    pub(crate) fn byte_size(&self) -> usize {
+        self.changes.byte_size
     }
 }

@@ -15,7 +15,7 @@ use crate::stream_queue::{Pushed, StreamQueue};
 use crate::watcher::Watcher;
 
 /// How many streams may read history from storage at the same time.
-const READERS: usize = 4;
+const MAX_HISTORY_READERS: usize = 4;
 
 /// Carries changes from the applier to the watchers. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -41,7 +41,7 @@ pub(crate) struct State {
     /// The newest revision that was published.
     pub(crate) revision: i64,
     pub(crate) index: Index<Entry>,
-    /// Watchers in the index.
+    /// The number of watchers in the index.
     watchers: usize,
     pub(crate) recent: RecentChanges,
 }
@@ -90,7 +90,7 @@ impl Hub {
             state: Mutex::new(state),
             streams: AtomicUsize::new(0),
             reloads: AtomicU64::new(0),
-            readers: Arc::new(Semaphore::new(READERS)),
+            readers: Arc::new(Semaphore::new(MAX_HISTORY_READERS)),
             figures: Figures::default(),
         };
         Hub { shared: Arc::new(shared) }
@@ -112,9 +112,9 @@ impl Hub {
         if revision == state.revision {
             return;
         }
-        let is_whole = batch.first().is_some_and(|first| first.revision == state.revision + 1)
+        let is_complete = batch.first().is_some_and(|first| first.revision == state.revision + 1)
             && batch.last().is_some_and(|last| last.revision == revision);
-        if !is_whole {
+        if !is_complete {
             state.skip_to(revision);
             return;
         }

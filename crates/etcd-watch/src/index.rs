@@ -30,19 +30,19 @@ impl<T> Index<T> {
         }
     }
 
-    /// Removes the value with exactly this range for which `is_it` holds.
-    pub(crate) fn remove(&mut self, range: &KeyRange, is_it: impl Fn(&T) -> bool) -> Option<T> {
+    /// Removes the first value with exactly this range for which `predicate` holds.
+    pub(crate) fn remove(&mut self, range: &KeyRange, predicate: impl Fn(&T) -> bool) -> Option<T> {
         match range {
             KeyRange::One(key) => {
                 let values = self.keys.get_mut(key)?;
-                let value = values.swap_remove(values.iter().position(is_it)?);
+                let value = values.swap_remove(values.iter().position(predicate)?);
                 if values.is_empty() {
                     self.keys.remove(key);
                 }
                 Some(value)
             }
-            KeyRange::From(start) => self.ranges.remove(start, &None, is_it),
-            KeyRange::Span(start, end) => self.ranges.remove(start, &Some(end.clone()), is_it),
+            KeyRange::From(start) => self.ranges.remove(start, &None, predicate),
+            KeyRange::Span(start, end) => self.ranges.remove(start, &Some(end.clone()), predicate),
         }
     }
 
@@ -53,48 +53,48 @@ impl<T> Index<T> {
         values
     }
 
-    /// Calls `show` for every value that watches `key`.
-    pub(crate) fn each<'i>(&'i self, key: &[u8], mut show: impl FnMut(&'i T)) {
-        self.keys.get(key).into_iter().flatten().for_each(&mut show);
-        self.ranges.each(key, show);
+    /// Calls `visitor` for every value that watches `key`.
+    pub(crate) fn for_each_match<'i>(&'i self, key: &[u8], mut visitor: impl FnMut(&'i T)) {
+        self.keys.get(key).into_iter().flatten().for_each(&mut visitor);
+        self.ranges.for_each_match(key, visitor);
     }
 
     /// Whether any value watches `key`.
-    pub(crate) fn wants(&self, key: &[u8]) -> bool {
-        let mut wants = false;
-        self.each(key, |_| wants = true);
-        wants
+    pub(crate) fn is_watched(&self, key: &[u8]) -> bool {
+        let mut is_watched = false;
+        self.for_each_match(key, |_| is_watched = true);
+        is_watched
     }
 
-    /// Calls `take` once for every value that watches and `accepts` changes of a revision, with these
-    /// changes.
+    /// Calls `deliver` once for every value that watches and `accepts` changes of a revision, with
+    /// these changes.
     pub(crate) fn dispatch<'i>(
         &'i self,
         changes: &Changes,
         accepts: impl Fn(&T, &Change) -> bool,
-        mut take: impl FnMut(&'i T, Selection),
+        mut deliver: impl FnMut(&'i T, Selection),
     ) {
         if let [only] = &changes.list[..] {
-            self.each(&only.kv.key, |value| {
+            self.for_each_match(&only.kv.key, |value| {
                 if accepts(value, only) {
-                    take(value, Selection::All);
+                    deliver(value, Selection::All);
                 }
             });
             return;
         }
         // Keyed by address: values do not move while the index is borrowed.
         let mut selected: HashMap<*const T, (&'i T, Vec<u32>)> = HashMap::new();
-        for (place, change) in (0u32..).zip(&changes.list) {
-            self.each(&change.kv.key, |value| {
+        for (position, change) in (0u32..).zip(&changes.list) {
+            self.for_each_match(&change.kv.key, |value| {
                 if accepts(value, change) {
                     let positions = selected.entry(std::ptr::from_ref(value));
-                    positions.or_insert_with(|| (value, Vec::new())).1.push(place);
+                    positions.or_insert_with(|| (value, Vec::new())).1.push(position);
                 }
             });
         }
-        for (value, places) in selected.into_values() {
-            let is_all = places.len() == changes.list.len();
-            take(value, if is_all { Selection::All } else { Selection::Some(places.into()) });
+        for (value, positions) in selected.into_values() {
+            let is_all = positions.len() == changes.list.len();
+            deliver(value, if is_all { Selection::All } else { Selection::Some(positions.into()) });
         }
     }
 }

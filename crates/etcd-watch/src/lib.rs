@@ -4,10 +4,10 @@
 //! - [`WatchStream`]: one client's watchers, each for a [`KeyRange`](etcd_mvcc::KeyRange) from a revision
 //!   on. Its next [`Notification`] is for one of them.
 //!
-//! As in etcd a watcher is synced or unsynced. The hub queues every change for the synced ones. Unsynced
-//! ones read history until they have caught up. The queue of a stream is bounded: a watcher whose events
-//! do not fit becomes unsynced, so a client that does not read costs nobody anything, and misses nothing
-//! until it is compacted.
+//! As in etcd, a watcher is synced or unsynced. The hub queues every change for synced watchers.
+//! Unsynced watchers read history until they have caught up. The queue of a stream is bounded: a
+//! watcher whose events do not fit becomes unsynced. So a client that does not read delays no
+//! other, and misses no event unless a compaction removes it.
 //!
 //! Never in this crate: writing, gRPC, an unbounded queue, a thread.
 
@@ -25,7 +25,7 @@ mod hub;
 mod watch_stream;
 mod deprecated;
 #[cfg(test)]
-mod bench;
+mod harness;
 #[cfg(test)]
 mod stress_tests;
 

@@ -43,7 +43,7 @@ pub(crate) enum Parts {
 }
 
 impl Changed {
-    /// How many changes; never zero.
+    /// The number of changes; never zero.
     pub fn count(&self) -> usize {
         self.parts().iter().map(SelectedChanges::count).sum()
     }

@@ -1,32 +1,31 @@
-//! Ranges of keys, and which of them hold a key: a search tree whose nodes know how far the ranges
-//! below them reach.
+//! An interval tree that finds the key ranges that contain a key.
 
 use std::cmp::Ordering;
 
 use bytes::Bytes;
 
-/// Where a range ends, exclusively; `None` is beyond all keys.
+/// The exclusive end of a range; `None` means no end.
 type End = Option<Bytes>;
 type Link<T> = Option<Box<Node<T>>>;
 
-/// Values under ranges of keys. Ranges may be equal and overlap at will.
+/// Maps key ranges to values. Ranges may overlap or be equal.
 ///
-/// A treap: ordered by range, and balanced since every node has a mixed number by which no parent
-/// is below its children.
+/// It is a treap: a search tree by range, and a max-heap by pseudo-random priority, which keeps it
+/// balanced.
 #[derive(Debug)]
 pub(crate) struct RangeTree<T> {
     root: Link<T>,
-    /// Nodes made so far.
-    made: u64,
+    /// The number of nodes created so far. Priorities are derived from it.
+    created: u64,
 }
 
 #[derive(Debug)]
 struct Node<T> {
     start: Bytes,
     end: End,
-    /// Invariant: the greatest end in this node and below it.
-    farthest: End,
-    rank: u64,
+    /// Invariant: the greatest end in this node's subtree.
+    max_end: End,
+    priority: u64,
     /// Never empty.
     values: Vec<T>,
     left: Link<T>,
@@ -35,23 +34,23 @@ struct Node<T> {
 
 impl<T> Default for RangeTree<T> {
     fn default() -> RangeTree<T> {
-        RangeTree { root: None, made: 0 }
+        RangeTree { root: None, created: 0 }
     }
 }
 
 impl<T> RangeTree<T> {
-    /// Adds a value under the keys from `start` up to but without `end`.
+    /// Adds a value for the range `[start, end)`.
     pub(crate) fn insert(&mut self, start: &Bytes, end: &End, value: T) {
         if let Some(node) = find(self.root.as_deref_mut(), start, end) {
             node.values.push(value);
             return;
         }
-        self.made += 1;
+        self.created += 1;
         let node = Box::new(Node {
             start: start.clone(),
             end: end.clone(),
-            farthest: end.clone(),
-            rank: mix(self.made),
+            max_end: end.clone(),
+            priority: mix(self.created),
             values: vec![value],
             left: None,
             right: None,
@@ -59,28 +58,28 @@ impl<T> RangeTree<T> {
         self.root = Some(insert(self.root.take(), node));
     }
 
-    /// Takes out the first value under exactly this range that is the one.
+    /// Removes the first value with exactly this range for which `predicate` holds.
     pub(crate) fn remove(
         &mut self,
         start: &Bytes,
         end: &End,
-        is_it: impl Fn(&T) -> bool,
+        predicate: impl Fn(&T) -> bool,
     ) -> Option<T> {
         let node = find(self.root.as_deref_mut(), start, end)?;
-        let place = node.values.iter().position(is_it)?;
-        let value = node.values.swap_remove(place);
+        let position = node.values.iter().position(predicate)?;
+        let value = node.values.swap_remove(position);
         if node.values.is_empty() {
             self.root = without(self.root.take(), start, end);
         }
         Some(value)
     }
 
-    /// Shows every value whose range holds `key`.
-    pub(crate) fn each<'t>(&'t self, key: &[u8], mut show: impl FnMut(&'t T)) {
-        visit(self.root.as_deref(), key, &mut show);
+    /// Calls `visitor` for every value whose range contains `key`.
+    pub(crate) fn for_each_match<'t>(&'t self, key: &[u8], mut visitor: impl FnMut(&'t T)) {
+        visit(self.root.as_deref(), key, &mut visitor);
     }
 
-    /// Takes out all values.
+    /// Moves all values into `values`.
     pub(crate) fn drain(&mut self, values: &mut Vec<T>) {
         let mut left: Vec<Box<Node<T>>> = self.root.take().into_iter().collect();
         while let Some(mut node) = left.pop() {
@@ -96,17 +95,17 @@ impl<T> Node<T> {
         start.cmp(&self.start).then_with(|| compare_ends(end, &self.end))
     }
 
-    /// Restores the invariant after a change below.
-    fn measure(&mut self) {
-        let below = [&self.left, &self.right].into_iter().flatten().map(|node| &node.farthest);
-        let farthest =
+    /// Must be called after a child has changed.
+    fn update_max_end(&mut self) {
+        let below = [&self.left, &self.right].into_iter().flatten().map(|node| &node.max_end);
+        let max_end =
             below.fold(
                 &self.end,
-                |farthest, end| {
-                    if compare_ends(end, farthest).is_gt() { end } else { farthest }
+                |max_end, end| {
+                    if compare_ends(end, max_end).is_gt() { end } else { max_end }
                 },
             );
-        self.farthest = farthest.clone();
+        self.max_end = max_end.clone();
     }
 }
 
@@ -134,31 +133,31 @@ fn find<'t, T>(
     None
 }
 
-/// Recursion is as deep as the tree: some tens of levels.
-fn visit<'t, T>(node: Option<&'t Node<T>>, key: &[u8], show: &mut impl FnMut(&'t T)) {
+/// Recurses as deep as the tree is, which is some tens of levels.
+fn visit<'t, T>(node: Option<&'t Node<T>>, key: &[u8], visitor: &mut impl FnMut(&'t T)) {
     let Some(node) = node else { return };
-    if !reaches(&node.farthest, key) {
+    if !ends_after(&node.max_end, key) {
         return;
     }
-    visit(node.left.as_deref(), key, show);
+    visit(node.left.as_deref(), key, visitor);
     if key >= &node.start[..] {
-        if reaches(&node.end, key) {
-            node.values.iter().for_each(&mut *show);
+        if ends_after(&node.end, key) {
+            node.values.iter().for_each(&mut *visitor);
         }
-        visit(node.right.as_deref(), key, show);
+        visit(node.right.as_deref(), key, visitor);
     }
 }
 
-fn reaches(end: &End, key: &[u8]) -> bool {
+fn ends_after(end: &End, key: &[u8]) -> bool {
     end.as_ref().is_none_or(|end| key < &end[..])
 }
 
 /// Adds a node whose range the tree does not have.
 fn insert<T>(tree: Link<T>, mut node: Box<Node<T>>) -> Box<Node<T>> {
     let Some(mut root) = tree else { return node };
-    if node.rank > root.rank {
+    if node.priority > root.priority {
         (node.left, node.right) = split(Some(root), &node);
-        node.measure();
+        node.update_max_end();
         return node;
     }
     if root.compare(&node.start, &node.end).is_lt() {
@@ -166,22 +165,22 @@ fn insert<T>(tree: Link<T>, mut node: Box<Node<T>>) -> Box<Node<T>> {
     } else {
         root.right = Some(insert(root.right.take(), node));
     }
-    root.measure();
+    root.update_max_end();
     root
 }
 
-/// Splits a tree into what lies before and after a range that it does not have.
+/// Splits a tree into the nodes before and after a range that it does not contain.
 fn split<T>(tree: Link<T>, at: &Node<T>) -> (Link<T>, Link<T>) {
     let Some(mut root) = tree else { return (None, None) };
     if root.compare(&at.start, &at.end).is_lt() {
         let (before, after) = split(root.left.take(), at);
         root.left = after;
-        root.measure();
+        root.update_max_end();
         (before, Some(root))
     } else {
         let (before, after) = split(root.right.take(), at);
         root.right = before;
-        root.measure();
+        root.update_max_end();
         (Some(root), after)
     }
 }
@@ -194,28 +193,28 @@ fn without<T>(tree: Link<T>, start: &Bytes, end: &End) -> Link<T> {
         Ordering::Less => root.left = without(root.left.take(), start, end),
         Ordering::Greater => root.right = without(root.right.take(), start, end),
     }
-    root.measure();
+    root.update_max_end();
     Some(root)
 }
 
-/// Joins two trees, all of the first before all of the second.
+/// Joins two trees. All ranges of `before` must sort before those of `after`.
 fn merge<T>(before: Link<T>, after: Link<T>) -> Link<T> {
     let (mut before, mut after) = match (before, after) {
         (Some(before), Some(after)) => (before, after),
         (before, after) => return before.or(after),
     };
-    if before.rank > after.rank {
+    if before.priority > after.priority {
         before.right = merge(before.right.take(), Some(after));
-        before.measure();
+        before.update_max_end();
         Some(before)
     } else {
         after.left = merge(Some(before), after.left.take());
-        after.measure();
+        after.update_max_end();
         Some(after)
     }
 }
 
-/// Spreads consecutive numbers (the last step of the generator SplitMix64).
+/// Hashes a counter to a pseudo-random number (the last step of SplitMix64).
 fn mix(number: u64) -> u64 {
     let mixed = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -235,7 +234,7 @@ mod tests {
 
     fn found(tree: &RangeTree<u32>, key: &[u8]) -> Vec<u32> {
         let mut found = Vec::new();
-        tree.each(key, |value| found.push(*value));
+        tree.for_each_match(key, |value| found.push(*value));
         found.sort_unstable();
         found
     }
@@ -246,7 +245,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_finds_what_a_list_finds(
+        fn the_tree_matches_a_linear_search(
             steps in proptest::collection::vec(
                 (any::<bool>(), key(), proptest::option::of(key())), 1..80),
             probes in proptest::collection::vec(key(), 20),
@@ -281,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn it_stays_flat_whatever_the_order() {
+    fn the_tree_stays_balanced_with_sorted_insertions() {
         let mut tree = RangeTree::default();
         for number in 0u32..10_000 {
             let start = Bytes::from(number.to_be_bytes().to_vec());

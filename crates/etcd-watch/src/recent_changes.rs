@@ -1,11 +1,11 @@
-//! The newest revisions in memory: watchers that are a little behind need no storage.
+//! A cache of the newest revisions, so that watchers that lag a little need not read storage.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::changes::Changes;
 
-/// The most revisions and bytes that are kept.
+/// The capacity of the cache, in revisions and in bytes.
 const REVISIONS: usize = 4096;
 const BYTES: usize = 4 << 20;
 
@@ -22,7 +22,7 @@ pub(crate) struct RecentChanges {
 
 /// The changes from some revision on.
 #[derive(Debug, Default)]
-pub(crate) struct Rest {
+pub(crate) struct Tail {
     /// The first batch may begin before that revision.
     pub(crate) batches: Vec<RevisionBatch>,
     pub(crate) revisions: usize,
@@ -33,12 +33,12 @@ impl RecentChanges {
     /// Adds the newest revisions.
     pub(crate) fn push(&mut self, batch: RevisionBatch) {
         self.revisions += batch.len();
-        self.bytes += weight(&batch);
+        self.bytes += byte_size(&batch);
         self.batches.push_back(batch);
         while self.revisions > REVISIONS || self.bytes > BYTES {
             let Some(oldest) = self.batches.pop_front() else { break };
             self.revisions -= oldest.len();
-            self.bytes -= weight(&oldest);
+            self.bytes -= byte_size(&oldest);
         }
     }
 
@@ -46,31 +46,31 @@ impl RecentChanges {
         *self = RecentChanges::default();
     }
 
-    /// Everything from `from` on, which is above the newest revision or kept here; `None` if it is
-    /// neither.
-    pub(crate) fn rest(&self, from: i64, newest: i64) -> Option<Rest> {
-        let mut rest = Rest::default();
+    /// The cached changes from revision `from` on. The result is empty if `from` is above `newest`,
+    /// and `None` if `from` is no longer cached.
+    pub(crate) fn tail(&self, from: i64, newest: i64) -> Option<Tail> {
+        let mut tail = Tail::default();
         if from > newest {
-            return Some(rest);
+            return Some(tail);
         }
         for batch in self.batches.iter().rev() {
-            rest.revisions += batch.len();
-            rest.bytes += weight(batch);
-            rest.batches.push(Arc::clone(batch));
+            tail.revisions += batch.len();
+            tail.bytes += byte_size(batch);
+            tail.batches.push(Arc::clone(batch));
             if batch.first().is_some_and(|first| first.revision <= from) {
-                rest.batches.reverse();
-                return Some(rest);
+                tail.batches.reverse();
+                return Some(tail);
             }
         }
         None
     }
 
-    /// The first revision kept.
+    /// The oldest cached revision.
     pub(crate) fn first(&self) -> Option<i64> {
         Some(self.batches.front()?.first()?.revision)
     }
 }
 
-fn weight(batch: &RevisionBatch) -> usize {
-    batch.iter().map(|changes| changes.weight).sum()
+fn byte_size(batch: &RevisionBatch) -> usize {
+    batch.iter().map(|changes| changes.byte_size).sum()
 }

@@ -9,13 +9,13 @@ use tokio::sync::Notify;
 use crate::changes::SelectedChanges;
 use crate::watcher::{Unsynced, Watcher};
 
-/// The most items in a queue, as many as etcd buffers responses for a stream.
+/// The capacity of a queue in items. etcd buffers as many responses for a stream.
 pub(crate) const QUEUE_ITEMS: usize = 128;
-/// A queue with this many bytes of changes is full. Queues share changes, so this is a bound for all of
-/// them if all are full of the same ones.
+/// The capacity of a queue in bytes. Queues share changes, so full queues with the same changes
+/// take this memory only once.
 pub(crate) const QUEUE_BYTES: usize = 1 << 20;
 
-/// The hub pushes, and the stream pops.
+/// The queue of one stream. The hub pushes items, and the stream pops them.
 #[derive(Debug, Default)]
 pub(crate) struct StreamQueue {
     state: Mutex<State>,
@@ -42,7 +42,7 @@ pub(crate) struct ProgressNotice {
 #[derive(Debug, Default)]
 struct State {
     items: VecDeque<Queued>,
-    /// Weight of the changes in `items`.
+    /// The size of the changes in `items`.
     bytes: usize,
     /// How many items have been popped.
     popped: u64,
@@ -86,7 +86,7 @@ impl StreamQueue {
             state.unsync(watcher, part.changes.revision);
             return Pushed::Full;
         }
-        state.bytes += part.weight();
+        state.bytes += part.byte_size();
         state.items.push_back(Queued::Changed(Arc::clone(watcher), part));
         let is_first = state.items.len() == 1;
         drop(state);
@@ -128,7 +128,7 @@ impl StreamQueue {
         if let Some(item) = &item {
             state.popped += 1;
             if let Queued::Changed(_, part) = item {
-                state.bytes -= part.weight();
+                state.bytes -= part.byte_size();
             }
         }
         let popped = state.popped;

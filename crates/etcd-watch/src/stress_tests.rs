@@ -1,5 +1,5 @@
-//! Watchers that come, fall behind, catch up and go while the store changes: what each is told is
-//! compared with a list of all changes.
+//! A stress test: watchers are created, fall behind, catch up and are cancelled while the store
+//! changes. Their events are compared with a list of all changes.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -10,22 +10,23 @@ use bytes::Bytes;
 use etcd_mvcc::{KeyRange, Kind};
 use parking_lot::{Mutex, RwLock};
 
-use crate::bench::{Bench, Steps};
+use crate::harness::{Harness, Steps};
 use crate::{Changed, Filter, Interest, Notification, WatchStream};
 
 const KEYS: u64 = 12;
-/// More than the hub keeps, so that old starts go through storage.
+/// More revisions than the hub caches, so that watchers with old start revisions read storage.
 const OLD_REVISIONS: u64 = 6000;
 const BATCHES: u64 = 4000;
 const READERS: u64 = 12;
-/// How long a reader waits for a word before it asks for progress again, and how often.
-const PATIENCE: Duration = Duration::from_millis(100);
+/// How long a reader waits for a notification before it requests progress again, and how often it
+/// tries.
+const READ_TIMEOUT: Duration = Duration::from_millis(100);
 const TRIES: u32 = 300;
 
-/// Numbers that look random, the same in each run.
-struct Dice(u64);
+/// A pseudo-random number generator with a fixed seed.
+struct Rng(u64);
 
-impl Dice {
+impl Rng {
     fn below(&mut self, bound: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -79,11 +80,11 @@ struct Model {
     live: Mutex<HashSet<Bytes>>,
 }
 
-/// A watcher and where it stands in the model.
+/// A watcher and its index in the model's list of changes.
 struct Expected {
     id: i64,
     interest: Interest,
-    place: usize,
+    position: usize,
     is_compacted: bool,
 }
 
@@ -94,69 +95,69 @@ impl Expected {
         !is_left_out && self.interest.range.contains(key)
     }
 
-    /// The next change that it must be told of.
+    /// The next change that the watcher must receive.
     fn expected<'m>(
         &mut self,
         changes: &'m [(i64, Kind, Bytes)],
     ) -> Option<&'m (i64, Kind, Bytes)> {
-        while let Some(change) = changes.get(self.place) {
+        while let Some(change) = changes.get(self.position) {
             if change.0 >= self.interest.start_revision && self.wants(change.1, &change.2) {
                 return Some(change);
             }
-            self.place += 1;
+            self.position += 1;
         }
         None
     }
 
-    fn take(&mut self, changed: &Changed, model: &Model) {
+    fn check_changes(&mut self, changed: &Changed, model: &Model) {
         let changes = model.changes.read();
         let mut last = 0;
         for change in changed.iter() {
-            let (revision, kind, key) = self.expected(&changes).expect("something happened");
+            let (revision, kind, key) = self.expected(&changes).expect("the model has a change");
             assert_eq!((change.kv.mod_revision, change.kind), (*revision, *kind));
             assert_eq!(change.kv.key, *key);
-            self.place += 1;
+            self.position += 1;
             last = *revision;
         }
         assert!(last > 0 && last <= changed.revision);
         if let Some((revision, _, _)) = self.expected(&changes) {
-            assert!(*revision > last, "a revision is told at once");
+            assert!(*revision > last, "a revision is never split");
         }
     }
 
-    /// All up to `revision` must have been told.
-    fn has_all(&mut self, revision: i64, model: &Model) {
+    /// Asserts that the watcher has received all its changes up to `revision`.
+    fn check_progress(&mut self, revision: i64, model: &Model) {
         if let Some((missing, _, _)) = self.expected(&model.changes.read()) {
             assert!(*missing > revision, "{missing} was left out before {revision}");
         }
     }
 }
 
-fn write(mut bench: Bench, model: &Model) -> Bench {
-    let mut dice = Dice(1);
+fn write(mut harness: Harness, model: &Model) -> Harness {
+    let mut rng = Rng(1);
     for batch in 0..BATCHES {
-        let txns: Vec<_> = (0..=dice.below(6)).map(|_| dice.steps()).collect();
-        record(&mut bench, txns, model);
-        let revision = bench.writer.revision();
-        match dice.below(200) {
-            0 if revision - 3000 > bench.writer.compact_revision() => {
-                bench.compact(revision - 3000)
+        let txns: Vec<_> = (0..=rng.below(6)).map(|_| rng.steps()).collect();
+        record(&mut harness, txns, model);
+        let revision = harness.writer.revision();
+        match rng.below(200) {
+            0 if revision - 3000 > harness.writer.compact_revision() => {
+                harness.compact(revision - 3000)
             }
-            1 => bench.hub.reload(revision),
-            2 if batch % 2 == 0 && bench.writer.compact_revision() < revision => {
-                bench.compact(revision);
+            1 => harness.hub.reload(revision),
+            2 if batch % 2 == 0 && harness.writer.compact_revision() < revision => {
+                harness.compact(revision);
             }
             _ => {}
         }
     }
     model.written.store(true, Ordering::Release);
-    bench
+    harness
 }
 
-/// Executes transactions; the model knows of them before any watcher does.
-fn record(bench: &mut Bench, txns: Vec<Steps>, model: &Model) {
+/// Executes transactions, and adds their changes to the model before any watcher gets them.
+fn record(harness: &mut Harness, txns: Vec<Steps>, model: &Model) {
     let mut live = model.live.lock();
-    let mut revision = bench.writer.revision();
+    let mut revision = harness.writer.revision();
     let mut changes = Vec::new();
     for steps in &txns {
         let before = changes.len();
@@ -170,83 +171,83 @@ fn record(bench: &mut Bench, txns: Vec<Steps>, model: &Model) {
         }
         revision += i64::from(changes.len() > before);
     }
-    bench.batch(txns, |made| {
-        assert_eq!(made, revision);
+    harness.batch(txns, |committed| {
+        assert_eq!(committed, revision);
         model.changes.write().extend(changes);
     });
 }
 
-/// Opens streams, reads from them for a while at some pace, and once the writer has ended reads one
-/// to the end. How many changes it was told of.
-async fn read(hub: crate::Hub, model: Arc<Model>, mut dice: Dice) -> usize {
-    let mut taken = 0;
+/// Opens one stream after another, and reads each for a while at a random pace. Once the writer has
+/// finished, reads a last stream to its end. Returns the number of changes received.
+async fn read(hub: crate::Hub, model: Arc<Model>, mut rng: Rng) -> usize {
+    let mut received = 0;
     loop {
         let is_last = model.written.load(Ordering::Acquire);
         let mut stream = hub.stream();
         let mut all = Vec::new();
-        for _ in 0..=dice.below(4) {
-            all.push(begin(&mut stream, &mut dice, &model));
+        for _ in 0..=rng.below(4) {
+            all.push(add_watcher(&mut stream, &mut rng, &model));
         }
-        let laziness = dice.below(3);
-        let (mut left, mut tries) = (dice.below(400), 0);
+        let slowness = rng.below(3);
+        let (mut left, mut tries) = (rng.below(400), 0);
         while left > 0 || is_last {
             left = left.saturating_sub(1);
             stream.request_progress();
-            let Ok(told) = tokio::time::timeout(PATIENCE, stream.next()).await else {
-                // A progress that was asked for too early is never told.
+            let Ok(notification) = tokio::time::timeout(READ_TIMEOUT, stream.next()).await else {
+                // A progress request gets no notification while a watcher is unsynced.
                 tries += 1;
                 assert!(tries < TRIES, "the stream does not catch up");
                 if is_last { continue } else { break }
             };
-            let told = told.expect("a readable store");
-            if let Notification::Changed(changed) = &told {
-                taken += changed.iter().count();
+            let notification = notification.expect("a readable store");
+            if let Notification::Changed(changed) = &notification {
+                received += changed.iter().count();
             }
-            if check(told, &mut all, &model, is_last) {
+            if check(notification, &mut all, &model, is_last) {
                 break;
             }
-            for _ in 0..laziness * dice.below(30) {
+            for _ in 0..slowness * rng.below(30) {
                 tokio::task::yield_now().await;
             }
-            if dice.below(100) == 0 {
-                let gone = all.swap_remove(dice.below(all.len() as u64) as usize);
-                assert!(stream.cancel(gone.id).is_some());
-                all.push(begin(&mut stream, &mut dice, &model));
+            if rng.below(100) == 0 {
+                let cancelled = all.swap_remove(rng.below(all.len() as u64) as usize);
+                assert!(stream.cancel(cancelled.id).is_some());
+                all.push(add_watcher(&mut stream, &mut rng, &model));
             }
         }
         if is_last {
-            return taken;
+            return received;
         }
     }
 }
 
-fn begin(stream: &mut WatchStream, dice: &mut Dice, model: &Model) -> Expected {
+fn add_watcher(stream: &mut WatchStream, rng: &mut Rng, model: &Model) -> Expected {
     let known = model.changes.read().last().map_or(1, |change| change.0);
-    let mut interest = dice.interest(known);
+    let mut interest = rng.interest(known);
     if model.written.load(Ordering::Acquire) {
         interest.start_revision = interest.start_revision.min(known);
     }
-    let begun = stream.watch(0, interest.clone()).expect("a range with keys");
+    let created = stream.watch(0, interest.clone()).expect("a range with keys");
     if interest.start_revision == 0 {
-        interest.start_revision = begun.revision + 1;
+        interest.start_revision = created.revision + 1;
     }
-    Expected { id: begun.id, interest, place: 0, is_compacted: false }
+    Expected { id: created.id, interest, position: 0, is_compacted: false }
 }
 
-/// Whether the stream has said everything, at the end.
-fn check(told: Notification, all: &mut [Expected], model: &Model, is_last: bool) -> bool {
-    match told {
+/// Checks a notification against the model. Returns whether the last stream is finished.
+fn check(notification: Notification, all: &mut [Expected], model: &Model, is_last: bool) -> bool {
+    match notification {
         Notification::Changed(changed) => {
-            let of = all.iter_mut().find(|expected| expected.id == changed.id);
-            let of = of.expect("a watcher that was not cancelled");
-            assert!(!of.is_compacted);
-            of.take(&changed, model);
+            let watcher = all.iter_mut().find(|expected| expected.id == changed.id);
+            let watcher = watcher.expect("a watcher that was not cancelled");
+            assert!(!watcher.is_compacted);
+            watcher.check_changes(&changed, model);
             false
         }
         Notification::Compacted { id, compact_revision } => {
-            let of = all.iter_mut().find(|expected| expected.id == id).expect("a watcher");
-            assert!(compact_revision > of.interest.start_revision && !of.is_compacted);
-            of.is_compacted = true;
+            let watcher = all.iter_mut().find(|expected| expected.id == id).expect("a watcher");
+            assert!(compact_revision > watcher.interest.start_revision && !watcher.is_compacted);
+            watcher.is_compacted = true;
             is_last
         }
         Notification::Progress { id, revision } => {
@@ -254,7 +255,7 @@ fn check(told: Notification, all: &mut [Expected], model: &Model, is_last: bool)
             for expected in all.iter_mut() {
                 // A notice may be older than a watcher that needs nothing up to it.
                 assert!(!expected.is_compacted || expected.interest.start_revision > revision);
-                expected.has_all(revision, model);
+                expected.check_progress(revision, model);
             }
             let newest = model.changes.read().last().map_or(1, |change| change.0);
             is_last && revision == newest
@@ -265,27 +266,27 @@ fn check(told: Notification, all: &mut [Expected], model: &Model, is_last: bool)
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
 async fn no_watcher_misses_or_repeats_anything() {
     let model = Arc::new(Model::default());
-    let mut bench = Bench::new();
-    let mut dice = Dice(7);
+    let mut harness = Harness::new();
+    let mut rng = Rng(7);
     for _ in 0..OLD_REVISIONS / 6 {
-        let txns = (0..6).map(|_| dice.steps()).collect();
-        record(&mut bench, txns, &model);
+        let txns = (0..6).map(|_| rng.steps()).collect();
+        record(&mut harness, txns, &model);
     }
-    let hub = bench.hub.clone();
+    let hub = harness.hub.clone();
     let readers: Vec<_> = (0..READERS)
-        .map(|reader| tokio::spawn(read(hub.clone(), model.clone(), Dice(reader * 1000))))
+        .map(|reader| tokio::spawn(read(hub.clone(), model.clone(), Rng(reader * 1000))))
         .collect();
     let writer = {
         let model = model.clone();
-        tokio::task::spawn_blocking(move || write(bench, &model))
+        tokio::task::spawn_blocking(move || write(harness, &model))
     };
-    let bench = writer.await.expect("the writer ends");
-    let mut taken = 0;
+    let harness = writer.await.expect("the writer ends");
+    let mut received = 0;
     for reader in readers {
-        taken += reader.await.expect("all watchers were told what they must be");
+        received += reader.await.expect("all watchers received the expected events");
     }
-    // How many words they come in depends on who runs when, how many changes there are hardly.
-    assert!(taken > 10_000, "{taken}");
-    assert_eq!(bench.hub.shared.streams.load(Ordering::Acquire), 0);
-    assert!(bench.hub.shared.lock().index.drain().is_empty(), "streams leave nobody behind");
+    // The number of notifications depends on scheduling, but the number of changes hardly does.
+    assert!(received > 10_000, "{received}");
+    assert_eq!(harness.hub.shared.streams.load(Ordering::Acquire), 0);
+    assert!(harness.hub.shared.lock().index.drain().is_empty(), "no watcher is left");
 }

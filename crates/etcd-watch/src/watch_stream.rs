@@ -13,17 +13,18 @@ use crate::Error;
 use crate::changes::Changes;
 use crate::hub::Hub;
 use crate::notification::{Changed, Notification, Parts};
-use crate::recent_changes::Rest;
+use crate::recent_changes::Tail;
 use crate::stream_queue::{ProgressNotice, Pushed, Queued, StreamQueue};
 use crate::watcher::{Interest, Unsynced, Watcher};
 use crate::watcher_group::{self, WatcherGroup};
 
-/// The most revisions that are read under the hub's lock, for watchers that join the hub in the same step.
-const LAST_REVISIONS: usize = 64;
+/// The maximum number of revisions that are read under the hub's lock, for watchers that join the
+/// hub in the same step.
+const MAX_REVISIONS_UNDER_LOCK: usize = 64;
 
 /// The watchers of one client, and their notifications in one sequence. Dropping it ends the watchers.
 ///
-/// It reads history only while somebody waits for the [next](WatchStream::next) notification.
+/// It reads history only while the caller waits for the [next](WatchStream::next) notification.
 pub struct WatchStream {
     hub: Hub,
     queue: Arc<StreamQueue>,
@@ -34,11 +35,11 @@ pub struct WatchStream {
     created: u64,
     /// Progress notices for the whole stream in `queue`.
     queued_notices: usize,
-    /// Watchers that read history, in the order of their turns.
+    /// Watchers that read history, in the order in which they are served.
     unsynced: VecDeque<Unsynced>,
     /// Notifications from history. They come before those in `queue`.
     ready: VecDeque<Notification>,
-    /// The read of history under way.
+    /// The history read in progress.
     reading: Option<Reading>,
 }
 
@@ -59,19 +60,19 @@ enum WatcherState {
 /// A new watcher.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Created {
-    /// Its id.
+    /// The id of the watcher.
     pub id: i64,
     /// The store's revision when it was created.
     pub revision: i64,
 }
 
-type Reading = Pin<Box<dyn Future<Output = Read> + Send>>;
+type Reading = Pin<Box<dyn Future<Output = HistoryRead> + Send>>;
 
 /// A part of the history for a group of watchers.
-struct Read {
+struct HistoryRead {
     result: Result<(), Error>,
     group: WatcherGroup,
-    /// How often the store had been reloaded before.
+    /// The store's reload count when the read started.
     reloads: u64,
 }
 
@@ -184,8 +185,8 @@ impl WatchStream {
         self.push_progress(Some(id), &[id]);
     }
 
-    fn push_progress(&mut self, id: Option<i64>, of: &[i64]) {
-        // Locked to the end: nothing newer may be queued before the notice.
+    fn push_progress(&mut self, id: Option<i64>, ids: &[i64]) {
+        // The lock is held to the end, as no newer event may be queued before the notice.
         let hub = self.hub.shared.lock();
         let is_synced = |id: &i64| {
             self.watchers.get(id).is_some_and(|StreamWatcher { watcher, state, .. }| {
@@ -194,7 +195,7 @@ impl WatchStream {
                     && !self.unsynced.iter().any(|unsynced| unsynced.watcher.id == *id)
             })
         };
-        if self.reading.is_none() && !of.is_empty() && of.iter().all(is_synced) {
+        if self.reading.is_none() && !ids.is_empty() && ids.iter().all(is_synced) {
             let (revision, created) = (hub.revision, self.created);
             let pushed = self.queue.push_progress(ProgressNotice { id, revision, created });
             if id.is_none() && pushed == Pushed::Queued {
@@ -209,8 +210,9 @@ impl WatchStream {
         self.queued_notices > 0
     }
 
-    /// Whether a notice holds for all watchers of now. It does not for a later one that starts in the past.
-    fn holds(&self, ProgressNotice { id, revision, created }: ProgressNotice) -> bool {
+    /// Whether a notice is valid for all current watchers. It is not valid for a watcher that was
+    /// created after it and starts in the past.
+    fn is_valid(&self, ProgressNotice { id, revision, created }: ProgressNotice) -> bool {
         let lacks_history = |later: &StreamWatcher| {
             later.number >= created && (1..=revision).contains(&later.watcher.start_revision)
         };
@@ -275,7 +277,7 @@ impl WatchStream {
             match popped.item {
                 Some(Queued::Progress(notice)) => {
                     self.queued_notices -= usize::from(notice.id.is_none());
-                    if self.holds(notice) {
+                    if self.is_valid(notice) {
                         let ProgressNotice { id, revision, .. } = notice;
                         return Some(Notification::Progress { id, revision });
                     }
@@ -332,27 +334,28 @@ impl WatchStream {
             let newest = state.revision;
             // Storage has only a part of the compact revision's changes. etcd delivers the same part.
             let compacted = self.hub.shared.mvcc.compact_revision();
-            let kept = state.recent.first().unwrap_or(newest + 1).max(compacted + 1);
-            let (near, far): (Vec<_>, Vec<_>) =
-                self.unsynced.drain(..).partition(|unsynced| unsynced.next >= kept);
-            self.unsynced = far.into();
-            if near.is_empty() {
+            let first_cached = state.recent.first().unwrap_or(newest + 1).max(compacted + 1);
+            let (cached, uncached): (Vec<_>, Vec<_>) =
+                self.unsynced.drain(..).partition(|unsynced| unsynced.next >= first_cached);
+            self.unsynced = uncached.into();
+            if cached.is_empty() {
                 return;
             }
-            let mut group = WatcherGroup::new(near);
-            let Some(rest) = state.recent.rest(group.first(), newest) else {
-                unreachable!("all of the group is at or above the first revision kept")
+            let mut group = WatcherGroup::new(cached);
+            let Some(tail) = state.recent.tail(group.first(), newest) else {
+                unreachable!("all watchers of the group need only cached revisions")
             };
-            let is_last = rest.revisions <= LAST_REVISIONS && rest.bytes <= watcher_group::BYTES;
-            if is_last || rest.revisions <= 1 {
-                revisions(&rest).for_each(|changes| group.add(changes));
+            let is_last =
+                tail.revisions <= MAX_REVISIONS_UNDER_LOCK && tail.bytes <= watcher_group::BYTES;
+            if is_last || tail.revisions <= 1 {
+                revisions(&tail).for_each(|changes| group.add(changes));
                 for Unsynced { watcher, next } in group.finish(newest, &mut self.ready, |_| true) {
                     state.insert(watcher, next.max(newest + 1), &self.queue);
                 }
                 return;
             }
             drop(state);
-            group.fill(revisions(&rest), newest + 1);
+            group.fill(revisions(&tail), newest + 1);
             self.unsynced.extend(group.finish(newest, &mut self.ready, |_| true));
         }
     }
@@ -360,20 +363,20 @@ impl WatchStream {
     /// Starts a read of history for the first unsynced watcher and for those that need nothing older.
     fn start_reading(&mut self) -> Option<Reading> {
         let first = self.unsynced.front()?.next;
-        let (members, others): (Vec<_>, Vec<_>) =
+        let (grouped, others): (Vec<_>, Vec<_>) =
             self.unsynced.drain(..).partition(|unsynced| unsynced.next >= first);
         self.unsynced = others.into();
-        let group = WatcherGroup::new(members);
+        let group = WatcherGroup::new(grouped);
         let shared = Arc::clone(&self.hub.shared);
-        // On a task of its own, since the permit must not wait for the client: streams that nobody reads
-        // would keep all permits.
+        // The read runs on its own task, so that releasing the permit does not depend on the
+        // client. Otherwise streams that are not polled would hold all permits.
         let read = AbortOnDropHandle::new(tokio::spawn(async move {
             let reloads = shared.reloads.load(Ordering::Acquire);
             let permit = Arc::clone(&shared.readers).acquire_owned().await;
             let read = tokio::task::spawn_blocking(move || {
                 let _permit = permit.expect("nobody closes the semaphore");
                 let (result, group) = group.read(&shared.mvcc);
-                Read { result, group, reloads }
+                HistoryRead { result, group, reloads }
             });
             read.await
         }));
@@ -389,9 +392,9 @@ impl WatchStream {
         }))
     }
 
-    fn finish_read(&mut self, read: Read) -> Result<(), Error> {
+    fn finish_read(&mut self, read: HistoryRead) -> Result<(), Error> {
         self.reading = None;
-        let Read { result, group, reloads } = read;
+        let HistoryRead { result, group, reloads } = read;
         let shared = &self.hub.shared;
         match result {
             // The next round ends the compacted watchers.
@@ -401,8 +404,9 @@ impl WatchStream {
             Err(error) => return Err(error),
         }
         let (revision, watchers) = (shared.mvcc.revision(), &self.watchers);
-        let members = group.finish(revision, &mut self.ready, |member| exists(watchers, member));
-        self.unsynced.extend(members);
+        let grouped =
+            group.finish(revision, &mut self.ready, |unsynced| exists(watchers, unsynced));
+        self.unsynced.extend(grouped);
         Ok(())
     }
 }
@@ -420,8 +424,8 @@ impl Drop for WatchStream {
     }
 }
 
-fn revisions(rest: &Rest) -> impl Iterator<Item = &Arc<Changes>> {
-    rest.batches.iter().flat_map(|batch| batch.iter())
+fn revisions(tail: &Tail) -> impl Iterator<Item = &Arc<Changes>> {
+    tail.batches.iter().flat_map(|batch| batch.iter())
 }
 
 /// Whether a watcher was not cancelled. Another one may have its id by now.

@@ -33,7 +33,7 @@ pub(crate) struct Watcher {
     pub(crate) id: i64,
     pub(crate) range: KeyRange,
     pub(crate) filter: Filter,
-    /// As requested: 0 for the next revision.
+    /// The requested start revision; 0 means the next revision.
     pub(crate) start_revision: i64,
 }
 
@@ -48,7 +48,7 @@ pub(crate) struct Unsynced {
 impl Watcher {
     pub(crate) fn new(id: i64, interest: Interest) -> Arc<Watcher> {
         let Interest { range, start_revision, filter } = interest;
-        let range = own(&range);
+        let range = deep_copy(&range);
         Arc::new(Watcher { id, range, filter, start_revision })
     }
 
@@ -63,11 +63,11 @@ impl Watcher {
 
 /// Copies the range: a watcher that lives for days must not keep the buffer of the request that created
 /// it.
-fn own(range: &KeyRange) -> KeyRange {
-    let own = |key: &Bytes| Bytes::copy_from_slice(key);
+fn deep_copy(range: &KeyRange) -> KeyRange {
+    let deep_copy = |key: &Bytes| Bytes::copy_from_slice(key);
     match range {
-        KeyRange::One(key) => KeyRange::One(own(key)),
-        KeyRange::From(start) => KeyRange::From(own(start)),
-        KeyRange::Span(start, end) => KeyRange::Span(own(start), own(end)),
+        KeyRange::One(key) => KeyRange::One(deep_copy(key)),
+        KeyRange::From(start) => KeyRange::From(deep_copy(start)),
+        KeyRange::Span(start, end) => KeyRange::Span(deep_copy(start), deep_copy(end)),
     }
 }

@@ -11,40 +11,40 @@ use crate::index::Index;
 use crate::notification::{Changed, Notification, Parts};
 use crate::watcher::Unsynced;
 
-/// The most revisions of history in one response, as in etcd.
+/// The maximum number of revisions of history in one response, as in etcd.
 const REVISIONS: usize = 1000;
-/// The weight of changes, in bytes, after which no revision is added.
+/// No more revisions are added once the changes have this size in bytes.
 pub(crate) const BYTES: usize = 1 << 20;
 
 /// Some unsynced watchers, indexed by their keys.
 #[derive(Debug)]
 pub(crate) struct WatcherGroup {
-    members: Vec<Unsynced>,
-    /// Positions in `members`.
+    watchers: Vec<Unsynced>,
+    /// Maps keys to indices in `watchers`.
     index: Index<usize>,
-    /// The changes for each member.
+    /// The changes for each watcher.
     parts: Vec<Vec<SelectedChanges>>,
-    /// Weight of `parts`.
+    /// The size of `parts`.
     bytes: usize,
 }
 
 impl WatcherGroup {
-    pub(crate) fn new(members: Vec<Unsynced>) -> WatcherGroup {
+    pub(crate) fn new(watchers: Vec<Unsynced>) -> WatcherGroup {
         let mut index = Index::default();
-        for (place, member) in members.iter().enumerate() {
-            index.insert(&member.watcher.range, place);
+        for (position, unsynced) in watchers.iter().enumerate() {
+            index.insert(&unsynced.watcher.range, position);
         }
-        let parts = members.iter().map(|_| Vec::new()).collect();
-        WatcherGroup { members, index, parts, bytes: 0 }
+        let parts = watchers.iter().map(|_| Vec::new()).collect();
+        WatcherGroup { watchers, index, parts, bytes: 0 }
     }
 
-    /// The first revision that any of them needs.
+    /// The first revision that any of the watchers needs.
     pub(crate) fn first(&self) -> i64 {
-        self.members.iter().map(|member| member.next).min().unwrap_or(i64::MAX)
+        self.watchers.iter().map(|unsynced| unsynced.next).min().unwrap_or(i64::MAX)
     }
 
-    /// Adds revisions until the group is full. Then all members have everything before `end`, or before
-    /// the first revision that was left out.
+    /// Adds revisions until the group is full. Then all watchers have every change before `end`, or
+    /// before the first revision that was left out.
     pub(crate) fn fill<'c>(
         &mut self,
         revisions: impl IntoIterator<Item = &'c Arc<Changes>>,
@@ -57,23 +57,23 @@ impl WatcherGroup {
             }
             self.add(changes);
         }
-        for member in &mut self.members {
-            member.next = member.next.max(end);
+        for unsynced in &mut self.watchers {
+            unsynced.next = unsynced.next.max(end);
         }
     }
 
-    /// Adds a revision for the members that watch its keys.
+    /// Adds a revision for the watchers of its keys.
     pub(crate) fn add(&mut self, changes: &Arc<Changes>) {
-        let WatcherGroup { members, index, parts, bytes } = self;
-        let accepts = |place: &usize, change: &Change| {
-            let Unsynced { watcher, next } = &members[*place];
+        let WatcherGroup { watchers, index, parts, bytes } = self;
+        let accepts = |position: &usize, change: &Change| {
+            let Unsynced { watcher, next } = &watchers[*position];
             *next <= changes.revision && watcher.accepts(change)
         };
-        let mut weight = changes.weight;
-        index.dispatch(changes, accepts, |place, selection| {
-            // The changes are shared, what points to them is not.
-            *bytes += std::mem::take(&mut weight) + size_of::<SelectedChanges>();
-            parts[*place].push(SelectedChanges { changes: Arc::clone(changes), selection });
+        let mut byte_size = changes.byte_size;
+        index.dispatch(changes, accepts, |position, selection| {
+            // The shared changes count once, and the reference to them counts for each watcher.
+            *bytes += std::mem::take(&mut byte_size) + size_of::<SelectedChanges>();
+            parts[*position].push(SelectedChanges { changes: Arc::clone(changes), selection });
         });
     }
 
@@ -81,7 +81,8 @@ impl WatcherGroup {
         self.bytes >= BYTES || self.parts.iter().any(|parts| parts.len() >= REVISIONS)
     }
 
-    /// Reads a bounded part of the history from storage, from the first revision that a member needs.
+    /// Reads a bounded part of the history from storage, from the first revision that a watcher
+    /// needs.
     pub(crate) fn read(mut self, mvcc: &Mvcc) -> (Result<(), Error>, WatcherGroup) {
         let result = self.read_history(mvcc);
         (result, self)
@@ -89,27 +90,27 @@ impl WatcherGroup {
 
     fn read_history(&mut self, mvcc: &Mvcc) -> Result<(), Error> {
         let limits = HistoryLimits { revisions: REVISIONS, bytes: BYTES, ..Default::default() };
-        let history = mvcc.history(self.first(), &|key| self.index.wants(key), limits)?;
+        let history = mvcc.history(self.first(), &|key| self.index.is_watched(key), limits)?;
         self.fill(&Changes::of_history(history.events)?, history.next_revision);
         Ok(())
     }
 
-    /// Moves the changes of members that still exist to `ready`, and returns these members. `revision` is
-    /// the store's current one.
+    /// Moves the changes of watchers that still exist to `ready`, and returns these watchers.
+    /// `revision` is the store's current revision.
     pub(crate) fn finish(
         self,
         revision: i64,
         ready: &mut VecDeque<Notification>,
         is_alive: impl Fn(&Unsynced) -> bool,
     ) -> Vec<Unsynced> {
-        let WatcherGroup { mut members, parts, .. } = self;
-        for (member, parts) in members.iter().zip(parts) {
-            if !parts.is_empty() && is_alive(member) {
-                let (id, parts) = (member.watcher.id, Parts::Many(parts));
+        let WatcherGroup { mut watchers, parts, .. } = self;
+        for (unsynced, parts) in watchers.iter().zip(parts) {
+            if !parts.is_empty() && is_alive(unsynced) {
+                let (id, parts) = (unsynced.watcher.id, Parts::Many(parts));
                 ready.push_back(Notification::Changed(Changed { id, revision, parts }));
             }
         }
-        members.retain(is_alive);
-        members
+        watchers.retain(is_alive);
+        watchers
     }
 }

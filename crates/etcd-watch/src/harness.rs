@@ -1,4 +1,4 @@
-//! A store with a hub, changed as the applier changes it.
+//! A test harness that changes a store and publishes to its hub, as the applier does.
 
 use bytes::Bytes;
 use etcd_mvcc::{KeyRange, Kind, LeaseChange, Mvcc, Previous, PutArgs, WriteTxn, Writer};
@@ -7,29 +7,32 @@ use tempfile::TempDir;
 
 use crate::{Changed, Filter, Hub, Interest, Notification, WatchStream};
 
-pub(crate) struct Bench {
+pub(crate) struct Harness {
     storage: Storage,
     pub(crate) mvcc: Mvcc,
     pub(crate) writer: Writer,
     pub(crate) hub: Hub,
-    /// Last, so that the storage is closed before its files go: else it waits for them, seconds.
+    /// Declared last, so that the storage is closed before its files are removed. Otherwise closing
+    /// it takes seconds.
     _directory: TempDir,
 }
 
-/// What a transaction does, in order: put a value, or delete.
+/// The operations of a transaction, in order: a key with the value to put, or with `None` to delete
+/// it.
 pub(crate) type Steps = Vec<(Bytes, Option<Bytes>)>;
 
-impl Bench {
-    pub(crate) fn new() -> Bench {
+impl Harness {
+    pub(crate) fn new() -> Harness {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let storage = Storage::open(&directory.path().join("state"), StorageOptions::default())
             .expect("an empty storage");
         let (mvcc, writer) = Mvcc::open(storage.clone()).expect("an empty store");
         let hub = Hub::new(mvcc.clone());
-        Bench { _directory: directory, storage, mvcc, writer, hub }
+        Harness { _directory: directory, storage, mvcc, writer, hub }
     }
 
-    /// Executes transactions in one batch; `before` is called before anybody is told of it.
+    /// Executes transactions in one batch. Calls `before` with the new revision before publishing
+    /// it.
     pub(crate) fn batch(&mut self, txns: Vec<Steps>, before: impl FnOnce(i64)) {
         let mut events = self.hub.event_batch();
         let mut batch = Batch::new();
@@ -77,19 +80,19 @@ fn execute(txn: &mut WriteTxn<'_>, (key, value): (Bytes, Option<Bytes>)) {
     done.expect("the storage works");
 }
 
-/// An interest in everything about some keys.
+/// An interest in all events of a key range.
 pub(crate) fn interest(key: &'static str, end: &'static str, start_revision: i64) -> Interest {
     let range = KeyRange::new(key.into(), end.into());
     Interest { range, start_revision, filter: Filter::default() }
 }
 
-/// The next word as text: "id@revision: change change", or what else it is.
+/// The next notification as text, such as "id@revision: change change".
 pub(crate) async fn next(stream: &mut WatchStream) -> String {
-    show(stream.next().await.expect("the storage works"))
+    describe(stream.next().await.expect("the storage works"))
 }
 
-pub(crate) fn show(told: Notification) -> String {
-    match told {
+pub(crate) fn describe(notification: Notification) -> String {
+    match notification {
         Notification::Changed(changed) => {
             let Changed { id, revision, .. } = changed;
             let changes = changed.iter().map(|change| {
