@@ -1,9 +1,9 @@
 //! Measures what applying a write costs a member, without network and log:
 //! `cargo run --profile trial -p etcd-apply --example apply_puts [WRITES [LOAD]]`.
 //!
-//! It prints how long a write takes (the median of all batches, which others on the machine disturb
-//! least), and the CPU time that the threads which flush and compact spend for it. Commands are made
-//! beforehand, as slices of one buffer, as the log gives them.
+//! It prints the time of a write (the median of all batches, which other processes disturb least),
+//! and the CPU time per write of the flush and compaction threads. Commands are encoded beforehand
+//! as slices of one buffer, as they come from the log.
 
 #![allow(clippy::print_stdout, reason = "an example shows what it measures")]
 
@@ -26,28 +26,28 @@ use prost::Message as _;
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// Commands of one entry.
+/// The number of commands in one entry.
 const BATCH: u64 = 300;
 const VALUE_BYTES: usize = 256;
-/// Keys of the loads that do not go upwards.
+/// The number of keys in the random workloads.
 const KEYS: u64 = 1_000_000;
-/// Every so many commands one has a caller on this member.
+/// One in this many commands has a caller on this member.
 const AWAITED: u64 = 3;
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
-/// What is written.
+/// A workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Load {
-    /// New keys, upwards: many clients take turns, not quite in order.
+    /// New keys in roughly ascending order, as from many concurrent clients.
     Upwards,
-    /// Keys all over the place.
+    /// Random keys.
     Random,
     /// Always the same key.
     Hot,
-    /// Keys all over the place, with one watcher of all of them that nobody asks for news.
+    /// Random keys, with one watcher of all keys whose stream is never read.
     Watched,
-    /// A comparison, a put and a get in one.
+    /// Transactions with a comparison, a put and a get.
     Txn,
 }
 
@@ -58,7 +58,7 @@ fn main() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let storage = Storage::open(&directory.path().join("state"), StorageOptions::default())?;
     let (applier, views) = Applier::open(storage)?;
-    let mut member = Member { applier, views, applied: Applied::default(), numbers: 1 };
+    let mut member = Member { applier, views, applied: Applied::default(), rng_state: 1 };
     let loads = [Load::Upwards, Load::Random, Load::Hot, Load::Watched, Load::Txn];
     for load in loads {
         if only.as_ref().is_none_or(|only| format!("{load:?}").eq_ignore_ascii_case(only)) {
@@ -72,8 +72,8 @@ struct Member {
     applier: Applier,
     views: Views,
     applied: Applied,
-    /// The state of a generator of numbers that are alike in every run.
-    numbers: u64,
+    /// The state of the random number generator. The seed is fixed.
+    rng_state: u64,
 }
 
 impl Member {
@@ -90,9 +90,9 @@ impl Member {
         for first in (0..writes).step_by(BATCH as usize) {
             let entry = self.entry(load, first);
             self.applied.position = entry.position;
-            let begun = Instant::now();
+            let batch_start = Instant::now();
             self.applier.apply(&[entry], &self.applied).map_err(|error| error.to_string())?;
-            batches.push(begun.elapsed());
+            batches.push(batch_start.elapsed());
         }
         batches.sort_unstable();
         let median = batches[batches.len() / 2];
@@ -114,7 +114,7 @@ impl Member {
         for number in first..first + BATCH {
             let command = self.command(load, number);
             lengths.push(command.encoded_len());
-            command.encode(&mut buffer).expect("a buffer that grows has room");
+            command.encode(&mut buffer).expect("the buffer grows as needed");
         }
         let mut buffer = buffer.freeze();
         let proposals = (first..).zip(lengths).map(|(id, length)| Proposal {
@@ -129,7 +129,7 @@ impl Member {
 
     fn command(&mut self, load: Load, number: u64) -> InternalRaftRequest {
         let key = match load {
-            Load::Upwards => key(upwards(number)),
+            Load::Upwards => key(roughly_ascending(number)),
             Load::Random | Load::Watched | Load::Txn => key(self.number() % KEYS),
             Load::Hot => key(0),
         };
@@ -155,22 +155,22 @@ impl Member {
 
     /// Marsaglia's xorshift.
     fn number(&mut self) -> u64 {
-        self.numbers ^= self.numbers << 13;
-        self.numbers ^= self.numbers >> 7;
-        self.numbers ^= self.numbers << 17;
-        self.numbers
+        self.rng_state ^= self.rng_state << 13;
+        self.rng_state ^= self.rng_state >> 7;
+        self.rng_state ^= self.rng_state << 17;
+        self.rng_state
     }
 }
 
-/// Another order of the same numbers: each stays in its stretch.
-fn upwards(number: u64) -> u64 {
-    const STRETCH: u64 = 1 << 10;
-    /// Odd, so that it makes every number of a stretch once.
+/// Permutes the numbers within blocks, so that they ascend only roughly.
+fn roughly_ascending(number: u64) -> u64 {
+    const BLOCK: u64 = 1 << 10;
+    /// An odd stride yields every number of a block once.
     const STRIDE: u64 = 389;
-    number / STRETCH * STRETCH + number * STRIDE % STRETCH
+    number / BLOCK * BLOCK + number * STRIDE % BLOCK
 }
 
-/// A key of eight bytes; numbers and keys sort alike.
+/// An eight-byte key. Keys sort in the order of their numbers.
 fn key(number: u64) -> Bytes {
     let mut bytes = number.to_be_bytes();
     bytes[0] = b'k';
@@ -193,11 +193,14 @@ fn all_nanoseconds() -> Result<u64> {
 
 fn nanoseconds(schedstat: &std::path::Path) -> Result<u64> {
     let text = std::fs::read_to_string(schedstat)?;
-    Ok(text.split(' ').next().ok_or("a file of numbers is empty")?.parse()?)
+    Ok(text.split(' ').next().ok_or("schedstat is empty")?.parse()?)
 }
 
 fn resident_kibibytes() -> Result<u64> {
     let status = std::fs::read_to_string("/proc/self/status")?;
-    let line = status.lines().find(|line| line.starts_with("VmRSS")).ok_or("no memory in use")?;
-    Ok(line.split_whitespace().nth(1).ok_or("no memory in use")?.parse()?)
+    let line = status
+        .lines()
+        .find(|line| line.starts_with("VmRSS"))
+        .ok_or("no VmRSS in /proc/self/status")?;
+    Ok(line.split_whitespace().nth(1).ok_or("no VmRSS in /proc/self/status")?.parse()?)
 }

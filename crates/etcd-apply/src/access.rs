@@ -12,7 +12,7 @@ impl Views {
     /// Checks that a caller may read a range.
     ///
     /// # Errors
-    /// Those of [`etcd_auth::Store::check_keys`].
+    /// Fails like [`etcd_auth::Store::check_keys`].
     pub fn check_range(
         &self,
         caller: &Identity,
@@ -25,7 +25,7 @@ impl Views {
     /// Checks that a caller may execute both branches of a transaction.
     ///
     /// # Errors
-    /// As [`Views::check_range`].
+    /// Fails like [`Views::check_range`].
     pub fn check_txn(&self, caller: &Identity, txn: &TxnRequest) -> Result<(), Refusal> {
         self.check(caller, |checks| checks.txn(txn))
     }
@@ -34,16 +34,16 @@ impl Views {
     /// administrator.
     ///
     /// # Errors
-    /// As [`Views::check_range`].
+    /// Fails like [`Views::check_range`].
     pub fn check_renewal(&self, caller: &Identity, lease: i64) -> Result<(), Refusal> {
         self.check(caller, |checks| checks.write_leased(lease))
     }
 
-    /// Checks that a caller may see `keys`, which are those of a lease: it must be allowed to read all of
-    /// them, or be an administrator.
+    /// Checks that a caller may see the `keys` of a lease: it must be allowed to read all of them,
+    /// or be an administrator.
     ///
     /// # Errors
-    /// As [`Views::check_range`].
+    /// Fails like [`Views::check_range`].
     pub fn check_lease_keys(&self, caller: &Identity, keys: &[Bytes]) -> Result<(), Refusal> {
         let store = self.auth.newest();
         Ok(PermissionChecks { store: &store, lessor: &self.lessor, caller }.read_all(keys)?)
@@ -53,7 +53,7 @@ impl Views {
     /// an administrator.
     ///
     /// # Errors
-    /// As [`Views::check_range`].
+    /// Fails like [`Views::check_range`].
     pub fn check_leases(&self, caller: &Identity) -> Result<(), Refusal> {
         self.check(caller, |checks| {
             let mut leases = self.lessor.ids().into_iter();
@@ -64,7 +64,7 @@ impl Views {
     /// Checks that a caller is an administrator.
     ///
     /// # Errors
-    /// Those of [`etcd_auth::Store::check_admin`].
+    /// Fails like [`etcd_auth::Store::check_admin`].
     pub fn check_admin(&self, caller: &Identity) -> Result<(), Refusal> {
         self.check(caller, |checks| checks.store.check_admin(caller))
     }
@@ -72,7 +72,7 @@ impl Views {
     /// Checks that a caller is authenticated.
     ///
     /// # Errors
-    /// Those of [`etcd_auth::Store::check_somebody`].
+    /// Fails like [`etcd_auth::Store::check_somebody`].
     pub fn check_somebody(&self, caller: &Identity) -> Result<(), Refusal> {
         self.check(caller, |checks| checks.store.check_somebody(caller))
     }
@@ -82,10 +82,11 @@ impl Views {
     /// disabled, so that must still be the case.
     ///
     /// # Errors
-    /// Those of [`etcd_auth::Store::check_unchanged`]; `UserEmpty` for a caller without an identity.
+    /// Fails like [`etcd_auth::Store::check_unchanged`], or with `UserEmpty` for a caller without
+    /// an identity.
     pub fn check_unchanged(&self, caller: &Identity) -> Result<(), Refusal> {
         if caller.is_nobody() {
-            return match self.auth.is_guarded() {
+            return match self.auth.is_enabled_in_newest() {
                 true => Err(etcd_auth::Refusal::UserEmpty.into()),
                 false => Ok(()),
             };

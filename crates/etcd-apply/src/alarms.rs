@@ -13,7 +13,7 @@ use crate::Error;
 /// All active alarms.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Alarms {
-    /// By type, then by member.
+    /// Pairs of alarm type and member id.
     active: BTreeSet<(i32, u64)>,
 }
 
@@ -97,7 +97,7 @@ mod tests {
         assert_eq!(execute(&mut alarms, Activate, 7, NO_SPACE), [(7, NO_SPACE)]);
         assert_eq!(execute(&mut alarms, Activate, 0, CORRUPT), [(0, CORRUPT)]);
         assert!(alarms.has(AlarmType::Nospace) && alarms.has(AlarmType::Corrupt));
-        // Which member asks, and which it names, does not matter when reading.
+        // A get ignores the member id in the request.
         assert_eq!(execute(&mut alarms, Get, 9, 0), [(7, NO_SPACE), (0, CORRUPT)]);
         assert_eq!(execute(&mut alarms, Get, 9, CORRUPT), [(0, CORRUPT)]);
         assert_eq!(execute(&mut alarms, Deactivate, 8, NO_SPACE), []);

@@ -25,7 +25,7 @@ use crate::permission_checks::PermissionChecks;
 use crate::{Answer, Cluster, Error, Kind, Outcome, Refusal, Reply, Views, leases, range, slow};
 
 /// The tag of the field `put` of an encoded command.
-const PUT_KEY: u8 = 4 << 3 | 2;
+const PUT_TAG: u8 = 4 << 3 | 2;
 /// About how many bytes a put takes in a batch beside its command.
 const RECORD_OVERHEAD_BYTES: usize = 64;
 
@@ -39,7 +39,7 @@ pub struct Applier {
     auth: Arc<Store>,
     /// The position of the entry that is executed.
     position: Position,
-    /// The views share it, so the first change of a batch copies it.
+    /// The views share the cluster, so the first change of a batch copies it.
     cluster: Arc<Cluster>,
     /// The events of the current batch, for watchers.
     events: EventBatch,
@@ -50,7 +50,7 @@ impl Applier {
     /// Loads the state in `storage`.
     ///
     /// # Errors
-    /// Those of the storage; `Damaged` if a row cannot be decoded.
+    /// Fails if the storage fails, or with `Damaged` if a row cannot be decoded.
     pub fn open(storage: Storage) -> Result<(Applier, Views), Error> {
         let (mvcc, writer) = Mvcc::open(storage.clone())?;
         let cluster = Arc::new(Cluster::load(&storage)?);
@@ -80,7 +80,7 @@ impl Applier {
             events,
             views: views.clone(),
         };
-        applier.note_version();
+        applier.record_version();
         Ok((applier, views))
     }
 
@@ -89,7 +89,7 @@ impl Applier {
         let replies = self.commit(entries, applied, &mut lap)?;
         self.publish_keys();
         self.publish_all(applied.position);
-        // The time since the last command: that of committing and publishing the batch.
+        // The time since the last command was spent on committing and publishing the batch.
         let took = lap.end();
         if took > self.views.figures.slow_threshold() {
             self.log_slow(took, entries.iter().flat_map(slow::commands));
@@ -120,7 +120,7 @@ impl Applier {
                     for proposal in proposals {
                         let (kind, reply) = self.apply_proposal(proposal, &mut batch)?;
                         let took = lap.end();
-                        if self.views.figures.note_command(kind, outcome(&reply), took) {
+                        if self.views.figures.record_command(kind, outcome(&reply), took) {
                             self.log_slow(took, std::iter::once(proposal));
                         }
                         replies.push(reply);
@@ -134,8 +134,9 @@ impl Applier {
         Ok(replies)
     }
 
-    /// Makes the committed keys visible to readers. The committed users and roles are announced first: a
-    /// reader that older ones have permitted fails its second check ([`Views::check_unchanged`]).
+    /// Makes the committed keys visible to readers. The committed users and roles are announced
+    /// first, so that a read that older permissions allowed fails its second check
+    /// ([`Views::check_unchanged`]).
     pub(crate) fn publish_keys(&mut self) {
         self.views.auth.announce(&self.auth);
         self.writer.publish();
@@ -151,8 +152,8 @@ impl Applier {
         self.views.hub.publish(events, self.writer.revision());
     }
 
-    fn log_slow<'c>(&self, took: Duration, of: impl Iterator<Item = &'c Proposal> + Clone) {
-        slow::log(took, self.views.figures.slow_threshold(), of);
+    fn log_slow<'c>(&self, took: Duration, proposals: impl Iterator<Item = &'c Proposal> + Clone) {
+        slow::log(took, self.views.figures.slow_threshold(), proposals);
     }
 
     fn reconcile(&mut self, membership: &Membership, batch: &mut Batch) -> Result<(), Error> {
@@ -170,11 +171,11 @@ impl Applier {
         };
         let mut kind = Kind::Unknown;
         let answer = Command::decode(proposal.command.clone()).map_err(Error::from).and_then(
-            |(by, command)| {
+            |(caller, command)| {
                 kind = command.kind();
                 // Transactions may be nested deeper than the stack of this thread allows, and the result must
                 // be the same on every member.
-                with_room(command.levels(), || self.execute(&by, command, response_use, batch))
+                with_room(command.levels(), || self.execute(&caller, command, response_use, batch))
             },
         );
         match answer {
@@ -236,7 +237,7 @@ impl Applier {
             }
             Command::Compaction(request) => {
                 self.writer.compact(request.revision, batch)?;
-                // etcd reads the revision of its answer by a range.
+                // etcd reads the revision for its response with a range, which its metrics count.
                 self.views.mvcc.figures().ranges.raise();
                 let header = range::header(self.writer.revision());
                 Answer::Compaction(CompactionResponse { header })
@@ -270,7 +271,7 @@ impl Applier {
             }
             Command::SetVersion(request) => {
                 Arc::make_mut(&mut self.cluster).set_version(request.ver, batch);
-                self.note_version();
+                self.record_version();
                 Answer::Done
             }
             Command::SetDowngrade(request) => {
@@ -282,9 +283,9 @@ impl Applier {
     }
 
     /// Adds the cluster version to the metrics.
-    fn note_version(&self) {
+    fn record_version(&self) {
         if let Some(version) = self.cluster.version_number() {
-            self.views.figures.note_version(version);
+            self.views.figures.record_version(version);
         }
     }
 
@@ -346,12 +347,13 @@ impl StateMachine for Applier {
         Ok(self.apply_entries(entries, applied)?)
     }
 
-    /// Only puts are: each changes one key. Fields are encoded in order, so a put is the first one.
+    /// Only puts are brief, as each changes one key. Fields are encoded in the order of their
+    /// numbers, so the field `put` comes first.
     fn is_brief(&self, command: &[u8]) -> bool {
-        command.first() == Some(&PUT_KEY)
+        command.first() == Some(&PUT_TAG)
     }
 
-    /// Commands that count against the quota do.
+    /// A command needs disk space if it counts against the quota.
     fn needs_disk_space(command: &[u8]) -> bool {
         let command = Command::decode(Bytes::copy_from_slice(command));
         command.is_ok_and(|(_, command)| command.cost() > 0)
@@ -366,7 +368,7 @@ impl StateMachine for Applier {
     }
 
     fn reload(&mut self) -> Result<(), StateMachineError> {
-        // Must come before the keys, as readers see these as soon as they are loaded.
+        // Users and roles must be loaded first, as readers see the keys as soon as they are loaded.
         self.auth = Arc::new(Store::open(&self.storage).map_err(Error::from)?);
         self.views.auth.announce(&self.auth);
         self.writer.reload_from(&self.storage).map_err(Error::from)?;
@@ -377,7 +379,7 @@ impl StateMachine for Applier {
         let applied = Applied::load(&self.storage)?.position;
         self.views.advance(&self.cluster, applied);
         self.views.hub.reload(self.writer.revision());
-        self.views.quota.forget();
+        self.views.quota.invalidate();
         Ok(())
     }
 }

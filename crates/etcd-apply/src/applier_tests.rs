@@ -1,4 +1,4 @@
-//! Commands, one by one and in batches.
+//! Tests of applying commands, one by one and in batches.
 
 use bytes::Bytes;
 use etcd_membership::MemberId;
@@ -47,7 +47,7 @@ fn a_put_returns_its_revision_and_the_previous_value_if_requested() {
     let put = PutRequest { prev_kv: true, ..put_request("a", "2") };
     let Ok(Answer::Put(response)) = harness.apply(command(put)) else { panic!() };
     assert_eq!(response.header.unwrap().revision, 3);
-    let previous = response.prev_kv.expect("the previous");
+    let previous = response.prev_kv.expect("the previous key-value");
     assert_eq!((&previous.value[..], previous.mod_revision), (&b"1"[..], 2));
 }
 
@@ -56,12 +56,12 @@ fn only_puts_are_brief_with_any_caller() {
     let harness = Harness::new();
     let is_brief =
         |command: InternalRaftRequest| harness.applier.is_brief(&etcd_nesting::encode(&command));
-    let named = |command: InternalRaftRequest| {
+    let with_caller = |command: InternalRaftRequest| {
         let header = RequestHeader { username: "alice".to_owned(), auth_revision: 3, id: 0 };
         InternalRaftRequest { header: Some(header), ..command }
     };
     assert!(is_brief(command(put_request("a", "1"))));
-    assert!(is_brief(named(command(put_request("a", "1")))));
+    assert!(is_brief(with_caller(command(put_request("a", "1")))));
     let all = DeleteRangeRequest { key: "a".into(), range_end: "z".into(), prev_kv: false };
     let deletion = InternalRaftRequest { delete_range: Some(all), ..Default::default() };
     let txn = TxnRequest { success: vec![delete("a", "z")], ..Default::default() };
@@ -69,7 +69,7 @@ fn only_puts_are_brief_with_any_caller() {
     let alarm = alarm(AlarmAction::Activate, 1, AlarmType::Nospace);
     for long in [deletion, txn, compaction(5), alarm] {
         assert!(!is_brief(long.clone()), "{long:?}");
-        assert!(!is_brief(named(long.clone())), "{long:?}");
+        assert!(!is_brief(with_caller(long.clone())), "{long:?}");
     }
     assert!(!harness.applier.is_brief(b""));
 }
@@ -129,10 +129,10 @@ fn commands_that_exceed_the_quota_are_executed() {
     assert_eq!(harness.apply(grant(7)), refused);
     assert_eq!(harness.views.mvcc.revision(), 3);
     assert!(harness.views.lessor.contains(7));
-    // What fails for another reason has failed, and what costs nothing is not looked at.
+    // Other errors take precedence, and commands without a cost are not checked against the quota.
     assert_eq!(harness.apply(grant(7)), Err(Refusal::LeaseExists));
-    let lost = PutRequest { lease: 404, ..put_request("a", "1") };
-    assert_eq!(harness.apply(command(lost)), Err(Refusal::LeaseNotFound));
+    let unknown_lease = PutRequest { lease: 404, ..put_request("a", "1") };
+    assert_eq!(harness.apply(command(unknown_lease)), Err(Refusal::LeaseNotFound));
     let all = DeleteRangeRequest { key: "a".into(), range_end: "z".into(), prev_kv: false };
     let deletion = InternalRaftRequest { delete_range: Some(all), ..Default::default() };
     assert!(harness.apply(deletion).is_ok());
@@ -145,16 +145,16 @@ fn commands_that_exceed_the_quota_are_executed() {
 fn an_overrun_is_reported_until_there_is_an_alarm() {
     let mut harness = Harness::new();
     harness.views.quota.limit_to(1);
-    let is_told = |harness: &Harness| harness.views.quota.overrun().now_or_never().is_some();
+    let is_reported = |harness: &Harness| harness.views.quota.overrun().now_or_never().is_some();
     for proposer in [Proposer::Here, Proposer::Elsewhere] {
-        assert!(!is_told(&harness));
+        assert!(!is_reported(&harness));
         harness.apply_bytes(&[(command(put_request("a", "1")).encode_to_vec().into(), proposer)]);
-        assert!(is_told(&harness), "{proposer:?}");
+        assert!(is_reported(&harness), "{proposer:?}");
     }
     harness.apply(alarm(AlarmAction::Activate, 9, AlarmType::Nospace)).expect("raised");
     assert_eq!(harness.apply(command(put_request("a", "2"))), Err(Refusal::NoSpace));
-    assert!(!is_told(&harness));
-    assert_eq!(harness.views.mvcc.revision(), 3, "the alarm's gate lets nothing through");
+    assert!(!is_reported(&harness));
+    assert_eq!(harness.views.mvcc.revision(), 3, "the alarm prevents the put");
 }
 
 #[test]
@@ -177,13 +177,13 @@ fn alarms_refuse_commands_and_survive_a_restart() {
 #[test]
 fn malformed_and_unsupported_commands_are_refused_without_affecting_others() {
     let mut harness = Harness::new();
-    let question = InternalRaftRequest { range: Some(Default::default()), ..Default::default() };
+    let range = InternalRaftRequest { range: Some(Default::default()), ..Default::default() };
     let put = command(put_request("a", "1")).encode_to_vec();
     let here = |bytes: Bytes| (bytes, Proposer::Here);
     let replies = harness.apply_bytes(&[
         here(Bytes::from_static(b"\xff\xff\xff")),
         here(Bytes::new()),
-        here(question.encode_to_vec().into()),
+        here(range.encode_to_vec().into()),
         here(put.into()),
     ]);
     assert_eq!(replies[..2], [Err(Refusal::Malformed), Err(Refusal::Malformed)]);
@@ -197,9 +197,9 @@ fn members_follow_rafts_membership_and_keep_their_attributes() {
     let mut harness = Harness::new();
     harness.apply_membership(&[(1, "http://a:1", false), (2, "http://b:1", false)]);
     assert_eq!(harness.apply(publish(1, "a")), Ok(Answer::Done));
-    // One goes, one comes as a learner, and the one that stays moves.
+    // Member 2 is removed, member 3 is added as a learner, and member 1 changes its URL.
     harness.apply_membership(&[(1, "http://a:2", false), (3, "http://c:1", true)]);
-    assert_eq!(harness.apply(publish(2, "b")), Ok(Answer::Done), "the removed one speaks in vain");
+    assert_eq!(harness.apply(publish(2, "b")), Ok(Answer::Done), "a removed member is ignored");
     assert_eq!(harness.apply(publish(4, "d")), Err(Refusal::MemberNotFound));
     for _ in 0..2 {
         let members = harness.views.cluster().members.clone();
@@ -214,7 +214,7 @@ fn members_follow_rafts_membership_and_keep_their_attributes() {
         assert!(members.is_removed(MemberId(2)));
         harness.reopen();
     }
-    // Promotion, and a removed id that tries to come back.
+    // Member 3 is promoted, and the removed member 2 is listed again.
     harness.apply_membership(&[
         (1, "http://a:2", false),
         (2, "http://b:1", false),
@@ -317,8 +317,8 @@ fn the_state_does_not_depend_on_batches_or_waiting_callers() {
     }
 }
 
-/// Applies the commands one by one for the proposer's own answers, and in batches with mixed
-/// proposers; compares what is stored, what is answered, and what a restart finds.
+/// Applies the commands one by one with waiting callers, and in batches with mixed proposers.
+/// Compares the stored rows, the replies, and the state after a restart.
 fn check_history(
     proposing: &mut Harness,
     following: &mut Harness,

@@ -1,4 +1,4 @@
-//! Commands on users and roles, and what their permissions let through.
+//! Tests of commands on users and roles, and of permission checks.
 
 use bytes::Bytes;
 use etcd_auth::{Identity, Refusal as Denial, Token};
@@ -14,7 +14,7 @@ use crate::harness::{
 };
 use crate::{Answer, AuthAnswer, Refusal, Reply};
 
-/// "hash" as a command carries it.
+/// The text "hash" in base64, as commands carry password hashes.
 const HASH: &str = "aGFzaA==";
 
 macro_rules! command {
@@ -73,7 +73,7 @@ fn is_absent(key: &'static str) -> Compare {
 }
 
 impl Harness {
-    fn now(&self, user: &str) -> Identity {
+    fn identity(&self, user: &str) -> Identity {
         Identity { user: user.to_owned(), revision: self.views.auth.store().revision() }
     }
 
@@ -84,17 +84,18 @@ impl Harness {
     }
 
     fn apply_as(&mut self, user: &str, command: InternalRaftRequest) -> Reply {
-        let caller = self.now(user);
+        let caller = self.identity(user);
         self.apply_by(&caller, command)
     }
 
-    /// By root, or by anybody while authentication is off.
+    /// Applies a command as root, and expects it to succeed.
     #[track_caller]
     fn expect(&mut self, command: InternalRaftRequest) -> Answer {
         self.apply_as("root", command).expect("permitted")
     }
 
-    /// What becomes of a txn of ann's; nothing may come of one that is denied.
+    /// Applies a txn as ann, and returns whether it was permitted. A denied txn must change
+    /// nothing.
     fn txn_is_permitted(&mut self, txn: TxnRequest) -> bool {
         let before = self.views.mvcc.revision();
         match self.apply_as("ann", command!(txn: txn)) {
@@ -133,11 +134,11 @@ fn a_put_needs_permissions_for_its_key_its_lease_and_the_previous_value() {
         Denial::PermissionDenied,
     );
     check(harness.apply_as("ann", command!(put: put_request("c", "1"))), Denial::PermissionDenied);
-    let seen = |key| PutRequest { prev_kv: true, ..put_request(key, "1") };
-    check(harness.apply_as("ann", command!(put: seen("a"))), Denial::PermissionDenied);
-    assert!(harness.apply_as("ann", command!(put: seen("m"))).is_ok());
+    let with_prev_kv = |key| PutRequest { prev_kv: true, ..put_request(key, "1") };
+    check(harness.apply_as("ann", command!(put: with_prev_kv("a"))), Denial::PermissionDenied);
+    assert!(harness.apply_as("ann", command!(put: with_prev_kv("m"))).is_ok());
     check(harness.apply(command!(put: put_request("a", "1"))), Denial::UserEmpty);
-    let old = Identity { revision: 1, ..harness.now("ann") };
+    let old = Identity { revision: 1, ..harness.identity("ann") };
     check(harness.apply_by(&old, command!(put: put_request("a", "1"))), Denial::OldRevision);
     check(harness.apply_as("gone", command!(put: put_request("a", "1"))), Denial::PermissionDenied);
 }
@@ -173,7 +174,7 @@ fn a_delete_needs_permissions_for_its_whole_range_and_the_previous_values() {
         harness.apply_as("ann", command!(delete_range: request)).is_ok()
     };
     assert!(is_permitted("m", "n", true) && is_permitted("a", "", false));
-    assert!(!is_permitted("a", "", true), "it would be told");
+    assert!(!is_permitted("a", "", true), "prev_kv needs read permission");
     assert!(!is_permitted("m", "n\0", false) && !is_permitted("l", "n", false));
     assert!(!is_permitted("m", "\0", false) && !is_permitted("a", "b\0", false));
 }
@@ -189,9 +190,9 @@ fn a_txn_needs_permissions_for_both_branches_and_nested_txns() {
         assert!(!harness.txn_is_permitted(txn(vec![deep(forbidden.clone())], vec![])));
         assert!(!harness.txn_is_permitted(txn(vec![put("a", "1")], vec![deep(forbidden)])));
     }
-    let seen = PutRequest { prev_kv: true, ..put_request("a", "1") };
-    let seen = operation(request_op::Request::RequestPut(seen));
-    assert!(!harness.txn_is_permitted(txn(vec![nested(txn(vec![seen], vec![]))], vec![])));
+    let with_prev_kv = PutRequest { prev_kv: true, ..put_request("a", "1") };
+    let with_prev_kv = operation(request_op::Request::RequestPut(with_prev_kv));
+    assert!(!harness.txn_is_permitted(txn(vec![nested(txn(vec![with_prev_kv], vec![]))], vec![])));
 }
 
 #[test]
@@ -209,7 +210,7 @@ fn a_txn_needs_permission_to_read_the_keys_that_it_compares() {
 #[test]
 fn reads_are_checked_without_a_log_entry() {
     let mut harness = member();
-    let ann = harness.now("ann");
+    let ann = harness.identity("ann");
     assert_eq!(harness.views.check_range(&ann, b"c", b"d"), Ok(()));
     let denied = Err(Refusal::Auth(Denial::PermissionDenied));
     assert_eq!(harness.views.check_range(&ann, b"c", b"d\0"), denied);
@@ -225,26 +226,27 @@ fn reads_are_checked_without_a_log_entry() {
     assert_eq!(harness.views.check_range(&ann, b"c", b""), old);
 }
 
-/// A command of root's that is applied after so many changes of users and roles.
+/// Adds root's identity to a command that is applied after `changes` more changes of users and
+/// roles.
 fn by_root(
     harness: &Harness,
     changes: u64,
     mut command: InternalRaftRequest,
 ) -> InternalRaftRequest {
-    let Identity { user: username, revision } = harness.now("root");
+    let Identity { user: username, revision } = harness.identity("root");
     command.header = Some(RequestHeader { username, auth_revision: revision + changes, id: 0 });
     command
 }
 
-/// A batch takes a right away and then writes what it covered. Who was let in before, reads that and
-/// asks whether it may be told.
+/// One batch revokes a permission and then writes a key that it covered. A reader that passed its
+/// first check earlier reads that key, so its second check must fail.
 #[test]
 fn a_revoked_permission_does_not_cover_later_writes() {
     let name = || "r".to_owned();
     let user = || "ann".to_owned();
     let (key, range_end) = (Bytes::from("c"), Bytes::from("d"));
     let revoked = AuthRoleRevokePermissionRequest { role: name(), key, range_end };
-    for taking in [
+    for revocation in [
         command!(auth_role_revoke_permission: revoked),
         command!(auth_role_delete: AuthRoleDeleteRequest { role: name() }),
         command!(auth_user_revoke_role: AuthUserRevokeRoleRequest { name: user(), role: name() }),
@@ -252,22 +254,23 @@ fn a_revoked_permission_does_not_cover_later_writes() {
         grant(Type::Write, "c", "d"),
     ] {
         let mut harness = member();
-        let ann = harness.now("ann");
+        let ann = harness.identity("ann");
         assert_eq!(harness.views.check_range(&ann, b"c", b""), Ok(()));
         let secret = by_root(&harness, 1, command!(put: put_request("c", "secret")));
-        let batch = [by_root(&harness, 0, taking.clone()), secret];
-        let replies = harness.apply_and_look(&batch, |views| {
+        let batch = [by_root(&harness, 0, revocation.clone()), secret];
+        let replies = harness.apply_and_inspect(&batch, |views| {
             let read = RangeRequest { key: "c".into(), ..RangeRequest::default() };
             assert_eq!(views.range(&read).expect("a range").kvs[0].value, "secret");
             let old = Err(Refusal::Auth(Denial::OldRevision));
-            assert_eq!(views.check_unchanged(&ann), old, "{taking:?}");
-            assert_eq!(views.check_lease_keys(&ann, &["c".into()]), old, "{taking:?}");
+            assert_eq!(views.check_unchanged(&ann), old, "{revocation:?}");
+            assert_eq!(views.check_lease_keys(&ann, &["c".into()]), old, "{revocation:?}");
         });
         assert!(replies.iter().all(Result::is_ok), "{replies:?}");
     }
 }
 
-/// The same where the right is everybody's, until authentication is on.
+/// One batch enables authentication and then writes a key. The second check of an anonymous reader
+/// must fail.
 #[test]
 fn a_read_without_identity_fails_if_authentication_was_enabled_meanwhile() {
     let mut harness = member();
@@ -277,7 +280,7 @@ fn a_read_without_identity_fails_if_authentication_was_enabled_meanwhile() {
     assert_eq!(harness.views.check_unchanged(&nobody), Ok(()));
     let secret = by_root(&harness, 0, command!(put: put_request("c", "secret")));
     let batch = [command!(auth_enable: AuthEnableRequest {}), secret];
-    let replies = harness.apply_and_look(&batch, |views| {
+    let replies = harness.apply_and_inspect(&batch, |views| {
         let empty = Err(Refusal::Auth(Denial::UserEmpty));
         assert_eq!(views.check_unchanged(&nobody), empty);
     });
@@ -333,7 +336,7 @@ fn a_token_is_valid_until_its_user_changes() {
     let mut harness = member();
     let token = |harness: &mut Harness, user: &str| match harness.apply(authenticate(user)) {
         Ok(Answer::Auth(AuthAnswer::Authenticated { token: Some(Token(token)), identity }, _)) => {
-            assert_eq!(identity, harness.now(user));
+            assert_eq!(identity, harness.identity(user));
             assert_eq!(token, format!("abcdefghijklmnop.{}", harness.views.applied().index));
             token
         }
@@ -398,7 +401,7 @@ fn a_snapshot_invalidates_the_tokens_of_users_that_differ() {
         Ok(Answer::Auth(AuthAnswer::Authenticated { token: Some(Token(token)), .. }, _)) => token,
         other => panic!("{other:?}"),
     });
-    // Another member's state: ann is gone in it.
+    // Simulates a snapshot in which ann is deleted.
     let mut batch = Batch::new();
     batch.delete(Table::AuthUsers, b"ann");
     harness.views.storage.commit(batch).expect("the storage works");

@@ -30,7 +30,7 @@ const CONF_STATE: &str = "confState";
 const STORAGE_VERSION: &str = "storageVersion";
 /// The keys that the hash ignores, as they may differ between members with the same data.
 const UNHASHED: [&str; 3] = [CONSISTENT_INDEX, TERM, STORAGE_VERSION];
-/// The revision of users and roles, and its first value.
+/// The key of the auth revision, and its initial value.
 const AUTH_REVISION: &str = "authRevision";
 const FIRST_AUTH_REVISION: u64 = 1;
 
@@ -67,7 +67,7 @@ impl<'v> Buckets<'v> {
     /// the same data.
     ///
     /// # Errors
-    /// Those of the storage.
+    /// Fails if the storage cannot be read.
     pub fn hash(&self) -> Result<u32, Error> {
         let mut hasher = Hasher { crc: 0 };
         self.visit(&mut hasher)?;
@@ -77,7 +77,7 @@ impl<'v> Buckets<'v> {
     /// Computes the layout of the file that [`write`](Buckets::write) writes, and so its size.
     ///
     /// # Errors
-    /// Those of the storage.
+    /// Fails if the storage cannot be read.
     pub fn measure(&self) -> Result<Layout, Error> {
         Layout::measure(|writer| self.visit(writer))
     }
@@ -85,7 +85,7 @@ impl<'v> Buckets<'v> {
     /// Writes everything as a bbolt file that etcd can read, from front to back.
     ///
     /// # Errors
-    /// Those of the storage, and `File` if writing to the sink fails.
+    /// Fails if the storage cannot be read, or with `File` if writing to the sink fails.
     pub fn write(&self, layout: Layout, sink: &mut dyn std::io::Write) -> Result<(), Error> {
         layout.write(sink, |writer| self.visit(writer))
     }

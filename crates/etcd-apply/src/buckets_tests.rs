@@ -1,4 +1,4 @@
-//! The buckets of small states, and the file made of them.
+//! Tests of the state's hash and of its snapshot file.
 
 use std::io::Write as _;
 
@@ -11,7 +11,7 @@ use super::*;
 use crate::Views;
 use crate::harness::Harness;
 
-/// The state's file as text, a line for each bucket and pair.
+/// The snapshot file as text, with a line for each bucket and pair.
 fn file(views: &Views) -> Vec<String> {
     let mut file = tempfile::tempfile().expect("a temporary file");
     let written = views.buckets(|buckets| {
@@ -20,15 +20,15 @@ fn file(views: &Views) -> Vec<String> {
         Ok::<_, Error>(layout.byte_size())
     });
     file.flush().expect("the disk has room");
-    assert_eq!(written.expect("the storage works"), file.metadata().expect("it is there").len());
-    let reader = BoltReader::of(file).expect("a whole file");
+    assert_eq!(written.expect("the storage works"), file.metadata().expect("the metadata").len());
+    let reader = BoltReader::of(file).expect("a valid bbolt file");
     let mut lines = Vec::new();
     for bucket in reader.entries(&reader.root()) {
-        let bucket = bucket.expect("a whole file");
+        let bucket = bucket.expect("a valid bbolt file");
         let Content::Bucket(pairs) = bucket.content else { panic!("{bucket:?}") };
         lines.push(format!("{}:", bucket.key.escape_ascii()));
         for pair in reader.entries(&pairs) {
-            let pair = pair.expect("a whole file");
+            let pair = pair.expect("a valid bbolt file");
             let Content::Value(value) = pair.content else { panic!("{pair:?}") };
             lines.push(format!("{} = {}", pair.key.escape_ascii(), value.escape_ascii()));
         }
@@ -43,7 +43,7 @@ fn hash(views: &Views) -> u32 {
 fn set_version(harness: &mut Harness, version: &str) {
     let cluster_version_set = Some(ClusterVersionSetRequest { ver: version.to_owned() });
     let reply = harness.apply(InternalRaftRequest { cluster_version_set, ..Default::default() });
-    reply.expect("nothing refuses it");
+    reply.expect("the version is set");
 }
 
 #[test]
@@ -55,7 +55,9 @@ fn the_snapshot_file_has_the_same_contents_as_in_etcd() {
     let compacted = harness.apply(InternalRaftRequest { compaction, ..Default::default() });
     compacted.expect("revision 2 is there");
     let alarm = Some(AlarmRequest { action: AlarmAction::Activate as i32, member_id: 1, alarm: 1 });
-    harness.apply(InternalRaftRequest { alarm, ..Default::default() }).expect("it is new");
+    harness
+        .apply(InternalRaftRequest { alarm, ..Default::default() })
+        .expect("the alarm is raised");
     harness.apply_membership(&[(1, "http://a:1", false), (17, "http://b:1", true)]);
 
     let zeros = |count: usize| "\\x00".repeat(count);
@@ -120,7 +122,7 @@ fn the_hash_does_not_cover_the_raft_position() {
     set_version(&mut harness, "3.7.0");
     harness.put("foo", "bar");
     let before = hash(&harness.views);
-    // An entry that changes nothing: raft goes on by one.
+    // This entry changes nothing but the applied index.
     set_version(&mut harness, "3.7.0");
     assert_eq!(hash(&harness.views), before);
     harness.put("foo", "bar2");

@@ -89,7 +89,8 @@ impl Cluster {
             }
             records.push(record);
         }
-        // Built from records, as the checks of single changes must not refuse what raft has committed.
+        // The members are rebuilt from records, as the validation of single changes must not refuse
+        // what raft has committed.
         let removed = removed.iter().map(|id| id.to_string().into_bytes());
         self.members =
             Members::from_records(records, removed).map_err(|error| damaged("members", &error))?;
@@ -107,10 +108,10 @@ impl Cluster {
         match self.members.set_attributes(id, attributes.name, attributes.client_urls) {
             Ok(member) => batch.put(Table::Members, &member.key(), &member.encode()),
             Err(etcd_membership::Error::IdRemoved) => {
-                tracing::warn!(member = %id, "a removed member published itself");
+                tracing::warn!(member = %id, "a removed member published its attributes");
             }
             Err(_) => {
-                tracing::error!(member = %id, "a member published itself that nobody knows");
+                tracing::error!(member = %id, "an unknown member published its attributes");
                 return Err(Refusal::MemberNotFound);
             }
         }

@@ -75,7 +75,7 @@ impl Command {
         }
     }
 
-    /// How deep transactions are nested; zero if it is no transaction.
+    /// The nesting depth of a transaction; zero for other commands.
     pub(crate) fn levels(&self) -> usize {
         match self {
             Command::Txn(txn) => txn.levels(),

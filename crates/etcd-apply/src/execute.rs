@@ -11,8 +11,8 @@ use crate::leased_txn::LeasedTxn;
 use crate::plan::{Plan, Step, check_lease};
 use crate::{Error, range};
 
-/// Whether the response of a command is needed. If no caller on this member waits for it, what only
-/// the response needs is not read. The changes are the same.
+/// Whether the response of a command is needed. If no caller on this member waits for it, data that
+/// only the response needs are not read. The changes are the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ResponseUse {
     Needed,

@@ -9,14 +9,14 @@ use parking_lot::Mutex;
 
 use crate::{Kind, Version};
 
-/// Buckets for the durations of commands and ranges: those of etcd's histograms.
+/// etcd's histogram buckets for the durations of commands and ranges.
 const SCALE: Scale = Scale::seconds(0.0001, 20);
 /// Buckets for the durations of snapshots.
-const COPIES: Scale = Scale::seconds(0.01, 17);
+const SNAPSHOT_SCALE: Scale = Scale::seconds(0.01, 17);
 /// Buckets for the durations of hashes.
-const HASHES: Scale = Scale::seconds(0.01, 15);
+const HASH_SCALE: Scale = Scale::seconds(0.01, 15);
 /// The default of `--warning-apply-duration`, as in etcd.
-const SLOW: Duration = Duration::from_millis(100);
+const DEFAULT_SLOW_THRESHOLD: Duration = Duration::from_millis(100);
 
 /// Whether a request succeeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub struct Figures {
     pub copies: Histogram,
     /// Durations of hashing the whole state.
     pub hashes: Histogram,
-    /// Requests that take longer are slow. In nanoseconds.
+    /// Requests that take longer than this many nanoseconds are slow.
     slow_threshold: AtomicU64,
     /// Versions that the cluster has had since this member was started.
     versions: Mutex<BTreeSet<Version>>,
@@ -51,12 +51,12 @@ impl Default for Figures {
             commands: Histograms::new(SCALE, Kind::ALL.len() * 2),
             ranges: Histograms::new(SCALE, 2),
             slow: Count::new(),
-            copies: Histogram::new(COPIES),
-            hashes: Histogram::new(HASHES),
+            copies: Histogram::new(SNAPSHOT_SCALE),
+            hashes: Histogram::new(HASH_SCALE),
             slow_threshold: AtomicU64::new(0),
             versions: Mutex::default(),
         };
-        figures.set_slow_threshold(SLOW);
+        figures.set_slow_threshold(DEFAULT_SLOW_THRESHOLD);
         figures
     }
 }
@@ -74,7 +74,7 @@ impl Figures {
     }
 
     /// Records the duration of a command. Returns whether it was slow.
-    pub(crate) fn note_command(&self, kind: Kind, outcome: Outcome, took: Duration) -> bool {
+    pub(crate) fn record_command(&self, kind: Kind, outcome: Outcome, took: Duration) -> bool {
         self.commands.at(histogram_index(kind as usize, outcome)).note_time(took);
         self.note_slow(took)
     }
@@ -95,7 +95,7 @@ impl Figures {
     }
 
     /// Adds a version that the cluster has.
-    pub(crate) fn note_version(&self, version: Version) {
+    pub(crate) fn record_version(&self, version: Version) {
         self.versions.lock().insert(version);
     }
 
@@ -133,9 +133,9 @@ mod tests {
     #[test]
     fn durations_are_recorded_by_kind_and_outcome() {
         let figures = Figures::default();
-        assert!(!figures.note_command(Kind::Put, Outcome::Done, Duration::from_millis(1)));
-        assert!(figures.note_command(Kind::Put, Outcome::Done, Duration::from_millis(101)));
-        assert!(!figures.note_command(Kind::Txn, Outcome::Refused, Duration::from_millis(1)));
+        assert!(!figures.record_command(Kind::Put, Outcome::Done, Duration::from_millis(1)));
+        assert!(figures.record_command(Kind::Put, Outcome::Done, Duration::from_millis(101)));
+        assert!(!figures.record_command(Kind::Txn, Outcome::Refused, Duration::from_millis(1)));
         let seen: Vec<_> =
             figures.commands().map(|(kind, outcome, times)| (kind, outcome, times.count)).collect();
         assert_eq!(seen, [(Kind::Put, Outcome::Done, 2), (Kind::Txn, Outcome::Refused, 1)]);

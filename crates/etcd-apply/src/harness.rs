@@ -1,4 +1,4 @@
-//! An applier on a temporary directory, for this crate's tests: it stands where raft would.
+//! A test harness that drives an applier on a temporary directory, as raft would.
 
 use bytes::Bytes;
 use etcd_figures::Lap;
@@ -25,11 +25,12 @@ pub(crate) struct Harness {
     pub(crate) applier: Applier,
     pub(crate) views: Views,
     applied: Applied,
-    /// Last, so that the storage is closed before its files go: else it waits for them, seconds.
+    /// Declared last, so that the storage is closed before its files are removed. Otherwise closing
+    /// it takes seconds.
     _directory: TempDir,
 }
 
-/// What the applier is told of whoever proposed a command.
+/// Whether a command was proposed on this member, where a caller then waits for the reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Proposer {
     Here,
@@ -49,7 +50,7 @@ impl Harness {
         harness
     }
 
-    /// Back to an empty state in the same storage, which is faster than opening another.
+    /// Empties the state. This is faster than opening a new storage.
     pub(crate) fn clear(&mut self) {
         let mut batch = Batch::new();
         for table in Table::ALL {
@@ -61,7 +62,7 @@ impl Harness {
         self.apply_membership(&[(1, "http://a:1", false)]);
     }
 
-    /// The same state read again from storage, as after a restart.
+    /// Loads the state from storage again, as after a restart.
     pub(crate) fn reopen(&mut self) {
         let (applier, views) = Applier::open(self.storage.clone()).expect("the state");
         self.applier = applier;
@@ -82,7 +83,7 @@ impl Harness {
         self.apply_payload(Payload::Commands(proposals.collect()))
     }
 
-    /// Applies a membership: ids, peer URLs, and who learns.
+    /// Applies a membership, given as `(id, peer URL, is_learner)` for each member.
     pub(crate) fn apply_membership(&mut self, members: &[(u64, &str, bool)]) {
         let member = |&(id, url, is_learner): &(u64, &str, bool)| {
             let peer_urls = vec![url.to_owned()];
@@ -94,12 +95,12 @@ impl Harness {
         self.apply_payload(Payload::Membership(membership));
     }
 
-    /// Applies commands in one batch and has `look` look at the moment when readers see its keys and
-    /// nothing else of it.
-    pub(crate) fn apply_and_look(
+    /// Applies commands in one batch. Calls `inspect` when the batch's keys are published and its
+    /// other changes are not.
+    pub(crate) fn apply_and_inspect(
         &mut self,
         commands: &[InternalRaftRequest],
-        look: impl FnOnce(&Views),
+        inspect: impl FnOnce(&Views),
     ) -> Vec<Reply> {
         self.applied.position = self.next_position();
         let proposals = commands.iter().map(|command| Proposal {
@@ -112,7 +113,7 @@ impl Harness {
         let committed = self.applier.commit(&entries, &self.applied, &mut Lap::begin());
         let replies = committed.expect("the storage works");
         self.applier.publish_keys();
-        look(&self.views);
+        inspect(&self.views);
         self.applier.publish_all(self.applied.position);
         replies
     }
@@ -139,7 +140,7 @@ impl Harness {
         self.apply(InternalRaftRequest { txn: Some(txn), ..Default::default() })
     }
 
-    /// The keys and values of now, as "key=value" text.
+    /// The current keys and values, as "key=value" text.
     pub(crate) fn contents(&self) -> String {
         let all = RangeRequest { key: "\0".into(), range_end: "\0".into(), ..Default::default() };
         let response = self.views.range(&all).expect("a range");
@@ -149,7 +150,7 @@ impl Harness {
         response.kvs.iter().map(pair).collect::<Vec<_>>().join(" ")
     }
 
-    /// Every row of every table but raft's own: what must be equal on all members.
+    /// The rows of all tables except raft's. They must be equal on all members.
     pub(crate) fn rows(&self) -> Vec<(Table, Vec<u8>, Vec<u8>)> {
         let mut rows = Vec::new();
         for table in Table::ALL.into_iter().filter(|table| *table != Table::Raft) {
@@ -162,8 +163,8 @@ impl Harness {
         rows
     }
 
-    /// Takes the rows of all leases away, as a snapshot may that is installed.
-    pub(crate) fn lose_leases(&self) {
+    /// Deletes the rows of all leases, as installing a snapshot may do.
+    pub(crate) fn delete_lease_rows(&self) {
         let mut batch = Batch::new();
         batch.delete_range(Table::Lease, &[]..&[]);
         self.storage.commit(batch).expect("the storage works");

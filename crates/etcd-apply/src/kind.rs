@@ -7,11 +7,11 @@ pub enum Kind {
     Put,
     DeleteRange,
     Txn,
-    /// A read. Nobody proposes it as a command.
+    /// A read. It is never proposed as a command.
     Range,
     Compaction,
     LeaseGrant,
-    /// By a client, or by the leader after the lease has expired.
+    /// A revocation by a client, or by the leader after the lease has expired.
     LeaseRevoke,
     LeaseCheckpoint,
     Alarm,

@@ -1,4 +1,4 @@
-//! Commands on leases, and what other commands do to the keys of leases.
+//! Tests of commands on leases, and of attaching keys to leases.
 
 use bytes::Bytes;
 use etcd_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -78,10 +78,10 @@ fn revoking_a_lease_deletes_its_keys_in_order_and_in_one_revision() {
         .views
         .mvcc
         .history(6, &|_| true, etcd_mvcc::HistoryLimits::default())
-        .expect("the past");
-    let told: Vec<_> =
+        .expect("readable history");
+    let events: Vec<_> =
         history.events.iter().map(|event| (event.revision.sub, event.key.clone())).collect();
-    assert_eq!(told, [(0, "a".into()), (1, "b".into()), (2, "c".into())]);
+    assert_eq!(events, [(0, "a".into()), (1, "b".into()), (2, "c".into())]);
     assert_eq!(revoke(&mut harness, 7), Err(Refusal::LeaseNotFound));
 }
 
@@ -129,7 +129,7 @@ fn a_put_needs_an_existing_lease_and_detaches_the_key_from_the_old_one() {
     assert!(put_leased(&mut harness, "a", 8).is_ok());
     assert_eq!((keys(&harness, 7), keys(&harness, 8)), ("b".into(), "a".into()));
     assert!(harness.apply(kept("a", false, true)).is_ok());
-    assert_eq!(keys(&harness, 8), "", "a put without a lease loosens the key");
+    assert_eq!(keys(&harness, 8), "", "a put without a lease detaches the key");
     assert_eq!(revoke(&mut harness, 8), Ok(harness.views.mvcc.revision()));
     assert_eq!(harness.contents(), "a=1 b=1");
 }
@@ -154,15 +154,16 @@ fn a_deleted_key_is_detached_from_its_lease() {
 fn a_txn_attaches_and_detaches_keys_in_order_or_not_at_all() {
     let mut harness = Harness::new();
     granted(&mut harness, 7);
-    let tie = |key, lease| operation(Request::RequestPut(leased(key, lease)));
-    let refused = TxnRequest { success: vec![tie("a", 7), tie("b", 8)], ..Default::default() };
+    let attach = |key, lease| operation(Request::RequestPut(leased(key, lease)));
+    let refused =
+        TxnRequest { success: vec![attach("a", 7), attach("b", 8)], ..Default::default() };
     assert_eq!(harness.txn(refused), Err(Refusal::LeaseNotFound));
     assert_eq!((keys(&harness, 7), harness.contents()), (String::new(), String::new()));
-    // Overlaps like these pass only by the check's leave for deletes up to the last key.
-    let txn = TxnRequest { success: vec![tie("a", 7), delete("a", "\0")], ..Default::default() };
+    // Validation allows these overlaps only because it ignores deletes without an end.
+    let txn = TxnRequest { success: vec![attach("a", 7), delete("a", "\0")], ..Default::default() };
     assert!(harness.txn(txn).is_ok());
     assert_eq!(keys(&harness, 7), "");
-    let txn = TxnRequest { success: vec![delete("a", "\0"), tie("a", 7)], ..Default::default() };
+    let txn = TxnRequest { success: vec![delete("a", "\0"), attach("a", 7)], ..Default::default() };
     assert!(harness.txn(txn).is_ok());
     assert_eq!(keys(&harness, 7), "a");
     let is_leased =
@@ -203,10 +204,10 @@ fn leases_are_loaded_again_after_a_snapshot() {
     let mut harness = Harness::new();
     granted(&mut harness, 7);
     assert!(put_leased(&mut harness, "a", 7).is_ok());
-    harness.lose_leases();
+    harness.delete_lease_rows();
     harness.applier.reload().expect("the state");
     assert_eq!(harness.views.lessor.ids(), [] as [i64; 0]);
-    // A key of a lease that is gone lives on.
+    // A key whose lease no longer exists is not deleted.
     assert_eq!(revoke(&mut harness, 7), Err(Refusal::LeaseNotFound));
     assert!(harness.has("a"));
 }

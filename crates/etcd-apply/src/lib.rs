@@ -53,7 +53,7 @@ mod txn_tests;
 #[cfg(test)]
 mod watch_tests;
 #[cfg(test)]
-mod deep_tests;
+mod nesting_tests;
 
 pub use alarms::Alarms;
 pub use applier::Applier;
@@ -72,7 +72,7 @@ pub use reply::{Answer, Reply};
 pub use version::Version;
 pub use views::Views;
 
-/// The README's example, kept true.
+/// Compiles and runs the README's example.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

@@ -30,11 +30,11 @@ impl List {
         self.pages.more()
     }
 
-    /// The next page of at most `most` key-values; empty at the end. May block on storage.
+    /// The next page of at most `limit` key-values; empty at the end. May block on storage.
     ///
     /// # Errors
     /// `Refused` with `Compacted` if the revision was compacted meanwhile.
-    pub fn next(&mut self, most: usize) -> Result<Fields, Error> {
-        Ok(self.pages.next_page(most)?)
+    pub fn next(&mut self, limit: usize) -> Result<Fields, Error> {
+        Ok(self.pages.next_page(limit)?)
     }
 }

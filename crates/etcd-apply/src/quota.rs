@@ -8,9 +8,9 @@ use tokio::sync::Notify;
 
 /// The quota when none is configured, in bytes (etcd: 2 GiB).
 const DEFAULT_BYTES: i64 = 2 << 30;
-/// The size of the storage is measured again after each such part of the quota, as the size of a commit
-/// is only known approximately.
-const MEASURED_PARTS: u64 = 64;
+/// The storage is measured again whenever the quota divided by this number has been committed, as
+/// the size of a commit is only known approximately.
+const MEASUREMENTS_PER_QUOTA: u64 = 64;
 
 /// The quota and the approximate size of the storage. It is cheap to clone.
 ///
@@ -25,20 +25,22 @@ pub struct Quota {
 #[derive(Debug)]
 struct Shared {
     storage: Storage,
-    /// In bytes; negative for no limit.
+    /// The quota in bytes; negative for no limit.
     limit: AtomicI64,
     /// The last measured size plus everything committed since, in bytes.
     used: AtomicU64,
     /// The size is measured again once `used` reaches this, in bytes.
-    due: AtomicU64,
+    measure_at: AtomicU64,
     overrun: Notify,
 }
 
 impl Quota {
     /// A quota without a limit.
     pub(crate) fn new(storage: Storage) -> Quota {
-        let (limit, used, due) = (AtomicI64::new(-1), AtomicU64::new(0), AtomicU64::new(0));
-        Quota { shared: Arc::new(Shared { storage, limit, used, due, overrun: Notify::new() }) }
+        let (limit, used, measure_at) = (AtomicI64::new(-1), AtomicU64::new(0), AtomicU64::new(0));
+        Quota {
+            shared: Arc::new(Shared { storage, limit, used, measure_at, overrun: Notify::new() }),
+        }
     }
 
     /// Sets the quota to the value of `--quota-backend-bytes`: zero means etcd's default, and a
@@ -48,14 +50,14 @@ impl Quota {
         self.shared.limit.store(limit, Ordering::Relaxed);
     }
 
-    /// The quota in bytes, as status responses have it; negative for no limit.
+    /// The quota in bytes, as status responses report it; negative for no limit.
     pub fn limit_bytes(&self) -> i64 {
         self.shared.limit.load(Ordering::Relaxed)
     }
 
     /// Whether the storage stays below the quota with `cost` more bytes. Always true for zero.
     pub fn has_room(&self, cost: u64) -> bool {
-        self.grants(cost, || self.shared.storage.sizes().total)
+        self.has_room_with(cost, || self.shared.storage.sizes().total)
     }
 
     /// Completes once a command was applied that exceeds the quota while no NOSPACE alarm was active.
@@ -74,21 +76,22 @@ impl Quota {
         self.shared.used.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    /// Must be called when a snapshot has replaced the contents of the storage.
-    pub(crate) fn forget(&self) {
-        self.shared.due.store(0, Ordering::Relaxed);
+    /// Makes the next check measure the storage. Must be called when a snapshot has replaced its
+    /// contents.
+    pub(crate) fn invalidate(&self) {
+        self.shared.measure_at.store(0, Ordering::Relaxed);
     }
 
     /// Implements [`Quota::has_room`]. Returns `false` only after a measurement.
-    fn grants(&self, cost: u64, measure: impl FnOnce() -> u64) -> bool {
+    fn has_room_with(&self, cost: u64, measure: impl FnOnce() -> u64) -> bool {
         let Ok(limit) = u64::try_from(self.limit_bytes()) else { return true };
         if cost == 0 {
             return true;
         }
-        let Shared { used, due, .. } = &*self.shared;
+        let Shared { used, measure_at, .. } = &*self.shared;
         let fits = |before: u64| before.saturating_add(cost) < limit;
         let before = used.load(Ordering::Relaxed);
-        if before < due.load(Ordering::Relaxed) && fits(before) {
+        if before < measure_at.load(Ordering::Relaxed) && fits(before) {
             return true;
         }
         let measured = measure();
@@ -96,7 +99,8 @@ impl Quota {
         // again.
         let (set, seen) = (Ordering::Relaxed, Ordering::Relaxed);
         if used.compare_exchange(before, measured, set, seen).is_ok() {
-            due.store(measured.saturating_add(limit / MEASURED_PARTS), Ordering::Relaxed);
+            measure_at
+                .store(measured.saturating_add(limit / MEASUREMENTS_PER_QUOTA), Ordering::Relaxed);
         }
         fits(measured)
     }
@@ -116,23 +120,23 @@ mod tests {
     }
 
     fn never() -> u64 {
-        unreachable!("there is room by what is known")
+        unreachable!("the estimate is below the quota, so nothing is measured")
     }
 
     #[test]
     fn committed_bytes_are_added_until_the_next_measurement() {
         with_quota(6400, |quota| {
-            assert!(quota.grants(10, || 50), "measured at first");
+            assert!(quota.has_room_with(10, || 50), "measured at first");
             quota.count(40);
-            assert!(quota.grants(6309, never), "6399 of 6400");
-            assert!(!quota.grants(6310, || 90), "full, and never said without measuring");
-            assert!(quota.grants(6310, || 20), "space was freed");
+            assert!(quota.has_room_with(6309, never), "6399 of 6400");
+            assert!(!quota.has_room_with(6310, || 90), "a refusal follows a measurement");
+            assert!(quota.has_room_with(6310, || 20), "space was freed");
             quota.count(99);
-            assert!(quota.grants(1, never));
+            assert!(quota.has_room_with(1, never));
             quota.count(1);
-            assert!(quota.grants(1, || 120), "a part of the quota has been written since");
-            quota.forget();
-            assert!(!quota.grants(1, || 6399), "there is another state");
+            assert!(quota.has_room_with(1, || 120), "a part of the quota has been written since");
+            quota.invalidate();
+            assert!(!quota.has_room_with(1, || 6399), "the storage is measured again");
         });
     }
 
@@ -140,12 +144,12 @@ mod tests {
     fn a_quota_of_zero_is_the_default_and_a_negative_one_is_no_limit() {
         with_quota(0, |quota| {
             assert_eq!(quota.limit_bytes(), 2 << 30);
-            assert!(quota.grants(1, || (2 << 30) - 2));
-            assert!(!quota.grants(2, || (2 << 30) - 2));
+            assert!(quota.has_room_with(1, || (2 << 30) - 2));
+            assert!(!quota.has_room_with(2, || (2 << 30) - 2));
         });
         with_quota(-7, |quota| {
             assert_eq!(quota.limit_bytes(), -7);
-            assert!(quota.grants(u64::MAX, never));
+            assert!(quota.has_room_with(u64::MAX, never));
         });
     }
 

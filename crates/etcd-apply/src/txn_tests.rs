@@ -1,4 +1,4 @@
-//! Txns, rule by rule.
+//! Tests of transactions.
 
 use etcd_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_proto::etcdserverpb::request_op::Request;
@@ -30,7 +30,7 @@ fn refused(harness: &mut Harness, txn: TxnRequest) -> Refusal {
     refusal
 }
 
-/// Whether the condition holds, as a write txn and as a read-only one see it.
+/// Whether a comparison holds. A write txn and a read-only txn must agree on it.
 #[track_caller]
 fn holds(harness: &mut Harness, compare: Compare) -> bool {
     let txn = TxnRequest { compare: vec![compare], ..TxnRequest::default() };
@@ -64,7 +64,7 @@ fn inner_headers_have_the_revision_and_that_of_a_nested_txn_is_empty() {
             Response::ResponseTxn(txn) => (txn.header.unwrap().revision, -2),
         })
         .collect();
-    // Before the first change answers carry the old revision, after it the new one.
+    // Responses have the old revision before the first change, and the new one after it.
     assert_eq!(revisions, [(2, 1), (2, 0), (3, -1), (3, 1), (0, -2)]);
     let Some(Response::ResponseTxn(inner)) = &response.responses[4].response else { panic!() };
     assert_eq!(inner.header, Some(Default::default()));
@@ -121,7 +121,7 @@ fn a_txn_with_an_invalid_operation_changes_nothing() {
     };
     let leased = PutRequest { lease: 7, ..put_request("c", "1") };
     let kept = PutRequest { ignore_value: true, ..put_request("c", "") };
-    // The lease is looked for before the key.
+    // The lease is checked before the key.
     let both = PutRequest { lease: 7, ..kept.clone() };
     assert_eq!(refused(&mut harness, with(leased)), Refusal::LeaseNotFound);
     assert_eq!(refused(&mut harness, with(kept)), Refusal::KeyNotFound);
@@ -149,7 +149,7 @@ fn a_put_can_keep_the_value_only_of_a_key_that_exists_before_and_during_the_txn(
         operation(Request::RequestPut(put))
     };
     assert!(harness.txn(success(vec![touch("b")])).is_ok());
-    // Passing the check for overlaps needs a delete up to the last key.
+    // Only a delete without an end passes the check for overlapping operations.
     let gone = success(vec![nested(success(vec![delete("a", "\0")])), touch("b")]);
     assert_eq!(refused(&mut harness, gone), Refusal::KeyNotFound);
     assert!(harness.txn(success(vec![touch("b"), delete("c", "\0")])).is_ok());
@@ -182,7 +182,7 @@ fn a_range_in_a_txn_must_not_have_a_negative_revision() {
             other => panic!("{other}"),
         })
     };
-    // Never compacted, the compact revision is -1 and readable.
+    // Before the first compaction the compact revision is -1, which is readable.
     assert_eq!(read(&harness, -1), Ok(()));
     assert_eq!(read(&harness, -2), Err(Refusal::Compacted));
     assert_eq!(read(&harness, 3), Err(Refusal::FutureRevision));
@@ -209,7 +209,7 @@ fn every_target_is_compared_with_what_is_stored() {
             Create => TargetUnion::CreateRevision(number),
             Mod => TargetUnion::ModRevision(number),
             Lease => TargetUnion::Lease(number),
-            Value => unreachable!("values are no numbers"),
+            Value => unreachable!("values are not numbers"),
         };
         compare("a", target, result, with)
     };
@@ -264,7 +264,7 @@ fn a_comparison_of_a_range_must_hold_for_every_key() {
     assert!(holds(&mut harness, ranged("c", "1")));
     assert!(!holds(&mut harness, ranged("d", "1")));
     assert!(!holds(&mut harness, ranged("\0", "1")));
-    // No key at all: a value is missing, a number is zero.
+    // In a range without keys the value is missing, and all numbers are zero.
     let empty = Compare { key: "x".into(), range_end: "z".into(), ..value_is("", "") };
     assert!(!holds(&mut harness, empty.clone()));
     let version = CompareTarget::Version as i32;
@@ -281,7 +281,7 @@ fn unknown_targets_and_results_are_compared_as_in_etcd() {
     assert!(holds(&mut harness, Compare { target: 9, ..known.clone() }));
     let not_equal = CompareResult::NotEqual as i32;
     assert!(!holds(&mut harness, Compare { target: 9, result: not_equal, ..known.clone() }));
-    // Nothing to compare with is zero, and so is something for another target.
+    // A missing operand counts as zero or empty, and so does an operand for another target.
     let missing = Compare { target_union: None, result: not_equal, ..known };
     assert!(holds(&mut harness, missing.clone()));
     let other = Some(TargetUnion::Version(1));

@@ -17,8 +17,8 @@ use parking_lot::RwLock;
 use crate::plan::{Plan, Step};
 use crate::{Buckets, Cluster, Error, Figures, List, Quota, Refusal, range};
 
-/// How often a read is tried again if a compaction or a snapshot removes what it reads. Each retry
-/// needs another one of them to finish meanwhile.
+/// The maximum number of attempts of a read whose data a compaction or a snapshot removes. Each
+/// further failure needs another compaction or snapshot to finish during the read.
 const READ_ATTEMPTS: usize = 16;
 
 /// The applied state for readers. It is cheap to clone.
@@ -94,7 +94,7 @@ impl Views {
     /// meanwhile. May block on storage.
     ///
     /// # Errors
-    /// Those of `read`, and those of the storage.
+    /// Fails if `read` or the storage fails.
     pub fn buckets<T, E: From<Error>>(
         &self,
         read: impl FnOnce(&Buckets<'_>) -> Result<T, E>,
@@ -115,39 +115,39 @@ impl Views {
     /// `mvccpb.KeyValue`.
     ///
     /// # Errors
-    /// As [`Views::range`].
+    /// Fails like [`Views::range`].
     pub fn stored_range(&self, request: &RangeRequest) -> Result<RangeResult, Error> {
         self.mvcc.figures().ranges.raise();
-        self.attempt(request, Mvcc::range)
+        self.read_with_retries(request, Mvcc::range)
     }
 
     /// Like [`Views::stored_range`], for results that may be large. See [`Mvcc::long_range`].
     ///
     /// # Errors
-    /// As [`Views::range`].
+    /// Fails like [`Views::range`].
     pub fn long_range(&self, request: &RangeRequest) -> Result<RangeResult<KeyValues>, Error> {
         self.mvcc.figures().ranges.raise();
-        self.attempt(request, Mvcc::long_range)
+        self.read_with_retries(request, Mvcc::long_range)
     }
 
     /// Like [`Views::long_range`], but returns `None` if the key-values have more than `limit` bytes.
     /// See [`Mvcc::range_within`].
     ///
     /// # Errors
-    /// As [`Views::range`].
+    /// Fails like [`Views::range`].
     pub fn range_within(
         &self,
         request: &RangeRequest,
         limit: usize,
     ) -> Result<Option<RangeResult<KeyValues>>, Error> {
-        let result = self.attempt(request, |mvcc, query| mvcc.range_within(query, limit));
+        let result = self.read_with_retries(request, |mvcc, query| mvcc.range_within(query, limit));
         if !matches!(result, Ok(None)) {
             self.mvcc.figures().ranges.raise();
         }
         result
     }
 
-    fn attempt<T>(
+    fn read_with_retries<T>(
         &self,
         request: &RangeRequest,
         read: impl Fn(&Mvcc, &RangeQuery) -> Result<T, etcd_mvcc::Error>,
@@ -169,7 +169,7 @@ impl Views {
     /// filters of the request.
     ///
     /// # Errors
-    /// As [`Views::range`].
+    /// Fails like [`Views::range`].
     pub fn list(&self, request: &RangeRequest) -> Result<List, Error> {
         self.mvcc.figures().ranges.raise();
         Ok(List::new(self.mvcc.range_pages(&range::query(request))?))

@@ -3,15 +3,15 @@
 use etcd_proto::authpb::permission::Type;
 use etcd_proto::authpb::{Permission, Role};
 
+use crate::interval_tree::IntervalTree;
 use crate::intervals::{Interval, Intervals, OPEN_END};
-use crate::search_tree::SearchTree;
 
 /// A way to access a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Right {
-    /// To read and watch.
+    /// Reading and watching.
     Read,
-    /// To put and delete.
+    /// Putting and deleting.
     Write,
 }
 
@@ -19,8 +19,8 @@ pub enum Right {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Keys {
     union: Intervals,
-    /// For ranges whose end is before their start.
-    tree: SearchTree,
+    /// Used only for ranges that end before their start.
+    tree: IntervalTree,
 }
 
 /// The keys that a user may read, and those that it may write.
@@ -49,19 +49,19 @@ impl Access {
     /// Whether the user may access all keys of a range.
     pub(crate) fn allows(&self, right: Right, key: &[u8], range_end: &[u8]) -> bool {
         match right {
-            Right::Read => self.read.hold(key, range_end),
-            Right::Write => self.write.hold(key, range_end),
+            Right::Read => self.read.cover(key, range_end),
+            Right::Write => self.write.cover(key, range_end),
         }
     }
 }
 
 impl Keys {
     fn of(intervals: Vec<Interval>) -> Keys {
-        let tree = SearchTree::of(&intervals);
+        let tree = IntervalTree::of(&intervals);
         Keys { union: Intervals::union(intervals), tree }
     }
 
-    fn hold(&self, key: &[u8], range_end: &[u8]) -> bool {
+    fn cover(&self, key: &[u8], range_end: &[u8]) -> bool {
         let is_reversed = !range_end.is_empty() && range_end != OPEN_END && range_end < key;
         match is_reversed {
             true => self.tree.finds(key, range_end),

@@ -15,10 +15,10 @@ pub struct Auth {
 
 #[derive(Debug)]
 struct Shared {
-    /// Whether authentication is enabled in `store`. It is cheaper to read.
+    /// Whether authentication is enabled in `store`. This copy is cheaper to read.
     is_enabled: AtomicBool,
     /// Whether authentication is enabled in `newest`.
-    is_guarded: AtomicBool,
+    is_enabled_in_newest: AtomicBool,
     store: ArcSwap<Store>,
     /// Invariant: not older than `store`, nor than the keys that readers see.
     newest: ArcSwap<Store>,
@@ -32,7 +32,7 @@ impl Auth {
     pub fn new(store: Arc<Store>) -> Auth {
         let shared = Shared {
             is_enabled: AtomicBool::new(store.is_enabled()),
-            is_guarded: AtomicBool::new(store.is_enabled()),
+            is_enabled_in_newest: AtomicBool::new(store.is_enabled()),
             store: ArcSwap::new(Arc::clone(&store)),
             newest: ArcSwap::new(store),
             changes: AtomicU64::new(0),
@@ -47,7 +47,7 @@ impl Auth {
     pub fn announce(&self, store: &Arc<Store>) {
         if !Arc::ptr_eq(&self.shared.newest.load(), store) {
             self.shared.newest.store(Arc::clone(store));
-            self.shared.is_guarded.store(store.is_enabled(), Ordering::Relaxed);
+            self.shared.is_enabled_in_newest.store(store.is_enabled(), Ordering::Relaxed);
             self.shared.changes.fetch_add(1, Ordering::Release);
         }
     }
@@ -74,14 +74,14 @@ impl Auth {
         self.publish(store);
     }
 
-    /// Whether authentication is enabled. Each request asks this first, so it must be cheap.
+    /// Whether authentication is enabled. Each request checks this first, so it must be cheap.
     pub fn is_enabled(&self) -> bool {
         self.shared.is_enabled.load(Ordering::Relaxed)
     }
 
     /// Whether authentication is enabled in the [newest](Auth::newest) store. To be checked after a read.
-    pub fn is_guarded(&self) -> bool {
-        self.shared.is_guarded.load(Ordering::Relaxed)
+    pub fn is_enabled_in_newest(&self) -> bool {
+        self.shared.is_enabled_in_newest.load(Ordering::Relaxed)
     }
 
     /// The published store, by which requests are permitted.

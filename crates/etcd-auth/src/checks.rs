@@ -72,7 +72,7 @@ impl Store {
     /// Checks that a caller may read a user: only administrators and the user itself may.
     ///
     /// # Errors
-    /// As [`Store::check_admin`].
+    /// Fails like [`Store::check_admin`].
     pub fn check_get_user(&self, caller: &Identity, name: &str) -> Result<(), Refusal> {
         let result = self.check_admin(caller);
         if caller.user == name { Ok(()) } else { result }
@@ -81,7 +81,7 @@ impl Store {
     /// Checks that a caller may read a role: only administrators and users with the role may.
     ///
     /// # Errors
-    /// As [`Store::check_admin`].
+    /// Fails like [`Store::check_admin`].
     pub fn check_get_role(&self, caller: &Identity, role: &str) -> Result<(), Refusal> {
         let result = self.check_admin(caller);
         let is_held = self.users.get(&caller.user).is_some_and(|account| account.has_role(role));

@@ -93,10 +93,10 @@ impl Intervals {
 
     /// Whether all keys of a range are in the set. As in etcd, a range that ends at its start counts as a
     /// single key. For one that ends before its start, see
-    /// [`SearchTree`](crate::search_tree::SearchTree).
+    /// [`IntervalTree`](crate::interval_tree::IntervalTree).
     pub(crate) fn cover(&self, key: &[u8], range_end: &[u8]) -> bool {
-        let behind = self.intervals.partition_point(|interval| &interval.from[..] <= key);
-        let Some(candidate) = behind.checked_sub(1).map(|at| &self.intervals[at]) else {
+        let upper_bound = self.intervals.partition_point(|interval| &interval.from[..] <= key);
+        let Some(candidate) = upper_bound.checked_sub(1).map(|at| &self.intervals[at]) else {
             return false;
         };
         candidate.contains(key)
@@ -126,7 +126,7 @@ mod tests {
         assert_eq!(touching, union(&[("a", "d")]));
         assert!(touching.cover(b"a", b"d"));
         assert!(!touching.cover(b"a", b"d\0"));
-        // A single key reaches up to the next one that there could be.
+        // The interval of a single key ends at the next possible key.
         assert_eq!(union(&[("a", ""), ("a\0", "b")]), union(&[("a", "b")]));
         assert_ne!(union(&[("a", "b"), ("b\0", "c")]), union(&[("a", "c")]));
     }
@@ -160,7 +160,8 @@ mod tests {
         assert!(!union(&[]).cover(b"a", b""));
     }
 
-    /// Keys of at most two letters, in order: every range over them can be counted out.
+    /// All keys of one or two bytes from a small alphabet, so that ranges can be checked
+    /// exhaustively.
     fn keys() -> Vec<Vec<u8>> {
         let letters = [0, b'a', b'b', 0xff];
         let mut keys: Vec<Vec<u8>> = letters.iter().map(|letter| vec![*letter]).collect();

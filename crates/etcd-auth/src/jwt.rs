@@ -103,7 +103,7 @@ impl Jwt {
             revision: identity.revision,
             username: &identity.user,
         };
-        let mut token = format!("{}.{}", part(&header), part(&claims));
+        let mut token = format!("{}.{}", encode_part(&header), encode_part(&claims));
         let signature = signing.sign(token.as_bytes())?;
         token.push('.');
         BASE64_URL_SAFE_NO_PAD.encode_string(signature, &mut token);
@@ -123,7 +123,7 @@ impl Jwt {
         let (message, signature) = token.rsplit_once('.')?;
         let (header, claims) = message.split_once('.')?;
         // A token must not choose the algorithm that verifies it.
-        let header = object(header)?;
+        let header = decode_part(header)?;
         if header.get("alg")?.as_str()? != self.method {
             return None;
         }
@@ -131,11 +131,11 @@ impl Jwt {
         if !self.verifying.verifies(message.as_bytes(), &signature) {
             return None;
         }
-        let claims = object(claims)?;
+        let claims = decode_part(claims)?;
         let now = now.as_secs_f64();
-        let has_ended = seconds(&claims, "exp")?.is_some_and(|end| now >= end);
+        let is_expired = seconds(&claims, "exp")?.is_some_and(|end| now >= end);
         let is_early = seconds(&claims, "nbf")?.is_some_and(|start| now < start);
-        if has_ended || is_early {
+        if is_expired || is_early {
             return None;
         }
         let user = claims.get("username")?.as_str()?.to_owned();
@@ -147,12 +147,12 @@ fn now() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-fn part(content: &impl Serialize) -> String {
-    let json = serde_json::to_vec(content).expect("text and numbers can be written");
+fn encode_part(content: &impl Serialize) -> String {
+    let json = serde_json::to_vec(content).expect("strings and numbers serialize");
     BASE64_URL_SAFE_NO_PAD.encode(json)
 }
 
-fn object(part: &str) -> Option<Map<String, Value>> {
+fn decode_part(part: &str) -> Option<Map<String, Value>> {
     serde_json::from_slice(&BASE64_URL_SAFE_NO_PAD.decode(part).ok()?).ok()
 }
 

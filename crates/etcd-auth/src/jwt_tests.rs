@@ -1,4 +1,4 @@
-//! Tokens of every method, and what is not taken for one.
+//! Tests of signing and verifying JWTs with every algorithm, and of invalid tokens and keys.
 
 use std::fs;
 
@@ -11,7 +11,7 @@ use super::*;
 const TTL: Duration = Duration::from_secs(60);
 const NOW: Duration = Duration::from_secs(1_800_000_000);
 
-/// Key files, and tokens made of them.
+/// A temporary directory for key files.
 struct Files(TempDir);
 
 impl Files {
@@ -39,7 +39,8 @@ fn ann() -> Identity {
     Identity { user: "ann".to_owned(), revision: 7 }
 }
 
-/// The two keys of a pair in PEM. rcgen makes no RSA keys; aws-lc does.
+/// Generates a private and a public key in PEM. RSA keys come from aws-lc, as rcgen cannot generate
+/// them.
 fn pair(method: &str) -> (String, String) {
     if method.starts_with("RS") || method.starts_with("PS") {
         return rsa_pair();
@@ -65,23 +66,23 @@ fn rsa_pair() -> (String, String) {
     (text("PRIVATE KEY", private.as_ref()), text("PUBLIC KEY", public.as_ref()))
 }
 
-const SIGNED_BY_PAIRS: [&str; 10] =
+const ASYMMETRIC_METHODS: [&str; 10] =
     ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"];
 
 #[test]
 fn tokens_of_every_algorithm_are_verified_only_with_their_own() {
     let files = Files::new();
     let mut all = vec![];
-    for method in SIGNED_BY_PAIRS {
+    for method in ASYMMETRIC_METHODS {
         let (private, public) = pair(method);
         let private = files.write(&format!("{method}.key"), private);
         let public = files.write(&format!("{method}.pub"), public);
         let both = options(method, Some(public.clone()), Some(private));
         let signer = Jwt::open(&both).expect("a pair of keys");
-        let checker = Jwt::open(&options(method, Some(public), None)).expect("a key");
+        let verifier = Jwt::open(&options(method, Some(public), None)).expect("a key");
         let token = signer.sign(&ann()).expect("a token");
-        assert_eq!(checker.verify(&token), Ok(ann()), "{method}");
-        let refused = checker.sign(&ann()).expect_err("it cannot sign");
+        assert_eq!(verifier.verify(&token), Ok(ann()), "{method}");
+        let refused = verifier.sign(&ann()).expect_err("it cannot sign");
         assert!(matches!(refused, Error::Refused(Refusal::VerifyOnly)), "{method}");
         all.push((signer, token));
     }
@@ -107,11 +108,11 @@ fn a_token_has_the_claims_of_etcd_in_the_same_order() {
     assert_eq!(parts[1], br#"{"exp":1800000060,"revision":7,"username":"ann"}"#);
 }
 
-/// What becomes of a token with these parts, signed by the right key.
+/// Signs a token with this header and these claims with the right key, and verifies it.
 fn check(header: &Value, claims: &Value) -> Option<Identity> {
     let files = Files::new();
     let jwt = files.secret("HS256", b"s");
-    let message = format!("{}.{}", part(header), part(claims));
+    let message = format!("{}.{}", encode_part(header), encode_part(claims));
     let signature = jwt.signing.as_ref().expect("a secret").sign(message.as_bytes());
     let signature = BASE64_URL_SAFE_NO_PAD.encode(signature.expect("a signature"));
     jwt.verify_at(&format!("{message}.{signature}"), NOW)
@@ -139,29 +140,31 @@ fn a_public_key_cannot_be_used_as_an_hmac_secret() {
     for method in ["RS256", "ES256", "EdDSA"] {
         let (_, public) = pair(method);
         let path = files.write("public", &public);
-        let checker = Jwt::open(&options(method, Some(path), None)).expect("a key");
+        let verifier = Jwt::open(&options(method, Some(path), None)).expect("a key");
         let forger = files.secret("HS256", public.as_bytes());
         let forged = forger.sign(&ann()).expect("a token");
-        assert_eq!(checker.verify(&forged), Err(Refusal::InvalidToken));
-        // The same with the header that the checker wants.
+        assert_eq!(verifier.verify(&forged), Err(Refusal::InvalidToken));
+        // The forged token is also refused if its header names the verifier's algorithm.
         let (_, rest) = forged.split_once('.').expect("three parts");
-        let header = part(&json!({"alg": method, "typ": "JWT"}));
+        let header = encode_part(&json!({"alg": method, "typ": "JWT"}));
         let (claims, _) = rest.split_once('.').expect("two parts");
         let message = format!("{header}.{claims}");
         let signature = forger.signing.as_ref().expect("a secret").sign(message.as_bytes());
         let signature = BASE64_URL_SAFE_NO_PAD.encode(signature.expect("a signature"));
         let confused = format!("{message}.{signature}");
-        assert_eq!(checker.verify(&confused), Err(Refusal::InvalidToken));
+        assert_eq!(verifier.verify(&confused), Err(Refusal::InvalidToken));
     }
 }
 
 #[test]
 fn user_and_revision_are_required_claims_and_expiry_is_optional() {
     let header = json!({"alg": "HS256"});
-    let taken = |claims: Value| check(&header, &claims).is_some();
+    let is_accepted = |claims: Value| check(&header, &claims).is_some();
     let now = NOW.as_secs();
-    assert!(taken(json!({"username": "ann", "revision": 7, "exp": now + 1, "aud": "x", "iat": 9})));
-    assert!(taken(json!({"username": "ann", "revision": 7.0, "nbf": now})));
+    assert!(is_accepted(
+        json!({"username": "ann", "revision": 7, "exp": now + 1, "aud": "x", "iat": 9})
+    ));
+    assert!(is_accepted(json!({"username": "ann", "revision": 7.0, "nbf": now})));
     for claims in [
         json!({"username": "ann", "revision": 7, "exp": now}),
         json!({"username": "ann", "revision": 7, "exp": "2100"}),
@@ -174,7 +177,7 @@ fn user_and_revision_are_required_claims_and_expiry_is_optional() {
         json!({"revision": 7}),
         json!(["ann", 7]),
     ] {
-        assert!(!taken(claims.clone()), "{claims}");
+        assert!(!is_accepted(claims.clone()), "{claims}");
     }
     let huge = check(&header, &json!({"username": "ann", "revision": 1e30})).expect("a number");
     assert_eq!(huge.revision, u64::MAX);

@@ -93,19 +93,19 @@ impl SigningKey {
             Scheme::Hmac(algorithm) => {
                 Ok(SigningKey::Hmac(Box::new(hmac::Key::new(algorithm, &bytes))))
             }
-            Scheme::Rsa { sign, .. } => first(&bytes, |der| {
+            Scheme::Rsa { sign, .. } => parse_first_block(&bytes, |der| {
                 let pair = RsaKeyPair::from_der(der).or_else(|_| RsaKeyPair::from_pkcs8(der))?;
                 Ok(SigningKey::Rsa(pair, sign))
             })
             .ok_or_else(rejected),
-            Scheme::Ecdsa { sign, .. } => first(&bytes, |der| {
+            Scheme::Ecdsa { sign, .. } => parse_first_block(&bytes, |der| {
                 EcdsaKeyPair::from_private_key_der(sign, der).map(SigningKey::Ecdsa)
             })
             .ok_or_else(rejected),
-            Scheme::Ed25519 => {
-                first(&bytes, |der| Ed25519KeyPair::from_pkcs8(der).map(SigningKey::Ed25519))
-                    .ok_or_else(rejected)
-            }
+            Scheme::Ed25519 => parse_first_block(&bytes, |der| {
+                Ed25519KeyPair::from_pkcs8(der).map(SigningKey::Ed25519)
+            })
+            .ok_or_else(rejected),
         }
     }
 
@@ -150,7 +150,7 @@ impl VerifyingKey {
     /// Reads a file with a public key or a certificate.
     pub(crate) fn read(path: &Path, scheme: Scheme) -> Result<VerifyingKey, Error> {
         let algorithm = scheme.verification().ok_or(Error::MissingKey)?;
-        let key = first(&read(path)?, |der| {
+        let key = parse_first_block(&read(path)?, |der| {
             let parse = |der| ParsedPublicKey::new(algorithm, der);
             parse(der).or_else(|error| match X509Certificate::from_der(der) {
                 Ok((_, certificate)) => parse(certificate.tbs_certificate.subject_pki.raw),
@@ -176,7 +176,7 @@ fn read(path: &Path) -> Result<Vec<u8>, Error> {
 
 /// The first block of a PEM file that `parse` accepts. Other blocks, such as the parameters of a curve, may
 /// come before it.
-fn first<K>(pem: &[u8], parse: impl Fn(&[u8]) -> Result<K, KeyRejected>) -> Option<K> {
+fn parse_first_block<K>(pem: &[u8], parse: impl Fn(&[u8]) -> Result<K, KeyRejected>) -> Option<K> {
     let blocks = pem::parse_many(pem).ok()?;
     blocks.iter().find_map(|block| parse(block.contents()).ok())
 }

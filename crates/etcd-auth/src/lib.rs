@@ -18,7 +18,7 @@ mod error;
 mod identity;
 mod token;
 mod intervals;
-mod search_tree;
+mod interval_tree;
 mod access;
 mod account;
 mod rows;
@@ -45,7 +45,7 @@ pub use store::Store;
 pub use token::Token;
 pub use token_kind::TokenKind;
 
-/// The README's example, kept true.
+/// Compiles and runs the README's example.
 #[cfg(doctest)]
 #[doc = include_str!("../README.md")]
 struct Readme;

@@ -64,30 +64,31 @@ impl Store {
         batch: &mut Batch,
     ) -> Result<(), Refusal> {
         let permission = request.perm.as_ref().ok_or(Refusal::PermissionNotGiven)?;
-        if !is_range(&permission.key, &permission.range_end) {
+        if !is_valid_range(&permission.key, &permission.range_end) {
             return Err(Refusal::InvalidManagement);
         }
         let mut role = self.role(&request.name)?.clone();
         let permissions = &mut role.key_permission;
         let first = permissions.partition_point(|held| held.key < permission.key);
         match permissions.get_mut(first) {
-            Some(held) if is_of(held, &permission.key, &permission.range_end) => {
+            Some(held) if has_range(held, &permission.key, &permission.range_end) => {
                 held.perm_type = permission.perm_type;
             }
             _ => {
-                let behind = permissions.partition_point(|held| held.key <= permission.key);
-                permissions.insert(behind, permission.clone());
+                let upper_bound = permissions.partition_point(|held| held.key <= permission.key);
+                permissions.insert(upper_bound, permission.clone());
             }
         }
         self.change_role(role, batch);
         Ok(())
     }
 
-    /// Whether a role has exactly this permission, and none on the same range that grants more. Users have the
-    /// rights of both.
+    /// Whether a role has exactly this permission, and none on the same range that grants more. If
+    /// it had both, its users would have the rights of both.
     pub fn has_granted(&self, role: &str, permission: &Permission) -> bool {
         let Ok(role) = self.role(role) else { return false };
-        let is_on_range = |held: &&Permission| is_of(held, &permission.key, &permission.range_end);
+        let is_on_range =
+            |held: &&Permission| has_range(held, &permission.key, &permission.range_end);
         let mut on_range = role.key_permission.iter().filter(is_on_range);
         role.key_permission.contains(permission) && !on_range.any(|held| exceeds(held, permission))
     }
@@ -104,7 +105,7 @@ impl Store {
         let mut role = self.role(&request.role)?.clone();
         let held = role.key_permission.len();
         role.key_permission
-            .retain(|permission| !is_of(permission, &request.key, &request.range_end));
+            .retain(|permission| !has_range(permission, &request.key, &request.range_end));
         if role.key_permission.len() == held {
             return Err(Refusal::PermissionNotGranted);
         }
@@ -141,13 +142,13 @@ impl Store {
 
     fn put_role(&mut self, role: Role, batch: &mut Batch) {
         rows::put_role(batch, &role);
-        let name = String::from_utf8(role.name.to_vec()).expect("a name came in as text");
+        let name = String::from_utf8(role.name.to_vec()).expect("names are UTF-8");
         self.roles.insert(name, Arc::new(role));
     }
 
     /// Stores a role whose permissions have changed, and discards the derived access of its users.
     fn change_role(&mut self, role: Role, batch: &mut Batch) {
-        let name = String::from_utf8(role.name.to_vec()).expect("a name came in as text");
+        let name = String::from_utf8(role.name.to_vec()).expect("names are UTF-8");
         self.put_role(role, batch);
         for account in self.users.values_mut().filter(|account| account.has_role(&name)) {
             *account = account.without_access();
@@ -157,10 +158,10 @@ impl Store {
 }
 
 /// Whether a permission can have this range: it must have a key and must not be empty.
-fn is_range(key: &[u8], range_end: &[u8]) -> bool {
+fn is_valid_range(key: &[u8], range_end: &[u8]) -> bool {
     !key.is_empty() && (range_end.is_empty() || range_end == [0] || key < range_end)
 }
 
-fn is_of(permission: &Permission, key: &[u8], range_end: &[u8]) -> bool {
+fn has_range(permission: &Permission, key: &[u8], range_end: &[u8]) -> bool {
     permission.key == key && permission.range_end == range_end
 }

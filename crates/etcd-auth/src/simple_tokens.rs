@@ -1,4 +1,4 @@
-//! Simple tokens: random texts that each member maps to their users.
+//! Simple tokens: random strings that each member maps to users.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -101,8 +101,8 @@ impl SimpleTokens {
         token
     }
 
-    /// The index of the entry that has assigned a token. Until this member has applied it, the token may be
-    /// valid but unknown here. `None` if the text is no token.
+    /// The index of the entry that assigned a token. Until this member has applied it, the token
+    /// may be valid but unknown here. `None` if the token is malformed.
     pub fn index(token: &str) -> Option<u64> {
         let (_, index) = token.split_once('.')?;
         let is_decimal = index.bytes().all(|byte| byte.is_ascii_digit());

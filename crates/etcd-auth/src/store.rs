@@ -21,9 +21,9 @@ const FIRST_REVISION: u64 = 1;
 pub struct Store {
     pub(crate) is_enabled: bool,
     pub(crate) revision: u64,
-    /// By name.
+    /// The users by name.
     pub(crate) users: BTreeMap<String, Arc<Account>>,
-    /// By name. The role `root` need not exist here.
+    /// The roles by name. The role `root` need not exist here.
     pub(crate) roles: BTreeMap<String, Arc<Role>>,
 }
 
@@ -44,7 +44,7 @@ impl Store {
     /// Loads the store. If the storage is new, writes the first revision, as etcd does at its first start.
     ///
     /// # Errors
-    /// Those of the storage; `Damaged` if a row cannot be decoded.
+    /// Fails if the storage fails, or with `Damaged` if a row cannot be decoded.
     pub fn open(storage: &Storage) -> Result<Store, Error> {
         let mut store = Store {
             is_enabled: rows::load_enabled(storage)?,

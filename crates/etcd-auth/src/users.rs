@@ -150,7 +150,7 @@ impl Store {
     /// Checks that a user can log in with a password.
     ///
     /// # Errors
-    /// As [`Store::password_hash`].
+    /// Fails like [`Store::password_hash`].
     pub fn check_login(&self, name: &str) -> Result<(), Refusal> {
         if !self.is_enabled {
             return Err(Refusal::NotEnabled);
@@ -174,7 +174,7 @@ impl Store {
 
     pub(crate) fn put_user(&mut self, user: User, batch: &mut Batch) {
         rows::put_user(batch, &user);
-        let name = String::from_utf8(user.name.to_vec()).expect("a name came in as text");
+        let name = String::from_utf8(user.name.to_vec()).expect("names are UTF-8");
         self.users.insert(name, Account::new(user));
     }
 }

@@ -1,4 +1,5 @@
-//! Txns as deep as a request can be: alike on every member, whatever its stack.
+//! Tests that txns of the maximum depth have the same result on every member, whatever its stack
+//! size.
 
 use etcd_nesting::{Deep, LIMIT};
 use etcd_proto::etcdserverpb::{InternalRaftRequest, TxnRequest};
@@ -6,10 +7,10 @@ use etcd_proto::etcdserverpb::{InternalRaftRequest, TxnRequest};
 use crate::harness::{Harness, Proposer, delete, nested, put, value_is};
 use crate::{Answer, Refusal, Reply};
 
-/// The most txns inside each other that a request can have.
+/// The maximum nesting depth of txns in a request.
 const DEEPEST: usize = LIMIT / 2 - 1;
 
-/// Txns that each hold the next one behind a condition, a delete and a put of their own.
+/// Nests txns `levels` deep. Each has a comparison, a delete and the next txn.
 fn deep(levels: usize, innermost: TxnRequest) -> Deep<TxnRequest> {
     Deep::new((1..levels).fold(innermost, |inner, _| TxnRequest {
         compare: vec![value_is("a", "1")],
@@ -22,7 +23,7 @@ fn innermost() -> TxnRequest {
     TxnRequest { success: vec![put("b", "2")], ..TxnRequest::default() }
 }
 
-/// The reply on a thread whose stack is a fraction of what the txn takes.
+/// Applies a txn on a thread whose stack is much smaller than the txn needs.
 fn apply_on_small_stack(harness: &mut Harness, txn: Deep<TxnRequest>, proposer: Proposer) -> Reply {
     let txn = Some(txn.into_inner());
     let command = Deep::new(InternalRaftRequest { txn, ..InternalRaftRequest::default() });

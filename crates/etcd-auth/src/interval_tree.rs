@@ -36,17 +36,16 @@ struct Node {
     color: Color,
 }
 
-/// The tree.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct SearchTree {
+pub(crate) struct IntervalTree {
     nodes: Vec<Node>,
     root: usize,
 }
 
-impl SearchTree {
+impl IntervalTree {
     /// Inserts `intervals` in their order.
-    pub(crate) fn of(intervals: &[Interval]) -> SearchTree {
-        let mut tree = SearchTree { nodes: Vec::with_capacity(intervals.len()), root: NONE };
+    pub(crate) fn of(intervals: &[Interval]) -> IntervalTree {
+        let mut tree = IntervalTree { nodes: Vec::with_capacity(intervals.len()), root: NONE };
         intervals.iter().for_each(|interval| tree.insert(interval.clone()));
         tree.compute_max_ends();
         tree
@@ -184,9 +183,9 @@ impl SearchTree {
     }
 }
 
-impl Default for SearchTree {
-    fn default() -> SearchTree {
-        SearchTree { nodes: Vec::new(), root: NONE }
+impl Default for IntervalTree {
+    fn default() -> IntervalTree {
+        IntervalTree { nodes: Vec::new(), root: NONE }
     }
 }
 
@@ -208,7 +207,7 @@ mod tests {
             Interval::of(&(*key).into(), &(*end).into())
         };
         let intervals: Vec<_> = parts.iter().filter_map(interval).collect();
-        SearchTree::of(&intervals).finds(key.as_bytes(), range_end.as_bytes())
+        IntervalTree::of(&intervals).finds(key.as_bytes(), range_end.as_bytes())
     }
 
     #[test]
@@ -221,7 +220,7 @@ mod tests {
 
     #[test]
     fn a_subtree_whose_root_starts_after_the_end_is_skipped() {
-        // The third one makes the second one the root.
+        // Inserting the third interval makes the second one the root.
         let parts = [("\0", "\0"), ("b", "c"), ("k", "l")];
         assert!(!finds(&parts, "x", "a"));
         assert!(finds(&parts, "x", "ba"));
@@ -237,7 +236,7 @@ mod tests {
             .iter()
             .filter_map(|(key, end)| Interval::of(&(*key).into(), &(*end).into()))
             .collect();
-        let tree = SearchTree::of(&intervals);
+        let tree = IntervalTree::of(&intervals);
         let mut levels = Vec::new();
         let mut pending = vec![(tree.root, 0)];
         while let Some((at, depth)) = pending.pop() {
