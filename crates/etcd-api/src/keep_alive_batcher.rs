@@ -1,9 +1,10 @@
-//! Batches the lease renewals that a follower forwards to the leader.
+//! Batches lease renewals, so that many share one call of the leader and one confirmation.
 
 use std::collections::VecDeque;
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 /// The most renewals in a batch.
 const BATCH_SIZE: usize = 1024;
@@ -21,8 +22,12 @@ pub(crate) enum BatchedRenewal {
     Failed,
 }
 
-/// The id of a lease, and the channel for the response.
-pub(crate) type PendingRenewal = (i64, oneshot::Sender<BatchedRenewal>);
+/// A renewal that waits for its batch.
+pub(crate) struct PendingRenewal {
+    pub(crate) id: i64,
+    pub(crate) deadline: Instant,
+    pub(crate) response: oneshot::Sender<BatchedRenewal>,
+}
 
 /// The renewals that wait for a batch. Each client stream has a bounded number of them.
 #[derive(Default)]
@@ -47,10 +52,14 @@ pub(crate) enum SenderTask {
 
 impl KeepAliveBatcher {
     /// Queues a renewal.
-    pub(crate) fn push(&self, id: i64) -> (oneshot::Receiver<BatchedRenewal>, SenderTask) {
+    pub(crate) fn push(
+        &self,
+        id: i64,
+        deadline: Instant,
+    ) -> (oneshot::Receiver<BatchedRenewal>, SenderTask) {
         let (sender, response) = oneshot::channel();
         let mut state = self.state.lock();
-        state.pending.push_back((id, sender));
+        state.pending.push_back(PendingRenewal { id, deadline, response: sender });
         if state.senders == MAX_SENDERS {
             return (response, SenderTask::Running);
         }
@@ -62,7 +71,7 @@ impl KeepAliveBatcher {
     pub(crate) fn take(&self) -> Vec<PendingRenewal> {
         let mut state = self.state.lock();
         // Renewals whose caller has gone need no response.
-        state.pending.retain(|(_, sender)| !sender.is_closed());
+        state.pending.retain(|renewal| !renewal.response.is_closed());
         let count = state.pending.len().min(BATCH_SIZE);
         if count == 0 {
             state.senders -= 1;
@@ -76,26 +85,26 @@ mod tests {
     use super::*;
 
     fn ids(batch: &[PendingRenewal]) -> Vec<i64> {
-        batch.iter().map(|(id, _)| *id).collect()
+        batch.iter().map(|renewal| renewal.id).collect()
     }
 
     #[test]
     fn renewals_are_batched_once_all_senders_are_running() {
         let batcher = KeepAliveBatcher::default();
         for id in 1..=4 {
-            assert_eq!(batcher.push(id).1, SenderTask::Start);
+            assert_eq!(batcher.push(id, Instant::now()).1, SenderTask::Start);
         }
         // Nobody waits for these responses, so the first sender finds nothing and ends.
         assert!(batcher.take().is_empty());
-        let (_response, task) = batcher.push(5);
+        let (_response, task) = batcher.push(5, Instant::now());
         assert_eq!((task, ids(&batcher.take())), (SenderTask::Start, vec![5]));
-        let pending = [6, 7, 6].map(|id| batcher.push(id));
+        let pending = [6, 7, 6].map(|id| batcher.push(id, Instant::now()));
         assert!(pending.iter().all(|(_, task)| *task == SenderTask::Running));
         assert_eq!(ids(&batcher.take()), [6, 7, 6]);
         for _ in 0..4 {
             assert!(batcher.take().is_empty());
         }
-        let pending: Vec<_> = (8..=12).map(|id| batcher.push(id)).collect();
+        let pending: Vec<_> = (8..=12).map(|id| batcher.push(id, Instant::now())).collect();
         let started = pending.iter().filter(|(_, task)| *task == SenderTask::Start).count();
         assert_eq!(started, 4, "all senders had ended");
     }
@@ -103,17 +112,17 @@ mod tests {
     #[test]
     fn a_renewal_whose_caller_has_gone_is_not_sent() {
         let batcher = KeepAliveBatcher::default();
-        drop(batcher.push(1));
-        let _response = batcher.push(2);
+        drop(batcher.push(1, Instant::now()));
+        let _response = batcher.push(2, Instant::now());
         assert_eq!(ids(&batcher.take()), [2]);
-        drop(batcher.push(3));
+        drop(batcher.push(3, Instant::now()));
         assert!(batcher.take().is_empty());
     }
 
     #[test]
     fn a_batch_has_a_bounded_size() {
         let batcher = KeepAliveBatcher::default();
-        let pending: Vec<_> = (0..1500).map(|id| batcher.push(id)).collect();
+        let pending: Vec<_> = (0..1500).map(|id| batcher.push(id, Instant::now())).collect();
         assert!(ids(&batcher.take()).into_iter().eq(0..1024));
         assert!(ids(&batcher.take()).into_iter().eq(1024..1500));
         assert_eq!(pending.len(), 1500);

@@ -132,12 +132,15 @@ async fn renew(api: &Api, caller: &Caller, id: i64) -> Result<LeaseKeepAliveResp
     // The revision is read before the renewal. Clients rely on the keys of the lease having existed at the
     // revision of the response.
     let header = Some(api.header(api.views.mvcc.revision()));
-    let deadline = Deadline::of(caller.metadata(), api.limits.request_timeout);
-    let check = |views: &Views, who: &Identity| {
-        views.check_somebody(who)?;
-        views.check_renewal(who, id)
-    };
-    api.permit(caller, deadline, check).await?;
+    if api.views.auth.is_enabled() {
+        let deadline = Deadline::of(caller.metadata(), api.limits.request_timeout);
+        let check = |views: &Views, who: &Identity| {
+            views.check_somebody(who)?;
+            views.check_renewal(who, id)
+        };
+        // Boxed, so that renewals without authentication allocate less.
+        Box::pin(api.permit(caller, deadline, check)).await?;
+    }
     let ttl = api.renew_lease(id).await?;
     Ok(LeaseKeepAliveResponse { header, id, ttl })
 }

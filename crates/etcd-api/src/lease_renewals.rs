@@ -4,7 +4,7 @@ use etcd_lease::Renewal;
 use etcd_membership::Member;
 use etcd_proto::etcdserverpb::LeaseKeepAliveRequest;
 use etcd_proto::leasepb::RenewAllRequest;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use crate::keep_alive_batcher::{BatchedRenewal, SenderTask};
 use crate::lease_leader::{Leader, LeaseReply};
@@ -15,22 +15,40 @@ impl Api {
     /// lease.
     pub(crate) async fn renew_lease(&self, id: i64) -> Result<i64, Error> {
         let deadline = Instant::now() + self.limits.request_timeout;
+        match self.renew_lease_batched(id, deadline).await {
+            BatchedRenewal::Renewed(ttl_seconds) => Ok(ttl_seconds),
+            // Boxed, since this future takes kilobytes, and few renewals need it.
+            batched => Box::pin(self.retry_renewal(id, batched, deadline)).await,
+        }
+    }
+
+    /// Completes a renewal that its first batch did not.
+    async fn retry_renewal(
+        &self,
+        id: i64,
+        mut batched: BatchedRenewal,
+        deadline: Instant,
+    ) -> Result<i64, Error> {
         loop {
-            let reply = match self.wait_for_leader(deadline).await? {
-                Leader::Local => self.renew_lease_locally(id).await?,
-                Leader::Remote(leader) => match self.renew_lease_batched(id, deadline).await {
-                    BatchedRenewal::Renewed(ttl_seconds) => LeaseReply::Found(ttl_seconds),
-                    BatchedRenewal::SendAlone => {
+            let reply = match batched {
+                BatchedRenewal::Renewed(ttl_seconds) => LeaseReply::Found(ttl_seconds),
+                BatchedRenewal::SendAlone => match self.wait_for_leader(deadline).await? {
+                    Leader::Local => self.renew_lease_locally(id).await?,
+                    Leader::Remote(leader) => {
                         self.renew_lease_remotely(&leader, id, deadline).await
                     }
-                    BatchedRenewal::Failed => LeaseReply::NotPrimary,
                 },
+                BatchedRenewal::Failed => LeaseReply::NotPrimary,
             };
             match reply {
                 LeaseReply::Found(ttl_seconds) => return Ok(ttl_seconds),
                 LeaseReply::NotFound => return Ok(0),
                 LeaseReply::NotPrimary => self.pause(deadline).await?,
             }
+            self.wait_for_leader(deadline).await?;
+            // The batches before this one may have later deadlines.
+            let retried = timeout_at(deadline, self.renew_lease_batched(id, deadline)).await;
+            batched = retried.unwrap_or(BatchedRenewal::Failed);
         }
     }
 
@@ -97,59 +115,61 @@ impl Api {
             Some(Ok(Renewal::Renewed { ttl_seconds })) => ttl_seconds,
             _ => 0,
         };
-        let ttls = ids.iter().map(renew).collect();
-        match self.is_confirmed(term).await {
+        let ttls: Vec<i64> = ids.iter().map(renew).collect();
+        match ttls.iter().all(|ttl| *ttl == 0) || self.is_confirmed(term).await {
             true => LeaseReply::Found(ttls),
             false => LeaseReply::NotPrimary,
         }
     }
 
-    /// Renews a lease on another member, in a batch with other renewals.
+    /// Renews a lease in a batch with other renewals. The batch has one timer for all of them.
     async fn renew_lease_batched(&self, id: i64, deadline: Instant) -> BatchedRenewal {
-        let (response, task) = self.leases.keep_alive_batcher().push(id);
+        let (response, task) = self.leases.keep_alive_batcher().push(id, deadline);
         if task == SenderTask::Start {
             // A task of its own: its batches have renewals of other callers, which may outlast this one.
             tokio::spawn(send_batches(self.clone()));
         }
-        match tokio::time::timeout_at(deadline, response).await {
-            Ok(Ok(renewal)) => renewal,
-            // The deadline has passed, or the member stops and with it the task.
-            Ok(Err(_)) | Err(_) => BatchedRenewal::Failed,
-        }
+        // The channel is closed if the batch has failed.
+        response.await.unwrap_or(BatchedRenewal::Failed)
     }
 
-    /// Sends a batch to the leader. `None` if this member leads, or the leader does not respond.
-    async fn renew_leases_remotely(&self, ids: Vec<i64>) -> Option<Vec<BatchedRenewal>> {
-        let Leader::Remote(leader) = self.find_leader()? else { return None };
-        let mut client = self.leader_client(&leader)?;
-        let count = ids.len();
-        let response = client.renew_all(self.peer_request(RenewAllRequest { ids }));
-        let deadline = Instant::now() + self.limits.request_timeout;
-        let ttls = self.unless_replaced(&leader, response, deadline).await?.ttls;
-        let renewal = |ttl_seconds| match ttl_seconds {
-            1.. => BatchedRenewal::Renewed(ttl_seconds),
-            _ => BatchedRenewal::SendAlone,
-        };
-        (ttls.len() == count).then(|| ttls.into_iter().map(renewal).collect())
+    /// Has the leader renew a batch, and returns the times to live. `None` if no leader responds.
+    async fn renew_batch(&self, ids: Vec<i64>, deadline: Instant) -> Option<Vec<i64>> {
+        match self.find_leader()? {
+            Leader::Local => match timeout_at(deadline, self.renew_leases_locally(&ids)).await {
+                Ok(LeaseReply::Found(ttls)) => Some(ttls),
+                _ => None,
+            },
+            Leader::Remote(leader) => {
+                let mut client = self.leader_client(&leader)?;
+                let count = ids.len();
+                let response = client.renew_all(self.peer_request(RenewAllRequest { ids }));
+                let ttls = self.unless_replaced(&leader, response, deadline).await?.ttls;
+                (ttls.len() == count).then_some(ttls)
+            }
+        }
     }
 }
 
 /// Sends batches of renewals to the leader until none is pending.
 async fn send_batches(api: Api) {
     loop {
+        // Streams that are ready to run add their renewals to this batch.
+        tokio::task::yield_now().await;
         let batch = api.leases.keep_alive_batcher().take();
-        if batch.is_empty() {
-            return;
-        }
-        let (ids, senders): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
-        let renewals = tokio::select! {
-            renewals = api.renew_leases_remotely(ids) => renewals,
-            () = api.stopping.stopped() => return,
+        let Some(deadline) = batch.iter().map(|renewal| renewal.deadline).min() else { return };
+        let ids = batch.iter().map(|renewal| renewal.id).collect();
+        let ttls = tokio::select! {
+            biased;
+            () = api.stopping.stopped() => None,
+            ttls = api.renew_batch(ids, deadline) => ttls,
         };
-        let renewals = renewals.unwrap_or_else(|| vec![BatchedRenewal::Failed; senders.len()]);
-        for (sender, renewal) in senders.into_iter().zip(renewals) {
+        for (renewal, ttl_seconds) in batch.into_iter().zip(ttls.unwrap_or_default()) {
             // The caller may have gone.
-            let _ = sender.send(renewal);
+            let _ = renewal.response.send(match ttl_seconds {
+                1.. => BatchedRenewal::Renewed(ttl_seconds),
+                _ => BatchedRenewal::SendAlone,
+            });
         }
     }
 }
