@@ -2,15 +2,12 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use etcd_apply::List;
 use etcd_auth::Identity;
-use etcd_mvcc::{Fields, KeyValues, RangeResult};
+use etcd_mvcc::{Fields, KeyValues};
 use etcd_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use etcd_proto::etcdserverpb::{RangeRequest, RangeStreamResponse, ResponseHeader};
-use etcd_proto::mvccpb::KeyValue;
 use etcd_spans::Step;
-use prost::Message as _;
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt as _;
 use tokio_stream::adapters::Map;
@@ -98,34 +95,8 @@ pub(crate) fn start(
     ReceiverStream::new(messages)
 }
 
-/// The rest of the range.
-enum Parts {
-    ByKey(Box<ByKey>),
-    Sorted(Sorted),
-}
-
-impl Parts {
-    fn of(request: RangeRequest) -> Parts {
-        let is_sorted = request.sort_target != SortTarget::Key as i32 && !request.count_only;
-        if is_sorted {
-            return Parts::Sorted(Sorted::of(request));
-        }
-        // For a negative limit etcd sends one message.
-        let max_keys = if request.limit < 0 { usize::MAX } else { FIRST_KEYS };
-        Parts::ByKey(Box::new(ByKey { request, list: None, max_keys }))
-    }
-
-    /// The next message, and whether it is the last.
-    fn next(&mut self, api: &Api) -> Result<(EncodedRangeResponse, bool), Error> {
-        match self {
-            Parts::ByKey(by_key) => by_key.next(api),
-            Parts::Sorted(sorted) => sorted.next(api),
-        }
-    }
-}
-
-/// A range in key order.
-struct ByKey {
+/// The messages that are not sent yet.
+struct Parts {
     request: RangeRequest,
     /// The rest of the list, and how many key-values of it to send. `None` before the first
     /// message.
@@ -134,7 +105,17 @@ struct ByKey {
     max_keys: usize,
 }
 
-impl ByKey {
+impl Parts {
+    /// A sort target without an order is ignored. etcd sorts each message by it and resumes after
+    /// the last key, which skips and repeats keys.
+    fn of(mut request: RangeRequest) -> Parts {
+        request.sort_target = SortTarget::Key as i32;
+        // For a negative limit etcd sends one message.
+        let max_keys = if request.limit < 0 { usize::MAX } else { FIRST_KEYS };
+        Parts { request, list: None, max_keys }
+    }
+
+    /// The next message, and whether it is the last.
     fn next(&mut self, api: &Api) -> Result<(EncodedRangeResponse, bool), Error> {
         let (mut list, mut left) = match self.list.take() {
             Some(begun) => begun,
@@ -168,61 +149,6 @@ fn part(kvs: KeyValues, revision: i64) -> EncodedRangeResponse {
     let header = ResponseHeader { revision, ..ResponseHeader::default() };
     let count = kvs.len() as i64 + 1;
     EncodedRangeResponse { header: Some(header), kvs, more: true, count }
-}
-
-/// A range with a sort target and no sort order. etcd sorts the keys of each message by the target,
-/// and starts the next message after the last key. So with several messages, keys are missing or
-/// duplicated.
-struct Sorted {
-    request: RangeRequest,
-    limit: i64,
-    /// The revision of the first message; zero before it.
-    revision: i64,
-    sent: i64,
-}
-
-impl Sorted {
-    fn of(mut request: RangeRequest) -> Sorted {
-        let limit = if request.limit == 0 { i64::MAX } else { request.limit };
-        request.limit = limit.min(FIRST_KEYS as i64);
-        Sorted { request, limit, revision: 0, sent: 0 }
-    }
-
-    fn next(&mut self, api: &Api) -> Result<(EncodedRangeResponse, bool), Error> {
-        let Sorted { request, limit, revision, sent } = self;
-        let RangeResult { kvs, more, revision: now, .. } = api.views.stored_range(request)?;
-        if *revision == 0 {
-            *revision = now;
-            if request.revision == 0 {
-                request.revision = now;
-            }
-        }
-        *sent += kvs.len() as i64;
-        if let Some(last) = kvs.last().filter(|_| more) {
-            request.key = [&key_of(last)?[..], &[0]].concat().into();
-        }
-        let mut response = part(KeyValues::Records(kvs), now);
-        let is_last = !more || *sent == *limit;
-        if is_last {
-            let rest = RangeRequest { count_only: true, ..request.clone() };
-            let left = if more { api.views.stored_range(&rest)?.count } else { 0 };
-            let header = Some(api.header(*revision));
-            response = EncodedRangeResponse { header, more, count: *sent + left, ..response };
-        } else {
-            let keys = usize::try_from(request.limit).unwrap_or(usize::MAX);
-            let keys = next_size(keys, response.encoded_len(), api.limits.max_request_bytes);
-            request.limit = i64::try_from(keys).unwrap_or(i64::MAX).min(*limit - *sent);
-            response =
-                EncodedRangeResponse { kvs: response.kvs, ..EncodedRangeResponse::default() };
-        }
-        Ok((response, is_last))
-    }
-}
-
-/// The key of a stored key-value.
-fn key_of(kv: &Bytes) -> Result<Bytes, Error> {
-    let read = KeyValue::decode(kv.clone());
-    Ok(read.map_err(|error| Error::other(format!("etcdserver: {error}")))?.key)
 }
 
 /// The number of key-values in the whole stream.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
+use etcd_proto::etcdserverpb::range_request::SortTarget;
 use etcd_proto::etcdserverpb::request_op::Request as Operation;
 use etcd_proto::etcdserverpb::response_op::Response as OperationResponse;
 use etcd_proto::etcdserverpb::{
@@ -387,4 +388,21 @@ async fn unknown_services_and_methods_are_named() {
     check(call("/etcdserverpb.KV/Nope").await, Code::Unimplemented, text);
     let text = "unknown method Nope for service etcdserverpb.Watch";
     check(call("/etcdserverpb.Watch/Nope").await, Code::Unimplemented, text);
+}
+
+#[tokio::test]
+async fn a_range_stream_gives_each_key_once_and_in_order_whatever_its_sort_target() {
+    let harness = Harness::alone().await;
+    for key in (b'a'..b'z').rev() {
+        let request = PutRequest { key: vec![key].into(), ..PutRequest::default() };
+        harness.kv().put(request).await.expect("a put");
+    }
+    let sort_target = SortTarget::Mod.into();
+    let request = RangeRequest { range_end: "z".into(), sort_target, ..get("a") };
+    let mut stream = harness.kv().range_stream(request).await.expect("a stream").into_inner();
+    let mut keys = Vec::new();
+    while let Some(message) = stream.message().await.expect("no error") {
+        keys.extend(message.range_response.expect("a response").kvs.iter().map(|kv| kv.key[0]));
+    }
+    assert_eq!(keys, Vec::from_iter(b'a'..b'z'));
 }

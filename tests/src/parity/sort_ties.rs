@@ -32,8 +32,8 @@ pub(crate) fn normalise(operation: &Operation, result: &mut CallResult) {
             response.perm.sort_by_key(order);
         }
         (Operation::RangeStream(request), CallResult::RangeStream(messages, _)) => {
-            // Where the next message begins depends on the order in the one before.
-            if is_sorted(request) && messages.len() > 1 {
+            // etcd sorts each message by the target; this server keeps the order of the keys.
+            if is_sorted(request) {
                 messages.clear();
             }
             let responses = messages.iter_mut().filter_map(|m| m.range_response.as_mut());
