@@ -99,6 +99,7 @@ impl RequestMetrics {
     /// Counts a call by the version of the API that the client names.
     pub(crate) fn count_client_request(&self, rpc_type: RpcType, version: Option<&str>) {
         let index = usize::from(rpc_type != RpcType::Unary);
+        let version = version.filter(|version| *version != UNKNOWN);
         let Some(version) = version else { return self.unversioned[index].raise() };
         for slot in &self.versions {
             let (known, counts) = slot.get_or_init(|| (version.into(), Default::default()));
@@ -215,5 +216,12 @@ mod tests {
         let (version, counts) = metrics.versions[0].get().expect("the first");
         assert_eq!((&**version, counts[0].get(), counts[1].get()), ("3.7", 2, 1));
         assert_eq!(metrics.unversioned[0].get(), 11, "ten versions too many, and one call without");
+    }
+
+    #[test]
+    fn a_version_named_unknown_gets_no_second_series() {
+        let metrics = RequestMetrics::default();
+        metrics.count_client_request(RpcType::Unary, Some(UNKNOWN));
+        assert!(metrics.versions[0].get().is_none() && metrics.unversioned[0].get() == 1);
     }
 }
