@@ -44,7 +44,7 @@ impl AuthService {
     ) -> Result<(AuthAnswer, Option<ResponseHeader>), Status> {
         let deadline = Deadline::of(caller.metadata(), self.api.limits.request_timeout);
         let command = EncodedCommand::of(&command);
-        match self.api.propose_for(caller, command, deadline).await? {
+        match self.api.propose_for(caller, command, &deadline).await?.0 {
             Answer::Auth(answer, revision) => Ok((answer, Some(self.api.header(revision)))),
             _ => Err(Error::unexpected_reply().into()),
         }

@@ -91,7 +91,7 @@ impl Api {
     ) -> Result<(), Error> {
         let downgrade_info_set = Some(request);
         let command = InternalRaftRequest { downgrade_info_set, ..Default::default() };
-        self.propose_for(caller, EncodedCommand::of(&command), deadline).await.map(drop)
+        self.propose_for(caller, EncodedCommand::of(&command), &deadline).await.map(drop)
     }
 
     fn cluster_version(&self) -> Option<Version> {

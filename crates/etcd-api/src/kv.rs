@@ -67,7 +67,7 @@ impl KvService {
         check_put(request)?;
         let _step = self.api.step(caller, "put", || span_attributes::put(request));
         let command = EncodedCommand::put(request);
-        let (answer, ended) = self.api.propose_timed(caller, command, &deadline).await?;
+        let (answer, ended) = self.api.propose_for(caller, command, &deadline).await?;
         let Answer::Put(mut response) = answer else {
             return Err(Error::unexpected_reply().into());
         };
@@ -99,7 +99,7 @@ impl KvService {
             let txn = Some(request.into_inner());
             let command = InternalRaftRequest { txn, ..Default::default() };
             let command = EncodedCommand::of(&Deep::new(command));
-            match self.api.propose_timed(caller, command, &deadline).await? {
+            match self.api.propose_for(caller, command, &deadline).await? {
                 (Answer::Txn(response), ended) => (response, ended),
                 _ => return Err(Error::unexpected_reply().into()),
             }
@@ -275,7 +275,7 @@ impl Kv for KvService {
         let delete_range = Some(request);
         let command =
             EncodedCommand::of(&InternalRaftRequest { delete_range, ..Default::default() });
-        let (answer, ended) = self.api.propose_timed(&caller, command, &deadline).await?;
+        let (answer, ended) = self.api.propose_for(&caller, command, &deadline).await?;
         let Answer::DeleteRange(mut response) = answer else {
             return Err(Error::unexpected_reply().into());
         };
@@ -304,7 +304,8 @@ impl Kv for KvService {
         self.api.permit_admin(&caller, deadline).await?;
         let compaction = Some(CompactionRequest { revision, physical });
         let command = EncodedCommand::of(&InternalRaftRequest { compaction, ..Default::default() });
-        let answer = self.api.propose_for(&caller, command, deadline).await;
+        let answer =
+            self.api.propose_for(&caller, command, &deadline).await.map(|(answer, _)| answer);
         match answer {
             Ok(_) if physical => self.compacted(revision).await?,
             // The revision is compacted already. Its physical removal may still be in progress.

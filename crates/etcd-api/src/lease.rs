@@ -53,7 +53,7 @@ impl Api {
         let lease_grant = Some(request);
         let command =
             EncodedCommand::of(&InternalRaftRequest { lease_grant, ..Default::default() });
-        let answer = self.propose_for(caller, command, deadline).await?;
+        let (answer, _) = self.propose_for(caller, command, &deadline).await?;
         let Answer::LeaseGrant(mut response) = answer else {
             return Err(Error::unexpected_reply().into());
         };
@@ -87,7 +87,7 @@ impl Lease for LeaseService {
         let lease_revoke = Some(request);
         let command =
             EncodedCommand::of(&InternalRaftRequest { lease_revoke, ..Default::default() });
-        let answer = self.api.propose_for(&caller, command, deadline).await?;
+        let (answer, _) = self.api.propose_for(&caller, command, &deadline).await?;
         let Answer::LeaseRevoke(mut response) = answer else {
             return Err(Error::unexpected_reply().into());
         };

@@ -57,7 +57,7 @@ impl Maintenance for MaintenanceService {
         }
         let alarm = Some(request);
         let command = EncodedCommand::of(&InternalRaftRequest { alarm, ..Default::default() });
-        let answer = self.api.propose_for(&caller, command, deadline).await?;
+        let (answer, _) = self.api.propose_for(&caller, command, &deadline).await?;
         let Answer::Alarm(mut response) = answer else {
             return Err(Error::unexpected_reply().into());
         };

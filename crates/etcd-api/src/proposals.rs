@@ -24,18 +24,8 @@ const REPLIED: &str = "Receive raft result";
 
 impl Api {
     /// Proposes a command as the caller's user, and waits until this member has applied it.
+    /// Returns the reply and its time.
     pub(crate) async fn propose_for(
-        &self,
-        caller: &Caller,
-        command: EncodedCommand,
-        deadline: Deadline,
-    ) -> Result<Answer, Error> {
-        let (answer, _) = self.propose_timed(caller, command, &deadline).await?;
-        Ok(answer)
-    }
-
-    /// Like [`Api::propose_for`], but also returns the time of the reply.
-    pub(crate) async fn propose_timed(
         &self,
         caller: &Caller,
         mut command: EncodedCommand,
@@ -107,7 +97,7 @@ impl Api {
         } else {
             let command = command.into_bytes();
             let reply = match traced {
-                None => self.raft.propose(command, deadline.at).await,
+                None => self.raft.propose_as(command, deadline.at, drop).await,
                 Some(request) => Box::pin(self.propose_traced(request, command, deadline.at)).await,
             };
             reply.map_err(|error| self.propose_error(error, deadline))

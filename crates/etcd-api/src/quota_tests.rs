@@ -43,7 +43,7 @@ async fn a_put_that_exceeds_the_quota_when_applied_returns_after_the_alarm() {
     let (caller, ()) = Caller::split(Request::new(()));
     // This skips the check before the proposal.
     let command = EncodedCommand::put(&put("a", "1"));
-    let answer = harness.api.propose_for(&caller, command, harness.api.own_deadline()).await;
+    let answer = harness.api.propose_for(&caller, command, &harness.api.own_deadline()).await;
     assert_eq!(answer, Err(Error::NoSpace));
     assert_eq!(alarms(&harness), [NO_SPACE]);
     let range = harness.kv().range(get("a")).await.expect("a range").into_inner();

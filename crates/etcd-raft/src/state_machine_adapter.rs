@@ -89,7 +89,7 @@ impl<M: StateMachine> StateMachineAdapter<M> {
         let batch = ApplyBatch::new(entries).map_err(|error| applier.first_error.note(error))?;
         let is_brief = batch.is_brief(&applier.machine) && !applier.machine.storage().is_flushing();
         if is_brief && batch.is_small() {
-            return applier.apply(batch);
+            return applier.apply(batch).map_err(|error| applier.first_error.note(error));
         }
         let mut applier = self.take_applier();
         let work = move || {
@@ -113,8 +113,8 @@ impl<M: StateMachine> StateMachineAdapter<M> {
         working: JoinHandle<(Box<Applier<M>>, io::Result<()>)>,
     ) -> io::Result<()> {
         let (applier, result) = working.await.map_err(io::Error::other)?;
-        self.applier = Some(applier);
-        result
+        let applier = self.applier.insert(applier);
+        result.map_err(|error| applier.first_error.note(error))
     }
 }
 
@@ -133,10 +133,6 @@ impl<M: StateMachine> Applier<M> {
     }
 
     fn apply(&mut self, batch: ApplyBatch) -> io::Result<()> {
-        self.try_apply(batch).map_err(|error| self.first_error.note(error))
-    }
-
-    fn try_apply(&mut self, batch: ApplyBatch) -> io::Result<()> {
         let ApplyBatch { mut entries, responders } = batch;
         self.applied.advance(&entries);
         let callers = self.waiters.take(proposals(&entries).map(|proposal| proposal.id));
@@ -295,8 +291,7 @@ impl<M: StateMachine> RaftStateMachine<TypeConfig> for StateMachineAdapter<M> {
         let meta = meta.clone();
         // Loading a large state takes seconds. Meanwhile this member must respond to heartbeats.
         let working = self.tasks.spawn_blocking(move || {
-            let installed = applier.install(&meta, &directory);
-            let result = installed.map_err(|error| applier.first_error.note(error));
+            let result = applier.install(&meta, &directory);
             (applier, result)
         });
         self.put_applier_back(working).await
