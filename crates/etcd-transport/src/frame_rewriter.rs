@@ -1,13 +1,17 @@
 //! Rewrites the HTTP/2 frames of a client so that h2 accepts what etcd accepts (RFC 9113, sections 4
 //! and 6).
 
+use std::time::Instant;
+
 use crate::data_frame::{DataFrame, FRAME_HEADER};
 use crate::header_block::{HeaderBlock, Malformed};
+use crate::settings_limit::SettingsLimit;
 
 /// The bytes an HTTP/2 connection opens with (RFC 9113, 3.4).
 pub(crate) const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 const HEADERS: u8 = 0x1;
+const SETTINGS: u8 = 0x4;
 const CONTINUATION: u8 = 0x9;
 
 const END_HEADERS: u8 = 0x4;
@@ -28,6 +32,7 @@ pub(crate) struct FrameRewriter {
     header_block: HeaderBlock,
     /// Whether the last frame with headers said that more of them follow.
     in_header_block: bool,
+    pub(crate) settings: SettingsLimit,
 }
 
 /// What the next byte belongs to.
@@ -188,6 +193,10 @@ impl FrameRewriter {
             }),
             CONTINUATION => Err(Malformed),
             _ if self.in_header_block => Err(Malformed),
+            SETTINGS => {
+                self.settings.count(Instant::now());
+                Ok(State::payload(left))
+            }
             _ => Ok(State::payload(left)),
         }
     }

@@ -28,6 +28,10 @@ impl PollRead for FrameRewriter {
         let before = buffer.filled().len();
         ready!(Pin::new(stream).poll_read(cx, buffer))?;
         let left = self.rewrite(&mut buffer.filled_mut()[before..]);
+        if self.settings.is_exceeded() {
+            buffer.set_filled(before);
+            return Poll::Ready(Err(io::Error::other("too many SETTINGS frames")));
+        }
         buffer.set_filled(before + left);
         Poll::Ready(Ok(()))
     }

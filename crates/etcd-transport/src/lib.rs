@@ -36,6 +36,7 @@ mod huffman;
 mod authority_rewriter;
 mod header_block;
 mod data_frame;
+mod settings_limit;
 mod frame_rewriter;
 mod read_adapter;
 mod h2_compat;

@@ -1,10 +1,11 @@
 //! Tests of the HTTP/2 limits of one connection.
 
 use httlib_hpack::Encoder;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::timeout;
 
-use crate::http2::{HEADERS, RST_STREAM, connect, frame, request, response};
-use crate::member::{Member, listen};
+use crate::http2::{HEADERS, RST_STREAM, SETTINGS, connect, frame, request, response};
+use crate::member::{Member, TIMEOUT, listen};
 
 const CANCEL: [u8; 4] = [0, 0, 0, 8];
 
@@ -38,4 +39,15 @@ async fn a_megabyte_of_headers_is_accepted() {
     stream.write_all(&request).await.expect("sent");
     assert_eq!(response(&mut stream).await, (HEADERS, 1));
     member.stop().await;
+}
+
+#[tokio::test]
+async fn a_flood_of_settings_closes_its_connection() {
+    let member = Member::client_listener(listen(&["http://127.0.0.1:0"], None));
+    let mut stream = connect(&member).await;
+    let initial_window = [0, 4, 0, 1, 0, 0];
+    // The member may close the connection before all frames are sent.
+    let _ = stream.write_all(&frame(SETTINGS, 0, 0, &initial_window).repeat(10_000)).await;
+    let closed = timeout(TIMEOUT, stream.read_to_end(&mut Vec::new())).await.is_ok();
+    assert!(closed, "the connection is still open");
 }
