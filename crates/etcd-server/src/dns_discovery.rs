@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, ToSocketAddrs};
+use std::ops::RangeFrom;
 
 use etcd_config::Url;
 use hickory_resolver::TokioResolver;
@@ -32,6 +33,8 @@ pub(crate) async fn initial_cluster(
 ) -> Result<String, Error> {
     let own = own_addresses(advertised)?;
     let (mut entries, mut errors) = (Vec::new(), Vec::new());
+    // Shared by both services, since entries with one name are one member.
+    let mut numbers = 0..;
     for (scheme, service) in SERVICES {
         let service = match suffix {
             "" => (*service).to_owned(),
@@ -39,7 +42,7 @@ pub(crate) async fn initial_cluster(
         };
         match look_up(&format!("_{service}._tcp.{domain}.")).await {
             Ok(targets) => {
-                let found = entries_of(scheme, name, &own, &targets, &mut errors);
+                let found = entries_of(scheme, name, &own, &targets, &mut numbers, &mut errors);
                 tracing::info!(
                     service,
                     domain,
@@ -108,10 +111,10 @@ fn entries_of(
     name: &str,
     own: &BTreeMap<SocketAddr, String>,
     targets: &[Target],
+    numbers: &mut RangeFrom<usize>,
     errors: &mut Vec<String>,
 ) -> Vec<String> {
     let mut entries = Vec::new();
-    let mut numbers = 0..;
     for Target { host, port } in targets {
         let address = (host.as_str(), *port).to_socket_addrs();
         let address = match address.map(|mut addresses| addresses.next()) {
@@ -151,12 +154,17 @@ mod tests {
             "http://127.0.0.1:2".to_owned(),
         )]);
         let targets = [target("127.0.0.1", 1), target("127.0.0.1", 2), target("127.0.0.1", 3)];
-        let mut errors = Vec::new();
-        let entries = entries_of("http", "me", &own, &targets, &mut errors);
+        let (mut numbers, mut errors) = (0.., Vec::new());
+        let entries = entries_of("http", "me", &own, &targets, &mut numbers, &mut errors);
         let expected = ["0=http://127.0.0.1:1", "me=http://127.0.0.1:2", "1=http://127.0.0.1:3"];
         assert_eq!(entries, expected);
         assert!(errors.is_empty(), "{errors:?}");
-        assert_eq!(entries_of("https", "me", &own, &targets[1..2], &mut errors), [""; 0]);
+        assert_eq!(
+            entries_of("https", "me", &own, &targets[1..2], &mut numbers, &mut errors),
+            [""; 0]
+        );
         assert_eq!(errors.len(), 1, "its URL has another scheme");
+        let with_tls = entries_of("https", "me", &own, &targets[..1], &mut numbers, &mut errors);
+        assert_eq!(with_tls, ["2=https://127.0.0.1:1"]);
     }
 }
