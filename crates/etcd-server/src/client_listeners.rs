@@ -79,12 +79,14 @@ impl ClientListeners {
 
 fn options(member: &Member, urls: &[Url], tls: Option<ServerTls>) -> Result<ListenOptions, Error> {
     let interval = member.grpc_keepalive_interval;
+    // Either zero turns pings off, as in etcd.
+    let has_pings = !interval.is_zero() && !member.grpc_keepalive_timeout.is_zero();
     let max_connections = limits::client_connections()?;
     Ok(ListenOptions {
         urls: urls.iter().map(|url| url.as_str().to_owned()).collect(),
         tls,
         max_concurrent_streams: member.max_concurrent_streams,
-        keepalive_interval: (!interval.is_zero()).then_some(interval),
+        keepalive_interval: has_pings.then_some(interval),
         keepalive_timeout: member.grpc_keepalive_timeout,
         shutdown_grace: SHUTDOWN_GRACE,
         max_connections,
