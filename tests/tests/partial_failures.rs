@@ -52,16 +52,40 @@ fn a_killed_leader_is_replaced_before_the_election_timeout() {
 }
 
 #[test]
-fn followers_serve_although_they_cannot_connect_to_the_leader() {
+fn a_leader_that_nobody_can_connect_to_is_replaced_and_leases_stay() {
     let mut cluster = Cluster::prepare(&Plan::loopback(3));
     let proxies = PeerProxies::start(&mut cluster);
     cluster.start_all();
     let leader = cluster.leader();
+    let follower = cluster.members[(leader + 1) % 3].client();
+    let lease = follower.grant(0, 60).expect("a lease");
     proxies.set(leader, Traffic::Held);
+    let ttl = eventually(LIMIT * 2, "a renewal", || follower.keep_alive(lease).ok());
+    assert_eq!(ttl, 60);
+    // The former leader hears its successor on streams that it has opened itself.
     cluster.members.iter().for_each(wait_for_put);
     for member in &cluster.members {
         use_cluster(member, "at once");
     }
+}
+
+/// The election timeout is longer than the test waits, so only a check of the stream itself helps.
+#[test]
+fn a_put_succeeds_although_the_stream_to_its_member_loses_its_entry() {
+    let mut cluster = Cluster::prepare(&Plan::loopback(3).flag(ELECTION_TIMEOUT));
+    let proxies = PeerProxies::start(&mut cluster);
+    cluster.start_all();
+    let leader = cluster.leader();
+    let follower = (leader + 1) % 3;
+    use_cluster(&cluster.members[follower], "before");
+    let client = cluster.members[follower].client().with_deadline(LIMIT);
+    let at_leader = cluster.members[leader].client();
+    proxies.set(follower, Traffic::Dropped);
+    let put = std::thread::spawn(move || client.put("lost", "value"));
+    eventually(LIMIT, "the commit", || at_leader.get("lost", Consistency::Linearizable).ok()?);
+    proxies.set(follower, Traffic::Forwarded);
+    put.join().expect("no panic").expect("the put");
+    use_cluster(&cluster.members[follower], "after");
 }
 
 /// As when a virtual machine is restored from an old snapshot.

@@ -27,8 +27,15 @@ struct State {
     has_lost_entries: bool,
 }
 
-/// The member lacks entries that it had acknowledged.
-pub(crate) struct LostEntries;
+/// A conflict at an acknowledged entry, which openraft must not see.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Reverted {
+    #[error("the member has lost entries that it had acknowledged")]
+    LostEntries,
+    /// Requests may overtake each other when calls move to another stream.
+    #[error("an append has overtaken an earlier one")]
+    Reordered,
+}
 
 impl AcknowledgedLog {
     /// Allows the member to lack entries once.
@@ -36,13 +43,20 @@ impl AcknowledgedLog {
         self.state.lock().may_revert = true;
     }
 
-    /// Checks the response of a member to an append message, and notes what it acknowledges.
+    /// The last acknowledged entry.
+    pub(crate) fn last(&self) -> Option<LogId> {
+        self.state.lock().last
+    }
+
+    /// Checks the response to an append message, and notes what it acknowledges. `before` is
+    /// [`AcknowledgedLog::last`] when it was sent. Must be called in the order of the requests.
     pub(crate) fn check(
         &self,
         member: MemberId,
         vote: &Vote,
+        before: Option<LogId>,
         result: StreamAppendResult,
-    ) -> Result<StreamAppendResult, LostEntries> {
+    ) -> Result<StreamAppendResult, Reverted> {
         let mut state = self.state.lock();
         if state.vote.as_ref() != Some(vote) {
             *state = State { vote: Some(*vote), may_revert: state.may_revert, ..State::default() };
@@ -53,11 +67,14 @@ impl AcknowledgedLog {
                 state.has_lost_entries = false;
             }
             Err(StreamAppendError::Conflict(conflict)) if Some(*conflict) <= state.last => {
+                if Some(*conflict) > before {
+                    return Err(Reverted::Reordered);
+                }
                 if !std::mem::take(&mut state.may_revert) {
                     if !std::mem::replace(&mut state.has_lost_entries, true) {
                         tracing::warn!(%member, "the member has lost entries that it had acknowledged");
                     }
-                    return Err(LostEntries);
+                    return Err(Reverted::LostEntries);
                 }
                 state.last = None;
             }
@@ -77,7 +94,8 @@ mod tests {
         let log = AcknowledgedLog::default();
         let id = |index| Position { term: 1, index }.log_id().expect("not the first position");
         let conflict = |index| Err(StreamAppendError::Conflict(id(index)));
-        let check = |term, result| log.check(MemberId(7), &Vote::new(term, 1), result).is_ok();
+        let check =
+            |term, result| log.check(MemberId(7), &Vote::new(term, 1), log.last(), result).is_ok();
         assert!(check(1, conflict(9)), "the leader looks for the end of the member's log");
         assert!(check(1, Ok(Some(id(5)))));
         assert!(check(1, conflict(6)));
@@ -88,5 +106,7 @@ mod tests {
         assert!(check(2, conflict(4)), "it starts again");
         assert!(check(2, Ok(Some(id(2)))));
         assert!(!check(2, conflict(2)));
+        let overtaking = log.check(MemberId(7), &Vote::new(2, 1), Some(id(1)), conflict(2));
+        assert_eq!(overtaking.err(), Some(Reverted::Reordered));
     }
 }

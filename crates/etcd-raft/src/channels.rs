@@ -3,6 +3,7 @@
 use crate::proposer::Submissions;
 use crate::read_index::ReadRequests;
 use crate::reconfiguration::MemberChanges;
+use crate::unreachable_leader::UnreachableReports;
 
 /// For commands, for reads and for changes of the members. Cheap to clone.
 #[derive(Clone)]
@@ -10,4 +11,5 @@ pub(crate) struct Channels {
     pub(crate) submissions: Submissions,
     pub(crate) reads: ReadRequests,
     pub(crate) member_changes: MemberChanges,
+    pub(crate) unreachable_reports: UnreachableReports,
 }

@@ -15,6 +15,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
 
 use crate::PeerFigures;
+use crate::message_counts::MessageCounts;
 use crate::peer_call::{CallError, PeerCall, ping_request};
 use crate::peer_route::{Connect, Route, client, header, with_metadata};
 use crate::pending_calls::PendingCalls;
@@ -33,6 +34,8 @@ const MIN_BANDWIDTH: u64 = 200_000;
 /// Different errors that are logged while a member is disconnected. Some texts differ each time, and a member may
 /// be away for days.
 const MAX_LOGGED_ERRORS: usize = 8;
+/// The most pings in a row without any response. A member with a full disk reads none for hours.
+const MAX_UNANSWERED_PINGS: u32 = 10;
 
 /// Handles a request of another member. Returns no response if the request is invalid, or this member stops.
 pub(crate) type RequestHandler =
@@ -44,8 +47,11 @@ pub(crate) struct ConnectionOptions {
     pub(crate) connect: Connect,
     /// The stream is closed when the other member sends nothing for this long although a call is pending.
     pub(crate) response_timeout: Duration,
-    /// The same for a member that sends empty messages while it handles calls.
+    /// The same for a member that sends empty messages while it handles calls. It also limits an
+    /// attempt to connect.
     pub(crate) keep_alive_timeout: Duration,
+    /// The interval of pings while calls are pending, which reveal lost messages; `None` for no pings.
+    pub(crate) ping_interval: Option<Duration>,
     pub(crate) reverse: ReverseCalls,
     /// Calls go by a stream of the other member when this one has been down for this long.
     pub(crate) reverse_after: Duration,
@@ -88,6 +94,7 @@ struct OpenStream {
     requests: mpsc::Sender<MessageBatch>,
     responses: Streaming<MessageBatch>,
     response_timeout: Duration,
+    ping_interval: Option<Duration>,
 }
 
 impl ConnectionDriver {
@@ -165,7 +172,7 @@ impl ConnectionDriver {
         if self.options.handler.is_some() {
             request.metadata_mut().insert(header::REVERSE, "1".parse().expect("ASCII"));
         }
-        let response = timeout(*response_timeout, client(channel).messages(request))
+        let response = timeout(self.options.keep_alive_timeout, client(channel).messages(request))
             .await
             .map_err(|_| Status::unavailable("no answer in time"))??;
         if !self.logged_errors.is_empty() {
@@ -174,43 +181,60 @@ impl ConnectionDriver {
         }
         let keep_alive = response.metadata().get(header::KEEP_ALIVE);
         let keep_alive = keep_alive.and_then(|interval| interval.to_str().ok()?.parse().ok());
-        let response_timeout = match keep_alive.map(Duration::from_millis) {
-            Some(interval) => self.options.keep_alive_timeout.max(interval * 3),
-            None => *response_timeout,
+        let (response_timeout, ping_interval) = match keep_alive.map(Duration::from_millis) {
+            Some(interval) => {
+                (self.options.keep_alive_timeout.max(interval * 3), self.options.ping_interval)
+            }
+            // A member of the first release counts no messages. Its responses to pings would only
+            // keep a stream open that has lost some.
+            None => (*response_timeout, None),
         };
-        Ok(OpenStream { requests, responses: response.into_inner(), response_timeout })
+        let responses = response.into_inner();
+        Ok(OpenStream { requests, responses, response_timeout, ping_interval })
     }
 
     /// Sends requests and receives responses until the stream ends. Returns the error that ended it.
     async fn exchange(&mut self, first: PeerCall, stream: OpenStream) -> String {
-        let OpenStream { requests, mut responses, response_timeout } = stream;
+        let OpenStream { requests, mut responses, response_timeout, ping_interval } = stream;
         let mut batch = self.next_batch(first);
+        let mut counts = MessageCounts::default();
         let mut last_response = Instant::now();
+        let (mut last_ping, mut unanswered_pings) = (last_response, 0);
         loop {
             // A large request needs its time on the network.
             let transfer =
                 Duration::from_millis(self.pending.bytes() as u64 * 1000 / MIN_BANDWIDTH);
             let timeout = response_timeout + transfer;
+            let deadline = last_response + timeout;
+            let next_ping = ping_interval
+                .map(|interval| last_ping + interval)
+                .filter(|at| *at < deadline && unanswered_pings < MAX_UNANSWERED_PINGS);
             tokio::select! {
-                permit = requests.reserve(), if !batch.messages.is_empty() => match permit {
-                    Ok(permit) => permit.send(std::mem::take(&mut batch)),
-                    Err(_) => return "the stream closed".to_owned(),
-                },
-                next = self.calls.recv(), if batch.messages.is_empty() => match next {
-                    Some(next) => {
-                        if self.pending.is_empty() {
-                            last_response = Instant::now();
-                        }
-                        batch = self.next_batch(next);
+                permit = requests.reserve(), if !batch.messages.is_empty() => {
+                    let Ok(permit) = permit else { return "the stream closed".to_owned() };
+                    counts.send(&mut batch);
+                    permit.send(std::mem::take(&mut batch));
+                }
+                next = self.calls.recv(), if batch.messages.is_empty() => {
+                    let Some(next) = next else { return "the connection closed".to_owned() };
+                    if self.pending.is_empty() {
+                        last_response = Instant::now();
+                        last_ping = last_response;
                     }
-                    None => return "the connection closed".to_owned(),
-                },
+                    batch = self.next_batch(next);
+                }
                 Some(response) = self.reverse.next(), if batch.messages.is_empty() => {
                     batch.messages.extend(response);
                 }
                 received = responses.message() => match received {
                     Ok(Some(received)) => {
+                        if let Err(lost) = counts.receive(&received) {
+                            return lost.to_string();
+                        }
                         last_response = Instant::now();
+                        if !received.messages.is_empty() {
+                            unanswered_pings = 0;
+                        }
                         self.receive(received);
                     }
                     Ok(None) => return "the peer closed the stream".to_owned(),
@@ -219,8 +243,14 @@ impl ConnectionDriver {
                         return Dialer::reason(&status);
                     }
                 },
-                () = sleep_until(last_response + timeout), if !self.pending.is_empty() => {
-                    return format!("no answer for {timeout:?}");
+                () = sleep_until(next_ping.unwrap_or(deadline)), if !self.pending.is_empty() => {
+                    if next_ping.is_none() {
+                        return format!("no answer for {timeout:?}");
+                    }
+                    // It has no sequence number, since no call waits for its response.
+                    batch.messages.push(ping_request());
+                    last_ping = Instant::now();
+                    unanswered_pings += 1;
                 }
             }
         }

@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep_until};
 use tonic::{Status, Streaming};
 
 use crate::disk_space::DiskSpace;
+use crate::message_counts::MessageCounts;
 use crate::message_handler::MessageHandler;
 use crate::peer_call::PeerCall;
 use crate::pending_calls::PendingCalls;
@@ -40,6 +41,7 @@ pub(crate) struct IncomingStream<M: StateMachine> {
     /// Calls of this member, if the other one accepts them on this stream.
     reverse: Option<ReverseReceiver>,
     reverse_pending: PendingCalls,
+    counts: MessageCounts,
 }
 
 /// The other member has closed the stream, or must be refused.
@@ -64,6 +66,7 @@ impl<M: StateMachine> IncomingStream<M> {
             held,
             reverse,
             reverse_pending,
+            counts: MessageCounts::default(),
         }
     }
 
@@ -118,7 +121,7 @@ impl<M: StateMachine> IncomingStream<M> {
                     held.into_iter().for_each(|batch| self.handle(batch));
                 }
                 () = sleep_until(last_sent + keep_alive_interval), if is_working => {
-                    self.send(Ok(MessageBatch::default())).await?;
+                    self.send(Vec::new()).await?;
                     last_sent = Instant::now();
                 }
                 () = self.responses.closed() => return Err(Closed),
@@ -130,8 +133,10 @@ impl<M: StateMachine> IncomingStream<M> {
     /// Begins to handle requests, or holds them while there is no disk space.
     async fn receive(&mut self, batch: MessageBatch) -> Result<(), Closed> {
         if let Err(status) = self.handler.check_removed(self.from) {
-            self.send(Err(status)).await?;
-            return Err(Closed);
+            return self.close(status).await;
+        }
+        if let Err(lost) = self.counts.receive(&batch) {
+            return self.close(Status::data_loss(lost.to_string())).await;
         }
         self.figures.received_bytes.add(batch.encoded_len() as u64);
         if let Some(reverse) = &self.reverse {
@@ -159,33 +164,41 @@ impl<M: StateMachine> IncomingStream<M> {
 
     /// Sends a response, with others that are ready.
     async fn respond(&mut self, response: Result<Message, Status>) -> Result<(), Closed> {
-        let mut messages = match response {
-            Ok(response) => vec![response],
-            Err(status) => {
-                self.send(Err(status)).await?;
-                return Err(Closed);
+        let mut messages = Vec::with_capacity(1);
+        let mut next = Some(response);
+        while let Some(response) = next {
+            match response {
+                Ok(response) => messages.push(response),
+                Err(status) => {
+                    self.send(messages).await?;
+                    return self.close(status).await;
+                }
             }
-        };
-        while messages.len() < BATCH_RESPONSES
-            && let Some(Some(Ok(more))) = self.pending.next().now_or_never()
-        {
-            messages.push(more);
+            let has_room = messages.len() < BATCH_RESPONSES;
+            next = has_room.then(|| self.pending.next().now_or_never()?).flatten();
         }
-        self.send(Ok(MessageBatch { messages })).await
+        self.send(messages).await
     }
 
     /// Sends a request of this member.
     async fn call(&mut self, mut call: PeerCall) -> Result<(), Closed> {
         (call.request.from, call.request.to) = (self.handler.member.0, self.from.0);
         let (request, _) = self.reverse_pending.insert(call);
-        self.send(Ok(MessageBatch { messages: vec![request] })).await
+        self.send(vec![request]).await
     }
 
-    async fn send(&mut self, batch: Result<MessageBatch, Status>) -> Result<(), Closed> {
-        if let Ok(batch) = &batch {
-            self.figures.sent_bytes.add(batch.encoded_len() as u64);
-        }
-        self.responses.send(batch).await.map_err(|_| Closed)
+    async fn send(&mut self, messages: Vec<Message>) -> Result<(), Closed> {
+        let mut batch = MessageBatch { messages };
+        self.counts.send(&mut batch);
+        self.figures.sent_bytes.add(batch.encoded_len() as u64);
+        self.responses.send(Ok(batch)).await.map_err(|_| Closed)
+    }
+
+    /// Ends the stream with an error.
+    async fn close(&mut self, status: Status) -> Result<(), Closed> {
+        // The other member may have closed it already.
+        let _ = self.responses.send(Err(status)).await;
+        Err(Closed)
     }
 }
 

@@ -62,6 +62,10 @@ impl<M: StateMachine> MessageHandler<M> {
                 reconfiguration::respond(&self.channels.member_changes, &message).await?
             }
             MessageType::MsgGreeting => {
+                if message.reject {
+                    // If the queue is full, the follower reports again.
+                    let _ = self.channels.unreachable_reports.try_send(from);
+                }
                 Message { r#type: MessageType::MsgGreeting.into(), ..Message::default() }
             }
             _ => return Err(Status::unimplemented(format!("message type {kind:?}"))),

@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::acknowledged_log::{AcknowledgedLog, LostEntries};
+use crate::acknowledged_log::AcknowledgedLog;
 use crate::codec;
 use crate::connection_driver::{ConnectionOptions, RECONNECT_PAUSE, RequestHandler};
 use crate::disk_space::DiskSpaces;
@@ -79,8 +79,7 @@ struct Shared {
     version: &'static str,
     connect: Connect,
     election_timeout: Duration,
-    /// A heartbeat is late if the previous one was sent longer ago than this.
-    late_heartbeat: Duration,
+    heartbeat_interval: Duration,
     figures: Arc<Figures>,
     tasks: Tasks,
     disk_spaces: DiskSpaces,
@@ -117,7 +116,7 @@ impl Peers {
             version,
             connect,
             election_timeout,
-            late_heartbeat: heartbeat_interval * 2,
+            heartbeat_interval,
             figures,
             tasks,
             disk_spaces: DiskSpaces::default(),
@@ -158,6 +157,8 @@ impl Peers {
             connect: shared.connect.clone(),
             response_timeout,
             keep_alive_timeout: shared.election_timeout,
+            // A leader would close the stream at a ping of a member that has just removed itself.
+            ping_interval: (purpose != Purpose::Change).then_some(shared.heartbeat_interval),
             reverse: shared.reverse.clone(),
             reverse_after,
             handler: (purpose == Purpose::Control).then(|| self.request_handler()),
@@ -299,7 +300,7 @@ impl NetworkFactory {
             connect: self.peers.shared.connect.clone(),
             storage: self.storage.clone(),
             last_heartbeat: None,
-            late_heartbeat: self.peers.shared.late_heartbeat,
+            late_heartbeat: self.peers.shared.heartbeat_interval * 2,
             figures: self.peers.shared.figures.clone(),
             disk_spaces: self.peers.shared.disk_spaces.clone(),
             acknowledged: self.peers.acknowledged(target),
@@ -319,6 +320,7 @@ pub(crate) struct Network {
     storage: Storage,
     /// The time since the last heartbeat.
     last_heartbeat: Option<Lap>,
+    /// A heartbeat is late if the previous one was sent longer ago than this.
     late_heartbeat: Duration,
     figures: Arc<Figures>,
     disk_spaces: DiskSpaces,
@@ -342,9 +344,9 @@ impl Network {
         message: Message,
         option: &RPCOption,
     ) -> Result<Message, RPCError<TypeConfig>> {
-        let answer = tokio::time::timeout(option.hard_ttl(), connection.call(message)).await;
+        let response = tokio::time::timeout(option.hard_ttl(), connection.call(message)).await;
         let late = || RPCError::Network(NetworkError::from_string("no answer in time"));
-        answer.map_err(|_| late())?.map_err(rpc_error)
+        response.map_err(|_| late())?.map_err(rpc_error)
     }
 }
 
@@ -366,8 +368,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
         let message = codec::append_to_wire(self.kind, &rpc);
-        let answer = self.call(&self.entries, message, &option).await?;
-        Ok(match codec::append_result_from_wire(&answer) {
+        let response = self.call(&self.entries, message, &option).await?;
+        Ok(match codec::append_result_from_wire(&response) {
             Ok(_) => AppendEntriesResponse::Success,
             Err(StreamAppendError::Conflict(_)) => AppendEntriesResponse::Conflict,
             Err(StreamAppendError::HigherVote(vote)) => AppendEntriesResponse::HigherVote(vote),
@@ -399,24 +401,30 @@ impl RaftNetworkV2<TypeConfig> for Network {
         }
         let calls = input.map(move |request| {
             // Queued here, in the order of the input. Only the responses are awaited concurrently.
-            let answer = connection.call(codec::append_to_wire(kind, &request));
+            let response = connection.call(codec::append_to_wire(kind, &request));
             let timed = timed.clone().map(|heartbeat| (heartbeat, Lap::begin()));
-            let (acknowledged, vote) = (acknowledged.clone(), request.vote);
+            let (vote, before) = (request.vote, acknowledged.last());
             async move {
-                let answer = answer.await.map_err(rpc_error)?;
+                let response = response.await.map_err(rpc_error)?;
                 if let Some(((peer, disk_spaces), begun)) = timed {
                     peer.round_trips.note_time(begun.so_far());
-                    disk_spaces.note(member, &answer.context);
+                    disk_spaces.note(member, &response.context);
                 }
-                let result = codec::append_result_from_wire(&answer);
-                acknowledged.check(MemberId(member), &vote, result).map_err(|LostEntries| {
-                    let error = "the member has lost entries that it had acknowledged";
-                    RPCError::Unreachable(Unreachable::from_string(error))
-                })
+                Ok::<_, RPCError<TypeConfig>>((
+                    vote,
+                    before,
+                    codec::append_result_from_wire(&response),
+                ))
             }
         });
-        let answers: BoxStream<'s, _> = Box::pin(calls.buffered(APPENDS_IN_FLIGHT));
-        Box::pin(async move { Ok(answers) })
+        let responses = calls.buffered(APPENDS_IN_FLIGHT).map(move |response| {
+            let (vote, before, result) = response?;
+            let checked = self.acknowledged.check(MemberId(member), &vote, before, result);
+            checked
+                .map_err(|error| RPCError::Unreachable(Unreachable::from_string(error.to_string())))
+        });
+        let responses: BoxStream<'s, _> = Box::pin(responses);
+        Box::pin(async move { Ok(responses) })
     }
 
     async fn vote(
@@ -425,8 +433,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let message = codec::vote_request_to_wire(MessageType::MsgVote, &rpc);
-        let answer = self.call(&self.control, message, &option).await?;
-        Ok(codec::vote_response_from_wire(&answer))
+        let response = self.call(&self.control, message, &option).await?;
+        Ok(codec::vote_response_from_wire(&response))
     }
 
     async fn pre_vote(
@@ -435,8 +443,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let message = codec::vote_request_to_wire(MessageType::MsgPreVote, &rpc);
-        let answer = self.call(&self.control, message, &option).await?;
-        Ok(codec::vote_response_from_wire(&answer))
+        let response = self.call(&self.control, message, &option).await?;
+        Ok(codec::vote_response_from_wire(&response))
     }
 
     async fn full_snapshot(
@@ -463,11 +471,11 @@ impl RaftNetworkV2<TypeConfig> for Network {
         let sending = self.peer.snapshots_sent.count(sending);
         let sent = async {
             let error = match sending.await {
-                Ok(answer) => {
+                Ok(response) => {
                     if let SnapshotFiles::Deferred(pin) = snapshot.snapshot {
                         pin.installed_by(self.route.to.0);
                     }
-                    return Ok(SnapshotResponse::new(codec::vote(&answer)));
+                    return Ok(SnapshotResponse::new(codec::vote(&response)));
                 }
                 Err(error) => error,
             };
@@ -495,13 +503,13 @@ impl RaftNetworkV2<TypeConfig> for Network {
         option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         let message = codec::transfer_to_wire(&request);
-        let answer = self.call(&self.control, message, &option).await?;
-        if !answer.reject {
+        let response = self.call(&self.control, message, &option).await?;
+        if !response.reject {
             return Ok(Ok(()));
         }
         Ok(Err(TransferLeaderError::VoteChanged {
             expected: *request.from_leader(),
-            actual: codec::vote(&answer),
+            actual: codec::vote(&response),
         }))
     }
 }

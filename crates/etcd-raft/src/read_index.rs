@@ -17,11 +17,11 @@ use crate::tasks::Tasks;
 use crate::waiters::Waiters;
 use crate::{Position, ReadError, StateMachine};
 
-/// The leader is asked again if it has not answered for this long (etcd: 500 ms). The first answer counts,
-/// whichever question it belongs to.
+/// The leader is asked again if it has not answered for this long (etcd: 500 ms). The first response counts,
+/// whichever attempt it belongs to.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-/// Unanswered questions of a round at most.
-const MAX_QUESTIONS: usize = 8;
+/// Unanswered attempts of a round at most.
+const MAX_ATTEMPTS: usize = 8;
 /// The pause after a refusal.
 const REFUSED_PAUSE: Duration = Duration::from_millis(20);
 /// Reads that wait for the next round. More callers wait for room in the queue.
@@ -90,23 +90,23 @@ impl<M: StateMachine> ReadIndexLoop<M> {
     /// Asks the leader until it answers, while a caller waits.
     async fn round(&mut self, waiting: &mut Vec<ReadRequest>) -> Round {
         let changes = self.leader.changes();
-        let mut questions = FuturesUnordered::new();
+        let mut attempts = FuturesUnordered::new();
         loop {
             waiting.retain(|request| !request.is_closed());
             if waiting.is_empty() {
                 return Round::Abandoned;
             }
-            if questions.len() < MAX_QUESTIONS {
-                questions.push(self.ask(self.leader.current()));
+            if attempts.len() < MAX_ATTEMPTS {
+                attempts.push(self.request(self.leader.current()));
             }
             let mut watch = self.leader.clone();
-            let answer = async { questions.next().await.flatten() };
-            let answer = tokio::select! {
-                answer = tokio::time::timeout(RETRY_INTERVAL, answer) => answer,
+            let response = async { attempts.next().await.flatten() };
+            let response = tokio::select! {
+                response = tokio::time::timeout(RETRY_INTERVAL, response) => response,
                 Ok(()) = watch.changed_since(changes) => return Round::LeaderChanged,
             };
-            match answer {
-                // The answer may have been sent before the change.
+            match response {
+                // The response may have been sent before the change.
                 Ok(Some(_)) if self.leader.changes() != changes => return Round::LeaderChanged,
                 Ok(Some(index)) => return Round::Confirmed(index),
                 Ok(None) => tokio::select! {
@@ -119,7 +119,7 @@ impl<M: StateMachine> ReadIndexLoop<M> {
     }
 
     /// The read index, confirmed by the leader. `None` if it refuses.
-    async fn ask(&self, leader: Leader) -> Option<u64> {
+    async fn request(&self, leader: Leader) -> Option<u64> {
         match leader {
             Leader::Unknown => None,
             Leader::This => read_index(&self.raft).await,
@@ -153,7 +153,7 @@ pub(crate) async fn read_index<M: StateMachine>(raft: &OpenRaft<M>) -> Option<u6
 /// As [`read_index`], with the term in which this member leads.
 pub(crate) async fn confirm_leader<M: StateMachine>(raft: &OpenRaft<M>) -> Option<Position> {
     let confirmed = raft.get_read_linearizer(ReadPolicy::ReadIndex);
-    let limit = RETRY_INTERVAL * MAX_QUESTIONS as u32;
+    let limit = RETRY_INTERVAL * MAX_ATTEMPTS as u32;
     let linearizer = tokio::time::timeout(limit, confirmed).await.ok()?.ok()?;
     // A leader has committed an entry of its own term, or waits until it has.
     Some(Position::of(Some(*linearizer.read_log_id().log_id())))

@@ -1,4 +1,4 @@
-//! MemberChanges of the members. The leader makes one after the other, each with one entry.
+//! Changes of the members. The leader makes one after the other, each with one entry.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::timing::Timing;
 use crate::transfer::transfer_leader;
 use crate::{Position, StateMachine};
 
-/// MemberChanges that wait for the ones before them. More callers wait for room in the queue.
+/// Changes that wait for the ones before them. More callers wait for room in the queue.
 const QUEUE: usize = 64;
 /// The pause before a change is tried again that cannot be made now.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);

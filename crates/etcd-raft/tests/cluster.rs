@@ -111,7 +111,7 @@ fn count(storage: &Storage) -> usize {
     count
 }
 
-/// A delete of a million keys does. The callers have a single thread here.
+/// Like a delete of a million keys. The callers have a single thread here.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_command_that_is_applied_for_long_keeps_no_other_caller_waiting() {
     let mut cluster = Cluster::of(1).await;
@@ -125,7 +125,7 @@ async fn a_command_that_is_applied_for_long_keeps_no_other_caller_waiting() {
     });
     let members = cluster.start_all().await;
     let raft = members[0].raft.clone();
-    // By its odd length it is one that may take long.
+    // A command of odd length is not brief.
     let proposed = tokio::spawn(async move { raft.propose(command(7), soon()).await });
     begun.recv().await.expect("it is applied");
     tokio::spawn(async move { end.send(()).expect("it is waited for") });
@@ -155,7 +155,7 @@ async fn what_was_acknowledged_survives_the_restart_of_every_member() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_rest_goes_on_when_the_leader_stops() {
+async fn the_followers_go_on_when_the_leader_stops() {
     let cluster = Cluster::of(3).await;
     let mut members = cluster.start_all().await;
     let place = leader(&members).await;
@@ -163,7 +163,7 @@ async fn the_rest_goes_on_when_the_leader_stops() {
     let stopped = members.remove(place);
     let number = usize::try_from(stopped.id.0 - 1).expect("a place");
     stopped.stop().await;
-    // What is sent to the one that stops may be lost with it: nobody knows then.
+    // A proposal that was sent to the stopped leader has an unknown result.
     leader(&members).await;
     members[0].raft.propose(command(2), soon()).await.expect("applied by the others");
     let back = cluster.start(number).await;
@@ -188,7 +188,7 @@ async fn a_member_behind_the_kept_log_comes_back_by_a_snapshot() {
         expected.push(command(number));
     }
     let back = cluster.start(number).await;
-    // The snapshot may hold this one, too. It is no reason to wait until the deadline.
+    // If the snapshot includes this command, the call must fail before its deadline.
     let late = Instant::now() + Duration::from_secs(3600);
     let proposing = tokio::time::timeout_at(soon(), back.raft.propose(command(200), late));
     let proposed = proposing.await.expect("an answer");
@@ -196,7 +196,7 @@ async fn a_member_behind_the_kept_log_comes_back_by_a_snapshot() {
     expected.push(command(200));
     back.catch_up().await;
     assert_eq!(back.commands(), expected);
-    // And it keeps what it was given.
+    // The installed snapshot survives a restart.
     back.stop().await;
     let back = cluster.start(number).await;
     back.catch_up().await;
@@ -208,7 +208,7 @@ async fn a_snapshot_that_takes_long_to_install_is_not_followed_by_another() {
     let mut cluster = Cluster::of(3).await;
     cluster.snapshot_entries = 10;
     cluster.catch_up_entries = 2;
-    // Another leader would not know what this one keeps.
+    // Another leader would not have this one's retention pins.
     cluster.election_timeout = Duration::from_secs(3);
     let installs = Installs::default();
     let noted = installs.clone();
@@ -227,7 +227,7 @@ async fn a_snapshot_that_takes_long_to_install_is_not_followed_by_another() {
         assert!(Instant::now() < limit, "no snapshot came");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    // Of these the leader would keep two.
+    // Without a pin the leader would keep only two of these entries.
     for _ in 0..100 {
         propose_next(leader, &mut expected).await;
     }
@@ -235,12 +235,12 @@ async fn a_snapshot_that_takes_long_to_install_is_not_followed_by_another() {
     back.catch_up().await;
     assert_eq!(back.commands(), expected);
     assert_eq!(installs.begun(), 1);
-    // Once it has caught up nothing is kept for it any more.
+    // The pin ends when the member has caught up.
     let last = expected.len() as u64;
     fill_log_until(leader, &mut expected, last).await;
 }
 
-/// Proposes until the leader has let go of all entries before this one.
+/// Proposes until the leader has purged all entries before this one.
 async fn fill_log_until(leader: &Member, expected: &mut Vec<Bytes>, first: u64) {
     let limit = soon();
     while leader.raft.log_stats().expect("a log").first <= first {
@@ -265,14 +265,14 @@ async fn without_a_quorum_nothing_is_accepted_and_nothing_is_confirmed() {
     let read = member.raft.wait_for_read_index(Instant::now() + Duration::from_millis(300)).await;
     assert_eq!(read, Err(ReadError::TimedOut));
     assert_eq!(member.raft.status().leader, None);
-    // What was given up is not applied later.
+    // A proposal that was not accepted is not applied later.
     let other = cluster.start(1).await;
     other.raft.propose(command(2), soon()).await.expect("two of three suffice");
     assert_eq!(other.commands(), vec![command(2)]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leadership_can_be_handed_over() {
+async fn leadership_can_be_transferred() {
     let cluster = Cluster::of(3).await;
     let members = cluster.start_all().await;
     let old = leader(&members).await;
@@ -374,7 +374,7 @@ async fn a_lost_leader_is_reported_after_three_samples() {
     lost.stop().await;
     tokio::time::timeout(Duration::from_secs(10), felt).await.expect("the leader is gone");
     assert_eq!(follower.raft.leader(), None);
-    // Two more samples than the one that missed it first.
+    // Two samples follow the first one without a leader.
     assert!(stopped.elapsed() >= Duration::from_millis(1000), "after {:?}", stopped.elapsed());
 }
 
@@ -391,7 +391,7 @@ async fn pending_calls_fail_when_the_member_stops() {
         let raft = raft.clone();
         async move { raft.wait_for_read_index(soon()).await }
     });
-    // It begins when its task does.
+    // The call starts when its task runs.
     while tokio::time::timeout(Duration::from_millis(50), raft.settled()).await.is_ok() {}
     member.stop().await;
     assert_eq!(proposing.await.expect("no panic"), Err(ProposeError::Stopped));
@@ -440,7 +440,7 @@ async fn a_leader_knows_whether_its_quorum_is_connected_all_the_time() {
     let begun = connected(&old.raft).await;
     assert!(begun > elected);
     members.remove(0).stop().await;
-    // One of two followers is quorum enough.
+    // One of two followers completes the quorum.
     let begun = connected(&old.raft).await;
     members.remove(0).stop().await;
     while old.raft.is_connected_since(begun) {

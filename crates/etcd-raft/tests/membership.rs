@@ -1,4 +1,4 @@
-//! Members that come, go and move, in one process with real connections, logs and states.
+//! Adds, removes and updates members, in one process with real connections, logs and states.
 
 mod register;
 
@@ -34,9 +34,9 @@ async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     }
 }
 
-/// Waits until this many decide, as the leader knows it.
+/// Waits until the leader has this many voters.
 async fn decided_by(member: &Member, voters: usize) {
-    // Whoever could lead after this one has a vote.
+    // Every possible successor is a voter.
     let others = |member: &Member| member.raft.voters().len();
     eventually("votes", || others(member) == voters).await;
 }

@@ -27,6 +27,7 @@ use crate::state_machine_adapter::OpenRaft;
 use crate::tasks::{TaskGuard, Tasks, Thread};
 use crate::timers;
 use crate::timing::Timing;
+use crate::unreachable_leader;
 use crate::waiters::Waiters;
 use crate::{Applied, Error, Figures, Membership, Options, Position, StateMachine};
 
@@ -78,8 +79,15 @@ pub(super) fn start_tasks<M: StateMachine>(
         waiters.clone(),
         tasks.clone(),
     );
+    let unreachable_reports = unreachable_leader::start(
+        context.raft.clone(),
+        context.peers.clone(),
+        leader.clone(),
+        context.timing.election_timeout,
+        tasks,
+    );
     let member_changes = Reconfiguration::start(context, leader.clone(), tasks);
-    let channels = Channels { submissions, reads, member_changes };
+    let channels = Channels { submissions, reads, member_changes, unreachable_reports };
     StartedTasks { liveness, leader, leader_loss, channels }
 }
 

@@ -1,4 +1,4 @@
-//! Snapshots that members install, to be counted and held up.
+//! Counts and blocks the installations of snapshots.
 
 use std::sync::Arc;
 
@@ -17,18 +17,18 @@ struct State {
 }
 
 impl Installs {
-    /// How many were begun.
+    /// The number of installations that have started.
     pub(crate) fn begun(&self) -> usize {
         self.shared.0.lock().begun
     }
 
-    /// Holds up all of them until what it answers is dropped.
+    /// Blocks all installations until the returned guard is dropped.
     pub(crate) fn hold_up(&self) -> HeldUp<'_> {
         self.shared.0.lock().are_held_up = true;
         HeldUp(self)
     }
 
-    /// Notes one, and takes as long as it is held up.
+    /// Counts an installation, and waits while installations are blocked.
     pub(crate) fn note(&self) {
         let (state, changed) = &*self.shared;
         let mut state = state.lock();
@@ -37,7 +37,7 @@ impl Installs {
     }
 }
 
-/// Holds up installs.
+/// Blocks installations while it exists.
 pub(crate) struct HeldUp<'i>(&'i Installs);
 
 impl Drop for HeldUp<'_> {

@@ -18,10 +18,10 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::transport::{Endpoint, Server};
 
-/// What happens when a member installs a snapshot, before it goes on.
+/// A hook that runs while a member installs a snapshot.
 pub(crate) type OnInstall = Arc<dyn Fn() + Send + Sync>;
 
-/// What happens while a member applies a command.
+/// A hook that runs while a member applies a command.
 pub(crate) type OnApply = Arc<dyn Fn(&[u8]) + Send + Sync>;
 
 /// Numbers in the order in which they were applied.
@@ -86,7 +86,7 @@ impl StateMachine for Register {
     }
 
     fn is_brief(&self, command: &[u8]) -> bool {
-        // Some of each kind.
+        // The tests need both brief and long commands.
         command.len().is_multiple_of(2)
     }
 
@@ -100,7 +100,7 @@ impl StateMachine for Register {
     }
 }
 
-/// The members of a membership. Whoever is not in it any more was removed; a restart forgets that.
+/// The members of a membership. Members that have left it count as removed; a restart forgets that.
 fn follow(members: &Members, membership: &Membership) -> Members {
     let gone = members.iter().filter(|member| !membership.members.contains_key(&member.id));
     let removed: Vec<String> =
@@ -152,11 +152,11 @@ impl Member {
     }
 }
 
-/// Where the members of a test live.
+/// The directories and addresses of the members of a test.
 pub(crate) struct Cluster {
     directory: tempfile::TempDir,
     addresses: Vec<SocketAddr>,
-    /// How many of them found the cluster; the others join it.
+    /// How many members bootstrap the cluster; the others join it.
     pub(crate) founders: usize,
     pub(crate) snapshot_entries: u64,
     pub(crate) catch_up_entries: u64,
@@ -186,7 +186,7 @@ impl Cluster {
         }
     }
 
-    /// Where a member is reached.
+    /// The peer URL of a member.
     pub(crate) fn url(&self, number: usize) -> String {
         format!("http://{}", self.addresses[number])
     }
@@ -255,7 +255,7 @@ pub(crate) fn soon() -> Instant {
     Instant::now() + Duration::from_secs(10)
 }
 
-/// The place in `members` of the one that leads.
+/// The index of the leader in `members`.
 pub(crate) async fn leader(members: &[Member]) -> usize {
     let deadline = soon();
     loop {
