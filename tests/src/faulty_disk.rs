@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use fuser::{BackgroundSession, Config, MountOption};
 
+use crate::{Cluster, Member};
 use faults::Faults;
 pub use faults::{Fault, FaultPlan};
 pub use fuser::Errno;
@@ -28,6 +29,17 @@ pub struct FaultyDisk {
 }
 
 impl FaultyDisk {
+    /// Puts the data directory of each member on a disk of its own. The members must not run yet.
+    pub fn under_all(cluster: &mut Cluster) -> Vec<FaultyDisk> {
+        let mount = |member: &mut Member| {
+            let disk =
+                FaultyDisk::mount(&cluster.home.path().join(format!("disk-{}", member.name)));
+            member.set_data_dir(disk.path().join("data"));
+            disk
+        };
+        cluster.members.iter_mut().map(mount).collect()
+    }
+
     /// Mounts the file system in `home`.
     ///
     /// # Panics

@@ -79,11 +79,21 @@ impl Network {
 
     /// Creates a one-way partition: drops the packets from the other members to this one.
     pub fn deafen(&self, member: usize) {
-        let address = self.addresses[member].to_string();
-        for (_, other) in self.members.iter().enumerate().filter(|(other, _)| *other != member) {
-            let wrong = ["neigh", "replace", &address, "lladdr", UNUSED_MAC_ADDRESS, "dev", "eth0"];
-            ip(&[&["-n", other], &wrong[..], &["nud", "permanent"]].concat());
-        }
+        let others = (0..self.members.len()).filter(|other| *other != member);
+        others.for_each(|other| self.block(other, member));
+    }
+
+    /// Drops the packets from one member to another.
+    pub fn block(&self, from: usize, to: usize) {
+        let address = self.addresses[to].to_string();
+        let wrong = ["neigh", "replace", &address, "lladdr", UNUSED_MAC_ADDRESS, "dev", "eth0"];
+        ip(&[&["-n", self.name(from)], &wrong[..], &["nud", "permanent"]].concat());
+    }
+
+    /// Undoes [`Network::block`].
+    pub fn unblock(&self, from: usize, to: usize) {
+        let address = self.addresses[to].to_string();
+        ip(&["-n", self.name(from), "neigh", "delete", &address, "dev", "eth0"]);
     }
 
     /// Moves the calling thread into a member's namespace for the rest of its life.

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -10,6 +11,8 @@ use tokio::sync::watch;
 
 use crate::Cluster;
 use crate::peer_proxy::{self, Direction};
+
+const DELAY: Duration = Duration::from_millis(30);
 
 /// What a proxy does with the bytes of its connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,6 +23,8 @@ pub enum Traffic {
     Held,
     /// It drops the bytes that are sent to the member.
     Dropped,
+    /// It pauses before each write, in both directions.
+    Delayed,
 }
 
 /// One proxy for each member, at the peer URL that the member advertises.
@@ -64,7 +69,10 @@ async fn forward(
         if count == 0 {
             return to.shutdown().await;
         }
-        if current == Traffic::Forwarded || direction == Direction::FromMember {
+        if current == Traffic::Delayed {
+            tokio::time::sleep(DELAY).await;
+        }
+        if current != Traffic::Dropped || direction == Direction::FromMember {
             to.write_all(&bytes[..count]).await?;
         }
     }

@@ -7,7 +7,7 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
 
-use crate::{Cluster, ports};
+use crate::{Cluster, Network, ports};
 
 /// The direction of bytes on a connection that another member has opened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,8 +29,13 @@ where
     for (number, member) in cluster.members.iter_mut().enumerate() {
         let target = member.peer_url.strip_prefix("http://").expect("members without TLS");
         let target: SocketAddr = target.parse().expect("an address");
-        let address = SocketAddr::from(([127, 0, 0, 1], ports::free()));
-        let listener = runtime.block_on(TcpListener::bind(address)).expect("a free port");
+        let address = SocketAddr::new(target.ip(), ports::free());
+        // In the member's namespace, so that a partition of the member includes its proxy.
+        let bind = || {
+            cluster.network.iter().for_each(|network| Network::enter(network.name(number)));
+            runtime.block_on(TcpListener::bind(address)).expect("a free port")
+        };
+        let listener = std::thread::scope(|scope| scope.spawn(bind).join()).expect("a listener");
         let forward = forward.clone();
         let forward = move |direction, from, to| forward(number, direction, from, to);
         runtime.spawn(accept(listener, target, forward));

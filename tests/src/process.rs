@@ -122,6 +122,11 @@ impl Process {
         self.log.lock().lines.clone()
     }
 
+    /// Whether the process has exited.
+    pub fn has_exited(&self) -> bool {
+        self.log.lock().ended
+    }
+
     /// The log without its first `count` lines.
     pub fn lines_after(&self, count: usize) -> Vec<String> {
         self.log.lock().lines[count..].to_vec()

@@ -3,6 +3,9 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
+
+use rustix::fs::{FallocateFlags, fallocate};
 
 use crate::Member;
 
@@ -79,6 +82,28 @@ impl VolatileDisk {
     pub fn restore_power(&self) {
         run(Command::new("umount").arg(&self.path));
         self.mount();
+    }
+
+    /// Syncs the file system, and blocks all writes to it for `duration`.
+    pub fn freeze_for(&self, duration: Duration) {
+        // One process of its own freezes and thaws, since a member that waits for a frozen file
+        // system could not even be killed after an interrupted test.
+        let script = r#"fsfreeze --freeze "$0" && sleep "$1"; fsfreeze --unfreeze "$0""#;
+        let mut shell = Command::new("setsid");
+        shell.args(["--wait", "sh", "-c", script]).arg(&self.path);
+        run(shell.arg(duration.as_secs_f64().to_string()));
+    }
+
+    /// Takes all free space for `duration`.
+    ///
+    /// # Panics
+    ///
+    /// If the file system is full already.
+    pub fn fill_for(&self, duration: Duration) {
+        let filler = tempfile::tempfile_in(&self.path).expect("space for an empty file");
+        // The file keeps the blocks that it got before the error.
+        fallocate(&filler, FallocateFlags::empty(), 0, BYTES).expect_err("it is too large");
+        std::thread::sleep(duration);
     }
 
     fn mount(&self) {

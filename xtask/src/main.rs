@@ -14,7 +14,7 @@ mod deploy_check;
 mod test_all;
 mod bench;
 mod profile;
-mod parity;
+mod test_program;
 mod cluster;
 mod fuzz;
 mod compatibility;
@@ -80,6 +80,13 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
+    /// Check a cluster's guarantees under a random plan of faults (`--help` for more).
+    #[command(disable_help_flag = true)]
+    Torture {
+        /// See `cargo xtask torture --help`; `--release` uses a release build of the server.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
     /// Fuzz members with generated requests.
     Fuzz(fuzz::Options),
     /// Check that programs written against the first release still compile: before each release.
@@ -116,7 +123,8 @@ fn run(command: Command) -> Result<()> {
         Command::Codegen { check: true } => codegen::check(&checkout),
         Command::Bench { arguments } => bench::run(&checkout, &arguments),
         Command::Profile(options) => profile::run(&checkout, &options),
-        Command::Parity { arguments } => parity::run(&checkout, &arguments),
+        Command::Parity { arguments } => test_program::run(&checkout, "parity", &arguments),
+        Command::Torture { arguments } => test_program::run(&checkout, "torture", &arguments),
         Command::Fuzz(options) => fuzz::run(&checkout, &options),
         Command::Compatibility(options) => compatibility::run(&checkout, &options),
         Command::Suites(options) => suites::run(&checkout, &options),

@@ -5,7 +5,7 @@ use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::{Event, KeyValue};
 use etcd_tests::cluster::eventually;
 use etcd_tests::metrics::Scrape;
-use etcd_tests::{Client, Cluster, Member, Plan, chance};
+use etcd_tests::{Client, Cluster, GoWorkload, Member, Plan, chance};
 use pb::request_op::Request;
 use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
@@ -43,6 +43,7 @@ struct WatchResult {
 
 #[test]
 fn watches_miss_nothing_though_their_member_was_cut_off_for_long() {
+    GoWorkload::build();
     let plan = Plan::namespaces().flag("--snapshot-count=10").flag("--snapshot-catchup-entries=5");
     let cluster = Cluster::start(&plan);
     let mut random = chance::random();
@@ -92,6 +93,9 @@ fn check(cluster: &Cluster, before: i64, runtime: &Runtime, random: &mut StdRng)
         let stream = runtime.block_on(start_watch(channel.clone(), start));
         watches.push(runtime.spawn(collect_events(stream, start, end.clone())));
     }
+    let (revision, until) = (format!("--revision={earlier}"), format!("--until={end}"));
+    let go_watch = GoWorkload::start(&member.client_url, &["watch", &revision, &until]);
+    go_watch.wait_for("the watcher is created");
     let network = cluster.network.as_ref().expect("the members have namespaces");
     network.cut(lagging);
     // After this purge the member can only catch up by snapshot.
@@ -130,6 +134,7 @@ fn check(cluster: &Cluster, before: i64, runtime: &Runtime, random: &mut StdRng)
         (header.revision >= newest).then_some(())
     });
     let last = put(&end);
+    go_watch.finish();
     for watch in watches {
         let result = runtime.block_on(watch).expect("the watch task does not panic");
         check_result(&result, last, compacted);

@@ -1,8 +1,10 @@
-//! Members far from each other, disks that take their time, and clients that do: what etcd does there, this
-//! server does.
+//! Members serve their clients despite long round trips, slow disks, large requests, and other
+//! clients that read nothing.
 
-mod crowd;
-mod far;
-mod silent_clients;
-mod stalled;
-mod syncs;
+mod distant_members;
+mod large_requests;
+mod many_stalled_clients;
+mod many_watchers;
+mod slow_syncs;
+mod stalled_clients;
+mod stalled_disk;

@@ -10,7 +10,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 #[test]
 fn a_leader_whose_disk_hangs_hands_over() {
     if !server_is_ours() {
-        // Go's system calls go past the disk that is held.
+        // Go makes system calls directly, so the preloaded library cannot stall them.
         return;
     }
     let mut cluster = Cluster::prepare(&Plan::loopback(3));
@@ -25,7 +25,7 @@ fn a_leader_whose_disk_hangs_hands_over() {
     disks[leader].hold();
     let client = cluster.members[others[0]].client();
     eventually(LIMIT, "another leader", || {
-        // Without a write no disk is missed.
+        // The leader notices the stall only when it writes.
         let _ = client.put("key", "value");
         let status = client.status().ok()?;
         (status.leader != 0 && status.leader != old).then_some(())

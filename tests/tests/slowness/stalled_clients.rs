@@ -1,30 +1,32 @@
-//! Clients that ask for much and read nothing of it.
+//! Clients that request large responses and do not read them.
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::cluster::eventually;
 use etcd_tests::raw::{Call, Raw};
-use etcd_tests::{Client, Scene, web, wire};
+use etcd_tests::{Client, Scene, Scrape, web, wire};
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
+use std::io::Write as _;
+use std::net::TcpStream;
 use std::time::Duration;
 use tokio::runtime::Runtime;
 use tonic::Streaming;
 use tonic::transport::Endpoint;
 
-/// More than a runtime has threads for what may wait.
+/// Together they have more streams than a runtime has blocking threads.
 const CONNECTIONS: usize = 6;
 const STREAMS: usize = 100;
-/// So much does not fit into what a connection takes unread.
+/// Together they exceed the flow control window of a connection.
 const VALUES: usize = 40;
 const VALUE_BYTES: usize = 200 << 10;
-/// Only of a client that takes nothing does so much wait in the kernel.
+/// A send queue has this many bytes only if its client reads nothing.
 const STUCK: usize = 1 << 20;
-/// Long enough for a busy machine. Whoever was held up was held up for as long as the streams were open.
+/// Long enough for a busy machine. A blocked request would wait as long as the streams are open.
 const LIMIT: Duration = Duration::from_secs(30);
 
 type Unread = Streaming<pb::RangeStreamResponse>;
 
-/// They had a thread each: leases expired no more, and whatever else waits for the disk hung.
+/// If each stream held a blocking thread, leases would not expire and long reads would hang.
 #[test]
 fn range_streams_that_nobody_reads_hold_up_nobody_else() {
     let scene = Scene::new();
@@ -46,10 +48,9 @@ fn range_streams_that_nobody_reads_hold_up_nobody_else() {
     assert_eq!(metrics.expect("an answer").status, 200);
     wait_until_gone(&client);
     drop(unread);
-    client.put("after", "").expect("it serves on");
+    client.put("after", "").expect("a put");
 }
 
-/// Its connection stayed open, with megabytes in the kernel.
 #[test]
 fn nothing_is_kept_for_a_stopped_client_after_the_keepalive_timeout() {
     let scene = Scene::new();
@@ -63,30 +64,47 @@ fn nothing_is_kept_for_a_stopped_client_after_the_keepalive_timeout() {
 
     let stopped = Raw::connect(&member.client_url);
     let all = [wire::bytes(1, b"k"), wire::bytes(2, b"l")].concat();
-    // More than the kernel takes for somebody who reads nothing.
+    // The responses exceed the socket buffers.
     let calls: Vec<_> =
         (0..20).map(|_| stopped.open(Call::new("KV/Range").message(&all))).collect();
-    // The answers are on their way when it is answered.
+    // When this call returns, the member has begun to send them.
     stopped.call("Maintenance/Status", &[]);
     let _frozen = stopped.freeze();
     let port = member.client_url.rsplit(':').next().and_then(|port| port.parse().ok());
     let port = port.expect("a URL with a port");
-    eventually(LIMIT, "what cannot be sent", || (unsent(port) > STUCK).then_some(()));
-    // The client takes nothing of it, so it goes with the connection.
+    eventually(LIMIT, "a full send queue", || (unsent(port) > STUCK).then_some(()));
+    // The client reads nothing, so only the end of the connection empties the queue.
     eventually(LIMIT, "the end of the connection", || (unsent(port) == 0).then_some(()));
     drop(calls);
 }
 
-/// The bytes that the kernel holds for those who are connected to a port of this machine.
+#[test]
+fn scrapers_that_disconnect_are_not_counted_as_in_flight() {
+    let scene = Scene::new();
+    let member = scene.start(&[]);
+    let address = member.client_url.trim_start_matches("http://");
+    for _ in 0..50 {
+        let mut scraper = TcpStream::connect(address).expect("a connection");
+        scraper.write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n").expect("a request");
+        // This round trip lets the member begin the scrape, which takes longer.
+        web::ask("GET", &format!("{}/version", member.client_url), &[]).expect("a response");
+    }
+    eventually(LIMIT, "no other scrape in flight", || {
+        let scrape = Scrape::of(&member.client_url);
+        (scrape.value("promhttp_metric_handler_requests_in_flight") == 1.0).then_some(())
+    });
+}
+
+/// The bytes in the send queues of all sockets with this local port.
 fn unsent(port: u16) -> usize {
-    let sockets = std::fs::read_to_string("/proc/net/tcp").expect("Linux tells of its sockets");
+    let sockets = std::fs::read_to_string("/proc/net/tcp").expect("the table of sockets");
     let from_port = |fields: &Vec<&str>| fields[1].ends_with(&format!(":{port:04X}"));
     let sockets = sockets.lines().skip(1).map(|line| line.split_whitespace().collect::<Vec<_>>());
     let queued = sockets.filter(from_port).filter_map(|fields| fields[4].split(':').next());
     queued.map(|bytes| usize::from_str_radix(bytes, 16).expect("a number")).sum()
 }
 
-/// Each of them has begun: its first message is here.
+/// Opens the streams, and waits for their response headers.
 async fn open_streams(url: &str) -> Vec<Unread> {
     let mut unread = Vec::new();
     for _ in 0..CONNECTIONS {

@@ -1,10 +1,10 @@
-//! Very many clients that open streams of every kind and read nothing, beside a few that work.
+//! Many clients that open streams of every kind and read nothing, beside a few that work.
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::v3lockpb::lock_client::LockClient;
 use etcd_proto::v3lockpb::{LockRequest, UnlockRequest};
 use etcd_tests::cluster::eventually;
-use etcd_tests::{Process, Scene, chance, silent_streams};
+use etcd_tests::{GoWorkload, Resources, Scene, chance, silent_streams};
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use pb::watch_client::WatchClient;
@@ -16,22 +16,25 @@ use tokio_stream::StreamExt as _;
 use tonic::transport::Channel;
 
 /// Clients that read nothing, unless `ETCD_TEST_ROUNDS` says otherwise.
-const SILENT: usize = 200;
+const STALLED: usize = 200;
+/// The Go workers keep this many leases alive for each stalled client.
+const GO_LEASES: usize = 20;
 const WORKERS: i64 = 10;
-/// What each worker puts, and then watches from the first on.
+/// The puts of each worker. It then watches from the first one.
 const PUTS: i64 = 30;
-/// Each worker's.
+/// The leases of each worker.
 const LEASES: i64 = 50;
 /// Renewals come three times as often.
 const TTL_SECONDS: i64 = 10;
 const VALUES: usize = 20;
 const VALUE_BYTES: usize = 100 << 10;
-/// The runtime and the allocator begin some when there is much to do.
-const SPARE_THREADS: usize = 10;
+/// The runtime starts threads under load, and the storage keeps what the workers have written.
+const SPARE: Resources = Resources { sockets: 0, files: 10, threads: 10, memory_kib: 48 << 10 };
 const LIMIT: Duration = Duration::from_secs(60);
 
 #[test]
-fn a_crowd_that_reads_nothing_costs_the_others_nothing() {
+fn stalled_clients_block_nobody_and_leave_nothing_behind() {
+    GoWorkload::build();
     let scene = Scene::new();
     let mut member = scene.member(&[]);
     let client = member.start_serving();
@@ -42,26 +45,31 @@ fn a_crowd_that_reads_nothing_costs_the_others_nothing() {
     }
     let url = &member.client_url;
     let runtime = Runtime::new().expect("threads");
-    // Whatever the member opens once and keeps is there from now on.
+    // A warm-up, so that the baseline includes what the member opens once and keeps.
     runtime.block_on(work_all(url, "before", 1));
-    let before = held(member.process());
+    let before = Resources::of(member.process());
 
-    let crowd = runtime.block_on(silent_streams::open(url, chance::rounds(SILENT)));
+    let count = chance::rounds(STALLED);
+    let in_go = count / 5;
+    let prefix = format!("--prefix={}", silent_streams::PREFIX);
+    let stalled_in_go =
+        GoWorkload::start(url, &["stalled", &prefix, &format!("--clients={in_go}")]);
+    let stalled = runtime.block_on(silent_streams::open(url, count - in_go));
+    stalled_in_go.wait_for("all streams are open");
+    let leases = format!("--leases={}", count * GO_LEASES / 10);
+    let go_workers = GoWorkload::start(url, &["mixed", "--clients=10", "--rounds=10", &leases]);
     runtime.block_on(work_all(url, "beside", 1 + WORKERS * LEASES));
-    assert!(held(member.process()).0 > before.0 + crowd.len(), "they are connected still");
-    drop((crowd, runtime));
-    eventually(LIMIT, "nothing left of the crowd", || {
-        let now = held(member.process());
-        (now.0 <= before.0 && now.1 <= before.1 + SPARE_THREADS).then_some(())
+    go_workers.finish();
+    let peak = Resources::of(member.process());
+    assert!(peak.sockets > before.sockets + count, "they are still connected");
+
+    drop((stalled, stalled_in_go, runtime));
+    eventually(LIMIT, &format!("a return from {peak:?} to {before:?}"), || {
+        Resources::of(member.process()).is_within(before, SPARE).then_some(())
     });
 }
 
-/// A member's sockets and its threads.
-fn held(process: &Process) -> (usize, usize) {
-    (process.sockets(), process.threads())
-}
-
-/// Has all workers do everything once, at the same time.
+/// Runs all workers concurrently.
 async fn work_all(url: &str, name: &str, first_lease: i64) {
     let mut workers = JoinSet::new();
     for number in 0..WORKERS {
@@ -69,7 +77,7 @@ async fn work_all(url: &str, name: &str, first_lease: i64) {
         workers.spawn(async move {
             let working =
                 work(silent_streams::connect(&url).await, &prefix, first_lease + number * LEASES);
-            tokio::time::timeout(LIMIT, working).await.expect("nobody holds it up");
+            tokio::time::timeout(LIMIT, working).await.expect("the worker is not blocked");
         });
     }
     while let Some(done) = workers.join_next().await {
@@ -77,7 +85,7 @@ async fn work_all(url: &str, name: &str, first_lease: i64) {
     }
 }
 
-/// Puts and gets, watches from an old revision, renews leases, and holds the lock that all want.
+/// Puts and gets, watches from an old revision, renews leases, and takes a contended lock.
 async fn work(channel: Channel, prefix: &str, first_lease: i64) {
     let mut kv = KvClient::new(channel.clone());
     let leases = first_lease..first_lease + LEASES;
@@ -98,19 +106,21 @@ async fn work(channel: Channel, prefix: &str, first_lease: i64) {
     let end = format!("{prefix}~");
     let watch = tokio_stream::once(silent_streams::watch_from(prefix, &end, revisions[0]));
     let watch = watch.chain(tokio_stream::pending());
-    let mut answers =
+    let mut responses =
         WatchClient::new(channel.clone()).watch(watch).await.expect("a stream").into_inner();
     let mut seen = Vec::new();
     while seen.len() < revisions.len() {
-        let answer = answers.next().await.expect("an open stream").expect("no error");
-        seen.extend(answer.events.iter().filter_map(|event| Some(event.kv.as_ref()?.mod_revision)));
+        let response = responses.next().await.expect("an open stream").expect("no error");
+        seen.extend(
+            response.events.iter().filter_map(|event| Some(event.kv.as_ref()?.mod_revision)),
+        );
     }
     assert_eq!(seen, revisions);
 
     let mut locks = LockClient::new(channel);
     let lock = LockRequest { name: "lock".into(), lease: first_lease };
     let key = locks.lock(lock).await.expect("the lock").into_inner().key;
-    locks.unlock(UnlockRequest { key }).await.expect("always");
+    locks.unlock(UnlockRequest { key }).await.expect("an unlock");
     let range = pb::RangeRequest {
         key: prefix.to_owned().into(),
         range_end: end.into(),
@@ -132,9 +142,9 @@ async fn renew(mut lessor: LeaseClient<Channel>, leases: std::ops::Range<i64>) {
         rounds.tick().await;
         let renewals =
             tokio_stream::iter(leases.clone().map(|id| pb::LeaseKeepAliveRequest { id }));
-        let mut answers = lessor.lease_keep_alive(renewals).await.expect("a stream").into_inner();
-        while let Some(answer) = answers.next().await {
-            assert!(answer.expect("no error").ttl > 0, "a lease that is renewed lives");
+        let mut responses = lessor.lease_keep_alive(renewals).await.expect("a stream").into_inner();
+        while let Some(response) = responses.next().await {
+            assert!(response.expect("no error").ttl > 0, "a lease that is renewed lives");
         }
     }
 }

@@ -1,5 +1,5 @@
-//! `cargo xtask parity`: builds the server and runs the `parity` binary of etcd-tests, which
-//! compares it with a real etcd.
+//! `cargo xtask parity` and `cargo xtask torture`: build the server, and run the binary of
+//! etcd-tests with that name.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -19,8 +19,8 @@ const MIGRATE: &str = "--migrate";
 /// Tells etcd-tests which server to run.
 const SERVER: &str = "ETCD_SERVER";
 
-/// Builds both programs and runs `parity` with the user's arguments.
-pub(crate) fn run(checkout: &Checkout, arguments: &[String]) -> Result<()> {
+/// Builds both programs and runs the binary `name` with the user's arguments.
+pub(crate) fn run(checkout: &Checkout, name: &str, arguments: &[String]) -> Result<()> {
     host::provide(host::BUILD)?;
     host::provide(host::TESTS)?;
     rocksdb::provide(checkout)?;
@@ -31,7 +31,7 @@ pub(crate) fn run(checkout: &Checkout, arguments: &[String]) -> Result<()> {
         cargo::run(&checkout.root, &["build", "--package", "etcdutl"])?;
     }
     let mut cargo_arguments =
-        vec!["run", "--quiet", "--package", "etcd-tests", "--bin", "parity", "--"];
+        vec!["run", "--quiet", "--package", "etcd-tests", "--bin", name, "--"];
     cargo_arguments
         .extend(arguments.iter().map(String::as_str).filter(|argument| *argument != RELEASE));
     let environment = BTreeMap::from([(SERVER, OsString::from(server))]);

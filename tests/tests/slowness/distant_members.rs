@@ -1,12 +1,12 @@
-//! A round trip between members that takes longer than the interval of their heartbeats.
+//! Members whose round trip is longer than the heartbeat interval.
 
 use etcd_tests::client::Consistency;
 use etcd_tests::distance::Distance;
-use etcd_tests::{Cluster, Member, Plan, Signal};
+use etcd_tests::{Cluster, GoWorkload, Member, Plan, Signal};
 use std::thread::sleep;
 use std::time::Duration;
 
-/// Without requests for so long, a leader has nothing but heartbeats to be confirmed by.
+/// After this long without requests, only heartbeats have confirmed the leader.
 const REST: Duration = Duration::from_secs(3);
 /// Long enough for a busy machine; etcd answers within three round trips.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -24,12 +24,19 @@ fn members_on_two_continents_serve_with_fitting_flags() {
 }
 
 fn check(round_trip: Duration, plan: &Plan) {
+    GoWorkload::build();
     let mut cluster = Cluster::prepare(plan);
     let _distance = Distance::between(&mut cluster, round_trip);
     cluster.start_all();
     use_each(&cluster, "first");
     sleep(REST);
     use_each(&cluster, "after a rest");
+    let start = |url: &String| GoWorkload::start(url, &["mixed", "--clients=10", "--leases=5"]);
+    let workloads: Vec<_> = cluster.client_urls().iter().map(start).collect();
+    use_each(&cluster, "under load");
+    for workload in workloads {
+        workload.finish();
+    }
     let leader = cluster.leader();
     cluster.members[leader].end(Signal::KILL);
     cluster.members[leader].start();

@@ -1,0 +1,32 @@
+//! The program behind `cargo xtask torture`.
+
+#![expect(clippy::print_stdout, reason = "it prints its results")]
+
+use std::process::ExitCode;
+
+use clap::Parser as _;
+use etcd_tests::torture::{self, Gaps, Options, Report, Violation};
+
+fn main() -> ExitCode {
+    let mut options = Options::parse();
+    if options.faults.is_empty() {
+        options.faults.extend(options.defect.map(torture::Defect::revealing_fault));
+    }
+    println!("seed {}", options.seed);
+    match torture::run(&options, |fault| println!("{fault}")) {
+        Ok(Report { operations, unanswered, leases, locks, gaps }) => {
+            for (fault, Gaps { writes, reads }) in gaps {
+                println!("{fault:?}: without a write {writes}; without a read {reads}");
+            }
+            println!(
+                "no violation in {operations} operations ({unanswered} unanswered), {leases} \
+                 leases and {locks} locks"
+            );
+            ExitCode::SUCCESS
+        }
+        Err(Violation { property, evidence }) => {
+            println!("{property:?} is violated: {evidence}");
+            ExitCode::FAILURE
+        }
+    }
+}

@@ -1,0 +1,245 @@
+//! Injects faults into a cluster, heals them, and waits until it has recovered.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use rand::RngExt;
+use rand::rngs::StdRng;
+
+use super::defect::Defect;
+use super::fault::Fault;
+use super::history::SharedHistory;
+use super::preload::{self, WallClock};
+use super::violation::{Property, Violation};
+use crate::peer_proxies::{PeerProxies, Traffic};
+use crate::{Cluster, Member, Plan, Signal, VolatileDisk};
+
+const MEMBERS: [usize; 3] = [0, 1, 2];
+/// Members take a snapshot after this many entries, and keep a tenth of them.
+const SNAPSHOT_ENTRIES: i64 = 100;
+/// Far longer than a recovery takes on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(45);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const LOST_BYTES: Duration = Duration::from_millis(100);
+const DAY_SECONDS: i64 = 24 * 60 * 60;
+
+/// A cluster with everything that it takes to disturb it.
+pub(super) struct Nemesis {
+    // Dropped before the cluster, whose directory has their mount points.
+    disks: Vec<VolatileDisk>,
+    proxies: Option<PeerProxies>,
+    clocks: Vec<WallClock>,
+    defect: Option<Defect>,
+    pub(super) cluster: Cluster,
+    pub(super) history: SharedHistory,
+}
+
+impl Nemesis {
+    /// Prepares a cluster for these faults. No member runs yet.
+    pub(super) fn new(faults: &[Fault], defect: Option<Defect>) -> Nemesis {
+        let plan = Plan::namespaces()
+            .flag(&format!("--snapshot-count={SNAPSHOT_ENTRIES}"))
+            .flag(&format!("--snapshot-catchup-entries={}", SNAPSHOT_ENTRIES / 10))
+            .flag("--watch-progress-notify-interval=200ms");
+        let mut cluster = Cluster::prepare(&plan);
+        let needs_proxies = faults.iter().any(|fault| fault.needs_proxies());
+        let proxies = needs_proxies.then(|| PeerProxies::start(&mut cluster));
+        let clocks = preload::install(&mut cluster, defect);
+        let home = cluster.home.path();
+        let disks = cluster.members.iter_mut().map(|member| VolatileDisk::under(member, home));
+        let disks = disks.collect();
+        Nemesis { disks, proxies, clocks, defect, cluster, history: SharedHistory::default() }
+    }
+
+    /// Lets a fault hit `target` for `duration`, and waits until the cluster has recovered.
+    pub(super) fn inject(
+        &mut self,
+        fault: Fault,
+        target: usize,
+        duration: Duration,
+        random: &mut StdRng,
+    ) -> Result<(), Violation> {
+        let (next, last) = ((target + 1) % 3, (target + 2) % 3);
+        let inbound = [(next, target), (last, target)];
+        let outbound = [(target, next), (target, last)];
+        match fault {
+            Fault::Kill => self.end(&[target], Signal::KILL, duration),
+            Fault::KillAll => self.end(&MEMBERS, Signal::KILL, Duration::ZERO),
+            Fault::Stop => self.end(&[target], Signal::TERM, duration),
+            Fault::StopAll => self.end(&MEMBERS, Signal::TERM, Duration::ZERO),
+            Fault::Pause => {
+                self.cluster.members[target].process().signal(Signal::STOP);
+                sleep(duration);
+                self.cluster.members[target].process().signal(Signal::CONT);
+            }
+            Fault::RollingRestart => {
+                for member in [target, next, last] {
+                    self.end(&[member], Signal::TERM, Duration::ZERO);
+                    self.recover()?;
+                }
+            }
+            Fault::ClockJump => {
+                self.clocks[target].set_offset(random.random_range(-DAY_SECONDS..DAY_SECONDS));
+                sleep(duration);
+                self.clocks[target].set_offset(0);
+            }
+            Fault::Partition => self.partition(&[inbound, outbound].concat(), duration),
+            Fault::OneWayPartition => self.partition(&inbound, duration),
+            Fault::PartialPartition => self.partition(&[inbound[0], outbound[0]], duration),
+            Fault::Unreachable => self.disturb(target, Traffic::Held, duration),
+            Fault::LostBytes => self.disturb(target, Traffic::Dropped, LOST_BYTES),
+            Fault::Delay => self.disturb(target, Traffic::Delayed, duration),
+            Fault::FullDisk => {
+                self.disks[target].fill_for(duration);
+                self.restart_if_failed(target);
+            }
+            Fault::StalledDisk => self.disks[target].freeze_for(duration),
+            Fault::FailedDisk => self.fail_disk(target, duration),
+            Fault::PowerCut => self.cut_power(&[target], duration),
+            Fault::PowerCutAll => self.cut_power(&MEMBERS, Duration::ZERO),
+            Fault::MoveLeader => self.move_leader()?,
+            Fault::ReplaceMember => self.replace(target)?,
+            Fault::Snapshot => {
+                self.end(&[target], Signal::KILL, Duration::ZERO);
+                let purged = self.history.lock().events.last() + SNAPSHOT_ENTRIES * 2;
+                let is_purged = || (self.history.lock().events.last() > purged).then_some(());
+                self.wait(Property::Recovery, "writes without one member", is_purged)?;
+            }
+        }
+        if self.defect == Some(Defect::UnsafeVote) {
+            self.cluster.members[target].set_flag("--force-new-cluster", "true");
+        }
+        self.recover()
+    }
+
+    /// Starts the members that are down, and waits until each has acknowledged a new write.
+    pub(super) fn recover(&mut self) -> Result<(), Violation> {
+        let members = self.cluster.members.iter_mut();
+        members.filter(|member| !member.is_started()).for_each(Member::start);
+        let (healed, first) = (Instant::now(), self.history.lock().operations.len());
+        MEMBERS.into_iter().try_for_each(|member| {
+            self.wait(Property::Recovery, &format!("a write through m{}", member + 1), || {
+                let history = self.history.lock();
+                let operations = history.operations[first..].iter();
+                let own = operations.filter(|it| it.member == member && it.sent > healed);
+                own.flat_map(|it| &it.response).any(|it| it.has_written).then_some(())
+            })
+        })
+    }
+
+    /// The member that leads.
+    pub(super) fn leader(&self) -> Result<usize, Violation> {
+        let leads = |member: &Member| matches!(member.role(), Ok((_, true)));
+        self.wait(Property::Recovery, "a leader", || self.cluster.members.iter().position(leads))
+    }
+
+    /// Polls for a condition. Fails at once if a member exits or a client finds a violation.
+    pub(super) fn wait<T>(
+        &self,
+        property: Property,
+        condition: &str,
+        mut poll: impl FnMut() -> Option<T>,
+    ) -> Result<T, Violation> {
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            self.history.check()?;
+            for member in self.cluster.members.iter().filter(|member| member.is_started()) {
+                Property::Recovery.require(!member.process().has_exited(), || {
+                    format!("{} has exited: {:?}", member.name, member.process().lines().last())
+                })?;
+            }
+            if let Some(found) = poll() {
+                return Ok(found);
+            }
+            let evidence = || format!("waited {TIMEOUT:?} for {condition}");
+            property.require(Instant::now() < deadline, evidence)?;
+            sleep(POLL_INTERVAL);
+        }
+    }
+
+    fn end(&mut self, members: &[usize], signal: Signal, downtime: Duration) {
+        members.iter().for_each(|&at| self.cluster.members[at].process().signal(signal));
+        for &at in members {
+            self.cluster.members[at].take_process().wait_for_exit(TIMEOUT);
+        }
+        sleep(downtime);
+    }
+
+    /// A member may exit at a write that fails, as etcd does. Its supervisor restarts it.
+    fn restart_if_failed(&mut self, target: usize) {
+        let member = &self.cluster.members[target];
+        if member.client().put("disk", "").is_err() && member.process().has_exited() {
+            self.end(&[target], Signal::KILL, Duration::ZERO);
+        }
+    }
+
+    /// Drops the packets on these links, each from one member to another.
+    fn partition(&self, links: &[(usize, usize)], duration: Duration) {
+        let network = self.cluster.network.as_ref().expect("the members have namespaces");
+        links.iter().for_each(|&(from, to)| network.block(from, to));
+        sleep(duration);
+        links.iter().for_each(|&(from, to)| network.unblock(from, to));
+    }
+
+    fn disturb(&self, target: usize, traffic: Traffic, duration: Duration) {
+        let proxies = self.proxies.as_ref().expect("the fault needs proxies");
+        proxies.set(target, traffic);
+        sleep(duration);
+        proxies.set(target, Traffic::Forwarded);
+    }
+
+    /// The member is paused for the moment: ext4 may report success for a sync during its shutdown.
+    fn fail_disk(&mut self, target: usize, duration: Duration) {
+        let process = self.cluster.members[target].process();
+        process.signal(Signal::STOP);
+        self.disks[target].freeze_for(Duration::ZERO);
+        self.disks[target].cut_power();
+        process.signal(Signal::CONT);
+        sleep(duration);
+        self.end(&[target], Signal::KILL, Duration::ZERO);
+        self.disks[target].restore_power();
+    }
+
+    fn cut_power(&mut self, members: &[usize], downtime: Duration) {
+        self.end(members, Signal::KILL, Duration::ZERO);
+        members.iter().for_each(|&at| self.disks[at].cut_power());
+        members.iter().for_each(|&at| self.disks[at].restore_power());
+        sleep(downtime);
+    }
+
+    fn move_leader(&self) -> Result<(), Violation> {
+        self.wait(Property::Recovery, "a leadership transfer", || {
+            let leader = self.leader().ok()?;
+            let (successor, _) = self.cluster.members[(leader + 1) % 3].role().ok()?;
+            self.cluster.members[leader].client().move_leader(successor).ok()
+        })
+    }
+
+    /// Changes are refused until the members have been connected for five seconds, and one that
+    /// fails may still take effect. So each is repeated until the member list shows it.
+    fn replace(&mut self, target: usize) -> Result<(), Violation> {
+        let client = self.cluster.members[(target + 1) % 3].client();
+        let name = &self.cluster.members[target].name;
+        let old = self.wait(Property::Recovery, "the member list", || {
+            client.members().ok()?.members.into_iter().find(|member| member.name == *name)
+        })?;
+        // It runs on until it learns of its removal.
+        let removed = self.cluster.members[target].take_process();
+        let has_size = |size| {
+            let mut others = self.cluster.members.iter().filter(|member| member.is_started());
+            others.all(|it| it.client().members().is_ok_and(|it| it.members.len() == size))
+        };
+        self.wait(Property::Recovery, "the removal", || {
+            let _ = client.remove_member(old.id);
+            has_size(2).then_some(())
+        })?;
+        drop(removed);
+        self.wait(Property::Recovery, "the addition", || {
+            let _ = client.add_member(&old.peer_urls[0]);
+            has_size(3).then_some(())
+        })?;
+        self.cluster.members[target].forget();
+        self.cluster.members[target].set_flag("--initial-cluster-state", "existing");
+        Ok(())
+    }
+}

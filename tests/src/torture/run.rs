@@ -1,0 +1,204 @@
+//! One run: starts the cluster and the clients, injects the faults, and calls the checkers.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom as _;
+use rand::{RngExt, SeedableRng};
+use tokio::runtime::Builder;
+use tokio::task::JoinSet;
+
+use super::defect::Defect;
+use super::fault::Fault;
+use super::history::{Operation, Request, Response};
+use super::kv_client::{self, KvClient};
+use super::nemesis::Nemesis;
+use super::proxy::Proxy;
+use super::violation::Violation;
+use super::watch_client::{self, Progress};
+use super::{final_state, lease_client, linearizability};
+use crate::{Latencies, Resources};
+
+/// Clients of a single member give up soon, so that they notice when it serves again.
+const SHORT_TIMEOUT: Duration = Duration::from_millis(250);
+/// Clients of all members outwait elections, so that they get the responses of deposed leaders.
+const LONG_TIMEOUT: Duration = Duration::from_secs(4);
+
+/// What happens in a run.
+#[derive(Debug, Clone, clap::Parser)]
+pub struct Options {
+    /// Decides the faults, their targets and durations, and the requests; random by default.
+    #[arg(long, default_value_t = rand::random(), hide_default_value = true)]
+    pub seed: u64,
+    /// The kinds of faults, separated by commas; all by default.
+    #[arg(long, value_delimiter = ',')]
+    pub faults: Vec<Fault>,
+    /// How often each kind happens.
+    #[arg(long, default_value_t = 1)]
+    pub rounds: usize,
+    /// The share of faults that hit the leader, in percent.
+    #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u32).range(..=100))]
+    pub leader_percent: u32,
+    /// The duration of each fault; up to three seconds at random by default.
+    #[arg(long)]
+    pub fault_ms: Option<u64>,
+    /// The mean pause between the requests of each of six clients.
+    #[arg(long, default_value_t = 20)]
+    pub pause_ms: u64,
+    /// Plants a defect, which the run should find.
+    #[arg(long)]
+    pub defect: Option<Defect>,
+    /// Another server program for the first member, such as an earlier release.
+    #[arg(long)]
+    pub first_member: Option<PathBuf>,
+}
+
+/// For each time that a fault happened, the longest time without a success through any member.
+#[derive(Debug, Default)]
+pub struct Gaps {
+    /// Without a write.
+    pub writes: Latencies,
+    /// Without a linearizable read.
+    pub reads: Latencies,
+}
+
+/// What a run without a violation has checked.
+#[derive(Debug)]
+pub struct Report {
+    /// Puts, deletes, txns and ranges.
+    pub operations: usize,
+    /// Those of them that failed or timed out.
+    pub unanswered: usize,
+    /// Leases that were granted.
+    pub leases: usize,
+    /// Locks that were granted.
+    pub locks: usize,
+    /// The gaps by kind of fault.
+    pub gaps: BTreeMap<Fault, Gaps>,
+}
+
+/// Runs a cluster through the faults. `on_fault` gets a description of each one before it happens.
+///
+/// # Errors
+///
+/// The first violation. The members' logs and disks are kept, unless a defect was planted.
+///
+/// # Panics
+///
+/// Without root's rights.
+pub fn run(options: &Options, on_fault: impl Fn(String)) -> Result<Report, Violation> {
+    let mut random = StdRng::seed_from_u64(options.seed);
+    let all = <Fault as clap::ValueEnum>::value_variants();
+    let mut plan =
+        if options.faults.is_empty() { all } else { &options.faults }.repeat(options.rounds);
+    plan.shuffle(&mut random);
+    let mut nemesis = Nemesis::new(&plan, options.defect);
+    nemesis.cluster.members[0].program.clone_from(&options.first_member);
+    nemesis.cluster.start_all();
+    run_plan(&mut nemesis, &plan, options, &mut random, on_fault).map_err(|mut violation| {
+        if options.defect.is_none() {
+            nemesis.cluster.home.disable_cleanup(true);
+            let (seed, home) = (options.seed, nemesis.cluster.home.path().display());
+            violation.evidence += &format!("; seed {seed}, logs and disks in {home}");
+        }
+        violation
+    })
+}
+
+fn run_plan(
+    nemesis: &mut Nemesis,
+    plan: &[Fault],
+    options: &Options,
+    random: &mut StdRng,
+    on_fault: impl Fn(String),
+) -> Result<Report, Violation> {
+    // Its thread inherits the network namespace from which clients reach all members.
+    let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
+    let runtime = runtime.expect("a runtime");
+    let (clients, compactor) = runtime.block_on(async { start_clients(nemesis, options, random) });
+    nemesis.recover()?;
+    let before = Resources::of(nemesis.cluster.members[nemesis.leader()?].process());
+    let mut gaps = BTreeMap::<Fault, Gaps>::new();
+    for (number, &fault) in (1..).zip(plan) {
+        let hits_leader = random.random_ratio(options.leader_percent, 100);
+        let offset = if hits_leader { 0 } else { random.random_range(1..3) };
+        let target = (nemesis.leader()? + offset) % 3;
+        let duration =
+            Duration::from_millis(options.fault_ms.unwrap_or(random.random_range(0..3000)));
+        let role = if hits_leader { "leader" } else { "follower" };
+        on_fault(format!(
+            "{number}/{}: {fault:?}, {role} m{}, {duration:?}",
+            plan.len(),
+            target + 1
+        ));
+        let (start, first) = (Instant::now(), nemesis.history.lock().operations.len());
+        nemesis.inject(fault, target, duration, random)?;
+        gaps.entry(fault).or_default().add(start, &nemesis.history.lock().operations[first..]);
+    }
+    nemesis.history.lock().is_closed = true;
+    drop(compactor);
+    runtime.block_on(clients.join_all());
+
+    // A lost write also breaks the agreement, but the history says more about it.
+    let agreement = final_state::check_agreement(nemesis);
+    let history = nemesis.history.lock();
+    history.violation.clone().map_or(Ok(()), Err)?;
+    linearizability::check(&history.operations, &history.events)?;
+    lease_client::check_lifetimes(&history)?;
+    let report = Report {
+        operations: history.operations.len(),
+        unanswered: history.operations.iter().filter(|it| it.response.is_none()).count(),
+        leases: history.leases.len(),
+        locks: history.locks,
+        gaps,
+    };
+    drop(history);
+    agreement?;
+    final_state::check_resources(nemesis, before)?;
+    Ok(report)
+}
+
+/// Returns the clients that stop when the history is closed, and the compactor. Watchers run until
+/// the runtime is dropped.
+fn start_clients(
+    nemesis: &Nemesis,
+    options: &Options,
+    random: &mut StdRng,
+) -> (JoinSet<()>, JoinSet<()>) {
+    let urls = nemesis.cluster.client_urls();
+    let all = urls.iter().enumerate().map(|(member, url)| Proxy::new(member, url, options.defect));
+    let mut all: Vec<Proxy> = all.collect();
+    let history = || nemesis.history.clone();
+    let pause = Duration::from_millis(options.pause_ms);
+    let (mut clients, mut compactor) = (JoinSet::new(), JoinSet::new());
+    for progress in [Progress::Requested, Progress::Requested, Progress::NotRequested] {
+        let one = vec![all[0].clone()];
+        for (members, timeout) in [(one.clone(), SHORT_TIMEOUT), (all.clone(), LONG_TIMEOUT)] {
+            let (id, random) = (clients.len(), StdRng::from_rng(random));
+            clients.spawn(KvClient { id, members, timeout, pause, random }.run(history()));
+        }
+        clients.spawn(lease_client::run(all.clone(), history()));
+        tokio::spawn(watch_client::run(one, progress, history()));
+        all.rotate_left(1);
+    }
+    tokio::spawn(watch_client::run(all.clone(), Progress::Requested, history()));
+    compactor.spawn(kv_client::compact(all, history()));
+    (clients, compactor)
+}
+
+impl Gaps {
+    /// Adds the gaps between `start` and now.
+    fn add(&mut self, start: Instant, operations: &[Operation]) {
+        let longest = |counts: fn(&Request, &Response) -> bool| {
+            let responses = operations.iter().filter_map(|it| Some((it, it.response.as_ref()?)));
+            let successes = responses.filter(|(it, response)| counts(&it.request, response));
+            let mut times = vec![start];
+            times.extend(successes.map(|(_, response)| response.received).chain([Instant::now()]));
+            times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
+        };
+        self.writes.add(longest(|_, response| response.has_written));
+        self.reads.add(longest(|it, _| matches!(it, Request::Range { is_serializable: false })));
+    }
+}

@@ -1,0 +1,98 @@
+//! Watchers of all keys. They check what they get, and add it to the event log.
+
+use std::time::Duration;
+
+use etcd_proto::etcdserverpb as pb;
+use futures_util::stream::{self, StreamExt as _};
+use pb::watch_request::RequestUnion;
+use tokio::time::{sleep, timeout};
+
+use super::event_log::FIRST_REVISION;
+use super::history::{History, SharedHistory};
+use super::proxy::Proxy;
+use super::violation::{Property, Violation};
+
+const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a watcher with several members stays with one.
+const STAY: Duration = Duration::from_millis(700);
+
+/// Whether a watcher asks for progress notifications.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Progress {
+    Requested,
+    NotRequested,
+}
+
+/// Watches until it is cancelled, and resumes at the next member after each stream. With one member
+/// it keeps a stream as long as the member does, so a stream that hangs is noticed at the end.
+pub(super) async fn run(members: Vec<Proxy>, progress: Progress, history: SharedHistory) {
+    let watcher = {
+        let watchers = &mut history.lock().watchers;
+        watchers.push(FIRST_REVISION);
+        watchers.len() - 1
+    };
+    let stay = if members.len() == 1 { Duration::MAX } else { STAY };
+    for proxy in members.iter().cycle() {
+        if let Ok(checked) = timeout(stay, watch(proxy, watcher, progress, &history)).await {
+            history.report(checked);
+        }
+        sleep(RECONNECT_PAUSE).await;
+    }
+}
+
+async fn watch(
+    proxy: &Proxy,
+    watcher: usize,
+    progress: Progress,
+    history: &SharedHistory,
+) -> Result<(), Violation> {
+    let create = RequestUnion::CreateRequest(pb::WatchCreateRequest {
+        key: "\0".into(),
+        range_end: "\0".into(),
+        start_revision: history.lock().watchers[watcher],
+        progress_notify: progress == Progress::Requested,
+        ..Default::default()
+    });
+    let later = stream::repeat(progress).then(|progress| async move {
+        match progress {
+            Progress::Requested => sleep(PROGRESS_INTERVAL).await,
+            Progress::NotRequested => std::future::pending().await,
+        }
+        RequestUnion::ProgressRequest(pb::WatchProgressRequest {})
+    });
+    let requests = stream::iter([create]).chain(later);
+    let requests = requests.map(|request| pb::WatchRequest { request_union: Some(request) });
+    let Ok(mut responses) = proxy.watch(requests).await else { return Ok(()) };
+    while let Some(response) = responses.next().await {
+        record(&mut history.lock(), watcher, &response)?;
+        if response.canceled {
+            break;
+        }
+    }
+    Ok(())
+}
+
+fn record(
+    history: &mut History,
+    watcher: usize,
+    response: &pb::WatchResponse,
+) -> Result<(), Violation> {
+    let next = &mut history.watchers[watcher];
+    let evidence = |next: i64| format!("watcher {watcher} expects {next}, and gets {response:?}");
+    if response.compact_revision > 0 {
+        let is_compacted = (*next + 1..=history.compacted).contains(&response.compact_revision);
+        Property::WatchOrder.require(is_compacted, || evidence(*next))?;
+        *next = response.compact_revision;
+    } else if response.events.is_empty() && !response.created && !response.canceled {
+        let revision = response.header.unwrap_or_default().revision;
+        Property::WatchProgress.require(revision < *next, || evidence(*next))?;
+    }
+    let events: Vec<_> = response.events.iter().filter_map(|event| event.kv.clone()).collect();
+    for events in events.chunk_by(|a, b| a.mod_revision == b.mod_revision) {
+        Property::WatchOrder.require(events[0].mod_revision == *next, || evidence(*next))?;
+        history.events.insert(*next, events.to_vec())?;
+        *next += 1;
+    }
+    Ok(())
+}

@@ -1,0 +1,51 @@
+//! A short torture run with a fixed seed finds no violation, and finds planted defects.
+
+use clap::Parser as _;
+use etcd_tests::torture::{self, Defect, Options, Property};
+
+/// A run may miss a defect that hits only some calls, so longer ones follow.
+const FAULT_MS: [u64; 3] = [500, 3000, 10_000];
+
+#[test]
+#[expect(clippy::print_stderr, reason = "a failed test shows its faults")]
+fn a_cluster_keeps_its_guarantees_through_every_kind_of_fault() {
+    let options = Options::parse_from(["torture", "--seed=1"]);
+    let report = torture::run(&options, |fault| eprintln!("{fault}")).expect("no violation");
+    assert!(report.unanswered > 0 && report.leases > 0 && report.locks > 0, "{report:?}");
+}
+
+#[test]
+fn planted_defects_of_reads_and_writes_are_found() {
+    check(Defect::StaleRead, &[Property::RealTimeOrder]);
+    check(Defect::LostWrite, &[Property::ResponseMatchesHistory]);
+    check(Defect::DuplicateWrite, &[Property::AtMostOnce]);
+    check(Defect::IgnoredCompare, &[Property::ResponseMatchesHistory]);
+}
+
+#[test]
+fn planted_defects_of_watches_are_found() {
+    check(Defect::SkippedEvent, &[Property::WatchOrder, Property::WatchProgress]);
+    check(Defect::DuplicateEvent, &[Property::WatchOrder]);
+    check(Defect::EarlyProgress, &[Property::WatchProgress]);
+}
+
+#[test]
+fn planted_defects_of_leases_and_locks_are_found() {
+    check(Defect::EarlyExpiry, &[Property::LeaseLifetime]);
+    check(Defect::SharedLock, &[Property::MutualExclusion]);
+}
+
+#[track_caller]
+fn check(defect: Defect, expected: &[Property]) {
+    let violation = FAULT_MS.into_iter().find_map(|duration| {
+        let options = Options {
+            faults: vec![defect.revealing_fault()],
+            fault_ms: Some(duration),
+            defect: Some(defect),
+            ..Options::parse_from(["torture", "--seed=1"])
+        };
+        torture::run(&options, drop).err()
+    });
+    let is_expected = violation.as_ref().is_some_and(|it| expected.contains(&it.property));
+    assert!(is_expected, "{defect:?}: {violation:?}");
+}
