@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use clap::Parser;
 use etcd_tests::client::Consistency;
 use etcd_tests::peer_proxies::{PeerProxies, Traffic};
-use etcd_tests::{Client, Cluster, Latencies, Plan, Signal};
+use etcd_tests::{Client, Cluster, ClusterConfig, Latencies, Signal};
 
 /// A client gives a call up after this, and tries the other member.
 const ATTEMPT: Duration = Duration::from_millis(200);
@@ -61,7 +61,7 @@ fn main() {
 
 /// The longest times without a put and without a get.
 fn measure(fault: Fault) -> (Duration, Duration) {
-    let mut cluster = Cluster::prepare(&Plan::loopback(3));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
     // A proxy accepts connections for a process that has ended.
     let needs_proxies = matches!(fault, Fault::LeaderUnreachable | Fault::FollowerLostBytes);
     let proxies = needs_proxies.then(|| PeerProxies::start(&mut cluster));

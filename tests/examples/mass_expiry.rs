@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
 use etcd_proto::etcdserverpb as pb;
-use etcd_tests::{Cluster, Latencies, Plan};
+use etcd_tests::{Cluster, ClusterConfig, Latencies};
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use tokio::task::JoinSet;
@@ -36,7 +36,7 @@ struct Arguments {
 #[expect(clippy::print_stdout, reason = "it is a program for people")]
 fn main() -> Result<()> {
     let arguments = Arguments::parse();
-    let cluster = Cluster::start(&Plan::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3));
     let urls = cluster.client_urls();
     let follower = urls[(cluster.leader() + 1) % urls.len()].clone();
     tokio::runtime::Runtime::new()?.block_on(async {

@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use clap::Parser;
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
-use etcd_tests::distance::Distance;
 use etcd_tests::faulty_disk::FaultyDisk;
-use etcd_tests::{Cluster, GoWorkload, Latencies, Member, Plan, Signal};
+use etcd_tests::peer_latency::PeerLatency;
+use etcd_tests::{Cluster, ClusterConfig, GoWorkload, Latencies, Member, Signal};
 
 /// The idle time before a single request.
 const REST: Duration = Duration::from_millis(1500);
@@ -30,16 +30,16 @@ struct Arguments {
 fn main() {
     let Arguments { rounds } = Arguments::parse();
     GoWorkload::build();
-    let plan = Plan::loopback(3);
-    measure_distance(Duration::from_millis(120), &plan, rounds);
-    let plan = plan.flag("--heartbeat-interval=300").flag("--election-timeout=3000");
-    measure_distance(Duration::from_millis(300), &plan, rounds);
+    let config = ClusterConfig::loopback(3);
+    measure_distance(Duration::from_millis(120), &config, rounds);
+    let config = config.flag("--heartbeat-interval=300").flag("--election-timeout=3000");
+    measure_distance(Duration::from_millis(300), &config, rounds);
     measure_elections(rounds);
 }
 
-fn measure_distance(round_trip: Duration, plan: &Plan, rounds: usize) {
-    let mut cluster = Cluster::prepare(plan);
-    let _distance = Distance::between(&mut cluster, round_trip);
+fn measure_distance(round_trip: Duration, config: &ClusterConfig, rounds: usize) {
+    let mut cluster = Cluster::prepare(config);
+    let _distance = PeerLatency::between(&mut cluster, round_trip);
     cluster.start_all();
     let leader = cluster.leader();
     for (role, member) in [("leader", leader), ("follower", (leader + 1) % 3)] {
@@ -60,17 +60,17 @@ fn measure_distance(round_trip: Duration, plan: &Plan, rounds: usize) {
 }
 
 fn measure_elections(rounds: usize) {
-    let mut cluster = Cluster::prepare(&Plan::loopback(3));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
     let disks = FaultyDisk::under_all(&mut cluster);
     cluster.start_all();
     disks.iter().for_each(|disk| disk.slow_down("sync", SYNC));
     let (mut after_kill, mut after_start) = (Latencies::default(), Latencies::default());
     for _ in 0..rounds {
         let leader = cluster.leader();
-        cluster.members[leader].end(Signal::KILL);
+        cluster.members[leader].stop(Signal::KILL);
         after_kill.add(time(|| wait_for_read(&cluster.members[(leader + 1) % 3])));
         let running = cluster.members.iter_mut().filter(|member| member.is_started());
-        running.for_each(|member| member.end(Signal::KILL));
+        running.for_each(|member| member.stop(Signal::KILL));
         cluster.members.iter_mut().for_each(Member::start);
         after_start.add(time(|| wait_for_read(&cluster.members[0])));
         cluster.members.iter().for_each(wait_for_read);

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use clap::Parser;
 use etcd_tests::cluster::eventually;
-use etcd_tests::silent_streams::{self, PREFIX};
-use etcd_tests::{Cluster, GoWorkload, Plan, Resources};
+use etcd_tests::stalled_clients::{self, PREFIX};
+use etcd_tests::{Cluster, ClusterConfig, GoWorkload, Resources};
 
 /// The values that the stalled clients request.
 const VALUES: usize = 20;
@@ -30,7 +30,7 @@ struct Arguments {
 fn main() {
     let Arguments { clients } = Arguments::parse();
     GoWorkload::build();
-    let cluster = Cluster::start(&Plan::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3));
     let member = &cluster.members[(cluster.leader() + 1) % 3];
     let (url, client) = (&member.client_url, member.client());
     for key in 0..VALUES {
@@ -45,7 +45,7 @@ fn main() {
     report_when_idle("before");
 
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    let stalled = runtime.block_on(silent_streams::open(url, clients));
+    let stalled = runtime.block_on(stalled_clients::open(url, clients));
     println!("beside {clients} others: {}", GoWorkload::start(url, &WORKLOAD).finish());
     println!("meanwhile: {:?}", Resources::of(member.process()));
     drop((stalled, runtime));

@@ -56,7 +56,7 @@ fn main() -> Result<()> {
     for (name, stalled) in [("all read     ", 0), ("one stalled  ", 1)] {
         // The server dies with the thread that starts it, so do not start it on a runtime thread.
         let home = tempfile::tempdir()?;
-        let mut member = Member::alone(home.path());
+        let mut member = Member::standalone(home.path());
         member.start();
         member.wait_until_ready();
         let Measurement { puts, deliveries, resident_before, resident_after } =

@@ -42,7 +42,7 @@ pub fn check(file: &Path) {
     let text = fs::read_to_string(file).unwrap_or_else(|error| panic!("{shown}: {error}"));
     let mut script = Script::parse(&text).unwrap_or_else(|error| panic!("{shown}: {error:#}"));
     let home = TempDir::with_prefix("etcd-test-").expect("a temporary directory");
-    let mut member = Member::alone(home.path());
+    let mut member = Member::standalone(home.path());
     member.arguments.extend(script.flags.iter().cloned());
     let mut session = start(&mut member);
     let mut differences = String::new();
@@ -51,7 +51,7 @@ pub fn check(file: &Path) {
         let mut output = String::new();
         let outcome = block.steps.iter().try_for_each(|step| {
             if step == "restart" {
-                member.end(Signal::TERM);
+                member.stop(Signal::TERM);
                 session = start(&mut member);
             } else {
                 output.push_str(&session.step(step)?);

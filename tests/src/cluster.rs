@@ -1,6 +1,6 @@
 //! A cluster of server processes. A test process runs only one cluster at a time.
 
-use crate::member::{Member, Place};
+use crate::member::{Member, NetworkNamespace};
 use crate::{Certificates, Network, ports};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -18,21 +18,21 @@ pub const ADDRESSES: [Ipv4Addr; 3] =
 
 /// A process-wide lock on running servers. Tests take turns, because they check timing and the
 /// machine may be small.
-pub struct Turn {
+pub struct ServerLock {
     _guard: MutexGuard<'static, ()>,
 }
 
-impl Turn {
+impl ServerLock {
     /// Waits for the lock.
-    pub fn take() -> Turn {
-        static TURN: Mutex<()> = Mutex::new(());
-        Turn { _guard: TURN.lock().unwrap_or_else(PoisonError::into_inner) }
+    pub fn take() -> ServerLock {
+        static SERVER_LOCK: Mutex<()> = Mutex::new(());
+        ServerLock { _guard: SERVER_LOCK.lock().unwrap_or_else(PoisonError::into_inner) }
     }
 }
 
 /// The configuration of a cluster.
 #[derive(Debug, Clone)]
-pub struct Plan {
+pub struct ClusterConfig {
     size: usize,
     flags: Vec<String>,
     layout: Layout,
@@ -54,20 +54,25 @@ enum Security {
     ClientsAndPeers,
 }
 
-impl Plan {
+impl ClusterConfig {
     /// Members on loopback, without TLS.
-    pub fn loopback(size: usize) -> Plan {
-        Plan { size, flags: Vec::new(), layout: Layout::Loopback, security: Security::Plain }
+    pub fn loopback(size: usize) -> ClusterConfig {
+        ClusterConfig {
+            size,
+            flags: Vec::new(),
+            layout: Layout::Loopback,
+            security: Security::Plain,
+        }
     }
 
     /// Three members, each in a network namespace of its own, without TLS.
-    pub fn namespaces() -> Plan {
-        Plan { layout: Layout::Namespaces, ..Plan::loopback(ADDRESSES.len()) }
+    pub fn namespaces() -> ClusterConfig {
+        ClusterConfig { layout: Layout::Namespaces, ..ClusterConfig::loopback(ADDRESSES.len()) }
     }
 
     /// Adds a flag to every member.
     #[must_use]
-    pub fn flag(mut self, flag: &str) -> Plan {
+    pub fn flag(mut self, flag: &str) -> ClusterConfig {
         self.flags.push(flag.to_owned());
         self
     }
@@ -75,14 +80,14 @@ impl Plan {
     /// Enables mutual TLS for peers and clients. Members also serve clients without TLS on
     /// loopback.
     #[must_use]
-    pub fn tls(self) -> Plan {
-        Plan { security: Security::ClientsAndPeers, ..self }
+    pub fn tls(self) -> ClusterConfig {
+        ClusterConfig { security: Security::ClientsAndPeers, ..self }
     }
 
     /// Enables mutual TLS for clients only. The peer URLs, and therefore all ids, stay the same.
     #[must_use]
-    pub fn client_tls(self) -> Plan {
-        Plan { security: Security::Clients, ..self }
+    pub fn client_tls(self) -> ClusterConfig {
+        ClusterConfig { security: Security::Clients, ..self }
     }
 }
 
@@ -96,7 +101,7 @@ pub struct Cluster {
     pub certificates: Option<Certificates>,
     /// A directory for the test's files.
     pub home: TempDir,
-    _turn: Turn,
+    _server_lock: ServerLock,
 }
 
 impl Cluster {
@@ -106,8 +111,8 @@ impl Cluster {
     ///
     /// When a member does not become ready.
     #[track_caller]
-    pub fn start(plan: &Plan) -> Cluster {
-        let mut cluster = Cluster::prepare(plan);
+    pub fn start(config: &ClusterConfig) -> Cluster {
+        let mut cluster = Cluster::prepare(config);
         cluster.start_all();
         cluster
     }
@@ -117,14 +122,14 @@ impl Cluster {
     /// # Panics
     ///
     /// When its files or its network cannot be made.
-    pub fn prepare(plan: &Plan) -> Cluster {
-        let turn = Turn::take();
+    pub fn prepare(config: &ClusterConfig) -> Cluster {
+        let server_lock = ServerLock::take();
         let home = TempDir::with_prefix("etcd-test-").expect("a temporary directory");
-        let network = match plan.layout {
+        let network = match config.layout {
             Layout::Loopback => None,
             Layout::Namespaces => Some(Network::new(&ADDRESSES)),
         };
-        let certificates = match plan.security {
+        let certificates = match config.security {
             Security::Plain => None,
             Security::Clients | Security::ClientsAndPeers => {
                 let mut names = vec![IpAddr::from(Ipv4Addr::LOCALHOST)];
@@ -132,17 +137,18 @@ impl Cluster {
                 Some(Certificates::new(&home.path().join("certificates"), &names))
             }
         };
-        let members = (0..plan.size).map(|number| {
-            let place = match &network {
-                None => Place::Here,
-                Some(network) => Place::Namespace(network.name(number).to_owned()),
+        let members = (0..config.size).map(|number| {
+            let namespace = match &network {
+                None => NetworkNamespace::Current,
+                Some(network) => NetworkNamespace::Named(network.name(number).to_owned()),
             };
-            Member::new(&format!("m{}", number + 1), home.path(), place)
+            Member::new(&format!("m{}", number + 1), home.path(), namespace)
         });
         let members = members.collect();
-        let mut cluster = Cluster { members, network, certificates, home, _turn: turn };
-        cluster.set_urls(plan.security);
-        cluster.set_arguments(plan);
+        let mut cluster =
+            Cluster { members, network, certificates, home, _server_lock: server_lock };
+        cluster.set_urls(config.security);
+        cluster.set_arguments(config);
         cluster
     }
 
@@ -172,12 +178,12 @@ impl Cluster {
         }
     }
 
-    fn set_arguments(&mut self, plan: &Plan) {
+    fn set_arguments(&mut self, config: &ClusterConfig) {
         let initial_cluster = self.initial_cluster();
-        let mut flags = plan.flags.clone();
+        let mut flags = config.flags.clone();
         if let Some(certificates) = &self.certificates {
             flags.extend(client_tls_flags(certificates));
-            if plan.security == Security::ClientsAndPeers {
+            if config.security == Security::ClientsAndPeers {
                 flags.extend(peer_tls_flags(certificates));
             }
         }
@@ -259,7 +265,7 @@ impl Cluster {
     ///
     /// When the revisions do not converge within 30 seconds.
     #[track_caller]
-    pub fn wait_until_level(&self) -> i64 {
+    pub fn wait_for_same_revision(&self) -> i64 {
         let clients: Vec<_> = self.members.iter().map(Member::client).collect();
         eventually(Duration::from_secs(30), "one revision on all members", || {
             let revisions: Result<Vec<i64>, _> = clients

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::process::unconfigured;
+use crate::process::command_without_etcd_env;
 use crate::{Process, golang};
 
 /// Far longer than any workload takes on a busy machine.
@@ -27,7 +27,7 @@ impl GoWorkload {
     ///
     /// If the program cannot be built or started.
     pub fn start(url: &str, arguments: &[&str]) -> GoWorkload {
-        let mut command = unconfigured(GoWorkload::build());
+        let mut command = command_without_etcd_env(GoWorkload::build());
         command.args(arguments).arg(format!("--endpoint={url}"));
         let log = tempfile::tempfile().expect("a temporary file");
         GoWorkload { process: Process::start("workload", &command, log) }

@@ -37,7 +37,7 @@ pub struct Record {
     pub tried: BTreeMap<String, Option<i64>>,
     /// How many puts were acknowledged.
     pub acknowledged: usize,
-    /// While set, acknowledgements are not recorded: see [`History::doubt`].
+    /// While set, acknowledgements are not recorded: see [`History::ignore_acks_during`].
     ignores_acks: bool,
     /// Every failure, and how long the put took to fail.
     pub failures: Vec<(Failure, Duration)>,
@@ -50,7 +50,7 @@ impl History {
     }
 
     /// Like [`History::start`], but the writers wait until the server itself times out.
-    pub fn patient(urls: &[String], writers: usize, prefix: &str) -> History {
+    pub fn start_with_long_timeout(urls: &[String], writers: usize, prefix: &str) -> History {
         History::with_deadline(urls, writers, prefix, LONG_DEADLINE)
     }
 
@@ -98,7 +98,7 @@ impl History {
     }
 
     /// Runs `act` and ignores acknowledgements meanwhile, because `act` may undo those puts.
-    pub fn doubt(&self, act: impl FnOnce()) {
+    pub fn ignore_acks_during(&self, act: impl FnOnce()) {
         self.shared.lock().ignores_acks = true;
         act();
         self.shared.lock().ignores_acks = false;

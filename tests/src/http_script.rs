@@ -41,7 +41,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 
 use crate::transcript::Transcript;
-use crate::{Member, web};
+use crate::{Member, http_client};
 
 /// Longer than any request takes that gets a response.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -130,7 +130,7 @@ pub fn check(file: &Path) {
 
 /// Starts a member whose ids do not depend on the ports that it listens on.
 fn start(home: &Path, flags: &[String]) -> Member {
-    let mut member = Member::alone(home);
+    let mut member = Member::standalone(home);
     let peer_url = "http://127.0.0.1:2380";
     member.set_flag("--initial-advertise-peer-urls", peer_url);
     member.set_flag("--initial-cluster", &format!("alone={peer_url}"));
@@ -140,7 +140,7 @@ fn start(home: &Path, flags: &[String]) -> Member {
     member.wait_until_ready();
     let version = format!("{}/version", member.client_url);
     crate::cluster::eventually(Duration::from_secs(15), "the storage's version", || {
-        let response = web::ask("GET", &version, &[])?;
+        let response = http_client::request("GET", &version, &[])?;
         response.body.contains("\"storage\":\"3.7.0\"").then_some(())
     });
     member

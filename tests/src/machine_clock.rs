@@ -26,7 +26,7 @@ impl MachineClock {
     }
 
     /// Converts a reading in nanoseconds. Returns `None` if an [`Instant`] cannot represent it.
-    pub fn moment(&self, nanoseconds: u64) -> Option<Instant> {
+    pub fn to_instant(&self, nanoseconds: u64) -> Option<Instant> {
         let reading = Duration::from_nanos(nanoseconds);
         match reading.checked_sub(self.reading) {
             Some(later) => self.moment.checked_add(later),
@@ -50,8 +50,8 @@ mod tests {
         let before = Instant::now();
         let reading = u64::try_from(read().as_nanos()).expect("the uptime fits in 64 bits");
         let after = Instant::now();
-        let moment = clock.moment(reading).expect("the reading is in range");
+        let moment = clock.to_instant(reading).expect("the reading is in range");
         assert!(before <= moment + MAX_ERROR && moment <= after + MAX_ERROR);
-        assert!(clock.moment(reading - 1_000_000_000).is_some_and(|earlier| earlier < before));
+        assert!(clock.to_instant(reading - 1_000_000_000).is_some_and(|earlier| earlier < before));
     }
 }

@@ -1,6 +1,6 @@
 //! One member: how it is started, where it is reached, and its process.
 
-use crate::process::{Process, Signal, server_program, unconfigured};
+use crate::process::{Process, Signal, command_without_etcd_env, server_program};
 use crate::{Client, Failure};
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
@@ -15,11 +15,11 @@ const READY_LINE: &str = "ready to serve client requests";
 
 /// Where a member's process runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Place {
+pub enum NetworkNamespace {
     /// In the network namespace of the test.
-    Here,
+    Current,
     /// In the network namespace with this name.
-    Namespace(String),
+    Named(String),
 }
 
 /// One member. Its process is killed when it is dropped.
@@ -40,14 +40,14 @@ pub struct Member {
     pub arguments: Vec<String>,
     /// Additional environment variables. No `ETCD_…` variable is inherited.
     pub environment: Vec<(String, String)>,
-    place: Place,
+    namespace: NetworkNamespace,
     log_file: PathBuf,
     process: Option<Process>,
 }
 
 impl Member {
     /// A member that is not started and has no arguments yet.
-    pub fn new(name: &str, home: &Path, place: Place) -> Member {
+    pub fn new(name: &str, home: &Path, namespace: NetworkNamespace) -> Member {
         Member {
             name: name.to_owned(),
             client_url: String::new(),
@@ -57,16 +57,16 @@ impl Member {
             program: None,
             arguments: Vec::new(),
             environment: Vec::new(),
-            place,
+            namespace,
             log_file: home.join(format!("{name}.log")),
             process: None,
         }
     }
 
     /// Configures a single-member cluster on loopback.
-    pub fn alone(home: &Path) -> Member {
+    pub fn standalone(home: &Path) -> Member {
         let url = |port: u16| format!("http://127.0.0.1:{port}");
-        let mut member = Member::new("alone", home, Place::Here);
+        let mut member = Member::new("alone", home, NetworkNamespace::Current);
         member.client_url = url(crate::ports::free());
         member.advertised_url.clone_from(&member.client_url);
         member.peer_url = url(crate::ports::free());
@@ -97,10 +97,10 @@ impl Member {
 
     fn command(&self) -> Command {
         let program = self.program.clone().unwrap_or_else(server_program);
-        let mut command = match &self.place {
-            Place::Here => unconfigured(program),
-            Place::Namespace(name) => {
-                let mut command = unconfigured("ip");
+        let mut command = match &self.namespace {
+            NetworkNamespace::Current => command_without_etcd_env(program),
+            NetworkNamespace::Named(name) => {
+                let mut command = command_without_etcd_env("ip");
                 command.args(["netns", "exec", name]).arg(program);
                 command
             }
@@ -156,8 +156,8 @@ impl Member {
     ///
     /// When it is not running, or exits for another reason.
     #[track_caller]
-    pub fn end(&mut self, signal: Signal) {
-        self.process.take().expect("the member was started").end(signal);
+    pub fn stop(&mut self, signal: Signal) {
+        self.process.take().expect("the member was started").stop(signal);
     }
 
     /// Takes the process out of the member, so that the caller can wait for its exit.
@@ -207,7 +207,7 @@ impl Member {
     /// # Panics
     ///
     /// When it cannot be deleted.
-    pub fn forget(&self) {
+    pub fn delete_data(&self) {
         fs::remove_dir_all(&self.data_dir).expect("the data directory can be deleted");
     }
 }

@@ -1,6 +1,6 @@
 //! Scrapes and parses a member's `/metrics`.
 
-use crate::web;
+use crate::http_client;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The metrics of one scrape.
@@ -43,7 +43,8 @@ impl Scrape {
     ///
     /// When it does not respond with metrics.
     pub fn of(url: &str) -> Scrape {
-        let response = web::ask("GET", &format!("{url}/metrics"), &[]).expect("a response");
+        let response =
+            http_client::request("GET", &format!("{url}/metrics"), &[]).expect("a response");
         assert_eq!(response.status, 200, "{}", response.body);
         Scrape::read(&response.body)
     }
@@ -82,7 +83,7 @@ impl Scrape {
     }
 
     /// Returns the series that start with `prefix`.
-    pub fn beginning<'s>(&'s self, prefix: &'s str) -> impl Iterator<Item = (&'s str, f64)> + 's {
+    pub fn with_prefix<'s>(&'s self, prefix: &'s str) -> impl Iterator<Item = (&'s str, f64)> + 's {
         let all = self.series.iter().filter(move |(series, _)| series.starts_with(prefix));
         all.map(|(series, value)| (&**series, *value))
     }

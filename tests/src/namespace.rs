@@ -68,17 +68,17 @@ impl Network {
     }
 
     /// Partitions a member from all others. Its loopback interface stays up.
-    pub fn cut(&self, member: usize) {
+    pub fn partition(&self, member: usize) {
         self.on_bridge(&["link", "set", &port(member), "down"]);
     }
 
     /// Heals the partition of a member.
-    pub fn mend(&self, member: usize) {
+    pub fn heal(&self, member: usize) {
         self.on_bridge(&["link", "set", &port(member), "up"]);
     }
 
     /// Creates a one-way partition: drops the packets from the other members to this one.
-    pub fn deafen(&self, member: usize) {
+    pub fn drop_inbound(&self, member: usize) {
         let others = (0..self.members.len()).filter(|other| *other != member);
         others.for_each(|other| self.block(other, member));
     }

@@ -76,7 +76,7 @@ impl Process {
     ///
     /// When the program cannot be started.
     pub fn start(name: &str, command: &Command, log_file: File) -> Process {
-        let mut child = dying_with_us(command)
+        let mut child = kill_on_parent_exit(command)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::piped())
@@ -215,7 +215,7 @@ impl Process {
     ///
     /// When the process is not terminated by that signal.
     #[track_caller]
-    pub fn end(&mut self, signal: Signal) {
+    pub fn stop(&mut self, signal: Signal) {
         self.signal(signal);
         let status = self.wait_for_exit(Duration::from_secs(20));
         if status.signal() != Some(signal.as_raw()) {
@@ -275,7 +275,7 @@ fn contains(line: &str, part: &str) -> bool {
 }
 
 /// Creates a command that inherits no `ETCD_…` environment variable.
-pub fn unconfigured(program: impl AsRef<OsStr>) -> Command {
+pub fn command_without_etcd_env(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
     for (name, _) in std::env::vars_os() {
         if name.to_string_lossy().starts_with("ETCD_") {
@@ -287,7 +287,7 @@ pub fn unconfigured(program: impl AsRef<OsStr>) -> Command {
 
 /// Wraps a command so that the kernel kills it when the starting thread exits. A test that is
 /// killed then leaves no server behind.
-pub fn dying_with_us(command: &Command) -> Command {
+pub fn kill_on_parent_exit(command: &Command) -> Command {
     let mut wrapped = Command::new("setpriv");
     wrapped.args(["--pdeathsig", "KILL", "--"]);
     wrapped.arg(command.get_program()).args(command.get_args());

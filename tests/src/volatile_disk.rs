@@ -144,12 +144,12 @@ fn run(command: &mut Command) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Scene;
+    use crate::Fixture;
 
     #[test]
     fn only_synced_writes_survive_a_power_cut() {
-        let scene = Scene::new();
-        let disk = VolatileDisk::under(&mut scene.member(&[]), scene.home());
+        let fixture = Fixture::new();
+        let disk = VolatileDisk::under(&mut fixture.member(&[]), fixture.home());
         let (synced, half, written) =
             (disk.path.join("synced"), disk.path.join("half"), disk.path.join("written"));
         for path in [&synced, &half] {

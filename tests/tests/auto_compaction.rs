@@ -2,7 +2,7 @@
 
 use etcd_proto::etcdserverpb::RangeRequest;
 use etcd_tests::cluster::eventually;
-use etcd_tests::{Client, Cluster, Plan, Signal};
+use etcd_tests::{Client, Cluster, ClusterConfig, Signal};
 use std::time::Duration;
 use tonic::Code;
 
@@ -34,14 +34,14 @@ fn put_until_compacted(client: &Client, revision: i64) -> i64 {
 
 #[test]
 fn each_leader_compacts_old_revisions() {
-    let mut cluster = Cluster::start(&Plan::loopback(3).flag(RETENTION_FLAG));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).flag(RETENTION_FLAG));
     let leader = cluster.leader();
     let client = cluster.members[leader].client();
     let first = client.put("key", "value").expect("a healthy cluster");
     let newest = put_until_compacted(&client, first);
     assert!(!is_compacted(&client, newest), "recent revisions are kept");
 
-    cluster.members[leader].end(Signal::KILL);
+    cluster.members[leader].stop(Signal::KILL);
     let client = cluster.members[(leader + 1) % 3].client();
     let second = eventually(TIMEOUT, "a new leader", || client.put("key", "value").ok());
     let newest = put_until_compacted(&client, second);

@@ -1,13 +1,14 @@
 //! CORS headers (`--cors`) and the check of the `Host` header (`--host-whitelist`).
 
-use etcd_tests::{Cluster, Plan, web};
+use etcd_tests::{Cluster, ClusterConfig, http_client};
 
 const METHODS: &str = "POST, GET, OPTIONS, PUT, DELETE";
 const HEADERS: &str = "accept, content-type, authorization";
 
 /// Sends a request and returns the status and the `Access-Control-Allow-Origin` header.
 fn send(url: &str, method: &str, path: &str, headers: &[(&str, &str)]) -> (u16, String) {
-    let response = web::ask(method, &format!("{url}{path}"), headers).expect("a response");
+    let response =
+        http_client::request(method, &format!("{url}{path}"), headers).expect("a response");
     let allowed = response.header("access-control-allow-origin");
     let (methods, names) = if allowed.is_empty() { ("", "") } else { (METHODS, HEADERS) };
     assert_eq!(response.header("access-control-allow-methods"), methods);
@@ -26,7 +27,7 @@ fn check(url: &str, request: &str, headers: &[(&str, &str)], status: u16, origin
 
 #[test]
 fn all_origins_and_hosts_are_allowed_by_default() {
-    let cluster = Cluster::start(&Plan::loopback(1));
+    let cluster = Cluster::start(&ClusterConfig::loopback(1));
     let url = &cluster.members[0].client_url;
     let page = ("origin", "http://page.example");
     check(url, "GET /health", &[], 200, "*");
@@ -38,10 +39,10 @@ fn all_origins_and_hosts_are_allowed_by_default() {
 
 #[test]
 fn only_listed_origins_and_hosts_are_allowed() {
-    let plan = Plan::loopback(1)
+    let config = ClusterConfig::loopback(1)
         .flag("--cors=http://page.example:80,https://other.example:443")
         .flag("--host-whitelist=127.0.0.1,::1,known.example");
-    let cluster = Cluster::start(&plan);
+    let cluster = Cluster::start(&config);
     let url = &cluster.members[0].client_url;
     let origin = "https://other.example:443";
     let page = ("origin", origin);

@@ -1,7 +1,7 @@
 //! Data directories of every earlier format open whole.
 
 use etcd_tests::process::Signal;
-use etcd_tests::{Client, Turn, member::Member};
+use etcd_tests::{Client, ServerLock, member::Member};
 use std::path::Path;
 use std::process::Command;
 
@@ -15,12 +15,12 @@ const MEMBER: u64 = 0xcc4a_c920_d46f_f089;
 
 #[test]
 fn data_of_format_1_open_whole() {
-    let _turn = Turn::take();
+    let _server_lock = ServerLock::take();
     let home = tempfile::tempdir().expect("a temporary folder");
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(FORMAT_1);
     let unpacked = Command::new("tar").arg("xzf").arg(archive).arg("-C").arg(home.path()).status();
     assert!(unpacked.expect("tar is installed").success());
-    let mut member = Member::alone(home.path());
+    let mut member = Member::standalone(home.path());
     // The second start is on what the first has made of it.
     for writes in 0..2 {
         member.start();
@@ -35,6 +35,6 @@ fn data_of_format_1_open_whole() {
         let members = client.members().expect("readable").members;
         assert_eq!(members.iter().map(|member| member.id).collect::<Vec<_>>(), [MEMBER]);
         assert_eq!(client.put("new", "value").expect("it serves"), REVISION + 1 + writes);
-        member.end(Signal::KILL);
+        member.stop(Signal::KILL);
     }
 }

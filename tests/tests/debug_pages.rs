@@ -2,7 +2,7 @@
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Scene, web};
+use etcd_tests::{Fixture, http_client};
 use pb::watch_client::WatchClient;
 use tokio::runtime::Builder;
 use tonic::transport::Endpoint;
@@ -12,7 +12,8 @@ const KV: &str = "grpc.Recv.etcdserverpb.KV";
 /// Fetches an HTML page that must exist.
 #[track_caller]
 fn page(url: &str, path: &str) -> String {
-    let response = web::ask("GET", &format!("{url}{path}"), &[]).expect("the member serves");
+    let response =
+        http_client::request("GET", &format!("{url}{path}"), &[]).expect("the member serves");
     assert_eq!(response.status, 200, "{path}: {}", response.body);
     assert_eq!(response.header("content-type"), "text/html; charset=utf-8", "{path}");
     response.body
@@ -20,18 +21,18 @@ fn page(url: &str, path: &str) -> String {
 
 #[test]
 fn the_pages_are_not_served_at_the_default_log_level() {
-    let scene = Scene::new();
-    let member = scene.start(&[]);
+    let fixture = Fixture::new();
+    let member = fixture.start(&[]);
     for path in ["/debug/requests", "/debug/events"] {
-        let response = web::ask("GET", &format!("{}{path}", member.client_url), &[]);
+        let response = http_client::request("GET", &format!("{}{path}", member.client_url), &[]);
         assert_eq!(response.expect("the member serves").status, 404, "{path}");
     }
 }
 
 #[test]
 fn requests_are_shown_by_family_and_by_how_long_they_took() {
-    let scene = Scene::new();
-    let member = scene.start(&["--log-level=debug"]);
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--log-level=debug"]);
     let url = member.client_url.as_str();
     member.client().put("some key", "a value").expect("the member serves");
     member.client().put("", "a value").expect_err("it has no key");
@@ -62,8 +63,8 @@ fn requests_are_shown_by_family_and_by_how_long_they_took() {
 
 #[test]
 fn an_open_stream_is_shown_as_active() {
-    let scene = Scene::new();
-    let member = scene.start(&["--log-level=debug"]);
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--log-level=debug"]);
     let url = member.client_url.as_str();
     let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
     let _watch = runtime.block_on(async {
@@ -82,8 +83,8 @@ fn an_open_stream_is_shown_as_active() {
 
 #[test]
 fn server_events_are_shown() {
-    let scene = Scene::new();
-    let member = scene.start(&["--log-level=debug"]);
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--log-level=debug"]);
     let url = member.client_url.as_str();
     let all = page(url, "/debug/events");
     assert!(all.contains("grpc.Server"), "{all}");

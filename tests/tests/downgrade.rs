@@ -4,7 +4,7 @@ use etcd_bolt::{BoltReader, Content};
 use etcd_proto::etcdserverpb::DowngradeInfo;
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
-use etcd_tests::{Cluster, Etcdctl, Member, Plan, Scene, Scrape, Signal, web};
+use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Fixture, Member, Scrape, Signal, http_client};
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
 use std::path::Path;
@@ -19,7 +19,7 @@ const CHECKSUM_BYTES: u64 = 32;
 
 /// Returns the cluster version and the storage version.
 fn versions(member: &Member) -> (String, String) {
-    let response = web::ask("GET", &format!("{}/version", member.client_url), &[]);
+    let response = http_client::request("GET", &format!("{}/version", member.client_url), &[]);
     let body = response.expect("a response").body;
     let body: serde_json::Value = serde_json::from_str(&body).expect("JSON");
     let text = |name: &str| body[name].as_str().expect("text").to_owned();
@@ -50,7 +50,7 @@ fn downgrade_to(version: &str) -> DowngradeInfo {
 /// Returns the body of `/downgrade/enabled`, which joining members query on the peer listener.
 fn enabled_for_peers(member: &Member) -> String {
     let url = format!("{}/downgrade/enabled", member.peer_url);
-    let response = web::ask("GET", &url, &[]).expect("a response");
+    let response = http_client::request("GET", &url, &[]).expect("a response");
     assert_eq!((response.status, response.header("content-type")), (200, "text/plain"));
     assert!(!response.header("x-etcd-cluster-id").is_empty(), "{response:?}");
     response.body
@@ -87,12 +87,12 @@ fn text(bytes: &[u8]) -> String {
 
 #[test]
 fn enabling_and_canceling_a_downgrade_keeps_all_data() {
-    let scene = Scene::new();
-    let mut member = scene.start(&[]);
+    let fixture = Fixture::new();
+    let mut member = fixture.start(&[]);
     wait_for(&member, "3.7.0");
     member.client().put("key", "value").expect("the member serves");
     assert_eq!(enabled_for_peers(&member), "false");
-    let post = web::ask("POST", &format!("{}/downgrade/enabled", member.peer_url), &[]);
+    let post = http_client::request("POST", &format!("{}/downgrade/enabled", member.peer_url), &[]);
     assert_eq!(post.expect("a response").status, 405);
 
     let output = etcdctl(&member).succeed(&["downgrade", "enable", "3.6"]);
@@ -107,12 +107,12 @@ fn enabling_and_canceling_a_downgrade_keeps_all_data() {
     assert!(rejected.contains("etcdserver: invalid downgrade target version"), "{rejected}");
     let rejected = etcdctl(&member).fail(&["downgrade", "enable", "3.5"]);
     assert!(rejected.contains("etcdserver: cluster has a downgrade job in progress"), "{rejected}");
-    let (cluster, storage) = snapshot_versions(&member, scene.home());
+    let (cluster, storage) = snapshot_versions(&member, fixture.home());
     assert_eq!(cluster["clusterVersion"], "3.6.0");
     assert_eq!(cluster["downgrade"], r#"{"target-version":"3.6.0","enabled":true}"#);
     assert_eq!(storage, "3.6.0");
 
-    member.end(Signal::TERM);
+    member.stop(Signal::TERM);
     member.start();
     member.wait_until_ready();
     assert_eq!(
@@ -123,7 +123,7 @@ fn enabling_and_canceling_a_downgrade_keeps_all_data() {
     assert_eq!(output, "Downgrade cancel success, cluster version 3.6\n");
     assert_eq!(downgrade_of(&member), DowngradeInfo::default());
     wait_for(&member, "3.7.0");
-    let (cluster, storage) = snapshot_versions(&member, scene.home());
+    let (cluster, storage) = snapshot_versions(&member, fixture.home());
     assert_eq!(cluster["downgrade"], r#"{"target-version":"","enabled":false}"#);
     assert_eq!(storage, "3.7.0");
     let kept = member.client().get("key", Consistency::Linearizable).expect("the member serves");
@@ -132,7 +132,7 @@ fn enabling_and_canceling_a_downgrade_keeps_all_data() {
 
 #[test]
 fn a_downgrade_enabled_through_a_follower_reaches_all_members() {
-    let cluster = Cluster::start(&Plan::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3));
     cluster.members.iter().for_each(|member| wait_for(member, "3.7.0"));
     let follower = &cluster.members[(cluster.leader() + 1) % 3];
     etcdctl(follower).succeed(&["downgrade", "enable", "3.6.0"]);

@@ -4,7 +4,7 @@ use etcd_proto::etcdserverpb::CompactionRequest;
 use etcd_tests::cluster::eventually;
 use etcd_tests::history::Record;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Client, Cluster, History, Plan, Signal, VolatileDisk, chance};
+use etcd_tests::{Client, Cluster, ClusterConfig, History, Signal, VolatileDisk, random};
 use rand::RngExt;
 use std::time::Duration;
 
@@ -29,9 +29,9 @@ enum Victim {
 
 #[test]
 fn every_acknowledged_put_survives_members_that_are_killed_and_restarted() {
-    let rounds = chance::rounds(ROUNDS);
-    let mut random = chance::random();
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let rounds = random::rounds(ROUNDS);
+    let mut random = random::rng();
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let history = History::start(&cluster.client_urls(), 4, PREFIX);
     for round in 0..rounds {
         history.wait_for_more(PROGRESS, Duration::from_secs(20));
@@ -55,12 +55,12 @@ fn every_acknowledged_put_survives_members_that_are_killed_and_restarted() {
 
 #[test]
 fn a_member_partitioned_beyond_log_retention_catches_up_by_snapshot() {
-    let plan = Plan::namespaces().flag("--snapshot-count=100");
-    let cluster = Cluster::start(&plan.flag("--snapshot-catchup-entries=20"));
+    let config = ClusterConfig::namespaces().flag("--snapshot-count=100");
+    let cluster = Cluster::start(&config.flag("--snapshot-catchup-entries=20"));
     let network = cluster.network.as_ref().expect("the members have namespaces");
     let leader = cluster.leader();
     let partitioned = (leader + 1) % 3;
-    network.cut(partitioned);
+    network.partition(partitioned);
     let urls = [leader, (leader + 2) % 3].map(|at| cluster.members[at].client_url.clone());
     // Use one writer, because concurrent puts may share a log entry.
     let history = History::start(&urls, 1, PREFIX);
@@ -73,7 +73,7 @@ fn a_member_partitioned_beyond_log_retention_catches_up_by_snapshot() {
     assert!(
         cluster.members[partitioned].process().find_line("applied snapshot", NO_WAIT).is_none()
     );
-    network.mend(partitioned);
+    network.heal(partitioned);
     cluster.members[partitioned]
         .process()
         .wait_for_line("applied snapshot", Duration::from_secs(30));
@@ -83,11 +83,11 @@ fn a_member_partitioned_beyond_log_retention_catches_up_by_snapshot() {
 
 #[test]
 fn a_member_a_few_entries_behind_catches_up_from_the_log_though_the_others_were_restarted() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let history = History::start(&cluster.client_urls(), 1, PREFIX);
     history.wait_for_more(PROGRESS, Duration::from_secs(20));
     let lagging = (cluster.leader() + 1) % 3;
-    cluster.members[lagging].end(Signal::KILL);
+    cluster.members[lagging].stop(Signal::KILL);
     history.wait_for_more(PROGRESS, Duration::from_secs(20));
     let others = [(lagging + 1) % 3, (lagging + 2) % 3];
     kill(&mut cluster, &others, Signal::KILL);
@@ -106,10 +106,10 @@ fn a_member_a_few_entries_behind_catches_up_from_the_log_though_the_others_were_
 
 #[test]
 fn an_installed_snapshot_survives_a_kill() {
-    let plan = Plan::loopback(3).flag("--snapshot-count=100");
-    let mut cluster = Cluster::start(&plan.flag("--snapshot-catchup-entries=20"));
+    let config = ClusterConfig::loopback(3).flag("--snapshot-count=100");
+    let mut cluster = Cluster::start(&config.flag("--snapshot-catchup-entries=20"));
     let lagging = (cluster.leader() + 1) % 3;
-    cluster.members[lagging].end(Signal::KILL);
+    cluster.members[lagging].stop(Signal::KILL);
     let history = History::start(&cluster.client_urls(), 1, PREFIX);
     history.wait_for_more(500, Duration::from_secs(60));
     cluster.members[lagging].start();
@@ -136,12 +136,12 @@ fn acknowledged_puts_survive_power_failures_of_one_or_all_of_three_members() {
 /// at a random time: before, during or after the snapshot installation.
 #[test]
 fn acknowledged_puts_survive_power_failures_during_snapshot_catch_up() {
-    let mut random = chance::random();
-    let plan = Plan::loopback(3).flag("--snapshot-count=100");
-    let (mut cluster, disks) = with_volatile_disks(&plan.flag("--snapshot-catchup-entries=20"));
+    let mut random = random::rng();
+    let config = ClusterConfig::loopback(3).flag("--snapshot-count=100");
+    let (mut cluster, disks) = with_volatile_disks(&config.flag("--snapshot-catchup-entries=20"));
     let history = History::start(&cluster.client_urls(), 4, PREFIX);
     let mut snapshots = 0;
-    for _ in 0..chance::rounds(POWER_CUTS) {
+    for _ in 0..random::rounds(POWER_CUTS) {
         let lagging = (cluster.leader() + 1) % 3;
         lose_power(&mut cluster, &disks, &[lagging], &history);
         history.wait_for_more(300, Duration::from_secs(60));
@@ -158,8 +158,8 @@ fn acknowledged_puts_survive_power_failures_during_snapshot_catch_up() {
 }
 
 /// Starts a cluster in which each member has its own volatile disk.
-fn with_volatile_disks(plan: &Plan) -> (Cluster, Vec<VolatileDisk>) {
-    let mut cluster = Cluster::prepare(plan);
+fn with_volatile_disks(config: &ClusterConfig) -> (Cluster, Vec<VolatileDisk>) {
+    let mut cluster = Cluster::prepare(config);
     let home = cluster.home.path().to_owned();
     let disks =
         cluster.members.iter_mut().map(|member| VolatileDisk::under(member, &home)).collect();
@@ -170,7 +170,7 @@ fn with_volatile_disks(plan: &Plan) -> (Cluster, Vec<VolatileDisk>) {
 /// Cuts the power of the victims' disks, kills the victims, and restores the power.
 fn lose_power(cluster: &mut Cluster, disks: &[VolatileDisk], victims: &[usize], history: &History) {
     // The kernel may report success for a sync that races with the power cut.
-    history.doubt(|| {
+    history.ignore_acks_during(|| {
         victims.iter().for_each(|&at| disks[at].cut_power());
         kill(cluster, victims, Signal::KILL);
     });
@@ -180,11 +180,11 @@ fn lose_power(cluster: &mut Cluster, disks: &[VolatileDisk], victims: &[usize], 
 /// Each cut loses the unsynced writes. The members snapshot very often, and compaction removes much
 /// of what they write.
 fn cut_power_repeatedly(size: usize) {
-    let mut random = chance::random();
+    let mut random = random::rng();
     let (mut cluster, disks) =
-        with_volatile_disks(&Plan::loopback(size).flag("--snapshot-count=200"));
+        with_volatile_disks(&ClusterConfig::loopback(size).flag("--snapshot-count=200"));
     let history = History::start(&cluster.client_urls(), 4, PREFIX);
-    for round in 0..chance::rounds(POWER_CUTS) {
+    for round in 0..random::rounds(POWER_CUTS) {
         history.wait_for_more(PROGRESS, Duration::from_secs(20));
         let client = cluster.members[random.random_range(0..size)].client();
         overwrite(&client, random.random_range(10..400));
@@ -230,7 +230,7 @@ fn kill(cluster: &mut Cluster, victims: &[usize], signal: Signal) {
 /// Checks each member's local data against the record, and compares the members' KV hashes.
 fn check(cluster: &Cluster, record: &Record) {
     assert!(record.acknowledged > 0);
-    let revision = cluster.wait_until_level();
+    let revision = cluster.wait_for_same_revision();
     let clients: Vec<Client> = cluster.members.iter().map(etcd_tests::Member::client).collect();
     let mut hashes = Vec::new();
     for (member, client) in cluster.members.iter().zip(&clients) {

@@ -1,16 +1,16 @@
 //! A three-member TLS cluster starts from an existing etcd deployment's environment file,
-//! `fixtures/seed.conf`, and gets the same ids as under etcd.
+//! `fixtures/etcd.conf`, and gets the same ids as under etcd.
 
 use etcd_tests::cluster::{ADDRESSES, eventually};
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Certificates, Client, Etcdctl, Member, Network, Place, Turn};
+use etcd_tests::{Certificates, Client, Etcdctl, Member, Network, NetworkNamespace, ServerLock};
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::time::Duration;
 use tempfile::TempDir;
 
-const CONFIGURATION: &str = include_str!("../fixtures/seed.conf");
+const CONFIGURATION: &str = include_str!("../fixtures/etcd.conf");
 
 /// The members' names and the ids that a running etcd gave them.
 const MEMBERS: [(&str, u64); 3] = [
@@ -27,7 +27,7 @@ struct ExampleCluster {
     network: Network,
     certificates: Certificates,
     home: TempDir,
-    _turn: Turn,
+    _server_lock: ServerLock,
 }
 
 /// How the configuration reaches a member.
@@ -41,7 +41,7 @@ enum ConfigSource {
 
 impl ExampleCluster {
     fn start(source: ConfigSource) -> ExampleCluster {
-        let turn = Turn::take();
+        let server_lock = ServerLock::take();
         let home = TempDir::with_prefix("etcd-test-").expect("a temporary directory");
         let network = Network::new(&ADDRESSES);
         let mut addresses = ADDRESSES.map(IpAddr::from).to_vec();
@@ -49,8 +49,8 @@ impl ExampleCluster {
         let certificates = Certificates::new(&home.path().join("ssl"), &addresses);
         let mut members = Vec::new();
         for (number, (name, _)) in MEMBERS.iter().enumerate() {
-            let place = Place::Namespace(network.name(number).to_owned());
-            let mut member = Member::new(name, home.path(), place);
+            let namespace = NetworkNamespace::Named(network.name(number).to_owned());
+            let mut member = Member::new(name, home.path(), namespace);
             let text = configuration(name, ADDRESSES[number], home.path(), &member.data_dir);
             match source {
                 ConfigSource::Environment => member.environment = settings(&text),
@@ -69,7 +69,7 @@ impl ExampleCluster {
         for member in &members {
             member.wait_until_ready();
         }
-        ExampleCluster { members, network, certificates, home, _turn: turn }
+        ExampleCluster { members, network, certificates, home, _server_lock: server_lock }
     }
 
     fn check_ids(&self) {

@@ -1,7 +1,7 @@
 //! etcdctl 3.4 and 3.7 print the same output against this server as against a real etcd.
 
 use etcd_tests::cluster::eventually;
-use etcd_tests::{Cluster, Etcdctl, Plan, script};
+use etcd_tests::{Cluster, ClusterConfig, Etcdctl, script};
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
@@ -24,8 +24,8 @@ const VARYING_COLUMNS: &[&str] = &[
 const TTL_MARKERS: &[&str] = &["remaining(", "\"granted-ttl\":", "\"GrantedTTL\" : "];
 
 /// Runs all scripts of a directory against a new cluster, in name order.
-fn check(plan: &Plan, etcdctl: &Etcdctl, directory: &str) {
-    let cluster = Cluster::start(plan);
+fn check(config: &ClusterConfig, etcdctl: &Etcdctl, directory: &str) {
+    let cluster = Cluster::start(config);
     wait_for_versions(&cluster);
     run(&cluster, etcdctl, directory, normalise);
 }
@@ -67,43 +67,43 @@ fn wait_for_versions(cluster: &Cluster) {
 
 #[test]
 fn etcdctl_3_4_prints_the_same_without_tls() {
-    check(&Plan::namespaces(), &Etcdctl::debian(), "etcdctl-3.4");
+    check(&ClusterConfig::namespaces(), &Etcdctl::debian(), "etcdctl-3.4");
 }
 
 #[test]
 fn etcdctl_3_4_prints_the_same_with_tls() {
-    check(&Plan::namespaces().client_tls(), &Etcdctl::debian(), "etcdctl-3.4");
+    check(&ClusterConfig::namespaces().client_tls(), &Etcdctl::debian(), "etcdctl-3.4");
 }
 
 #[test]
 fn etcdctl_3_7_prints_the_same_without_tls() {
-    check(&Plan::namespaces(), &Etcdctl::newest(), "etcdctl-3.7");
+    check(&ClusterConfig::namespaces(), &Etcdctl::newest(), "etcdctl-3.7");
 }
 
 #[test]
 fn etcdctl_3_7_prints_the_same_with_tls() {
-    check(&Plan::namespaces().client_tls(), &Etcdctl::newest(), "etcdctl-3.7");
+    check(&ClusterConfig::namespaces().client_tls(), &Etcdctl::newest(), "etcdctl-3.7");
 }
 
 /// The old client sends the whole URL of the endpoint, scheme and all, as HTTP/2's `:authority`.
 #[test]
 fn etcdctl_3_4_prints_the_same_status_without_tls() {
-    check(&Plan::namespaces(), &Etcdctl::debian(), "etcdctl-3.4-status");
+    check(&ClusterConfig::namespaces(), &Etcdctl::debian(), "etcdctl-3.4-status");
 }
 
 #[test]
 fn etcdctl_3_4_prints_the_same_status_with_tls() {
-    check(&Plan::namespaces().client_tls(), &Etcdctl::debian(), "etcdctl-3.4-status");
+    check(&ClusterConfig::namespaces().client_tls(), &Etcdctl::debian(), "etcdctl-3.4-status");
 }
 
 #[test]
 fn etcdctl_3_7_streams_a_range() {
-    check(&Plan::namespaces(), &Etcdctl::newest(), "etcdctl-3.7-stream");
+    check(&ClusterConfig::namespaces(), &Etcdctl::newest(), "etcdctl-3.7-stream");
 }
 
-/// A plan with a low bcrypt cost, because every etcdctl command authenticates again.
-fn with_users() -> Plan {
-    Plan::namespaces().flag("--bcrypt-cost=4")
+/// A configuration with a low bcrypt cost, because every etcdctl command authenticates again.
+fn with_users() -> ClusterConfig {
+    ClusterConfig::namespaces().flag("--bcrypt-cost=4")
 }
 
 #[test]
@@ -118,17 +118,17 @@ fn etcdctl_3_7_manages_users_and_roles_without_tls() {
 
 #[test]
 fn etcdctl_3_7_validates_a_downgrade() {
-    check(&Plan::namespaces(), &Etcdctl::newest(), "etcdctl-3.7-downgrade");
+    check(&ClusterConfig::namespaces(), &Etcdctl::newest(), "etcdctl-3.7-downgrade");
 }
 
 #[test]
 fn etcdctl_3_7_grants_inspects_and_revokes_leases() {
-    check(&Plan::namespaces(), &Etcdctl::newest(), "etcdctl-3.7-leases");
+    check(&ClusterConfig::namespaces(), &Etcdctl::newest(), "etcdctl-3.7-leases");
 }
 
 #[test]
 fn etcdctl_3_7_locks_and_elects() {
-    check(&Plan::namespaces(), &Etcdctl::newest(), "etcdctl-3.7-locks");
+    check(&ClusterConfig::namespaces(), &Etcdctl::newest(), "etcdctl-3.7-locks");
 }
 
 #[test]
@@ -149,8 +149,8 @@ fn etcdctl_3_7_is_authorized_as_anonymous_user_and_root() {
 #[test]
 fn etcdctl_3_7_lists_and_disarms_alarms() {
     // Even an empty database exceeds this quota.
-    let plan = Plan::namespaces().flag("--quota-backend-bytes=1");
-    check(&plan, &Etcdctl::newest(), "etcdctl-3.7-alarms");
+    let config = ClusterConfig::namespaces().flag("--quota-backend-bytes=1");
+    check(&config, &Etcdctl::newest(), "etcdctl-3.7-alarms");
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn a_certificate_names_the_user_of_etcdctl_3_7() {
 
 #[test]
 fn etcdctl_3_7_adds_moves_promotes_and_removes_members() {
-    let cluster = Cluster::start(&Plan::namespaces());
+    let cluster = Cluster::start(&ClusterConfig::namespaces());
     wait_for_versions(&cluster);
     // A cluster accepts new members only after its members have been connected for a while.
     let etcdctl = connected_to(&cluster, &Etcdctl::newest(), &cluster.advertised_urls()[..1]);

@@ -2,7 +2,7 @@
 
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Client, Cluster, Failure, History, Plan, Signal};
+use etcd_tests::{Client, Cluster, ClusterConfig, Failure, History, Signal};
 use std::time::{Duration, Instant};
 use tonic::Code;
 
@@ -54,7 +54,7 @@ fn first_success(client: &Client, started: Instant) -> Duration {
 
 #[test]
 fn a_put_through_another_member_succeeds_soon_after_the_leader_was_killed() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     for _ in 0..ROUNDS {
         let leader = cluster.leader();
         let others = [(leader + 1) % 3, (leader + 2) % 3];
@@ -62,7 +62,7 @@ fn a_put_through_another_member_succeeds_soon_after_the_leader_was_killed() {
         for client in &clients {
             client.put("before", "the leader's death").expect("a healthy cluster");
         }
-        cluster.members[leader].end(Signal::KILL);
+        cluster.members[leader].stop(Signal::KILL);
         let started = Instant::now();
         for client in &clients {
             let took = first_success(client, started);
@@ -75,21 +75,21 @@ fn a_put_through_another_member_succeeds_soon_after_the_leader_was_killed() {
 
 #[test]
 fn clients_of_followers_see_only_etcd_errors_during_failover() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     for _ in 0..2 {
         let leader = cluster.leader();
         let others = [(leader + 1) % 3, (leader + 2) % 3];
         let urls = others.map(|at| cluster.members[at].client_url.clone());
-        let history = History::patient(&urls, 6, "failover/");
+        let history = History::start_with_long_timeout(&urls, 6, "failover/");
         history.wait_for_more(20, Duration::from_secs(10));
-        cluster.members[leader].end(Signal::KILL);
+        cluster.members[leader].stop(Signal::KILL);
         history.wait_for_more(20, Duration::from_secs(20));
         let record = history.finish();
         for (failure, after) in &record.failures {
             assert!(is_etcd_error(failure), "not an etcd error: {failure} ({after:?})");
         }
         cluster.start_all();
-        let revision = cluster.wait_until_level();
+        let revision = cluster.wait_for_same_revision();
         assert!(revision > 1);
         for member in &cluster.members {
             let stored = member.client().get_prefix("failover/").expect("a serializable read");
@@ -102,7 +102,7 @@ fn clients_of_followers_see_only_etcd_errors_during_failover() {
 
 #[test]
 fn a_leader_transfers_leadership_on_sigterm() {
-    let mut cluster = Cluster::start(&Plan::loopback(3).flag("--election-timeout=5000"));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).flag("--election-timeout=5000"));
     let leader = cluster.leader();
     let others = [(leader + 1) % 3, (leader + 2) % 3];
     let clients = others.map(|at| cluster.members[at].client().with_deadline(ATTEMPT_TIMEOUT));

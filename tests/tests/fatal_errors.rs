@@ -4,7 +4,7 @@
 use etcd_proto::etcdserverpb::CompactionRequest;
 use etcd_tests::client::Consistency;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Certificates, Client, Member, Process, Scene, Signal};
+use etcd_tests::{Certificates, Client, Fixture, Member, Process, Signal};
 use std::fs::{self, File};
 use std::net::{IpAddr, Ipv4Addr, TcpListener};
 use std::os::unix::fs::FileExt;
@@ -57,8 +57,8 @@ fn check_value(client: &Client, key: &str, value: &str) {
 
 #[test]
 fn an_unknown_flag_is_reported_by_name() {
-    let scene = Scene::new();
-    let mut member = scene.member(&[]);
+    let fixture = Fixture::new();
+    let mut member = fixture.member(&[]);
     member.arguments.push("--no-such-flag=1".to_owned());
     check_start_fails(&mut member, 2, "flag provided but not defined: -no-such-flag");
     assert!(!member.data_dir.exists(), "nothing was written");
@@ -66,16 +66,16 @@ fn an_unknown_flag_is_reported_by_name() {
 
 #[test]
 fn an_unparsable_value_is_reported_with_its_flag() {
-    let scene = Scene::new();
-    let mut member = scene.member(&[]);
+    let fixture = Fixture::new();
+    let mut member = fixture.member(&[]);
     member.arguments.push("--election-timeout=soon".to_owned());
     check_start_fails(&mut member, 2, "invalid value \"soon\" for flag -election-timeout");
 }
 
 #[test]
 fn an_invalid_setting_is_reported_as_in_etcd() {
-    let scene = Scene::new();
-    let mut member = scene.member(&[]);
+    let fixture = Fixture::new();
+    let mut member = fixture.member(&[]);
     member.arguments.push("--election-timeout=100".to_owned());
     check_start_fails(
         &mut member,
@@ -86,25 +86,25 @@ fn an_invalid_setting_is_reported_as_in_etcd() {
 
 #[test]
 fn a_name_missing_from_the_initial_cluster_is_reported_as_in_etcd() {
-    let scene = Scene::new();
-    let mut member = scene.member(&[]);
+    let fixture = Fixture::new();
+    let mut member = fixture.member(&[]);
     member.set_flag("--name", "someone-else");
     check_start_fails(&mut member, 1, "couldn't find local name");
 }
 
 #[test]
 fn a_malformed_configuration_file_is_reported_with_the_line() {
-    let scene = Scene::new();
-    let file = scene.home().join("etcd.yml");
+    let fixture = Fixture::new();
+    let file = fixture.home().join("etcd.yml");
     fs::write(&file, "name: alone\ndata-dir: [unclosed\nlog-level: info\n").expect("a file");
-    let mut member = scene.member(&[]);
+    let mut member = fixture.member(&[]);
     member.arguments = vec![format!("--config-file={}", file.display())];
     check_start_fails(&mut member, 1, "line");
 
     if server_is_ours() {
-        let file = scene.home().join("etcd.conf");
+        let file = fixture.home().join("etcd.conf");
         fs::write(&file, "#[Member]\nETCD_NAME=\"alone\"\nwhat is this\n").expect("a file");
-        let mut member = scene.member(&[]);
+        let mut member = fixture.member(&[]);
         member.arguments = vec![format!("--config-file={}", file.display())];
         check_start_fails(&mut member, 1, "etcd.conf:3");
     }
@@ -112,9 +112,9 @@ fn a_malformed_configuration_file_is_reported_with_the_line() {
 
 #[test]
 fn a_port_in_use_is_reported() {
-    let scene = Scene::new();
+    let fixture = Fixture::new();
     for which in ["--listen-client-urls", "--listen-peer-urls"] {
-        let mut member = scene.member(&[]);
+        let mut member = fixture.member(&[]);
         let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
         let address = taken.local_addr().expect("its address");
         member.set_flag(which, &format!("http://{address}"));
@@ -124,10 +124,10 @@ fn a_port_in_use_is_reported() {
 
 #[test]
 fn a_mismatched_or_missing_tls_key_is_reported() {
-    let scene = Scene::new();
-    let directory = scene.home().join("ssl");
+    let fixture = Fixture::new();
+    let directory = fixture.home().join("ssl");
     let certificates = Certificates::new(&directory, &[IpAddr::from(Ipv4Addr::LOCALHOST)]);
-    let mut member = scene.member(&[]);
+    let mut member = fixture.member(&[]);
     let url = member.client_url.replace("http:", "https:");
     for (flag, value) in [
         ("--listen-client-urls", url.as_str()),
@@ -145,10 +145,10 @@ fn a_mismatched_or_missing_tls_key_is_reported() {
 
 #[test]
 fn a_data_directory_below_a_regular_file_is_reported() {
-    let scene = Scene::new();
-    let file = scene.home().join("file");
+    let fixture = Fixture::new();
+    let file = fixture.home().join("file");
     fs::write(&file, "not a directory").expect("a file");
-    let mut member = scene.member(&[]);
+    let mut member = fixture.member(&[]);
     member.set_flag("--data-dir", &file.join("below").to_string_lossy());
     check_start_fails(&mut member, 1, "not a directory");
     assert_eq!(fs::read(&file).expect("the file"), b"not a directory");
@@ -156,8 +156,8 @@ fn a_data_directory_below_a_regular_file_is_reported() {
 
 #[test]
 fn an_unreadable_data_directory_is_left_unchanged() {
-    let scene = Scene::new();
-    let mut member = scene.member(&[]);
+    let fixture = Fixture::new();
+    let mut member = fixture.member(&[]);
     let log = member.data_dir.join("member/wal/0000000000000000-0000000000000000.wal");
     let database = member.data_dir.join("member/snap/db");
     for file in [&log, &database] {
@@ -186,12 +186,12 @@ fn a_member_restarted_without_its_wal_dir_does_not_create_a_new_log() {
         // A real etcd creates a new log.
         return;
     }
-    let scene = Scene::new();
-    let mut member = scene.member(&[]);
-    member.set_flag("--wal-dir", &scene.home().join("elsewhere").to_string_lossy());
+    let fixture = Fixture::new();
+    let mut member = fixture.member(&[]);
+    member.set_flag("--wal-dir", &fixture.home().join("elsewhere").to_string_lossy());
     let client = member.start_serving();
     client.put("key", "value").expect("the member serves");
-    member.end(Signal::TERM);
+    member.stop(Signal::TERM);
     let with_log = member.arguments.clone();
     member.arguments.retain(|argument| !argument.starts_with("--wal-dir"));
     check_start_fails(&mut member, 1, "if --wal-dir was given before, give the same again");
@@ -204,13 +204,13 @@ const NEEDLE: &str = "needle-0d1f5a";
 
 #[test]
 fn a_damaged_log_is_noticed_and_the_rest_of_the_data_is_left_alone() {
-    let scene = Scene::new();
-    let mut member = scene.member(&[]);
+    let fixture = Fixture::new();
+    let mut member = fixture.member(&[]);
     let client = member.start_serving();
     client.put("before", "value").expect("the member serves");
     client.put("needle", NEEDLE).expect("the member serves");
     client.put("after", "value").expect("the member serves");
-    member.end(Signal::KILL);
+    member.stop(Signal::KILL);
 
     // Corrupt every copy of the value, including the one in the log, which is read at startup.
     let occurrences = find(&member.data_dir, NEEDLE.as_bytes());
@@ -245,8 +245,8 @@ fn corruption_found_by_a_compaction_stops_the_member_with_an_error() {
         // A real etcd's database has no checksums.
         return;
     }
-    let scene = Scene::new();
-    let mut member = scene.member(&[]);
+    let fixture = Fixture::new();
+    let mut member = fixture.member(&[]);
     let client = member.start_serving();
     // The value is large enough to be written to a revision file immediately.
     let value = NEEDLE.repeat(1000);

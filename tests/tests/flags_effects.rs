@@ -2,7 +2,7 @@
 
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Member, Scene, Signal, ports, web};
+use etcd_tests::{Fixture, Member, Signal, http_client, ports};
 use serde_json::Value;
 use std::fs;
 use std::io::{Read, Write};
@@ -23,8 +23,8 @@ fn fields(line: &str) -> Value {
 
 #[test]
 fn a_slow_request_is_logged_with_its_key_but_not_its_value() {
-    let scene = Scene::new();
-    let member = scene.start(&["--warning-unary-request-duration=1ns"]);
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--warning-unary-request-duration=1ns"]);
     member.client().put("somekey", "somevalue").expect("the member serves");
     let line = member.process().wait_for_line("/etcdserverpb.KV/Put", TIMEOUT);
     assert!(!line.contains("somevalue"), "{line}");
@@ -50,16 +50,16 @@ fn a_slow_request_is_logged_with_its_key_but_not_its_value() {
 
 #[test]
 fn a_fast_request_is_not_logged() {
-    let scene = Scene::new();
-    let member = scene.start(&["--warning-unary-request-duration=1h"]);
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--warning-unary-request-duration=1h"]);
     member.client().put("k", "v").expect("the member serves");
     assert_eq!(member.process().find_line("request stats", QUIET_PERIOD), None);
 }
 
 #[test]
 fn a_slow_apply_is_logged() {
-    let scene = Scene::new();
-    let member = scene.start(&["--warning-apply-duration=1ns"]);
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--warning-apply-duration=1ns"]);
     member.client().put("somekey", "somevalue").expect("the member serves");
     let line = member.process().wait_for_line("somekey", TIMEOUT);
     assert!(!line.contains("somevalue"), "{line}");
@@ -82,29 +82,29 @@ fn files(directory: &Path, start: &str, end: &str) -> Vec<PathBuf> {
 
 #[test]
 fn a_full_log_file_is_rotated_and_compressed() {
-    let scene = Scene::new();
-    let log = scene.home().join("member.log");
+    let fixture = Fixture::new();
+    let log = fixture.home().join("member.log");
     fs::write(&log, vec![b'\n'; 1 << 20]).expect("a full file");
-    let mut member = scene.member(&[
+    let mut member = fixture.member(&[
         &format!("--log-outputs={}", log.display()),
         "--enable-log-rotation",
         "--log-rotation-config-json={\"maxsize\":1,\"maxbackups\":1,\"compress\":true}",
     ]);
     member.start();
     eventually(TIMEOUT, "a compressed log file", || {
-        (files(scene.home(), "member-", ".log.gz").len() == 1).then_some(())
+        (files(fixture.home(), "member-", ".log.gz").len() == 1).then_some(())
     });
     eventually(TIMEOUT, "lines in the new file", || {
         let text = fs::read_to_string(&log).ok()?;
         text.contains("ready to serve client requests").then_some(())
     });
-    member.end(Signal::TERM);
+    member.stop(Signal::TERM);
 }
 
 #[test]
 fn memory_mlock_locks_memory() {
-    let scene = Scene::new();
-    let member = scene.start(&["--memory-mlock"]);
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--memory-mlock"]);
     let status = fs::read_to_string(format!("/proc/{}/status", member.process().id()));
     let status = status.expect("the process runs");
     let locked = status.lines().find_map(|line| line.strip_prefix("VmLck:")).expect("a line");
@@ -117,8 +117,8 @@ fn flags_without_effect_are_logged_in_one_line_with_reasons() {
     if !server_is_ours() {
         return;
     }
-    let scene = Scene::new();
-    let member = scene.start(&["--max-wals=7", "--backend-batch-limit=1"]);
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--max-wals=7", "--backend-batch-limit=1"]);
     let line = fields(&member.process().wait_for_line("have no effect here", TIMEOUT));
     for flag in ["max-wals", "backend-batch-limit"] {
         assert!(line[flag].as_str().is_some_and(|why| !why.is_empty()), "{flag}: {line}");
@@ -126,8 +126,8 @@ fn flags_without_effect_are_logged_in_one_line_with_reasons() {
 }
 
 /// Configures a member that finds its peers through the discovery `service`.
-fn discovery_member(scene: &Scene, name: &str, service: &Member) -> Member {
-    let mut member = scene.member(&[]);
+fn discovery_member(fixture: &Fixture, name: &str, service: &Member) -> Member {
+    let mut member = fixture.member(&[]);
     name.clone_into(&mut member.name);
     for (url, port) in
         [(&mut member.client_url, ports::free()), (&mut member.peer_url, ports::free())]
@@ -135,7 +135,7 @@ fn discovery_member(scene: &Scene, name: &str, service: &Member) -> Member {
         *url = format!("http://127.0.0.1:{port}");
     }
     member.advertised_url.clone_from(&member.client_url);
-    member.data_dir = scene.home().join(format!("{name}.etcd"));
+    member.data_dir = fixture.home().join(format!("{name}.etcd"));
     member.arguments = vec![
         format!("--name={name}"),
         format!("--data-dir={}", member.data_dir.display()),
@@ -151,16 +151,16 @@ fn discovery_member(scene: &Scene, name: &str, service: &Member) -> Member {
 
 #[test]
 fn members_find_each_other_at_a_discovery_service() {
-    let scene = Scene::new();
-    let service = scene.start(&[]);
-    let mut early = discovery_member(&scene, "early", &service);
+    let fixture = Fixture::new();
+    let service = fixture.start(&[]);
+    let mut early = discovery_member(&fixture, "early", &service);
     early.start();
     let status = early.take_process().wait_for_exit(TIMEOUT);
     assert_eq!(status.code(), Some(1), "the cluster size is not configured");
     let size = "/_etcd/registry/token/_config/size";
     service.client().put(size, "3").expect("the member serves");
     let mut members: Vec<Member> =
-        ["a", "b", "c"].iter().map(|name| discovery_member(&scene, name, &service)).collect();
+        ["a", "b", "c"].iter().map(|name| discovery_member(&fixture, name, &service)).collect();
     for member in &mut members[..2] {
         member.start();
     }
@@ -175,20 +175,20 @@ fn members_find_each_other_at_a_discovery_service() {
         names.iter().all(|name| !name.is_empty()).then_some(names)
     });
     assert_eq!(names.len(), 3, "{names:?}");
-    let mut late = discovery_member(&scene, "late", &service);
+    let mut late = discovery_member(&fixture, "late", &service);
     late.start();
     late.process().wait_for_line("discovery: cluster is full", TIMEOUT);
     assert_eq!(late.take_process().wait_for_exit(TIMEOUT).code(), Some(1));
     // A member that has data skips discovery.
-    members[1].end(Signal::TERM);
+    members[1].stop(Signal::TERM);
     members[1].start();
     members[1].wait_until_ready();
 }
 
 #[test]
 fn dns_discovery_fails_without_srv_records() {
-    let scene = Scene::new();
-    let mut member = scene.member(&["--discovery-srv=example.invalid", "--discovery-srv-name=x"]);
+    let fixture = Fixture::new();
+    let mut member = fixture.member(&["--discovery-srv=example.invalid", "--discovery-srv-name=x"]);
     member.arguments.retain(|argument| !argument.starts_with("--initial-cluster="));
     member.start();
     let text = "error querying DNS SRV records for _etcd-server-ssl-x";
@@ -212,17 +212,18 @@ fn download(url: &str, path: &str) -> Vec<u8> {
 
 #[test]
 fn enable_pprof_serves_a_cpu_profile() {
-    let scene = Scene::new();
+    let fixture = Fixture::new();
     let get = |member: &Member, path: &str| {
-        web::ask("GET", &format!("{}{path}", member.client_url), &[]).expect("a response")
+        http_client::request("GET", &format!("{}{path}", member.client_url), &[])
+            .expect("a response")
     };
-    let mut member = scene.start(&[]);
+    let mut member = fixture.start(&[]);
     assert_eq!(get(&member, "/debug/pprof/cmdline").status, 404);
     let vars = get(&member, "/debug/vars");
     assert_eq!(vars.header("content-type"), "application/json; charset=utf-8");
     let vars: Value = serde_json::from_str(&vars.body).expect("JSON");
     assert!(vars["cmdline"].is_array() && vars["file_descriptor_limit"].is_number(), "{vars}");
-    member.end(Signal::TERM);
+    member.stop(Signal::TERM);
 
     member.arguments.push("--enable-pprof".to_owned());
     member.start();
@@ -258,12 +259,12 @@ fn a_password_on_the_command_line_is_redacted() {
     if !server_is_ours() {
         return;
     }
-    let scene = Scene::new();
+    let fixture = Fixture::new();
     let flags = ["--enable-pprof", "--discovery-user=me:word-a", "--discovery-password=word-b"];
-    let member = scene.start(&flags);
+    let member = fixture.start(&flags);
     let mut shown = vec![member.process().lines().join("\n")];
     for path in ["/debug/vars", "/debug/pprof/cmdline"] {
-        let response = web::ask("GET", &format!("{}{path}", member.client_url), &[]);
+        let response = http_client::request("GET", &format!("{}{path}", member.client_url), &[]);
         shown.push(response.expect("a response").body);
     }
     for text in shown {
@@ -274,13 +275,14 @@ fn a_password_on_the_command_line_is_redacted() {
 
 #[test]
 fn a_heap_profile_names_the_allocating_functions() {
-    let scene = Scene::new();
-    let member = scene.start(&["--enable-pprof"]);
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--enable-pprof"]);
     let client = member.client();
     for number in 0..2000 {
         client.put(&format!("k{number}"), &"v".repeat(2000)).expect("a put");
     }
-    let heap = web::ask("HEAD", &format!("{}/debug/pprof/heap", member.client_url), &[]);
+    let heap =
+        http_client::request("HEAD", &format!("{}/debug/pprof/heap", member.client_url), &[]);
     if heap.expect("a response").status == 501 {
         assert!(server_is_ours(), "etcd always has it");
         let reason = download(&member.client_url, "/debug/pprof/heap");
@@ -306,7 +308,7 @@ fn a_heap_profile_names_the_allocating_functions() {
 fn check_go_only_profiles_rejected(member: &Member) {
     for name in ["allocs", "block", "goroutine", "mutex", "symbol", "threadcreate", "trace"] {
         let url = format!("{}/debug/pprof/{name}", member.client_url);
-        let response = web::ask("GET", &url, &[]).expect("a response");
+        let response = http_client::request("GET", &url, &[]).expect("a response");
         assert_eq!(response.status, 501, "{name}");
         assert!(response.body.starts_with(&format!("{name}: ")), "{response:?}");
     }

@@ -3,8 +3,10 @@
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::Event;
 use etcd_tests::cluster::eventually;
-use etcd_tests::process::{built_program, server_is_ours, unconfigured};
-use etcd_tests::{Churn, Client, Cluster, Member, Plan, Process, Release, Scene, Signal};
+use etcd_tests::process::{built_program, command_without_etcd_env, server_is_ours};
+use etcd_tests::{
+    Churn, Client, Cluster, ClusterConfig, Fixture, Member, Process, Release, Signal,
+};
 use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
 use std::fs::{self, File};
@@ -24,12 +26,12 @@ fn a_client_resumes_its_watch_on_the_new_cluster() {
     if !server_is_ours() {
         return;
     }
-    let scene = Scene::new();
-    let source = start_source(&scene, Some(Release::V3_7));
+    let fixture = Fixture::new();
+    let source = start_source(&fixture, Some(Release::V3_7));
     let churn = Churn::start(std::slice::from_ref(&source.client_url), 7);
     let old = source.client();
     let listed = await_revision(&old, REVISIONS);
-    let (mut target, mut follow) = follow(&scene, &source, &["--verify"]);
+    let (mut target, mut follow) = follow(&fixture, &source, &["--verify"]);
     follow.wait_for_line("caught up", TIMEOUT);
 
     let seen = events(&source.client_url, listed + 1, listed + REVISIONS);
@@ -65,7 +67,7 @@ fn three_members_are_followed_while_their_leader_is_killed() {
     if !server_is_ours() {
         return;
     }
-    let mut cluster = Cluster::prepare(&Plan::loopback(6));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(6));
     let mut targets = cluster.members.split_off(3);
     let initial = |members: &[Member]| {
         let entries = members.iter().map(|member| format!("{}={}", member.name, member.peer_url));
@@ -85,7 +87,7 @@ fn three_members_are_followed_while_their_leader_is_killed() {
     follow.wait_for_line("caught up", TIMEOUT);
 
     let leader = cluster.leader();
-    cluster.members[leader].end(Signal::KILL);
+    cluster.members[leader].stop(Signal::KILL);
     let survivor = cluster.members[(leader + 1) % 3].client();
     let seen = eventually(TIMEOUT, "an answer", || survivor.status().ok()?.header).revision;
     await_revision(&survivor, seen + REVISIONS);
@@ -113,19 +115,19 @@ fn a_restored_source_is_copied_again() {
     if !server_is_ours() {
         return;
     }
-    let scene = Scene::new();
-    let mut source = start_source(&scene, None);
+    let fixture = Fixture::new();
+    let mut source = start_source(&fixture, None);
     source.client().put("kept", "1").expect("a put");
-    source.end(Signal::KILL);
-    let backup = scene.home().join("backup");
+    source.stop(Signal::KILL);
+    let backup = fixture.home().join("backup");
     copy_directory(&source.data_dir, &backup);
     source.start();
     source.wait_until_ready();
     let lost = source.client().put("lost", "2").expect("a put");
-    let (mut target, mut follow) = follow(&scene, &source, &[]);
+    let (mut target, mut follow) = follow(&fixture, &source, &[]);
     follow.wait_for_line(&format!("caught up at revision {lost}"), TIMEOUT);
 
-    source.end(Signal::KILL);
+    source.stop(Signal::KILL);
     fs::remove_dir_all(&source.data_dir).expect("the newest data");
     fs::rename(&backup, &source.data_dir).expect("the backup");
     source.start();
@@ -146,13 +148,13 @@ fn a_source_that_was_compacted_at_its_last_revision_is_verified() {
     if !server_is_ours() {
         return;
     }
-    let scene = Scene::new();
-    let source = start_source(&scene, Some(Release::V3_7));
+    let fixture = Fixture::new();
+    let source = start_source(&fixture, Some(Release::V3_7));
     let client = source.client();
     client.put("k", "1").expect("a put");
     let revision = client.put("k", "2").expect("a put");
     client.compact(pb::CompactionRequest { revision, physical: true }).expect("a compaction");
-    let (_target, mut follow) = follow(&scene, &source, &["--verify", "--cut-over"]);
+    let (_target, mut follow) = follow(&fixture, &source, &["--verify", "--cut-over"]);
     assert!(
         follow.wait_for_exit(TIMEOUT).success(),
         "it has cut over: {}",
@@ -161,8 +163,8 @@ fn a_source_that_was_compacted_at_its_last_revision_is_verified() {
 }
 
 /// Starts a single-member source: an etcd `release`, or the server under test for `None`.
-fn start_source(scene: &Scene, release: Option<Release>) -> Member {
-    let mut source = scene.member(&[]);
+fn start_source(fixture: &Fixture, release: Option<Release>) -> Member {
+    let mut source = fixture.member(&[]);
     source.program = release.map(Release::server);
     source.start();
     source.wait_until_ready();
@@ -170,17 +172,17 @@ fn start_source(scene: &Scene, release: Option<Release>) -> Member {
 }
 
 /// Starts `etcdutl follow`. Returns the member to start after the cut-over, and the process.
-fn follow(scene: &Scene, source: &Member, flags: &[&str]) -> (Member, Process) {
-    let new = scene.home().join("new");
-    let mut target = scene.member(&[]);
+fn follow(fixture: &Fixture, source: &Member, flags: &[&str]) -> (Member, Process) {
+    let new = fixture.home().join("new");
+    let mut target = fixture.member(&[]);
     target.set_flag("--data-dir", &new.display().to_string());
     let mut flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).collect();
     flags.push(format!("--initial-cluster=alone={}", target.peer_url));
-    (target, start_follow(scene.home(), &source.client_url, &new, &flags))
+    (target, start_follow(fixture.home(), &source.client_url, &new, &flags))
 }
 
 fn start_follow(home: &Path, from: &str, data_dir: &Path, flags: &[String]) -> Process {
-    let mut command = unconfigured(built_program("etcdutl"));
+    let mut command = command_without_etcd_env(built_program("etcdutl"));
     command.args(["follow", "--from", from, "--data-dir"]).arg(data_dir).args(flags);
     let log = File::create(home.join("follow.log")).expect("a log file");
     Process::start("follow", &command, log)

@@ -2,7 +2,9 @@
 //! keeps serving.
 
 use etcd_tests::cluster::peer_tls_flags;
-use etcd_tests::{Certificates, Cluster, History, Member, Place, Plan, Signal, ports};
+use etcd_tests::{
+    Certificates, Cluster, ClusterConfig, History, Member, NetworkNamespace, Signal, ports,
+};
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
@@ -24,11 +26,11 @@ struct Fixture {
 
 impl Fixture {
     fn start() -> Fixture {
-        let mut cluster = Cluster::start(&Plan::loopback(3).tls());
+        let mut cluster = Cluster::start(&ClusterConfig::loopback(3).tls());
         let leader = cluster.leader();
         let stopped = (leader + 1) % 3;
         let members = [leader, (leader + 2) % 3];
-        cluster.members[stopped].end(Signal::TERM);
+        cluster.members[stopped].stop(Signal::TERM);
         let urls = members.map(|at| cluster.members[at].client_url.clone());
         let history = History::start(&urls, 2, "during/");
         history.wait_for_more(10, Duration::from_secs(10));
@@ -38,7 +40,8 @@ impl Fixture {
     /// Configures a member with the stopped follower's name and URLs, but without its data.
     fn foreign_peer(&self) -> Member {
         let original = &self.cluster.members[self.stopped];
-        let mut foreign_peer = Member::new("stranger", self.cluster.home.path(), Place::Here);
+        let mut foreign_peer =
+            Member::new("stranger", self.cluster.home.path(), NetworkNamespace::Current);
         foreign_peer.client_url.clone_from(&original.client_url);
         foreign_peer.peer_url.clone_from(&original.peer_url);
         foreign_peer.arguments.clone_from(&original.arguments);

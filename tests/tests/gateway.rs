@@ -1,7 +1,7 @@
 //! The JSON gateway returns the same responses as that of a real etcd.
 
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Certificates, Cluster, Plan, Scene, chance, http_script, web};
+use etcd_tests::{Certificates, Cluster, ClusterConfig, Fixture, http_client, http_script, random};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use serde_json::Value;
@@ -71,13 +71,13 @@ fn every_script_has_its_test() {
 
 fn range(url: &str) -> (u16, String) {
     let url = format!("{url}/v3/kv/range");
-    let response = web::send("POST", &url, &[], b"{\"key\":\"YQ==\"}").expect("a response");
+    let response = http_client::send("POST", &url, &[], b"{\"key\":\"YQ==\"}").expect("a response");
     (response.status, response.header("content-type").to_owned())
 }
 
 #[test]
 fn a_disabled_gateway_returns_404() {
-    let cluster = Cluster::start(&Plan::loopback(1).flag("--enable-grpc-gateway=false"));
+    let cluster = Cluster::start(&ClusterConfig::loopback(1).flag("--enable-grpc-gateway=false"));
     let text = "text/plain; charset=utf-8".to_owned();
     assert_eq!(range(&cluster.members[0].client_url), (404, text));
 }
@@ -85,11 +85,16 @@ fn a_disabled_gateway_returns_404() {
 #[test]
 fn json_is_served_on_the_client_http_urls() {
     let url = format!("http://127.0.0.1:{}", etcd_tests::ports::free());
-    let cluster =
-        Cluster::start(&Plan::loopback(1).flag(&format!("--listen-client-http-urls={url}")));
+    let cluster = Cluster::start(
+        &ClusterConfig::loopback(1).flag(&format!("--listen-client-http-urls={url}")),
+    );
     assert_eq!(range(&url), (200, "application/json".to_owned()));
-    let response =
-        web::send("POST", &format!("{}/v3/kv/range", cluster.members[0].client_url), &[], b"{}");
+    let response = http_client::send(
+        "POST",
+        &format!("{}/v3/kv/range", cluster.members[0].client_url),
+        &[],
+        b"{}",
+    );
     assert!(
         response.is_none_or(|response| response.status == 404),
         "the other port speaks gRPC only"
@@ -97,17 +102,17 @@ fn json_is_served_on_the_client_http_urls() {
 }
 
 /// Returns random bytes, random JSON characters or `good`, with up to three bytes mutated.
-fn fuzzed_body(chance: &mut StdRng, good: &str) -> Vec<u8> {
+fn fuzzed_body(rng: &mut StdRng, good: &str) -> Vec<u8> {
     const JSON_BYTES: &[u8] = b"{}[]\",:\\u0123e+-.truefalsn \n";
-    let mut body: Vec<u8> = match chance.random_range(0..3) {
-        0 => (0..chance.random_range(0..100)).map(|_| chance.random()).collect(),
-        1 => (0..60).map(|_| JSON_BYTES[chance.random_range(0..JSON_BYTES.len())]).collect(),
+    let mut body: Vec<u8> = match rng.random_range(0..3) {
+        0 => (0..rng.random_range(0..100)).map(|_| rng.random()).collect(),
+        1 => (0..60).map(|_| JSON_BYTES[rng.random_range(0..JSON_BYTES.len())]).collect(),
         _ => good.as_bytes().to_vec(),
     };
-    for _ in 0..chance.random_range(0..4) {
+    for _ in 0..rng.random_range(0..4) {
         if !body.is_empty() {
-            let at = chance.random_range(0..body.len());
-            body[at] = chance.random();
+            let at = rng.random_range(0..body.len());
+            body[at] = rng.random();
         }
     }
     body
@@ -128,14 +133,14 @@ fn every_fuzzed_request_gets_a_response() {
         ("cluster/member/list", "{\"linearizable\":true}"),
         ("auth/user/get", "{\"name\":\"\\u0041\\ud83d\\ude00\"}"),
     ];
-    let cluster = Cluster::start(&Plan::loopback(1));
+    let cluster = Cluster::start(&ClusterConfig::loopback(1));
     let url = &cluster.members[0].client_url;
-    let mut chance = chance::random();
+    let mut rng = random::rng();
     for round in 0..600 {
         let (path, good) = CALLS[round % CALLS.len()];
-        let body = fuzzed_body(&mut chance, good);
+        let body = fuzzed_body(&mut rng, good);
         let shown = String::from_utf8_lossy(&body).into_owned();
-        let response = web::send("POST", &format!("{url}/v3/{path}"), &[], &body);
+        let response = http_client::send("POST", &format!("{url}/v3/{path}"), &[], &body);
         let response = response.unwrap_or_else(|| panic!("no answer to {path} {shown:?}"));
         assert!(matches!(response.status, 200 | 400 | 404), "{path} {shown:?}: {response:?}");
         // The gateway ignores everything after the first JSON value.
@@ -155,8 +160,8 @@ fn an_oversized_body_is_rejected_before_it_is_fully_read() {
     }
     /// Four times the maximum size of a gRPC request.
     const MAX_BODY_BYTES: usize = 4 * (1_572_864 + (512 << 10));
-    let scene = Scene::new();
-    let member = scene.start(&[]);
+    let fixture = Fixture::new();
+    let member = fixture.start(&[]);
     let address = member.client_url.strip_prefix("http://").expect("a plain URL");
     let mut stream = TcpStream::connect(address).expect("the member listens");
     stream.set_read_timeout(Some(Duration::from_secs(20))).expect("a time limit");
@@ -172,12 +177,12 @@ fn an_oversized_body_is_rejected_before_it_is_fully_read() {
 
 #[test]
 fn deeply_nested_txns_are_served_or_rejected_without_a_crash() {
-    let cluster = Cluster::start(&Plan::loopback(1));
+    let cluster = Cluster::start(&ClusterConfig::loopback(1));
     let url = format!("{}/v3/kv/txn", cluster.members[0].client_url);
     // The limit of 128 operations applies to all nesting levels together.
     for (depth, status) in [(20, 200), (127, 200), (3000, 400), (20_000, 400)] {
         let body = "{\"success\":[{\"request_txn\":".repeat(depth) + "{}" + &"}]}".repeat(depth);
-        let response = web::send("POST", &url, &[], body.as_bytes()).expect("a response");
+        let response = http_client::send("POST", &url, &[], body.as_bytes()).expect("a response");
         assert_eq!(response.status, status, "{depth}: {response:?}");
     }
     assert_eq!(range(&cluster.members[0].client_url).0, 200);

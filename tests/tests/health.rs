@@ -6,7 +6,7 @@ use etcd_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_proto::healthpb::health_check_response::ServingStatus;
 use etcd_proto::healthpb::health_client::HealthClient;
 use etcd_proto::healthpb::{HealthCheckRequest, HealthCheckResponse, HealthListRequest};
-use etcd_tests::{Cluster, Member, Plan, Scene, Signal};
+use etcd_tests::{Cluster, ClusterConfig, Fixture, Member, Signal};
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tonic::transport::{Channel, Endpoint};
@@ -69,8 +69,8 @@ fn health_request(service: &str) -> HealthCheckRequest {
 
 #[test]
 fn health_is_reported_for_the_server_but_not_per_service() {
-    let scene = Scene::new();
-    let member = scene.start(&[]);
+    let fixture = Fixture::new();
+    let member = fixture.start(&[]);
     let prober = Prober::of(&member);
     assert_eq!(prober.check("").expect("a status"), ServingStatus::Serving);
     for service in ["etcdserverpb.KV", "grpc.health.v1.Health", "x"] {
@@ -89,8 +89,8 @@ fn health_is_reported_for_the_server_but_not_per_service() {
 
 #[test]
 fn alarms_do_not_affect_health() {
-    let scene = Scene::new();
-    let member = scene.start(&[]);
+    let fixture = Fixture::new();
+    let member = fixture.start(&[]);
     let prober = Prober::of(&member);
     for alarm in [pb::AlarmType::Nospace, pb::AlarmType::Corrupt] {
         let action = AlarmAction::Activate as i32;
@@ -102,9 +102,9 @@ fn alarms_do_not_affect_health() {
 
 #[test]
 fn quorum_loss_does_not_affect_health() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     for lost in [1, 2] {
-        cluster.members[lost].end(Signal::KILL);
+        cluster.members[lost].stop(Signal::KILL);
     }
     let member = &cluster.members[0];
     member.client().put("k", "v").expect_err("there is no quorum");
@@ -122,8 +122,8 @@ fn fill(member: &Member) {
 
 #[test]
 fn a_member_reports_not_serving_during_defragmentation_with_the_feature_gate() {
-    let scene = Scene::new();
-    let member = scene.start(&["--feature-gates=StopGRPCServiceOnDefrag=true"]);
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--feature-gates=StopGRPCServiceOnDefrag=true"]);
     fill(&member);
     let prober = Prober::of(&member);
     let mut stream = prober.watch("");
@@ -136,8 +136,8 @@ fn a_member_reports_not_serving_during_defragmentation_with_the_feature_gate() {
 
 #[test]
 fn a_member_reports_serving_during_defragmentation_by_default() {
-    let scene = Scene::new();
-    let member = scene.start(&[]);
+    let fixture = Fixture::new();
+    let member = fixture.start(&[]);
     fill(&member);
     let prober = Prober::of(&member);
     let mut stream = prober.watch("");

@@ -3,7 +3,7 @@
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Cluster, Network, Plan, Signal};
+use etcd_tests::{Cluster, ClusterConfig, Network, Signal};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
@@ -168,13 +168,13 @@ fn check_leaderless(url: &str) {
 
 #[test]
 fn a_leader_without_followers_accepts_proposals_only_until_it_steps_down() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();
     let url = cluster.members[leader].client_url.clone();
     // The put makes sure that the leader is connected to its followers.
     cluster.members[leader].client().put("key", "old").expect("a healthy cluster");
     for follower in [(leader + 1) % 3, (leader + 2) % 3] {
-        cluster.members[follower].end(Signal::KILL);
+        cluster.members[follower].stop(Signal::KILL);
     }
     let [put, get, serializable] = runtime().block_on(send_all(&url, Metadata::Empty));
     put.assert_is(TIMED_OUT, SERVER_TIMEOUT);
@@ -186,12 +186,12 @@ fn a_leader_without_followers_accepts_proposals_only_until_it_steps_down() {
 
 #[test]
 fn a_lone_follower_reports_timeouts_and_no_leader() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
     let url = cluster.members[follower].client_url.clone();
-    cluster.members[(leader + 2) % 3].end(Signal::KILL);
-    cluster.members[leader].end(Signal::KILL);
+    cluster.members[(leader + 2) % 3].stop(Signal::KILL);
+    cluster.members[leader].stop(Signal::KILL);
     let [put, get, serializable] = runtime().block_on(send_all(&url, Metadata::Empty));
     put.assert_is(TIMED_OUT, SERVER_TIMEOUT);
     get.assert_is(TIMED_OUT, SERVER_TIMEOUT);
@@ -202,10 +202,10 @@ fn a_lone_follower_reports_timeouts_and_no_leader() {
 
 #[test]
 fn a_partitioned_leader_reports_errors_and_rejoins_as_a_follower() {
-    let cluster = Cluster::start(&Plan::namespaces());
+    let cluster = Cluster::start(&ClusterConfig::namespaces());
     let network = cluster.network.as_ref().expect("the members have namespaces");
     let leader = cluster.leader();
-    network.cut(leader);
+    network.partition(leader);
     let (namespace, url) = (network.name(leader).to_owned(), "http://127.0.0.1:2379");
     // This thread runs in the member's namespace, so the partition does not affect it.
     let local_client = std::thread::spawn(move || {
@@ -217,7 +217,7 @@ fn a_partitioned_leader_reports_errors_and_rejoins_as_a_follower() {
         check_leaderless(url);
     });
     local_client.join().expect("the responses match etcd's");
-    network.mend(leader);
+    network.heal(leader);
     let url = &cluster.members[leader].client_url;
     eventually(DETECTION_TIMEOUT, "the old leader follows again", || {
         let outcomes = runtime().block_on(send_all(url, Metadata::LeaderRequired));
@@ -241,10 +241,10 @@ fn check_followers(urls: &[String; 2]) -> [String; 2] {
 
 #[test]
 fn reads_on_followers_of_a_killed_leader_fail_with_leader_changed() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();
     let urls = [1, 2].map(|step| cluster.members[(leader + step) % 3].client_url.clone());
-    cluster.members[leader].end(Signal::KILL);
+    cluster.members[leader].stop(Signal::KILL);
     for put in check_followers(&urls) {
         // etcd loses a put that was forwarded to the old leader. A put that has not left the
         // follower yet may reach the new leader instead.
@@ -254,7 +254,7 @@ fn reads_on_followers_of_a_killed_leader_fail_with_leader_changed() {
 
 #[test]
 fn puts_on_followers_of_a_paused_leader_time_out_and_apply_at_most_once() {
-    let cluster = Cluster::start(&Plan::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();
     let followers = [1, 2].map(|step| (leader + step) % 3);
     let urls = followers.map(|at| cluster.members[at].client_url.clone());
@@ -281,7 +281,7 @@ fn puts_on_followers_of_a_paused_leader_time_out_and_apply_at_most_once() {
         let [put, get, _] = runtime().block_on(send_all(url, Metadata::Empty));
         (put.text == OK && get.text == OK).then_some(())
     });
-    cluster.wait_until_level();
+    cluster.wait_for_same_revision();
     for member in &cluster.members {
         let stored = member.client().get_prefix("key").expect("a serializable read");
         assert!((3..=attempts).contains(&stored[0].version), "{stored:?} after {attempts} puts");
@@ -290,7 +290,7 @@ fn puts_on_followers_of_a_paused_leader_time_out_and_apply_at_most_once() {
 
 #[test]
 fn streams_that_require_a_leader_end_without_one_and_others_stay() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
     let url: http::Uri = cluster.members[follower].client_url.parse().expect("a URL");
@@ -320,7 +320,7 @@ fn streams_that_require_a_leader_end_without_one_and_others_stay() {
         keep_alives.message().await.expect("it is renewed").expect("it is renewed");
 
         for lost in [leader, (leader + 2) % 3] {
-            cluster.members[lost].end(Signal::KILL);
+            cluster.members[lost].stop(Signal::KILL);
         }
         let started = Instant::now();
         let (watch, keep_alives) = tokio::join!(watch.message(), keep_alives.message());
@@ -340,12 +340,12 @@ fn streams_that_require_a_leader_end_without_one_and_others_stay() {
 
 #[test]
 fn in_flight_requests_get_a_response_when_a_member_stops() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
     let url = cluster.members[follower].client_url.clone();
     for lost in [leader, (leader + 2) % 3] {
-        cluster.members[lost].end(Signal::KILL);
+        cluster.members[lost].stop(Signal::KILL);
     }
     wait_until_leaderless(&cluster, follower);
     runtime().block_on(async {
@@ -382,7 +382,7 @@ fn in_flight_requests_get_a_response_when_a_member_stops() {
 
 #[test]
 fn puts_continue_while_the_target_of_a_leader_transfer_is_unresponsive() {
-    let cluster = Cluster::start(&Plan::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();
     let target = (leader + 1) % 3;
     let (target_id, _) = cluster.members[target].role().expect("an id");

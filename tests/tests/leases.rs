@@ -3,7 +3,8 @@
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::{
-    Call, Client, Cluster, Etcdctl, Member, Network, Outcome, Plan, Raw, Signal, wire,
+    Call, Client, Cluster, ClusterConfig, Etcdctl, Member, Network, Outcome, RawClient, Signal,
+    wire,
 };
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -47,7 +48,7 @@ fn wait_for_expiry(client: &Client, lease: i64, limit: Duration) -> Instant {
 
 #[test]
 fn a_lease_is_granted_renewed_inspected_and_revoked_through_any_member() {
-    let cluster = Cluster::start(&Plan::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3));
     let clients = clients(&cluster);
     for (at, client) in clients.iter().enumerate() {
         let other = &clients[(at + 1) % 3];
@@ -78,7 +79,7 @@ fn a_lease_is_granted_renewed_inspected_and_revoked_through_any_member() {
 #[test]
 fn a_lease_lives_only_while_it_is_renewed_through_a_follower() {
     const TTL: i64 = 3;
-    let cluster = Cluster::start(&Plan::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3));
     let follower = &clients(&cluster)[(cluster.leader() + 1) % 3];
     let (kept, lost) = (follower.grant(1, TTL), follower.grant(2, TTL));
     let (kept, lost) = (kept.expect("a lease"), lost.expect("a lease"));
@@ -91,7 +92,7 @@ fn a_lease_lives_only_while_it_is_renewed_through_a_follower() {
     });
     assert!(expired - granted + SLACK >= seconds(TTL), "it expired too early");
     assert!(has_key(follower, "kept") && !has_key(follower, "a") && !has_key(follower, "c"));
-    assert_eq!(cluster.wait_until_level(), revision + 1, "one revision deletes all its keys");
+    assert_eq!(cluster.wait_for_same_revision(), revision + 1, "one revision deletes all its keys");
     assert_eq!(follower.put("kept", "loose"), Ok(revision + 2));
     wait_for_expiry(follower, kept, seconds(TTL) + REVOKE_DELAY);
     assert!(has_key(follower, "kept"), "a put without the lease detaches the key");
@@ -100,7 +101,7 @@ fn a_lease_lives_only_while_it_is_renewed_through_a_follower() {
 #[test]
 fn a_new_leader_resets_a_lease_to_its_full_ttl() {
     const TTL: i64 = 6;
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();
     let follower = cluster.members[(leader + 1) % 3].client();
     let lease = follower.grant(0, TTL).expect("a lease");
@@ -109,7 +110,7 @@ fn a_new_leader_resets_a_lease_to_its_full_ttl() {
     eventually(seconds(TTL), "most of the TTL to elapse", || {
         (follower.time_to_live(lease).expect("a response").ttl <= 1).then_some(())
     });
-    cluster.members[leader].end(Signal::KILL);
+    cluster.members[leader].stop(Signal::KILL);
     let died = Instant::now();
     let response = eventually(ELECTION_TIME, "the new leader's response", || {
         follower.time_to_live(lease).ok().filter(|response| response.ttl >= 0)
@@ -120,7 +121,7 @@ fn a_new_leader_resets_a_lease_to_its_full_ttl() {
     cluster.members[leader].wait_until_ready();
     let expired = wait_for_expiry(&follower, lease, ELECTION_TIME + seconds(TTL) + REVOKE_DELAY);
     assert!(expired - died >= seconds(TTL), "it expired after {:?}", expired - died);
-    assert_eq!(cluster.wait_until_level(), revision + 1, "once, and in one revision");
+    assert_eq!(cluster.wait_for_same_revision(), revision + 1, "once, and in one revision");
     for client in clients(&cluster) {
         assert!(!has_key(&client, "a") && !has_key(&client, "b") && !has_key(&client, "c"));
         assert_eq!(client.leases(), Ok(vec![]));
@@ -132,14 +133,14 @@ fn a_new_leader_resets_a_lease_to_its_full_ttl() {
 #[test]
 fn a_continuously_renewed_lease_survives_failovers() {
     const TTL: i64 = 4;
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let lease = cluster.members[0].client().grant(0, TTL).expect("a lease");
     put_keys(&cluster.members[0].client(), lease, &["mine"]);
     for _ in 0..3 {
         let leader = cluster.leader();
         let followers = [(leader + 1) % 3, (leader + 2) % 3];
         let clients = followers.map(|at| cluster.members[at].client());
-        cluster.members[leader].end(Signal::KILL);
+        cluster.members[leader].stop(Signal::KILL);
         let died = Instant::now();
         // Keep renewing past the expiry time that the old leader had for the lease.
         let mut renewed = 0;
@@ -163,7 +164,7 @@ fn a_continuously_renewed_lease_survives_failovers() {
 fn leases_survive_a_quorum_loss_longer_than_their_ttl() {
     const TTL: i64 = 4;
     const LEASES: i64 = 5;
-    let cluster = Cluster::start(&Plan::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();
     let followers = [(leader + 1) % 3, (leader + 2) % 3].map(|at| &cluster.members[at]);
     let client = cluster.members[leader].client();
@@ -186,7 +187,7 @@ fn leases_survive_a_quorum_loss_longer_than_their_ttl() {
 #[test]
 fn a_stale_leader_neither_renews_leases_nor_reports_them_expired() {
     const TTL: i64 = 2;
-    let cluster = Cluster::start(&Plan::namespaces());
+    let cluster = Cluster::start(&ClusterConfig::namespaces());
     let network = cluster.network.as_ref().expect("namespaces");
     let old = cluster.leader();
     let next = (old + 1) % 3;
@@ -194,7 +195,7 @@ fn a_stale_leader_neither_renews_leases_nor_reports_them_expired() {
     let lease = client.grant(0, TTL).expect("a lease");
     let target = cluster.members[next].role().expect("its id").0;
     let (name, url) = (network.name(old).to_owned(), cluster.members[old].client_url.clone());
-    network.deafen(old);
+    network.drop_inbound(old);
     let later = Arc::new(AtomicI64::new(0));
     let granted = later.clone();
     // A client on the old leader's own machine.
@@ -231,14 +232,14 @@ fn a_stale_leader_neither_renews_leases_nor_reports_them_expired() {
 fn one_client_renews_very_many_leases_at_once_through_a_follower() {
     // More unread messages than the HTTP/2 library buffers.
     const RENEWALS: usize = 40_000;
-    let cluster = Cluster::start(&Plan::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3));
     let follower = &cluster.members[(cluster.leader() + 1) % 3];
     let lease = follower.client().grant(0, 60).expect("a lease");
     let renewal = wire::number(1, lease);
     let call = Call::new("Lease/LeaseKeepAlive");
     let call = (0..RENEWALS).fold(call, |call, _| call.message(&renewal));
-    match Raw::connect(&follower.client_url).send(call) {
-        Outcome::Answered(responses) => assert_eq!(responses.len(), RENEWALS),
+    match RawClient::connect(&follower.client_url).send(call) {
+        Outcome::Ok(responses) => assert_eq!(responses.len(), RENEWALS),
         other => panic!("{other}"),
     }
 }
@@ -246,14 +247,14 @@ fn one_client_renews_very_many_leases_at_once_through_a_follower() {
 #[test]
 fn leases_and_their_keys_survive_killing_all_members() {
     const TTL: i64 = 5;
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let client = cluster.members[0].client();
     let lease = client.grant(0, TTL).expect("a lease");
     let long = client.grant(0, 1000).expect("a lease");
     let revision = put_keys(&client, lease, &["a", "b"]);
     client.put("a", "loose").expect("a put");
     for member in &mut cluster.members {
-        member.end(Signal::KILL);
+        member.stop(Signal::KILL);
     }
     cluster.start_all();
     let restarted = Instant::now();
@@ -265,7 +266,7 @@ fn leases_and_their_keys_survive_killing_all_members() {
     // The leader may have been elected before the last member was ready.
     assert!(expired - restarted + ELECTION_TIME >= seconds(TTL));
     assert!(has_key(&client, "a") && !has_key(&client, "b"));
-    assert_eq!(cluster.wait_until_level(), revision + 2);
+    assert_eq!(cluster.wait_for_same_revision(), revision + 2);
     assert_eq!(client.leases(), Ok(vec![long]));
 }
 
@@ -273,7 +274,7 @@ fn leases_and_their_keys_survive_killing_all_members() {
 fn mass_lease_expiry_does_not_delay_puts() {
     const LEASES: usize = 1500;
     const TTL: i64 = 4;
-    let cluster = Cluster::start(&Plan::loopback(1));
+    let cluster = Cluster::start(&ClusterConfig::loopback(1));
     let client = cluster.members[0].client();
     let started = Instant::now();
     for number in 0..LEASES {
@@ -295,7 +296,7 @@ fn mass_lease_expiry_does_not_delay_puts() {
 
 #[test]
 fn etcdctl_manages_leases() {
-    let cluster = Cluster::start(&Plan::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3));
     let etcdctl = Etcdctl::newest().with_endpoints(&cluster.advertised_urls());
     let granted = etcdctl.succeed(&["lease", "grant", "60"]);
     let id = granted.split(' ').nth(1).expect("lease ID granted").to_owned();

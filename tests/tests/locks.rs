@@ -10,7 +10,7 @@ use etcd_proto::v3electionpb::{
 };
 use etcd_proto::v3lockpb::lock_client::LockClient;
 use etcd_proto::v3lockpb::{LockRequest, UnlockRequest};
-use etcd_tests::{Cluster, Etcdctl, Plan, Signal};
+use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Signal};
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
@@ -81,7 +81,7 @@ fn check_rejected<T: std::fmt::Debug>(result: Result<T, Status>, text: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lock_is_exclusive_and_granted_in_order() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = tokio::task::block_in_place(|| cluster.leader());
     let all = channels(&cluster);
     let (one, two) = (&all[(leader + 1) % 3], &all[(leader + 2) % 3]);
@@ -103,7 +103,7 @@ async fn a_lock_is_exclusive_and_granted_in_order() {
         wait_for_keys(two, "lock/", &["lock/1", "lock/-2", "lock/4"]).await;
     }
     tokio::task::block_in_place(|| {
-        cluster.members[leader].end(Signal::KILL);
+        cluster.members[leader].stop(Signal::KILL);
         cluster.leader();
     });
     assert!(!second.is_finished() && !fourth.is_finished());
@@ -118,7 +118,7 @@ async fn a_lock_is_exclusive_and_granted_in_order() {
 
 #[test]
 fn an_unresponsive_waiter_leaves_the_queue_at_its_deadline() {
-    let cluster = Cluster::start(&Plan::loopback(1));
+    let cluster = Cluster::start(&ClusterConfig::loopback(1));
     let runtime = Runtime::new().expect("a runtime");
     let entered = runtime.enter();
     let channel = channels(&cluster).remove(0);
@@ -142,7 +142,7 @@ fn an_unresponsive_waiter_leaves_the_queue_at_its_deadline() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rolling_restart_leaves_no_waiter_keys_behind() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let all = channels(&cluster);
     for id in 1..=5 {
         grant(&all[0], id).await;
@@ -157,7 +157,7 @@ async fn a_rolling_restart_leaves_no_waiter_keys_behind() {
             }
         })
         .await;
-        tokio::task::block_in_place(|| cluster.members[at].end(Signal::TERM));
+        tokio::task::block_in_place(|| cluster.members[at].stop(Signal::TERM));
         for waiting in waiting {
             with_timeout(waiting).await.expect("no panic").expect_err("its member has stopped");
         }
@@ -176,7 +176,7 @@ async fn get_key(channel: &Channel, key: &'static str) -> (Option<KeyValue>, i64
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_waiter_that_retries_on_another_member_keeps_its_queue_position() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let all = channels(&cluster);
     grant(&all[0], 1).await;
     grant(&all[0], 2).await;
@@ -194,7 +194,7 @@ async fn a_waiter_that_retries_on_another_member_keeps_its_queue_position() {
     })
     .await;
     // A member deletes the keys of its own waiters during shutdown.
-    tokio::task::block_in_place(|| cluster.members[1].end(Signal::TERM));
+    tokio::task::block_in_place(|| cluster.members[1].stop(Signal::TERM));
     with_timeout(first).await.expect("no panic").expect_err("its member has stopped");
     unlock(&all[0], "lock/1").await;
     assert_eq!(with_timeout(second).await.expect("no panic").expect("the lock"), "lock/2");
@@ -204,7 +204,7 @@ async fn a_waiter_that_retries_on_another_member_keeps_its_queue_position() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lock_acquired_by_a_retry_elsewhere_survives_the_first_calls_cancellation() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = tokio::task::block_in_place(|| cluster.leader());
     let all = channels(&cluster);
     let (paused, other) = ((leader + 1) % 3, &all[(leader + 2) % 3]);
@@ -220,13 +220,13 @@ async fn a_lock_acquired_by_a_retry_elsewhere_survives_the_first_calls_cancellat
     assert_eq!(with_timeout(lock(other, 2)).await.expect("no panic").expect("the lock"), "lock/2");
     cluster.members[paused].process().signal(Signal::CONT);
     // The member finishes cleaning up after canceled calls before it exits.
-    tokio::task::block_in_place(|| cluster.members[paused].end(Signal::TERM));
+    tokio::task::block_in_place(|| cluster.members[paused].stop(Signal::TERM));
     wait_for_keys(other, "lock/", &["lock/2"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn locking_again_as_the_holder_changes_nothing_on_any_member() {
-    let cluster = Cluster::start(&Plan::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3));
     let all = channels(&cluster);
     grant(&all[0], 1).await;
     with_timeout(lock(&all[0], 1)).await.expect("no panic").expect("the lock");
@@ -276,7 +276,7 @@ async fn observed(stream: &mut Streaming<LeaderResponse>) -> (String, String) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_election_has_one_leader_and_observers_see_each_change() {
-    let cluster = Cluster::start(&Plan::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3));
     let all = channels(&cluster);
     grant(&all[0], 1).await;
     grant(&all[0], 2).await;
@@ -311,7 +311,7 @@ async fn an_election_has_one_leader_and_observers_see_each_change() {
 
 #[test]
 fn etcdctl_holds_a_lock_for_a_command() {
-    let cluster = Cluster::start(&Plan::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3));
     let etcdctl = Etcdctl::newest().with_endpoints(&cluster.advertised_urls());
     let output = etcdctl.succeed(&["lock", "mine", "printenv", "ETCD_LOCK_KEY"]);
     let lease = output.trim_end().strip_prefix("mine/").expect("the key of the lock");

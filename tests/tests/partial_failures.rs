@@ -4,7 +4,7 @@ use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::peer_proxies::{PeerProxies, Traffic};
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Cluster, Member, Plan, Signal};
+use etcd_tests::{Cluster, ClusterConfig, Member, Signal};
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -38,11 +38,11 @@ fn a_killed_leader_is_replaced_before_the_election_timeout() {
     if !server_is_ours() {
         return;
     }
-    let mut cluster = Cluster::start(&Plan::loopback(3).flag(ELECTION_TIMEOUT));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).flag(ELECTION_TIMEOUT));
     for round in ["first", "second"] {
         let leader = cluster.leader();
         use_cluster(&cluster.members[leader], round);
-        cluster.members[leader].end(Signal::KILL);
+        cluster.members[leader].stop(Signal::KILL);
         for follower in [(leader + 1) % 3, (leader + 2) % 3] {
             wait_for_put(&cluster.members[follower]);
             use_cluster(&cluster.members[follower], "after the kill");
@@ -53,7 +53,7 @@ fn a_killed_leader_is_replaced_before_the_election_timeout() {
 
 #[test]
 fn a_leader_that_nobody_can_connect_to_is_replaced_and_leases_stay() {
-    let mut cluster = Cluster::prepare(&Plan::loopback(3));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
     let proxies = PeerProxies::start(&mut cluster);
     cluster.start_all();
     let leader = cluster.leader();
@@ -72,7 +72,7 @@ fn a_leader_that_nobody_can_connect_to_is_replaced_and_leases_stay() {
 /// The election timeout is longer than the test waits, so only a check of the stream itself helps.
 #[test]
 fn a_put_succeeds_although_the_stream_to_its_member_loses_its_entry() {
-    let mut cluster = Cluster::prepare(&Plan::loopback(3).flag(ELECTION_TIMEOUT));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).flag(ELECTION_TIMEOUT));
     let proxies = PeerProxies::start(&mut cluster);
     cluster.start_all();
     let leader = cluster.leader();
@@ -91,10 +91,10 @@ fn a_put_succeeds_although_the_stream_to_its_member_loses_its_entry() {
 /// As when a virtual machine is restored from an old snapshot.
 #[test]
 fn a_member_whose_disk_was_replaced_by_an_old_copy_stops_and_says_why() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let follower = (cluster.leader() + 1) % 3;
     use_cluster(&cluster.members[follower], "in the copy");
-    cluster.members[follower].end(Signal::TERM);
+    cluster.members[follower].stop(Signal::TERM);
     let data_dir = cluster.members[follower].data_dir.clone();
     let copy = data_dir.with_extension("copy");
     copy_folder(&data_dir, &copy);
@@ -102,7 +102,7 @@ fn a_member_whose_disk_was_replaced_by_an_old_copy_stops_and_says_why() {
     for number in 0..20 {
         use_cluster(&cluster.members[follower], &format!("not in the copy {number}"));
     }
-    cluster.members[follower].end(Signal::TERM);
+    cluster.members[follower].stop(Signal::TERM);
     std::fs::remove_dir_all(&data_dir).expect("the member has stopped");
     copy_folder(&copy, &data_dir);
     cluster.members[follower].start();

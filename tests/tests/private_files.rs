@@ -1,7 +1,7 @@
 //! Only the user that runs a member can read the files that it writes.
 
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Scene, Signal};
+use etcd_tests::{Fixture, Signal};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -38,12 +38,12 @@ fn files_are_private_even_in_world_readable_directories() {
     if !server_is_ours() {
         return;
     }
-    let scene = Scene::new();
-    let data = world_readable_directory(scene.home().join("data"));
-    let wal_dir = world_readable_directory(scene.home().join("log"));
-    let log_file = scene.home().join("member.log");
-    let socket = scene.home().join("clients.sock");
-    let mut member = scene.member(&[
+    let fixture = Fixture::new();
+    let data = world_readable_directory(fixture.home().join("data"));
+    let wal_dir = world_readable_directory(fixture.home().join("log"));
+    let log_file = fixture.home().join("member.log");
+    let socket = fixture.home().join("clients.sock");
+    let mut member = fixture.member(&[
         &format!("--wal-dir={}", wal_dir.display()),
         &format!("--log-outputs=stderr,{}", log_file.display()),
         "--snapshot-count=5",
@@ -71,7 +71,7 @@ fn files_are_private_even_in_world_readable_directories() {
     let socket_mode = fs::metadata(&socket).expect("it listens there");
     assert!(socket_mode.file_type().is_socket());
     assert_eq!(socket_mode.mode() & 0o777, 0o755, "sockets follow the inherited umask");
-    member.end(Signal::TERM);
+    member.stop(Signal::TERM);
 
     let mut found = [modes(&data), modes(&wal_dir)].concat();
     let exists = |name: &str| found.iter().any(|(path, _)| path.to_string_lossy().contains(name));

@@ -4,7 +4,7 @@
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType};
 use etcd_tests::cluster::eventually;
-use etcd_tests::{Cluster, Plan, Scrape, Signal, ports, web};
+use etcd_tests::{Cluster, ClusterConfig, Scrape, Signal, http_client, ports};
 use std::time::Duration;
 
 /// Long enough for a member to reconnect to its peers.
@@ -19,7 +19,7 @@ const NO_QUORUM: &str = "[-]linearizable_read failed: etcdserver: request timed 
 /// Returns the status, content type and body. Sorts the checks in the body, because etcd does not
 /// guarantee their order.
 fn send(url: &str, method: &str, path: &str) -> (u16, String, String) {
-    let response = web::ask(method, &format!("{url}{path}"), &[]).expect("a response");
+    let response = http_client::request(method, &format!("{url}{path}"), &[]).expect("a response");
     (response.status, response.header("content-type").to_owned(), sorted(&response.body))
 }
 
@@ -44,7 +44,7 @@ fn check_method(url: &str, method: &str, path: &str, status: u16, body: &str) {
 
 #[test]
 fn a_healthy_member_reports_each_requested_check() {
-    let cluster = Cluster::start(&Plan::loopback(1));
+    let cluster = Cluster::start(&ClusterConfig::loopback(1));
     let url = &cluster.members[0].client_url;
     let ready = "[+]data_corruption ok\n[+]linearizable_read ok\n[+]non_learner ok\n\
                  [+]serializable_read ok\nok\n";
@@ -72,7 +72,7 @@ fn a_healthy_member_reports_each_requested_check() {
 
 #[test]
 fn a_member_with_a_corrupt_alarm_is_live_but_not_ready() {
-    let cluster = Cluster::start(&Plan::loopback(1));
+    let cluster = Cluster::start(&ClusterConfig::loopback(1));
     let (url, client) = (&cluster.members[0].client_url, cluster.members[0].client());
     let member_id = client.members().expect("a list").members[0].id;
     let corrupt = 2;
@@ -93,7 +93,7 @@ fn a_member_with_a_corrupt_alarm_is_live_but_not_ready() {
 #[test]
 fn a_member_reports_unhealthy_while_an_alarm_is_active() {
     const HEALTHY: &str = "{\"health\":\"true\",\"reason\":\"\"}";
-    let cluster = Cluster::start(&Plan::loopback(1));
+    let cluster = Cluster::start(&ClusterConfig::loopback(1));
     let (url, client) = (&cluster.members[0].client_url, cluster.members[0].client());
     let set_alarm = |action: AlarmAction, alarm: AlarmType| {
         let (action, alarm) = (action as i32, alarm as i32);
@@ -130,9 +130,9 @@ fn a_member_reports_unhealthy_while_an_alarm_is_active() {
 
 #[test]
 fn a_member_without_a_quorum_is_live_but_not_ready() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     for lost in [1, 2] {
-        cluster.members[lost].end(Signal::KILL);
+        cluster.members[lost].stop(Signal::KILL);
     }
     let url = cluster.members[0].client_url.clone();
     let url = &url;
@@ -147,18 +147,20 @@ fn a_member_without_a_quorum_is_live_but_not_ready() {
 
 #[test]
 fn a_metrics_listener_serves_probes_even_without_a_quorum() {
-    let mut cluster = Cluster::prepare(&Plan::loopback(3));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
     let url = format!("http://127.0.0.1:{}", ports::free());
     cluster.members[0].set_flag("--listen-metrics-urls", &url);
     cluster.members[0].start();
-    eventually(TIMEOUT, "the listener", || web::ask("GET", &format!("{url}/livez"), &[]));
+    eventually(TIMEOUT, "the listener", || {
+        http_client::request("GET", &format!("{url}/livez"), &[])
+    });
     check(&url, "/livez?verbose", 200, "[+]serializable_read ok\nok\n");
     check(&url, "/readyz/linearizable_read", 503, NO_QUORUM);
     for member in &mut cluster.members[1..] {
         member.start();
     }
     eventually(TIMEOUT, "a quorum", || (send(&url, "GET", "/readyz").0 == 200).then_some(()));
-    let metrics = web::ask("GET", &format!("{url}/metrics"), &[]).expect("a response");
+    let metrics = http_client::request("GET", &format!("{url}/metrics"), &[]).expect("a response");
     assert!(metrics.status == 200 && metrics.body.contains("\n# TYPE "), "{metrics:?}");
     check(&url, "/health", 200, "{\"health\":\"true\",\"reason\":\"\"}");
     for path in ["/", "/version", "/members", "/v3/kv/range"] {

@@ -8,7 +8,9 @@ use etcd_proto::etcdserverpb::{
 };
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
-use etcd_tests::{Call, Client, Cluster, Etcdctl, Failure, Member, Plan, Raw, Signal};
+use etcd_tests::{
+    Call, Client, Cluster, ClusterConfig, Etcdctl, Failure, Member, RawClient, Signal,
+};
 use prost::Message as _;
 use std::time::Duration;
 use tonic::Code;
@@ -55,7 +57,7 @@ fn clients(cluster: &Cluster) -> Vec<Client> {
 
 /// Starts three members. Member `at` has a small quota, which puts through the others can exceed.
 fn with_a_small_member(at: usize) -> Cluster {
-    let mut cluster = Cluster::prepare(&Plan::loopback(3));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
     cluster.members[at].set_flag("--quota-backend-bytes", &SMALL_BYTES.to_string());
     cluster.start_all();
     cluster
@@ -91,14 +93,14 @@ fn one_member_over_quota_blocks_writes_through_all_members() {
         client.txn(txn(Request::RequestDeleteRange(deletion))).expect("deletes are allowed");
         client.delete_prefix("small").expect("deletes are allowed");
     }
-    let revision = cluster.wait_until_level();
+    let revision = cluster.wait_for_same_revision();
     let hashes: Vec<u32> =
         all.iter().map(|client| client.hash_kv(revision).expect("a hash").hash).collect();
     assert!(hashes.iter().all(|&hash| hash == hashes[0]), "{hashes:?}");
 
     // The alarm survives killing all members, even if the quota is raised.
     for member in &mut cluster.members {
-        member.end(Signal::KILL);
+        member.stop(Signal::KILL);
     }
     cluster.members[2].set_flag("--quota-backend-bytes", "0");
     cluster.start_all();
@@ -142,13 +144,13 @@ fn put_with(member: &Member, tokens: &[&str]) -> String {
     let put = PutRequest { key: "a".into(), ..PutRequest::default() }.encode_to_vec();
     let call = Call::new("KV/Put").message(&put);
     let call = tokens.iter().fold(call, |call, token| call.header("token", token.as_bytes()));
-    Raw::connect(&member.client_url).send(call).to_string()
+    RawClient::connect(&member.client_url).send(call).to_string()
 }
 
 #[test]
 fn any_put_over_quota_raises_the_alarm_unless_its_token_is_invalid() {
-    let plan = Plan::loopback(1).flag("--quota-backend-bytes=1").flag("--bcrypt-cost=4");
-    let cluster = Cluster::start(&plan);
+    let config = ClusterConfig::loopback(1).flag("--quota-backend-bytes=1").flag("--bcrypt-cost=4");
+    let cluster = Cluster::start(&config);
     let member = &cluster.members[0];
     let etcdctl = Etcdctl::newest().with_endpoints(&[&member.client_url]);
     etcdctl.succeed(&["user", "add", "root:root"]);
@@ -173,7 +175,7 @@ fn any_put_over_quota_raises_the_alarm_unless_its_token_is_invalid() {
 #[test]
 fn compaction_and_defragmentation_free_space_under_a_tiny_quota() {
     let flag = format!("--quota-backend-bytes={TINY_BYTES}");
-    let cluster = Cluster::start(&Plan::loopback(3).flag(&flag));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3).flag(&flag));
     let all = clients(&cluster);
     let status = || all[0].status().expect("the member runs");
     let fresh = status();

@@ -3,7 +3,7 @@
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Client, Cluster, HeldDisk, Network, Plan, Signal};
+use etcd_tests::{Client, Cluster, ClusterConfig, Network, Signal, StalledDisk};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::thread::JoinHandle;
@@ -110,7 +110,7 @@ fn load(counter: &AtomicU64) -> u64 {
 
 #[test]
 fn linearizable_reads_are_never_stale_even_on_a_partitioned_leader() {
-    let cluster = Cluster::start(&Plan::namespaces());
+    let cluster = Cluster::start(&ClusterConfig::namespaces());
     let network = cluster.network.as_ref().expect("the members have namespaces");
     let old_leader = cluster.leader();
     let registers = Arc::new(Registers::default());
@@ -127,9 +127,9 @@ fn linearizable_reads_are_never_stale_even_on_a_partitioned_leader() {
         .collect();
 
     wait_for_writes(&registers, 50);
-    network.cut(old_leader);
+    network.partition(old_leader);
     wait_for_writes(&registers, 50);
-    network.mend(old_leader);
+    network.heal(old_leader);
     let healed = Instant::now();
     wait_for_writes(&registers, 50);
     let client = cluster.members[old_leader].client();
@@ -152,11 +152,11 @@ fn linearizable_reads_are_never_stale_even_on_a_partitioned_leader() {
 
 #[test]
 fn without_a_quorum_serializable_reads_succeed_and_linearizable_reads_time_out() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     cluster.members[0].client().put("key", "value").expect("a healthy cluster");
-    cluster.wait_until_level();
-    cluster.members[1].end(Signal::KILL);
-    cluster.members[2].end(Signal::KILL);
+    cluster.wait_for_same_revision();
+    cluster.members[1].stop(Signal::KILL);
+    cluster.members[2].stop(Signal::KILL);
     let client = cluster.members[0].client();
     let kv = client.get("key", Consistency::Serializable).expect("it needs no quorum");
     assert_eq!(kv.expect("the key").value, "value");
@@ -189,21 +189,21 @@ fn reads_do_not_wait_for_stalled_disks() {
         // Go makes system calls directly, so it bypasses the simulated disk stall.
         return;
     }
-    let mut cluster = Cluster::prepare(&Plan::loopback(3));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
     let home = cluster.home.path();
     let members = cluster.members.iter_mut();
-    let mut disks: Vec<_> = members.map(|member| HeldDisk::under(member, home)).collect();
+    let mut disks: Vec<_> = members.map(|member| StalledDisk::under(member, home)).collect();
     cluster.start_all();
     let leader = cluster.leader();
     let client = Client::new(&cluster.members[leader].client_url);
     client.put("key", "before").expect("a put");
-    cluster.wait_until_level();
+    cluster.wait_for_same_revision();
 
     disks.remove(leader);
-    disks.iter().for_each(HeldDisk::hold);
+    disks.iter().for_each(StalledDisk::hold);
     let putting = std::thread::spawn(move || client.put("key", "after"));
     eventually(Duration::from_secs(10), "both followers wait for their disks", || {
-        disks.iter().all(HeldDisk::is_waited_for).then_some(())
+        disks.iter().all(StalledDisk::has_blocked_sync).then_some(())
     });
     let check_all = |value: &str| {
         for member in &cluster.members {
@@ -214,7 +214,7 @@ fn reads_do_not_wait_for_stalled_disks() {
     };
     check_all("before");
     assert!(!putting.is_finished(), "no follower has it on its disk");
-    disks.iter().for_each(HeldDisk::release);
+    disks.iter().for_each(StalledDisk::release);
     putting.join().expect("no panic").expect("a put");
     check_all("after");
 }

@@ -3,8 +3,8 @@
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::KeyValue;
 use etcd_tests::client::Consistency;
-use etcd_tests::process::{built_program, server_is_ours, unconfigured};
-use etcd_tests::{Client, Cluster, Etcdctl, Plan, Release, Signal};
+use etcd_tests::process::{built_program, command_without_etcd_env, server_is_ours};
+use etcd_tests::{Client, Cluster, ClusterConfig, Etcdctl, Release, Signal};
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
@@ -47,7 +47,7 @@ fn snapshots_of_every_server_are_restored() {
         [Some(Release::V3_4), Some(Release::V3_5), Some(Release::V3_6), Some(Release::V3_7), None];
     let backups = sources.map(|source| save(source, directory.path()));
     for members in [1, 3] {
-        let mut cluster = Cluster::prepare(&Plan::loopback(members));
+        let mut cluster = Cluster::prepare(&ClusterConfig::loopback(members));
         for backup in &backups {
             for target in [None, Some(Release::V3_6), Some(Release::V3_7)] {
                 for is_bumped in [false, true] {
@@ -68,7 +68,7 @@ fn is_possible(backup: &Backup, case: Case) -> bool {
 
 /// Starts a server, writes test data, and saves a snapshot.
 fn save(source: Option<Release>, directory: &Path) -> Backup {
-    let mut cluster = Cluster::prepare(&Plan::loopback(1));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(1));
     cluster.members[0].program = source.map(Release::server);
     cluster.start_all();
     let client = cluster.members[0].client();
@@ -100,7 +100,7 @@ fn check(cluster: &mut Cluster, backup: &Backup, case: Case) {
     }
     cluster.start_all();
     let revision = backup.revision + if case.is_bumped { BUMP } else { 0 };
-    assert_eq!(cluster.wait_until_level(), revision, "{context}");
+    assert_eq!(cluster.wait_for_same_revision(), revision, "{context}");
     for member in &cluster.members {
         let client = member.client();
         assert_eq!(client.get_prefix(PREFIX).as_ref(), Ok(&backup.keys), "{context}");
@@ -118,20 +118,20 @@ fn check(cluster: &mut Cluster, backup: &Backup, case: Case) {
     client.revoke(LEASE).expect("the lease exists");
     let put = client.get(LEASED, Consistency::Linearizable).expect("a read");
     assert!(put.is_some(), "{context}: the key has no lease any more");
-    cluster.wait_until_level();
+    cluster.wait_for_same_revision();
     let hashes = cluster.members.iter().map(|member| member.client().hash_kv(revision + 1));
     let hashes: Vec<_> = hashes.map(|hash| hash.expect("a hash").hash).collect();
     assert!(hashes.iter().all(|hash| *hash == hashes[0]), "{context}: {hashes:?}");
     for member in &mut cluster.members {
-        member.end(Signal::KILL);
-        member.forget();
+        member.stop(Signal::KILL);
+        member.delete_data();
     }
 }
 
 /// Restores the snapshot into each member's data directory.
 fn restore(cluster: &Cluster, backup: &Backup, case: Case) {
     for member in &cluster.members {
-        let mut command = unconfigured(built_program("etcdutl"));
+        let mut command = command_without_etcd_env(built_program("etcdutl"));
         command.args(["snapshot", "restore"]).arg(&backup.file);
         command.args(["--name", &member.name, "--initial-cluster", &cluster.initial_cluster()]);
         command.args(["--initial-advertise-peer-urls", &member.peer_url]);

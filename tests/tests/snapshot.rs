@@ -6,7 +6,7 @@ use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType};
 use etcd_tests::cluster::eventually;
 use etcd_tests::etcdutl::newest_server;
-use etcd_tests::{Client, Cluster, Etcdctl, Etcdutl, Member, Plan, Signal, Turn};
+use etcd_tests::{Client, Cluster, ClusterConfig, Etcdctl, Etcdutl, Member, ServerLock, Signal};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -64,7 +64,7 @@ fn save(etcdctl: &Etcdctl, home: &Path) -> PathBuf {
 
 #[test]
 fn etcdctl_saves_a_snapshot_that_etcdutl_accepts() {
-    let cluster = Cluster::start(&Plan::loopback(1));
+    let cluster = Cluster::start(&ClusterConfig::loopback(1));
     let member = &cluster.members[0];
     wait_for_version(&member.client());
     fill(&member.client(), 1000);
@@ -88,13 +88,13 @@ fn etcdctl_saves_a_snapshot_that_etcdutl_accepts() {
 
 #[test]
 fn an_etcd_restored_from_a_snapshot_has_the_same_data() {
-    let mut cluster = Cluster::start(&Plan::loopback(1));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(1));
     let client = cluster.members[0].client();
     fill(&client, 300);
     etcdctl(&cluster.members[0]).succeed(&["compact", "200", "--physical"]);
     let before = (client.hash_kv(0).expect("a hash"), client.get_prefix("k").expect("the keys"));
     let file = save(&etcdctl(&cluster.members[0]), cluster.home.path());
-    cluster.members[0].end(Signal::TERM);
+    cluster.members[0].stop(Signal::TERM);
 
     let member = &mut cluster.members[0];
     member.data_dir = cluster.home.path().join("restored");
@@ -172,16 +172,16 @@ fn run_history(member: &mut Member, history: &[Step]) -> (Vec<String>, PathBuf) 
     let home = member.data_dir.with_extension("saved");
     std::fs::create_dir_all(&home).expect("a directory");
     let file = save(&etcdctl, &home);
-    member.end(Signal::TERM);
+    member.stop(Signal::TERM);
     (lines, file)
 }
 
 /// Runs the same history on this server and on a real etcd, and compares hashes and snapshots. They
 /// run one after the other with the same name and URLs, so that their ids match.
 fn check_hashes(history: &[Step]) {
-    let _turn = Turn::take();
+    let _server_lock = ServerLock::take();
     let home = tempfile::tempdir().expect("a directory");
-    let mut member = Member::alone(home.path());
+    let mut member = Member::standalone(home.path());
     let (ours, our_file) = run_history(&mut member, history);
     member.data_dir = home.path().join("reference.etcd");
     let data_dir = member.data_dir.to_string_lossy().into_owned();
@@ -251,7 +251,7 @@ fn leases_and_alarms_hash_as_in_an_etcd() {
 
 #[test]
 fn etcdctl_move_leader_transfers_leadership() {
-    let cluster = Cluster::start(&Plan::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
     let (target, leads) = cluster.members[follower].role().expect("the member runs");
@@ -269,7 +269,7 @@ fn etcdctl_move_leader_transfers_leadership() {
 fn defragmentation_reclaims_the_space_that_a_compaction_freed() {
     const VALUE: usize = 20_000;
     const PUTS: i64 = 100;
-    let cluster = Cluster::start(&Plan::loopback(1));
+    let cluster = Cluster::start(&ClusterConfig::loopback(1));
     let client = cluster.members[0].client();
     let sizes = || {
         let status = client.status().expect("the member runs");

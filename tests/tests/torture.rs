@@ -7,7 +7,6 @@ use etcd_tests::torture::{self, Defect, Options, Property};
 const FAULT_MS: [u64; 3] = [500, 3000, 10_000];
 
 #[test]
-#[expect(clippy::print_stderr, reason = "a failed test shows its faults")]
 fn a_cluster_keeps_its_guarantees_through_every_kind_of_fault() {
     let options = Options::parse_from(["torture", "--seed=1"]);
     let report = torture::run(&options, |fault| eprintln!("{fault}")).expect("no violation");

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use etcd_apply::{Answer, AuthAnswer};
+use etcd_apply::{AuthResponse, CommandResponse};
 use etcd_proto::etcdserverpb::auth_server::Auth;
 use etcd_proto::etcdserverpb::*;
 use futures_util::future::join;
@@ -41,11 +41,13 @@ impl AuthService {
         &self,
         caller: &Caller,
         command: InternalRaftRequest,
-    ) -> Result<(AuthAnswer, Option<ResponseHeader>), Status> {
+    ) -> Result<(AuthResponse, Option<ResponseHeader>), Status> {
         let deadline = Deadline::of(caller.metadata(), self.api.limits.request_timeout);
         let command = EncodedCommand::of(&command);
         match self.api.propose_for(caller, command, &deadline).await?.0 {
-            Answer::Auth(answer, revision) => Ok((answer, Some(self.api.header(revision)))),
+            CommandResponse::Auth(answer, revision) => {
+                Ok((answer, Some(self.api.header(revision))))
+            }
             _ => Err(Error::unexpected_reply().into()),
         }
     }
@@ -58,7 +60,7 @@ impl AuthService {
     ) -> Result<Option<ResponseHeader>, Status> {
         let (caller, message) = Caller::split(request);
         match self.propose(&caller, command(message)).await? {
-            (AuthAnswer::Changed, header) => Ok(header),
+            (AuthResponse::Changed, header) => Ok(header),
             _ => Err(Error::unexpected_reply().into()),
         }
     }
@@ -71,7 +73,7 @@ impl AuthService {
     ) -> Result<(Vec<String>, Option<ResponseHeader>), Status> {
         let (caller, message) = Caller::split(request);
         match self.propose(&caller, command(message)).await? {
-            (AuthAnswer::Names(names), header) => Ok((names, header)),
+            (AuthResponse::Names(names), header) => Ok((names, header)),
             _ => Err(Error::unexpected_reply().into()),
         }
     }
@@ -141,7 +143,7 @@ impl Auth for AuthService {
     ) -> Result<Response<AuthStatusResponse>, Status> {
         let (caller, message) = Caller::split(request);
         let command = command!(auth_status)(message);
-        let (AuthAnswer::Status { enabled, revision }, header) =
+        let (AuthResponse::Status { enabled, revision }, header) =
             self.propose(&caller, command).await?
         else {
             return Err(Error::unexpected_reply().into());
@@ -239,7 +241,8 @@ impl Auth for AuthService {
     ) -> Result<Response<AuthRoleGetResponse>, Status> {
         let (caller, message) = Caller::split(request);
         let command = command!(auth_role_get)(message);
-        let (AuthAnswer::Permissions(perm), header) = self.propose(&caller, command).await? else {
+        let (AuthResponse::Permissions(perm), header) = self.propose(&caller, command).await?
+        else {
             return Err(Error::unexpected_reply().into());
         };
         Ok(Response::new(AuthRoleGetResponse { header, perm }))

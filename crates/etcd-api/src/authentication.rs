@@ -70,7 +70,7 @@ impl Authentication {
 
     /// Whether a password matches a hash.
     pub(crate) async fn verify(&self, password: String, hash: Bytes) -> Result<bool, Error> {
-        self.work(move || password::fits(&password, &hash)).await
+        self.work(move || password::verify(&password, &hash)).await
     }
 
     /// Runs long work on a blocking thread, within the limit for passwords. If the client leaves

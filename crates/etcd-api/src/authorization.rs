@@ -20,7 +20,7 @@ impl Api {
         deadline: Deadline,
     ) -> Result<Identity, Error> {
         if !self.views.auth.is_enabled() {
-            return Ok(Identity::nobody());
+            return Ok(Identity::anonymous());
         }
         if let Some(token) = caller.token() {
             return match self.authentication.tokens() {
@@ -37,7 +37,7 @@ impl Api {
             let revision = self.views.auth.store().revision();
             return Ok(Identity { user: name.to_owned(), revision });
         }
-        Ok(Identity::nobody())
+        Ok(Identity::anonymous())
     }
 
     /// A client may use a token on this member before the command that issues it is applied here.
@@ -66,7 +66,7 @@ impl Api {
         check: impl FnOnce(&Views, &Identity) -> Result<(), Refusal>,
     ) -> Result<Identity, Error> {
         if !self.views.auth.is_enabled() {
-            return Ok(Identity::nobody());
+            return Ok(Identity::anonymous());
         }
         let identity = self.identify(caller, deadline).await?;
         check(&self.views, &identity)?;
@@ -99,7 +99,7 @@ impl Api {
         caller: &Caller,
         deadline: Deadline,
     ) -> Result<Identity, Error> {
-        self.permit(caller, deadline, Views::check_somebody).await
+        self.permit(caller, deadline, Views::check_authenticated).await
     }
 
     /// Checks that users and roles have not changed since an identity was checked.

@@ -2,8 +2,8 @@
 
 use etcd_proto::etcdserverpb::InternalRaftRequest;
 
-use crate::overlap::check_overlaps;
 use crate::request_checks::{check_delete_range, check_put, check_range, check_txn};
+use crate::txn_duplicate_keys::check_overlaps;
 use crate::{Error, Limits};
 
 /// Checks whether a client could have made this command. A deeply nested txn needs a large stack.

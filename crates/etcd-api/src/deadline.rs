@@ -10,7 +10,7 @@ use tonic::metadata::MetadataMap;
 /// earlier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Deadline {
-    pub(crate) begun: Instant,
+    pub(crate) started: Instant,
     pub(crate) at: Instant,
     pub(crate) set_by: SetBy,
 }
@@ -30,7 +30,7 @@ impl Deadline {
 
     /// The same deadline for a step that begins now.
     pub(crate) fn begun_now(self) -> Deadline {
-        Deadline { begun: Instant::now(), ..self }
+        Deadline { started: Instant::now(), ..self }
     }
 
     /// Takes the client's deadline for a request that the member does not limit. Removes the
@@ -44,9 +44,9 @@ impl Deadline {
         let timeout = metadata.get(GRPC_TIMEOUT).and_then(|value| value.to_str().ok());
         match timeout.and_then(|text| grpc_timeout::parse(text).ok()) {
             Some(timeout) if timeout < limit => {
-                Deadline { begun: now, at: now + timeout, set_by: SetBy::Client }
+                Deadline { started: now, at: now + timeout, set_by: SetBy::Client }
             }
-            _ => Deadline { begun: now, at: now + limit, set_by: SetBy::Member },
+            _ => Deadline { started: now, at: now + limit, set_by: SetBy::Member },
         }
     }
 }
@@ -64,7 +64,7 @@ mod tests {
             Deadline::after(now, &metadata, limit)
         };
         let at = |seconds, set_by| Deadline {
-            begun: now,
+            started: now,
             at: now + Duration::from_secs(seconds),
             set_by,
         };

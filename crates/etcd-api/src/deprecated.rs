@@ -1,20 +1,21 @@
 //! Earlier names of public items.
 
 use etcd_proto::etcdserverpb::InternalRaftRequest;
+use prometheus::Registry;
 
-use crate::{AlarmLock, Api, Error, Limits, ResponseBody, ResponseFuture, Retention};
+use crate::{Api, Error, Feature, Limits, Metrics, Retention};
 
-/// The earlier name of [`ResponseBody`].
+/// The earlier name of [`ResponseBody`](crate::ResponseBody).
 #[deprecated(note = "renamed to `ResponseBody`")]
-pub type Sent = ResponseBody;
+pub use crate::ResponseBody as Sent;
 
-/// The earlier name of [`ResponseFuture`].
+/// The earlier name of [`ResponseFuture`](crate::ResponseFuture).
 #[deprecated(note = "renamed to `ResponseFuture`")]
-pub type Answer = ResponseFuture;
+pub use crate::ResponseFuture as Answer;
 
-/// The earlier name of [`AlarmLock`].
+/// The earlier name of [`AlarmLock`](crate::AlarmLock).
 #[deprecated(note = "renamed to `AlarmLock`")]
-pub type Alarming = AlarmLock;
+pub use crate::AlarmLock as Alarming;
 
 /// The earlier name of [`check_request`](crate::check_request).
 ///
@@ -29,4 +30,12 @@ pub fn check_shape(command: &InternalRaftRequest, limits: &Limits) -> Result<(),
 #[deprecated(note = "renamed to `auto_compact`")]
 pub async fn compact_by_itself(api: Api, retention: Retention) {
     crate::auto_compact(api, retention).await;
+}
+
+impl Metrics {
+    /// The earlier name of [`Metrics::register`].
+    #[deprecated(note = "renamed to `register`")]
+    pub fn show(registry: &Registry, api: &Api, features: Vec<Feature>) {
+        Metrics::register(registry, api, features);
+    }
 }

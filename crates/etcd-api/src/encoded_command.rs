@@ -29,7 +29,7 @@ pub(crate) struct EncodedCommand {
 impl EncodedCommand {
     /// Encodes a command, which has no header yet.
     pub(crate) fn of(command: &InternalRaftRequest) -> EncodedCommand {
-        debug_assert!(command.header.is_none(), "`sign` appends it");
+        debug_assert!(command.header.is_none(), "`append_header` appends it");
         let fields = etcd_nesting::encode(command);
         let fields = fields.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&shared[..]));
         EncodedCommand { fields, header_len: None }
@@ -53,7 +53,7 @@ impl EncodedCommand {
     }
 
     /// Appends the header with the user.
-    pub(crate) fn sign(&mut self, header: &RequestHeader) {
+    pub(crate) fn append_header(&mut self, header: &RequestHeader) {
         message::encode(HEADER, header, &mut self.fields);
         self.header_len = Some(header.encoded_len());
     }
@@ -91,7 +91,7 @@ mod tests {
         let auth_role_list = Some(AuthRoleListRequest {});
         let command = InternalRaftRequest { auth_role_list, ..Default::default() };
         let mut command = EncodedCommand::of(&command);
-        command.sign(&header(3));
+        command.append_header(&header(3));
         assert_eq!(command.kind(), Kind::AuthRoleList);
         let nothing = EncodedCommand::of(&InternalRaftRequest::default());
         assert_eq!(nothing.kind(), Kind::Unknown);
@@ -106,7 +106,7 @@ mod tests {
             let unsigned = InternalRaftRequest { header: None, ..expected.clone() };
             for mut command in [EncodedCommand::put(&request), EncodedCommand::of(&unsigned)] {
                 if let Some(header) = &expected.header {
-                    command.sign(header);
+                    command.append_header(header);
                 }
                 assert_eq!(command.into_bytes(), expected.encode_to_vec());
             }
@@ -122,7 +122,7 @@ mod tests {
                 let header = name_len.map(header);
                 let mut ours = EncodedCommand::of(&InternalRaftRequest::default());
                 if let Some(header) = &header {
-                    ours.sign(header);
+                    ours.append_header(header);
                 }
                 let with_id = RequestHeader { id, ..header.unwrap_or_default() };
                 let header = Some(with_id);

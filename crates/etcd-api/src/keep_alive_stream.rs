@@ -135,7 +135,7 @@ async fn renew(api: &Api, caller: &Caller, id: i64) -> Result<LeaseKeepAliveResp
     if api.views.auth.is_enabled() {
         let deadline = Deadline::of(caller.metadata(), api.limits.request_timeout);
         let check = |views: &Views, who: &Identity| {
-            views.check_somebody(who)?;
+            views.check_authenticated(who)?;
             views.check_renewal(who, id)
         };
         // Boxed, so that renewals without authentication allocate less.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use etcd_apply::{Answer, Outcome, Views, put_cost, txn_cost};
+use etcd_apply::{CommandResponse, Outcome, Views, put_cost, txn_cost};
 use etcd_auth::Identity;
 use etcd_nesting::Deep;
 use etcd_proto::etcdserverpb::kv_server::Kv;
@@ -22,12 +22,12 @@ use crate::encoded_command::EncodedCommand;
 use crate::encoded_range_response::EncodedRangeResponse;
 use crate::methods::{DELETE_RANGE, PUT, RANGE, TXN};
 use crate::metrics::RequestType;
-use crate::overlap::check_overlaps;
 use crate::range_stream::{self, DecodedMessages, Messages};
 use crate::reads::{is_read_only, is_serializable};
 use crate::request_checks::{check_delete_range, check_put, check_range, check_txn};
 use crate::request_stats::{RequestStats, RequestSummary, ResponseSize};
 use crate::span_attributes::{self, READ_INDEX};
+use crate::txn_duplicate_keys::check_overlaps;
 use crate::{Api, Error};
 
 #[derive(Clone)]
@@ -52,7 +52,7 @@ impl KvService {
         caller: &'c Caller,
         request: RequestSummary<'c>,
     ) -> RequestStats<'c> {
-        RequestStats::new(self.api.limits.slow_request, deadline.begun, path, caller, request)
+        RequestStats::new(self.api.limits.slow_request, deadline.started, path, caller, request)
     }
 
     /// Executes a put.
@@ -63,12 +63,12 @@ impl KvService {
     ) -> Result<PutResponse, Status> {
         let deadline = self.deadline(caller);
         let stats = self.stats(deadline, PUT, caller, RequestSummary::Put(request));
-        self.api.reserve(put_cost(request), caller, deadline).await?;
+        self.api.check_quota(put_cost(request), caller, deadline).await?;
         check_put(request)?;
         let _step = self.api.step(caller, "put", || span_attributes::put(request));
         let command = EncodedCommand::put(request);
         let (answer, ended) = self.api.propose_for(caller, command, &deadline).await?;
-        let Answer::Put(mut response) = answer else {
+        let CommandResponse::Put(mut response) = answer else {
             return Err(Error::unexpected_reply().into());
         };
         response.header = self.api.complete_header(response.header);
@@ -86,7 +86,7 @@ impl KvService {
         let summary = request.visit(RequestSummary::txn);
         let stats = self.stats(deadline, TXN, caller, summary);
         // As in etcd, the quota is checked before the request.
-        self.api.reserve(request.visit(txn_cost), caller, deadline).await?;
+        self.api.check_quota(request.visit(txn_cost), caller, deadline).await?;
         request.visit(|request| {
             check_txn(request, self.api.limits.max_txn_ops)?;
             check_overlaps(request)
@@ -100,7 +100,7 @@ impl KvService {
             let command = InternalRaftRequest { txn, ..Default::default() };
             let command = EncodedCommand::of(&Deep::new(command));
             match self.api.propose_for(caller, command, &deadline).await? {
-                (Answer::Txn(response), ended) => (response, ended),
+                (CommandResponse::Txn(response), ended) => (response, ended),
                 _ => return Err(Error::unexpected_reply().into()),
             }
         };
@@ -138,8 +138,8 @@ impl KvService {
         let names_keys = !(request.compare.is_empty()
             && request.success.is_empty()
             && request.failure.is_empty());
-        let read = self.api.read_txn(request.into_inner(), deadline.begun).await?;
-        if names_keys || !identity.is_nobody() {
+        let read = self.api.read_txn(request.into_inner(), deadline.started).await?;
+        if names_keys || !identity.is_anonymous() {
             self.api.check_unchanged(&identity)?;
         }
         Ok(read)
@@ -156,7 +156,7 @@ impl KvService {
             Ok((_, ended)) => (Outcome::Done, *ended),
             Err(_) => (Outcome::Refused, Instant::now()),
         };
-        let duration = ended.saturating_duration_since(deadline.begun);
+        let duration = ended.saturating_duration_since(deadline.started);
         self.api.metrics.requests().observe(request, outcome, duration);
     }
 
@@ -193,8 +193,8 @@ impl KvService {
         }
         let (key, end) = (&request.key, &request.range_end);
         let identity = self.api.permit_read(caller, deadline, key, end).await?;
-        let begun = (!waits).then_some(deadline.begun);
-        let (result, ended) = self.api.read_range(request, begun).await?;
+        let started = (!waits).then_some(deadline.started);
+        let (result, ended) = self.api.read_range(request, started).await?;
         self.api.check_unchanged(&identity)?;
         Ok((EncodedRangeResponse::new(self.api.header(result.revision), result), ended))
     }
@@ -276,7 +276,7 @@ impl Kv for KvService {
         let command =
             EncodedCommand::of(&InternalRaftRequest { delete_range, ..Default::default() });
         let (answer, ended) = self.api.propose_for(&caller, command, &deadline).await?;
-        let Answer::DeleteRange(mut response) = answer else {
+        let CommandResponse::DeleteRange(mut response) = answer else {
             return Err(Error::unexpected_reply().into());
         };
         response.header = self.api.complete_header(response.header);
@@ -314,7 +314,7 @@ impl Kv for KvService {
             }
             _ => {}
         }
-        let Answer::Compaction(mut response) = answer? else {
+        let CommandResponse::Compaction(mut response) = answer? else {
             return Err(Error::unexpected_reply().into());
         };
         response.header = self.api.complete_header(response.header);

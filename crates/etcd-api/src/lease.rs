@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use etcd_apply::{Answer, LEASE_COST};
+use etcd_apply::{CommandResponse, LEASE_COST};
 use etcd_proto::etcdserverpb::lease_server::Lease;
 use etcd_proto::etcdserverpb::{
     InternalRaftRequest, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest,
@@ -43,7 +43,7 @@ impl Api {
         mut request: LeaseGrantRequest,
         deadline: Deadline,
     ) -> Result<LeaseGrantResponse, Status> {
-        self.reserve(LEASE_COST, caller, deadline).await?;
+        self.check_quota(LEASE_COST, caller, deadline).await?;
         self.permit_any_user(caller, deadline).await?;
         if request.id == 0 {
             request.id = self.leases.next_id();
@@ -54,7 +54,7 @@ impl Api {
         let command =
             EncodedCommand::of(&InternalRaftRequest { lease_grant, ..Default::default() });
         let (answer, _) = self.propose_for(caller, command, &deadline).await?;
-        let Answer::LeaseGrant(mut response) = answer else {
+        let CommandResponse::LeaseGrant(mut response) = answer else {
             return Err(Error::unexpected_reply().into());
         };
         response.header = self.complete_header(response.header);
@@ -88,7 +88,7 @@ impl Lease for LeaseService {
         let command =
             EncodedCommand::of(&InternalRaftRequest { lease_revoke, ..Default::default() });
         let (answer, _) = self.api.propose_for(&caller, command, &deadline).await?;
-        let Answer::LeaseRevoke(mut response) = answer else {
+        let CommandResponse::LeaseRevoke(mut response) = answer else {
             return Err(Error::unexpected_reply().into());
         };
         response.header = self.api.complete_header(response.header);

@@ -58,13 +58,13 @@ impl Api {
     /// long as that took, so that other commands get half of the time.
     async fn revoke_all_expired(&self) {
         loop {
-            let begun = Instant::now();
+            let started = Instant::now();
             let due = self.expired_leases().await;
             let is_last = due.ids.len() < REVOKE_BATCH;
             if !self.revoke_expired(due).await || is_last {
                 return;
             }
-            tokio::time::sleep(begun.elapsed()).await;
+            tokio::time::sleep(started.elapsed()).await;
         }
     }
 
@@ -99,7 +99,7 @@ impl Api {
         let metrics = self.metrics.requests();
         for _ in 0..revoked {
             let request = RequestType::Command(Kind::LeaseRevoke);
-            metrics.observe(request, Outcome::Done, deadline.begun.elapsed());
+            metrics.observe(request, Outcome::Done, deadline.started.elapsed());
         }
         let remaining = self.views.lessor.expired(due);
         metrics.leases_expired.add(revoked.saturating_sub(remaining.len()) as u64);
@@ -154,8 +154,8 @@ impl Api {
 
     /// The deadline of a request that this member makes itself.
     pub(crate) fn own_deadline(&self) -> Deadline {
-        let begun = Instant::now();
-        Deadline { begun, at: begun + self.limits.request_timeout, set_by: SetBy::Member }
+        let started = Instant::now();
+        Deadline { started, at: started + self.limits.request_timeout, set_by: SetBy::Member }
     }
 }
 

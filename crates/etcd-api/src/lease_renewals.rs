@@ -77,7 +77,7 @@ impl Api {
                     });
                 }
                 Ok(Renewal::Expired(ending)) => tokio::select! {
-                    () = ending.reached() => {}
+                    () = ending.wait() => {}
                     () = self.stopping.stopped() => return Err(Error::Stopped),
                 },
                 Err(etcd_lease::Error::NotFound) if !is_known => return Ok(LeaseReply::NotFound),

@@ -151,9 +151,9 @@ async fn a_lease_expires_with_its_keys_unless_it_is_renewed() {
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     };
-    let begun = std::time::Instant::now();
+    let started = std::time::Instant::now();
     tokio::time::timeout(TIMEOUT, gone).await.expect("it expires");
-    assert!(begun.elapsed() > Duration::from_millis(1500), "the lease expired too early");
+    assert!(started.elapsed() > Duration::from_millis(1500), "the lease expired too early");
     assert_eq!(harness.kv().range(get("lost-1")).await.expect("a range").into_inner().count, 0);
     let kept = harness.kv().range(get("kept")).await.expect("a range").into_inner();
     assert_eq!((kept.count, kept.header.expect("a header").revision), (1, 5));

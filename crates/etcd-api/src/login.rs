@@ -1,6 +1,6 @@
 //! Authenticate: a client gives a password and gets a token.
 
-use etcd_apply::{Answer, AuthAnswer};
+use etcd_apply::{AuthResponse, CommandResponse};
 use etcd_auth::{Identity, SimpleTokens, Token, TokenKind};
 use etcd_proto::etcdserverpb::{
     AuthenticateRequest, AuthenticateResponse, InternalAuthenticateRequest, InternalRaftRequest,
@@ -74,7 +74,9 @@ impl Api {
         let command =
             InternalRaftRequest { authenticate: Some(authenticate), ..Default::default() };
         let answer = self.propose(&command, deadline.begun_now()).await?;
-        let Answer::Auth(AuthAnswer::Authenticated { token, identity }, revision) = answer else {
+        let CommandResponse::Auth(AuthResponse::Authenticated { token, identity }, revision) =
+            answer
+        else {
             return Err(Error::unexpected_reply().into());
         };
         let token = match token {

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use etcd_apply::Answer;
-use etcd_figures::Lap;
+use etcd_apply::CommandResponse;
+use etcd_figures::Stopwatch;
 use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::maintenance_server::Maintenance;
@@ -20,7 +20,7 @@ use crate::caller::Caller;
 use crate::deadline::Deadline;
 use crate::encoded_command::EncodedCommand;
 use crate::limits::NO_LIMIT;
-use crate::status::status;
+use crate::member_status::status;
 use crate::{Api, Error, snapshot};
 
 pub(crate) struct MaintenanceService {
@@ -58,7 +58,7 @@ impl Maintenance for MaintenanceService {
         let alarm = Some(request);
         let command = EncodedCommand::of(&InternalRaftRequest { alarm, ..Default::default() });
         let (answer, _) = self.api.propose_for(&caller, command, &deadline).await?;
-        let Answer::Alarm(mut response) = answer else {
+        let CommandResponse::Alarm(mut response) = answer else {
             return Err(Error::unexpected_reply().into());
         };
         response.header = self.api.complete_header(response.header);
@@ -111,9 +111,9 @@ impl Maintenance for MaintenanceService {
         self.require_admin(request).await?;
         let views = self.api.views.clone();
         let hash = move || {
-            let begun = Lap::begin();
+            let started = Stopwatch::start();
             let hash = views.buckets(|buckets| buckets.hash());
-            views.figures.hashes.note_time(begun.so_far());
+            views.figures.hashes.record_duration(started.elapsed());
             hash
         };
         // The hash reads the whole state.

@@ -27,7 +27,7 @@ impl Metrics {
     ///
     /// # Panics
     /// If the registry has the metrics of a member.
-    pub fn show(registry: &Registry, api: &Api, features: Vec<Feature>) {
+    pub fn register(registry: &Registry, api: &Api, features: Vec<Feature>) {
         let register = |name: &str, collect: fn(&Api, &mut Families)| {
             let api = api.clone();
             families::register(registry, name, move |families| collect(&api, families));

@@ -7,7 +7,7 @@ mod method;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use etcd_figures::Count;
+use etcd_figures::Counter;
 use prometheus::{HistogramOpts, HistogramVec, Registry};
 
 pub(crate) use method::{Call, MethodMetrics, grpc_status};
@@ -90,7 +90,7 @@ impl Metrics {
     /// Adds etcd's own metrics of calls.
     pub(crate) fn collect(&self, families: &mut Families) {
         self.requests.collect(families);
-        let sum = |bytes: fn(&MethodMetrics) -> &Count| {
+        let sum = |bytes: fn(&MethodMetrics) -> &Counter| {
             let all = self.methods.values().map(|method| bytes(method).get());
             [(Labels::new(), all.fold(0, u64::wrapping_add))]
         };
@@ -120,8 +120,8 @@ fn register_latency(registry: &Registry) -> HistogramVec {
 
 /// Adds the counters of etcd's gRPC library.
 fn collect_grpc(methods: &HashMap<String, Arc<MethodMetrics>>, families: &mut Families) {
-    type Counter = fn(&MethodMetrics) -> u64;
-    let counters: [(&str, &str, Counter); 3] = [
+    type ReadCount = fn(&MethodMetrics) -> u64;
+    let counters: [(&str, &str, ReadCount); 3] = [
         ("started", "Total number of RPCs started on the server.", MethodMetrics::started),
         (
             "msg_received",

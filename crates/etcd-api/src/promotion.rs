@@ -46,7 +46,7 @@ impl Api {
     ) -> Result<(), Error> {
         let promoted = self.promote_locally(caller, id, deadline).await;
         match &promoted {
-            Ok(()) => self.metrics.requests().learners_promoted.raise(),
+            Ok(()) => self.metrics.requests().learners_promoted.increment(),
             Err(Error::NotLeader) => return self.promote_remotely(caller, id, deadline).await,
             Err(error) => self.metrics.requests().count_failed_promotion(failure_reason(error)),
         }

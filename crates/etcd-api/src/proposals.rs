@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use etcd_apply::{Answer, Kind, Outcome, Reply};
+use etcd_apply::{CommandResponse, Kind, Outcome, Reply};
 use etcd_auth::ROOT;
 use etcd_proto::etcdserverpb::{InternalRaftRequest, RequestHeader};
 use etcd_raft::ProposeError;
@@ -30,15 +30,15 @@ impl Api {
         caller: &Caller,
         mut command: EncodedCommand,
         deadline: &Deadline,
-    ) -> Result<(Answer, Instant), Error> {
+    ) -> Result<(CommandResponse, Instant), Error> {
         let traced = self.traced(caller);
         let admitted = self.check_backlog(command.kind());
         admitted.map_err(|error| note_failure(traced, error))?;
         let identity = self.identify(caller, *deadline).await;
         let identity = identity.map_err(|error| note_failure(traced, error))?;
-        if !identity.is_nobody() {
+        if !identity.is_anonymous() {
             let (username, auth_revision) = (identity.user, identity.revision);
-            command.sign(&RequestHeader { username, auth_revision, id: 0 });
+            command.append_header(&RequestHeader { username, auth_revision, id: 0 });
         }
         let answer = self.propose_encoded(command, deadline, traced).await;
         // A full disk stops this member alone. It needs no alarm, which would stop writes in the cluster.
@@ -53,7 +53,7 @@ impl Api {
         &self,
         command: &InternalRaftRequest,
         deadline: Deadline,
-    ) -> Result<Answer, Error> {
+    ) -> Result<CommandResponse, Error> {
         let command = EncodedCommand::of(command);
         self.check_backlog(command.kind())?;
         let (answer, _) = self.propose_encoded(command, &deadline, None).await?;
@@ -66,13 +66,13 @@ impl Api {
         &self,
         command: &InternalRaftRequest,
         deadline: Deadline,
-    ) -> Result<Answer, Error> {
+    ) -> Result<CommandResponse, Error> {
         let mut command = EncodedCommand::of(command);
         self.check_backlog(command.kind())?;
         let store = self.views.auth.store();
         if store.is_enabled() {
             let (username, auth_revision) = (ROOT.to_owned(), store.revision());
-            command.sign(&RequestHeader { username, auth_revision, id: 0 });
+            command.append_header(&RequestHeader { username, auth_revision, id: 0 });
         }
         let (answer, _) = self.propose_encoded(command, &deadline, None).await?;
         Ok(answer)
@@ -90,7 +90,7 @@ impl Api {
         command: EncodedCommand,
         deadline: &Deadline,
         traced: Option<&Request>,
-    ) -> Result<(Answer, Instant), Error> {
+    ) -> Result<(CommandResponse, Instant), Error> {
         let kind = command.kind();
         let reply = if command.len_in_etcd(self.member_id) > self.limits.max_request_bytes {
             Err(Error::RequestTooLarge)
@@ -105,7 +105,7 @@ impl Api {
         // A command that is refused when it is applied counts as successful here, as in etcd.
         let outcome = if reply.is_ok() { Outcome::Done } else { Outcome::Refused };
         let ended = Instant::now();
-        let took = ended.saturating_duration_since(deadline.begun);
+        let took = ended.saturating_duration_since(deadline.started);
         self.metrics.requests().observe(RequestType::Command(kind), outcome, took);
         let answer = reply.map_err(|error| note_failure(traced, error))??;
         Ok((answer, ended))
@@ -123,9 +123,9 @@ impl Api {
                 // Without a leader no member accepts the proposal, and etcd returns the context's error.
                 // etcd accepts a proposal that waits in the queue here.
                 let is_accepted =
-                    late == ProposeError::Unknown || self.raft.had_leader_since(deadline.begun);
+                    late == ProposeError::Unknown || self.raft.had_leader_since(deadline.started);
                 match deadline.set_by {
-                    SetBy::Member if is_accepted => self.timeout_cause(deadline.begun),
+                    SetBy::Member if is_accepted => self.timeout_cause(deadline.started),
                     // At the client's deadline etcd's gRPC library resets the stream without a status.
                     // Clients report that as this error.
                     SetBy::Client | SetBy::Member => Error::DeadlineExceeded,
@@ -149,22 +149,22 @@ impl Api {
         let mut expected = None;
         let expect = |id| expected = Some(request.expect(id));
         let reply = self.raft.propose_as(command, deadline, expect).await?;
-        if let Some((begun, ended)) = expected.and_then(|expected| expected.applied()) {
-            request.past_step(COMMIT, sent, begun);
-            request.past_step(APPLY, begun, ended);
+        if let Some((started, ended)) = expected.and_then(|expected| expected.applied()) {
+            request.past_step(COMMIT, sent, started);
+            request.past_step(APPLY, started, ended);
         }
         request.note(REPLIED);
         Ok(reply)
     }
 
-    /// The error of etcd for a command that was accepted at `begun` and not applied in time.
-    fn timeout_cause(&self, begun: Instant) -> Error {
+    /// The error of etcd for a command that was accepted at `started` and not applied in time.
+    fn timeout_cause(&self, started: Instant) -> Error {
         let state = LeaderState {
             elected: self.raft.elected(),
             has_leader: self.raft.leader().is_some(),
-            is_connected: self.raft.is_connected_since(begun),
+            is_connected: self.raft.is_connected_since(started),
         };
-        state.timeout_error(begun, self.raft.election_timeout())
+        state.timeout_error(started, self.raft.election_timeout())
     }
 }
 
@@ -186,9 +186,9 @@ struct LeaderState {
 }
 
 impl LeaderState {
-    fn timeout_error(&self, begun: Instant, election_timeout: Duration) -> Error {
+    fn timeout_error(&self, started: Instant, election_timeout: Duration) -> Error {
         let after_failure =
-            |elected: Instant| begun < elected && elected < begun + election_timeout * 2;
+            |elected: Instant| started < elected && elected < started + election_timeout * 2;
         if self.elected.is_some_and(after_failure) {
             Error::TimeoutDueToLeaderFail
         } else if self.has_leader && !self.is_connected {
@@ -206,10 +206,11 @@ mod tests {
     #[test]
     fn the_error_names_the_probable_cause_of_a_timeout_as_in_etcd() {
         let election_timeout = Duration::from_secs(1);
-        let begun = Instant::now();
+        let started = Instant::now();
         let error = |elected_after: Option<u64>, has_leader, is_connected| {
-            let elected = elected_after.map(|ms| begun + Duration::from_millis(ms));
-            LeaderState { elected, has_leader, is_connected }.timeout_error(begun, election_timeout)
+            let elected = elected_after.map(|ms| started + Duration::from_millis(ms));
+            LeaderState { elected, has_leader, is_connected }
+                .timeout_error(started, election_timeout)
         };
         assert_eq!(error(None, true, true), Error::Timeout);
         assert_eq!(error(None, true, false), Error::TimeoutDueToConnectionLost);

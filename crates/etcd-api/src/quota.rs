@@ -25,7 +25,7 @@ impl Api {
     ///
     /// # Errors
     /// `NoSpace`, also for an invalid token.
-    pub(crate) async fn reserve(
+    pub(crate) async fn check_quota(
         &self,
         cost: u64,
         caller: &Caller,

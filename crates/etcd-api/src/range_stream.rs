@@ -118,7 +118,7 @@ impl Parts {
     /// The next message, and whether it is the last.
     fn next(&mut self, api: &Api) -> Result<(EncodedRangeResponse, bool), Error> {
         let (mut list, mut left) = match self.list.take() {
-            Some(begun) => begun,
+            Some(started) => started,
             None => {
                 let list = api.views.list(&self.request)?;
                 let left = keys_to_send(&self.request, &list);

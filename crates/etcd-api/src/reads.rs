@@ -35,38 +35,38 @@ impl Api {
     }
 
     /// Reads a range from this member's state. Returns the time at which it ended. A caller that
-    /// has just read the clock passes the time as `begun`, which saves another read.
+    /// has just read the clock passes the time as `started`, which saves another read.
     pub(crate) async fn read_range(
         &self,
         request: &RangeRequest,
-        begun: Option<Instant>,
+        started: Option<Instant>,
     ) -> Result<(RangeResult<KeyValues>, Instant), Error> {
-        let begun = begun.unwrap_or_else(Instant::now);
+        let started = started.unwrap_or_else(Instant::now);
         if request.range_end.is_empty() {
             let one = self.views.stored_range(request).map(RangeResult::from);
-            return Ok(timed(&self.views, begun, one)?);
+            return Ok(timed(&self.views, started, one)?);
         }
         let inline = if is_plain(request) { INLINE_KEYS } else { INLINE_KEYS_WITHOUT_BYTE_LIMIT };
         if estimate_range_keys(&self.views, request) <= inline
             && let Some(short) = self.views.range_within(request, INLINE_BYTES).transpose()
         {
-            return Ok(timed(&self.views, begun, short)?);
+            return Ok(timed(&self.views, started, short)?);
         }
         let request = request.clone();
-        self.read_blocking(move |views| timed(views, begun, views.long_range(&request))).await
+        self.read_blocking(move |views| timed(views, started, views.long_range(&request))).await
     }
 
     /// Executes a read-only txn on this member's state. Returns the time at which it ended.
     pub(crate) async fn read_txn(
         &self,
         request: TxnRequest,
-        begun: Instant,
+        started: Instant,
     ) -> Result<(TxnResponse, Instant), Error> {
         let keys = estimate_txn_keys(&self.views, &request);
         let read = move |views: &Views| {
             let response = views.read_txn(&request);
             let ended = Instant::now();
-            views.figures.note_slow(ended.saturating_duration_since(begun));
+            views.figures.record_if_slow(ended.saturating_duration_since(started));
             Ok((response?, ended))
         };
         if keys <= INLINE_KEYS_WITHOUT_BYTE_LIMIT {
@@ -93,12 +93,12 @@ impl Api {
 /// Records the duration of a range, and adds the time at which it ended.
 fn timed<T>(
     views: &Views,
-    begun: Instant,
+    started: Instant,
     result: Result<T, etcd_apply::Error>,
 ) -> Result<(T, Instant), etcd_apply::Error> {
     let outcome = if result.is_ok() { Outcome::Done } else { Outcome::Refused };
     let ended = Instant::now();
-    views.figures.note_range(outcome, ended.saturating_duration_since(begun));
+    views.figures.record_range(outcome, ended.saturating_duration_since(started));
     Ok((result?, ended))
 }
 

@@ -26,7 +26,7 @@ const NO_REMOTE: &str = "No remote client info.";
 /// [`responded`](RequestStats::responded) has done so.
 pub(crate) struct RequestStats<'c> {
     slow_request: Duration,
-    begun: Instant,
+    started: Instant,
     path: &'static str,
     caller: &'c Caller,
     /// `None` once there is a response.
@@ -51,19 +51,19 @@ pub(crate) struct ResponseSize {
 impl<'c> RequestStats<'c> {
     pub(crate) fn new(
         slow_request: Duration,
-        begun: Instant,
+        started: Instant,
         path: &'static str,
         caller: &'c Caller,
         request: RequestSummary<'c>,
     ) -> RequestStats<'c> {
-        RequestStats { slow_request, begun, path, caller, request: Some(request) }
+        RequestStats { slow_request, started, path, caller, request: Some(request) }
     }
 
     /// Logs a call whose response was ready at `ended`. The response is measured only if it is
     /// logged.
     pub(crate) fn responded(mut self, ended: Instant, size: impl FnOnce() -> ResponseSize) {
         let request = self.request.take();
-        let spent = ended.saturating_duration_since(self.begun);
+        let spent = ended.saturating_duration_since(self.started);
         if is_logged(spent, self.slow_request) {
             self.log(spent, request.map(|request| (request, size())));
         }
@@ -80,7 +80,7 @@ impl Drop for RequestStats<'_> {
     fn drop(&mut self) {
         // The log entry of a failed call has no content, as in etcd.
         if self.request.is_some() {
-            let spent = self.begun.elapsed();
+            let spent = self.started.elapsed();
             if is_logged(spent, self.slow_request) {
                 self.log(spent, None);
             }
@@ -95,10 +95,10 @@ pub(crate) fn log_slow<T: 'static>(
     remote: Option<Remote>,
     response: BoxFuture<'static, T>,
 ) -> BoxFuture<'static, T> {
-    let begun = Instant::now();
+    let started = Instant::now();
     Box::pin(async move {
         let response = response.await;
-        let spent = begun.elapsed();
+        let spent = started.elapsed();
         if is_logged(spent, slow_request) {
             log(&LogEntry { spent, slow_request, path: &method.path, remote, content: None });
         }

@@ -393,7 +393,7 @@ async fn unknown_services_and_methods_are_named() {
 #[tokio::test]
 async fn a_range_stream_gives_each_key_once_and_in_order_whatever_its_sort_target() {
     let harness = Harness::alone().await;
-    for key in (b'a'..b'z').rev() {
+    for key in (b'a'..=b'y').rev() {
         let request = PutRequest { key: vec![key].into(), ..PutRequest::default() };
         harness.kv().put(request).await.expect("a put");
     }
@@ -404,5 +404,5 @@ async fn a_range_stream_gives_each_key_once_and_in_order_whatever_its_sort_targe
     while let Some(message) = stream.message().await.expect("no error") {
         keys.extend(message.range_response.expect("a response").kvs.iter().map(|kv| kv.key[0]));
     }
-    assert_eq!(keys, Vec::from_iter(b'a'..b'z'));
+    assert_eq!(keys, Vec::from_iter(b'a'..=b'y'));
 }

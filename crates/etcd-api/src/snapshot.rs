@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use etcd_figures::Lap;
+use etcd_figures::Stopwatch;
 use etcd_proto::etcdserverpb::SnapshotResponse;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::{Semaphore, mpsc};
@@ -41,10 +41,10 @@ pub(crate) fn start(api: Arc<Api>) -> Messages {
         let error_sender = sender.clone();
         let sending = thread.spawn(move || {
             let _permit = permit;
-            let begun = Lap::begin();
+            let started = Stopwatch::start();
             let sent = send(&api, &sender);
             if sent.is_ok() {
-                api.views.figures.copies.note_time(begun.so_far());
+                api.views.figures.copies.record_duration(started.elapsed());
             }
             finish(sent, &sender);
         });

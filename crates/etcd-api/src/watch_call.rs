@@ -5,7 +5,7 @@ use std::error::Error as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_figures::Lap;
+use etcd_figures::Stopwatch;
 use etcd_mvcc::KeyRange;
 use etcd_proto::etcdserverpb::watch_create_request::FilterType;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
@@ -133,11 +133,11 @@ impl WatchCall {
     }
 
     async fn execute(&mut self, request: WatchRequest) {
-        let (begun, before) = (Lap::begin(), self.responses.len());
+        let (started, before) = (Stopwatch::start(), self.responses.len());
         self.execute_request(request).await;
         if self.responses.len() > before {
             let metrics = self.api.metrics.requests();
-            metrics.watch_control.note_time(begun.so_far());
+            metrics.watch_control.record_duration(started.elapsed());
         }
     }
 
@@ -230,13 +230,13 @@ impl WatchCall {
 
     /// Responds to a notification, and to those that are ready after it.
     async fn respond_to_all(&mut self, first: Notification) -> Result<(), Status> {
-        let begun = Lap::begin();
+        let started = Stopwatch::start();
         self.respond(first).await?;
         while self.responses.len() < RESPONSES_AT_ONCE {
             let Some(next) = self.stream.next_ready() else { break };
             self.respond(next).await?;
         }
-        self.record_response_time(begun.so_far());
+        self.record_response_time(started.elapsed());
         Ok(())
     }
 
@@ -245,8 +245,8 @@ impl WatchCall {
         let events: usize = self.responses.iter().map(EncodedWatchResponse::events).sum();
         if events > 0 {
             let (metrics, responses) = (self.api.metrics.requests(), self.responses.len() as u64);
-            metrics.watch_events.note_together(took, responses);
-            metrics.watch_single_events.note_together(took / (events as u32).max(1), 1);
+            metrics.watch_events.record_batch(took, responses);
+            metrics.watch_single_events.record_batch(took / (events as u32).max(1), 1);
         }
     }
 
@@ -315,10 +315,10 @@ impl WatchCall {
     }
 
     fn tick(&mut self) {
-        let begun = Lap::begin();
+        let started = Stopwatch::start();
         self.collect_due();
         self.request_due_progress();
-        self.api.metrics.requests().watch_progress.note_time(begun.so_far());
+        self.api.metrics.requests().watch_progress.record_duration(started.elapsed());
     }
 
     fn collect_due(&mut self) {

@@ -24,7 +24,7 @@ pub(crate) struct WatchPermit {
 impl WatchPermit {
     /// The permit of a stream without watchers.
     pub(crate) fn new(api: &Api) -> WatchPermit {
-        let identity = Identity::nobody();
+        let identity = Identity::anonymous();
         WatchPermit {
             changes: api.views.auth.changes(),
             identity,

@@ -72,9 +72,9 @@ impl Views {
     /// Checks that a caller is authenticated.
     ///
     /// # Errors
-    /// Fails like [`etcd_auth::Store::check_somebody`].
-    pub fn check_somebody(&self, caller: &Identity) -> Result<(), Refusal> {
-        self.check(caller, |checks| checks.store.check_somebody(caller))
+    /// Fails like [`etcd_auth::Store::check_authenticated`].
+    pub fn check_authenticated(&self, caller: &Identity) -> Result<(), Refusal> {
+        self.check(caller, |checks| checks.store.check_authenticated(caller))
     }
 
     /// Checks that users and roles have not changed since a caller was permitted to read, so that it may
@@ -85,7 +85,7 @@ impl Views {
     /// Fails like [`etcd_auth::Store::check_unchanged`], or with `UserEmpty` for a caller without
     /// an identity.
     pub fn check_unchanged(&self, caller: &Identity) -> Result<(), Refusal> {
-        if caller.is_nobody() {
+        if caller.is_anonymous() {
             return match self.auth.is_enabled_in_newest() {
                 true => Err(etcd_auth::Refusal::UserEmpty.into()),
                 false => Ok(()),

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_auth::{Auth, Identity, Store};
-use etcd_figures::Lap;
+use etcd_figures::Stopwatch;
 use etcd_lease::{Clock, Lessor};
 use etcd_membership::Members;
 use etcd_mvcc::{Mvcc, Writer};
-use etcd_nesting::with_room;
+use etcd_nesting::with_stack;
 use etcd_proto::etcdserverpb::{AlarmResponse, AlarmType, CompactionResponse, LeaseRevokeResponse};
 use etcd_raft::{
     Applied, Entry, Membership, Payload, Position, Proposal, StateMachine, StateMachineError,
@@ -22,7 +22,9 @@ use crate::command::Command;
 use crate::execute::{self, ResponseUse};
 use crate::leased_txn::LeasedTxn;
 use crate::permission_checks::PermissionChecks;
-use crate::{Answer, Cluster, Error, Kind, Outcome, Refusal, Reply, Views, leases, range, slow};
+use crate::{
+    Cluster, CommandResponse, Error, Kind, Outcome, Refusal, Reply, Views, leases, range, slow,
+};
 
 /// The tag of the field `put` of an encoded command.
 const PUT_TAG: u8 = 4 << 3 | 2;
@@ -85,12 +87,12 @@ impl Applier {
     }
 
     fn apply_entries(&mut self, entries: &[Entry], applied: &Applied) -> Result<Vec<Reply>, Error> {
-        let mut lap = Lap::begin();
-        let replies = self.commit(entries, applied, &mut lap)?;
+        let mut stopwatch = Stopwatch::start();
+        let replies = self.commit(entries, applied, &mut stopwatch)?;
         self.publish_keys();
         self.publish_all(applied.position);
         // The time since the last command was spent on committing and publishing the batch.
-        let took = lap.end();
+        let took = stopwatch.lap();
         if took > self.views.figures.slow_threshold() {
             self.log_slow(took, entries.iter().flat_map(slow::commands));
         }
@@ -102,7 +104,7 @@ impl Applier {
         &mut self,
         entries: &[Entry],
         applied: &Applied,
-        lap: &mut Lap,
+        stopwatch: &mut Stopwatch,
     ) -> Result<Vec<Reply>, Error> {
         self.events = self.views.hub.event_batch();
         let mut batch = Batch::with_capacity(entries.iter().map(batch_bytes).sum());
@@ -119,7 +121,7 @@ impl Applier {
                     replies.reserve(proposals.len());
                     for proposal in proposals {
                         let (kind, reply) = self.apply_proposal(proposal, &mut batch)?;
-                        let took = lap.end();
+                        let took = stopwatch.lap();
                         if self.views.figures.record_command(kind, outcome(&reply), took) {
                             self.log_slow(took, std::iter::once(proposal));
                         }
@@ -175,7 +177,7 @@ impl Applier {
                 kind = command.kind();
                 // Transactions may be nested deeper than the stack of this thread allows, and the result must
                 // be the same on every member.
-                with_room(command.levels(), || self.execute(&caller, command, response_use, batch))
+                with_stack(command.levels(), || self.execute(&caller, command, response_use, batch))
             },
         );
         match answer {
@@ -197,7 +199,7 @@ impl Applier {
         command: Command,
         response_use: ResponseUse,
         batch: &mut Batch,
-    ) -> Result<Answer, Error> {
+    ) -> Result<CommandResponse, Error> {
         check_alarms(&self.cluster, &command)?;
         PermissionChecks { store: &self.auth, lessor: &self.views.lessor, caller }
             .command(&command)?;
@@ -211,7 +213,7 @@ impl Applier {
             }
             return Err(Refusal::NoSpace.into());
         }
-        Ok(if response_use == ResponseUse::Needed { answer } else { Answer::Done })
+        Ok(if response_use == ResponseUse::Needed { answer } else { CommandResponse::Done })
     }
 
     /// Executes a command that has passed all checks.
@@ -220,63 +222,70 @@ impl Applier {
         command: Command,
         response_use: ResponseUse,
         batch: &mut Batch,
-    ) -> Result<Answer, Error> {
+    ) -> Result<CommandResponse, Error> {
         Ok(match command {
-            Command::Put(request) => {
-                Answer::Put(self.write(batch, |txn| execute::put(txn, &request, response_use))?)
-            }
+            Command::Put(request) => CommandResponse::Put(
+                self.write(batch, |txn| execute::put(txn, &request, response_use))?,
+            ),
             Command::DeleteRange(request) => {
                 let response =
                     self.write(batch, |txn| execute::delete_range(txn, &request, response_use))?;
-                Answer::DeleteRange(response)
+                CommandResponse::DeleteRange(response)
             }
             Command::Txn(request) => {
                 let response =
                     self.write(batch, |txn| execute::txn(txn, &request, response_use))?;
-                Answer::Txn(response.into())
+                CommandResponse::Txn(response.into())
             }
             Command::Compaction(request) => {
                 self.writer.compact(request.revision, batch)?;
                 // etcd reads the revision for its response with a range, which its metrics count.
-                self.views.mvcc.figures().ranges.raise();
+                self.views.mvcc.metrics().ranges.increment();
                 let header = range::header(self.writer.revision());
-                Answer::Compaction(CompactionResponse { header })
+                CommandResponse::Compaction(CompactionResponse { header })
             }
             Command::LeaseGrant(request) => {
                 let revision = self.writer.revision();
-                Answer::LeaseGrant(leases::grant(&mut self.leases, &request, revision, batch)?)
+                CommandResponse::LeaseGrant(leases::grant(
+                    &mut self.leases,
+                    &request,
+                    revision,
+                    batch,
+                )?)
             }
-            Command::LeaseRevoke(request) => Answer::LeaseRevoke(self.revoke(request.id, batch)?),
+            Command::LeaseRevoke(request) => {
+                CommandResponse::LeaseRevoke(self.revoke(request.id, batch)?)
+            }
             Command::LeaseExpire(request) => {
                 leases::check_term(&request, self.position.term)?;
-                Answer::LeaseRevoke(self.revoke(request.id, batch)?)
+                CommandResponse::LeaseRevoke(self.revoke(request.id, batch)?)
             }
             Command::LeaseCheckpoint(request) => {
                 leases::checkpoint(&mut self.leases, &request, batch);
-                Answer::Done
+                CommandResponse::Done
             }
             Command::Auth(command) => {
                 let (tokens, index) = (self.views.auth.tokens(), self.position.index);
                 let answer = command.execute(&mut self.auth, tokens, index, response_use, batch)?;
-                Answer::Auth(answer, self.writer.revision())
+                CommandResponse::Auth(answer, self.writer.revision())
             }
             Command::Alarm(request) => {
                 let alarms = Arc::make_mut(&mut self.cluster).alarms.execute(&request, batch);
                 let header = range::header(self.writer.revision());
-                Answer::Alarm(AlarmResponse { header, alarms })
+                CommandResponse::Alarm(AlarmResponse { header, alarms })
             }
             Command::PublishMember(request) => {
                 Arc::make_mut(&mut self.cluster).publish(request, batch)?;
-                Answer::Done
+                CommandResponse::Done
             }
             Command::SetVersion(request) => {
                 Arc::make_mut(&mut self.cluster).set_version(request.ver, batch);
                 self.record_version();
-                Answer::Done
+                CommandResponse::Done
             }
             Command::SetDowngrade(request) => {
                 Arc::make_mut(&mut self.cluster).set_downgrade(&request, batch)?;
-                Answer::Done
+                CommandResponse::Done
             }
             Command::Unsupported(field) => return Err(Refusal::Unsupported(field).into()),
         })

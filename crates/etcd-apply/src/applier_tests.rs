@@ -45,7 +45,7 @@ fn a_put_returns_its_revision_and_the_previous_value_if_requested() {
     let mut harness = Harness::new();
     assert_eq!(harness.put("a", "1"), 2);
     let put = PutRequest { prev_kv: true, ..put_request("a", "2") };
-    let Ok(Answer::Put(response)) = harness.apply(command(put)) else { panic!() };
+    let Ok(CommandResponse::Put(response)) = harness.apply(command(put)) else { panic!() };
     assert_eq!(response.header.unwrap().revision, 3);
     let previous = response.prev_kv.expect("the previous key-value");
     assert_eq!((&previous.value[..], previous.mod_revision), (&b"1"[..], 2));
@@ -91,11 +91,11 @@ fn a_delete_returns_the_number_of_keys_and_their_previous_values() {
     harness.put("b", "2");
     let request = DeleteRangeRequest { key: "a".into(), range_end: "\0".into(), prev_kv: true };
     let request = InternalRaftRequest { delete_range: Some(request), ..Default::default() };
-    let Ok(Answer::DeleteRange(first)) = harness.apply(request.clone()) else { panic!() };
+    let Ok(CommandResponse::DeleteRange(first)) = harness.apply(request.clone()) else { panic!() };
     assert_eq!((first.deleted, first.header.unwrap().revision), (2, 4));
     let values: Vec<&[u8]> = first.prev_kvs.iter().map(|kv| &kv.value[..]).collect();
     assert_eq!(values, [b"1", b"2"]);
-    let Ok(Answer::DeleteRange(second)) = harness.apply(request) else { panic!() };
+    let Ok(CommandResponse::DeleteRange(second)) = harness.apply(request) else { panic!() };
     assert_eq!((second.deleted, second.header.unwrap().revision), (0, 4));
 }
 
@@ -106,7 +106,7 @@ fn a_compaction_takes_effect_at_once_and_cannot_be_lowered() {
     assert!(harness.apply(compaction(0)).is_ok(), "a first compaction at 0 is allowed");
     assert_eq!(harness.apply(compaction(0)), Err(Refusal::Compacted));
     assert_eq!(harness.apply(compaction(3)), Err(Refusal::FutureRevision));
-    let Ok(Answer::Compaction(response)) = harness.apply(compaction(2)) else { panic!() };
+    let Ok(CommandResponse::Compaction(response)) = harness.apply(compaction(2)) else { panic!() };
     assert_eq!(response.header.unwrap().revision, 2);
     assert_eq!(harness.views.mvcc.compact_revision(), 2);
 }
@@ -161,7 +161,7 @@ fn an_overrun_is_reported_until_there_is_an_alarm() {
 fn alarms_refuse_commands_and_survive_a_restart() {
     let mut harness = Harness::new();
     let raised = harness.apply(alarm(AlarmAction::Activate, 9, AlarmType::Nospace));
-    let Ok(Answer::Alarm(response)) = raised else { panic!() };
+    let Ok(CommandResponse::Alarm(response)) = raised else { panic!() };
     assert_eq!(response.alarms.len(), 1);
     assert_eq!(harness.apply(command(put_request("a", "1"))), Err(Refusal::NoSpace));
     harness.reopen();
@@ -188,7 +188,7 @@ fn malformed_and_unsupported_commands_are_refused_without_affecting_others() {
     ]);
     assert_eq!(replies[..2], [Err(Refusal::Malformed), Err(Refusal::Malformed)]);
     assert_eq!(replies[2], Err(Refusal::Unsupported("range")));
-    assert!(matches!(replies[3], Ok(Answer::Put(_))));
+    assert!(matches!(replies[3], Ok(CommandResponse::Put(_))));
     assert_eq!(harness.contents(), "a=1");
 }
 
@@ -196,10 +196,14 @@ fn malformed_and_unsupported_commands_are_refused_without_affecting_others() {
 fn members_follow_rafts_membership_and_keep_their_attributes() {
     let mut harness = Harness::new();
     harness.apply_membership(&[(1, "http://a:1", false), (2, "http://b:1", false)]);
-    assert_eq!(harness.apply(publish(1, "a")), Ok(Answer::Done));
+    assert_eq!(harness.apply(publish(1, "a")), Ok(CommandResponse::Done));
     // Member 2 is removed, member 3 is added as a learner, and member 1 changes its URL.
     harness.apply_membership(&[(1, "http://a:2", false), (3, "http://c:1", true)]);
-    assert_eq!(harness.apply(publish(2, "b")), Ok(Answer::Done), "a removed member is ignored");
+    assert_eq!(
+        harness.apply(publish(2, "b")),
+        Ok(CommandResponse::Done),
+        "a removed member is ignored"
+    );
     assert_eq!(harness.apply(publish(4, "d")), Err(Refusal::MemberNotFound));
     for _ in 0..2 {
         let members = harness.views.cluster().members.clone();
@@ -232,7 +236,7 @@ fn the_cluster_version_survives_a_restart() {
     assert_eq!(harness.views.cluster().version, None);
     let request = ClusterVersionSetRequest { ver: "3.7.0".to_owned() };
     let request = InternalRaftRequest { cluster_version_set: Some(request), ..Default::default() };
-    assert_eq!(harness.apply(request), Ok(Answer::Done));
+    assert_eq!(harness.apply(request), Ok(CommandResponse::Done));
     assert_eq!(harness.views.cluster().version.as_deref(), Some("3.7.0"));
     harness.reopen();
     assert_eq!(harness.views.cluster().version.as_deref(), Some("3.7.0"));
@@ -344,7 +348,7 @@ fn check_history(
             Proposer::Here => prop_assert_eq!(reply, expected),
             Proposer::Elsewhere => {
                 prop_assert_eq!(reply.is_ok(), expected.is_ok());
-                prop_assert!(!matches!(reply, Ok(answer) if *answer != Answer::Done));
+                prop_assert!(!matches!(reply, Ok(answer) if *answer != CommandResponse::Done));
             }
         }
     }

@@ -40,7 +40,7 @@ pub(crate) enum AuthCommand {
 
 /// The result of a command on users and roles, without the response header.
 #[derive(Debug, Clone, PartialEq)]
-pub enum AuthAnswer {
+pub enum AuthResponse {
     /// The command has changed users or roles.
     Changed,
     /// The result of a status request.
@@ -136,24 +136,26 @@ impl AuthCommand {
         index: u64,
         response_use: ResponseUse,
         batch: &mut Batch,
-    ) -> Result<AuthAnswer, Refusal> {
+    ) -> Result<AuthResponse, Refusal> {
         match self {
             AuthCommand::Status => {
-                Ok(AuthAnswer::Status { enabled: store.is_enabled(), revision: store.revision() })
+                Ok(AuthResponse::Status { enabled: store.is_enabled(), revision: store.revision() })
             }
             AuthCommand::Authenticate(request) => {
                 authenticate(store, tokens, request, index, response_use)
             }
-            AuthCommand::UserGet(request) => Ok(AuthAnswer::Names(store.roles_of(&request.name)?)),
-            AuthCommand::UserList => Ok(AuthAnswer::Names(store.user_names())),
-            AuthCommand::RoleList => Ok(AuthAnswer::Names(store.role_names())),
+            AuthCommand::UserGet(request) => {
+                Ok(AuthResponse::Names(store.roles_of(&request.name)?))
+            }
+            AuthCommand::UserList => Ok(AuthResponse::Names(store.user_names())),
+            AuthCommand::RoleList => Ok(AuthResponse::Names(store.role_names())),
             AuthCommand::RoleGet(request) => {
-                Ok(AuthAnswer::Permissions(store.permissions_of(&request.role)?))
+                Ok(AuthResponse::Permissions(store.permissions_of(&request.role)?))
             }
             _ => {
                 self.change(Arc::make_mut(store), batch)?;
                 self.remove_tokens(store, tokens);
-                Ok(AuthAnswer::Changed)
+                Ok(AuthResponse::Changed)
             }
         }
     }
@@ -202,7 +204,7 @@ fn authenticate(
     request: &InternalAuthenticateRequest,
     index: u64,
     response_use: ResponseUse,
-) -> Result<AuthAnswer, Refusal> {
+) -> Result<AuthResponse, Refusal> {
     store.check_login(&request.name)?;
     let prefix = &request.simple_token;
     let token = match response_use {
@@ -214,5 +216,5 @@ fn authenticate(
         }
     };
     let identity = Identity { user: request.name.clone(), revision: store.revision() };
-    Ok(AuthAnswer::Authenticated { token, identity })
+    Ok(AuthResponse::Authenticated { token, identity })
 }

@@ -12,7 +12,7 @@ use prost::Message as _;
 use crate::harness::{
     Harness, Proposer, compare, delete, nested, operation, put, put_request, range,
 };
-use crate::{Answer, AuthAnswer, Refusal, Reply};
+use crate::{AuthResponse, CommandResponse, Refusal, Reply};
 
 /// The text "hash" in base64, as commands carry password hashes.
 const HASH: &str = "aGFzaA==";
@@ -90,7 +90,7 @@ impl Harness {
 
     /// Applies a command as root, and expects it to succeed.
     #[track_caller]
-    fn expect(&mut self, command: InternalRaftRequest) -> Answer {
+    fn expect(&mut self, command: InternalRaftRequest) -> CommandResponse {
         self.apply_as("root", command).expect("permitted")
     }
 
@@ -120,8 +120,8 @@ fn without_authentication_every_request_is_permitted() {
     assert!(harness.apply(add_user("ann")).is_ok());
     assert!(harness.apply_as("nobody knows", command!(put: put_request("z", "1"))).is_ok());
     let status = harness.apply(command!(auth_status: AuthStatusRequest {}));
-    let answer = AuthAnswer::Status { enabled: false, revision: 2 };
-    assert_eq!(status, Ok(Answer::Auth(answer, 2)));
+    let answer = AuthResponse::Status { enabled: false, revision: 2 };
+    assert_eq!(status, Ok(CommandResponse::Auth(answer, 2)));
     check(harness.apply(authenticate("ann")), Denial::NotEnabled);
 }
 
@@ -275,14 +275,14 @@ fn a_revoked_permission_does_not_cover_later_writes() {
 fn a_read_without_identity_fails_if_authentication_was_enabled_meanwhile() {
     let mut harness = member();
     harness.expect(command!(auth_disable: AuthDisableRequest {}));
-    let nobody = Identity::nobody();
-    assert_eq!(harness.views.check_range(&nobody, b"c", b""), Ok(()));
-    assert_eq!(harness.views.check_unchanged(&nobody), Ok(()));
+    let anonymous = Identity::anonymous();
+    assert_eq!(harness.views.check_range(&anonymous, b"c", b""), Ok(()));
+    assert_eq!(harness.views.check_unchanged(&anonymous), Ok(()));
     let secret = by_root(&harness, 0, command!(put: put_request("c", "secret")));
     let batch = [command!(auth_enable: AuthEnableRequest {}), secret];
     let replies = harness.apply_and_inspect(&batch, |views| {
         let empty = Err(Refusal::Auth(Denial::UserEmpty));
-        assert_eq!(views.check_unchanged(&nobody), empty);
+        assert_eq!(views.check_unchanged(&anonymous), empty);
     });
     assert!(replies.iter().all(Result::is_ok), "{replies:?}");
 }
@@ -312,8 +312,8 @@ fn only_administrators_change_and_list_users_and_roles() {
         check(harness.apply_as("gone", command), Denial::UserNotFound);
         assert_eq!(harness.rows(), before);
     }
-    let names = AuthAnswer::Names(vec!["ann".to_owned(), "root".to_owned()]);
-    assert_eq!(harness.expect(list()), Answer::Auth(names, 1));
+    let names = AuthResponse::Names(vec!["ann".to_owned(), "root".to_owned()]);
+    assert_eq!(harness.expect(list()), CommandResponse::Auth(names, 1));
 }
 
 #[test]
@@ -335,7 +335,10 @@ fn alarms_are_checked_before_permissions() {
 fn a_token_is_valid_until_its_user_changes() {
     let mut harness = member();
     let token = |harness: &mut Harness, user: &str| match harness.apply(authenticate(user)) {
-        Ok(Answer::Auth(AuthAnswer::Authenticated { token: Some(Token(token)), identity }, _)) => {
+        Ok(CommandResponse::Auth(
+            AuthResponse::Authenticated { token: Some(Token(token)), identity },
+            _,
+        )) => {
             assert_eq!(identity, harness.identity(user));
             assert_eq!(token, format!("abcdefghijklmnop.{}", harness.views.applied().index));
             token
@@ -398,7 +401,10 @@ fn a_snapshot_invalidates_the_tokens_of_users_that_differ() {
     use etcd_storage::{Batch, Table};
     let mut harness = member();
     let tokens = ["ann", "root"].map(|user| match harness.apply(authenticate(user)) {
-        Ok(Answer::Auth(AuthAnswer::Authenticated { token: Some(Token(token)), .. }, _)) => token,
+        Ok(CommandResponse::Auth(
+            AuthResponse::Authenticated { token: Some(Token(token)), .. },
+            _,
+        )) => token,
         other => panic!("{other:?}"),
     });
     // Simulates a snapshot in which ann is deleted.

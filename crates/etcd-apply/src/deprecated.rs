@@ -2,12 +2,49 @@
 
 use std::time::Duration;
 
-use crate::Figures;
+use etcd_auth::Identity;
 
-impl Figures {
-    /// The earlier name of [`Figures::set_slow_threshold`].
+use crate::{Metrics, Outcome, Refusal, Views};
+
+/// The earlier name of [`CommandResponse`](crate::CommandResponse).
+#[deprecated(note = "renamed to `CommandResponse`")]
+pub use crate::CommandResponse as Answer;
+
+/// The earlier name of [`AuthResponse`](crate::AuthResponse).
+#[deprecated(note = "renamed to `AuthResponse`")]
+pub use crate::AuthResponse as AuthAnswer;
+
+/// The earlier name of [`Metrics`].
+#[deprecated(note = "renamed to `Metrics`")]
+pub use crate::Metrics as Figures;
+
+impl Metrics {
+    /// The earlier name of [`Metrics::set_slow_threshold`].
     #[deprecated(note = "renamed to `set_slow_threshold`")]
     pub fn call_slow(&self, threshold: Duration) {
         self.set_slow_threshold(threshold);
+    }
+
+    /// The earlier name of [`Metrics::record_range`].
+    #[deprecated(note = "renamed to `record_range`")]
+    pub fn note_range(&self, outcome: Outcome, took: Duration) {
+        self.record_range(outcome, took);
+    }
+
+    /// The earlier name of [`Metrics::record_if_slow`].
+    #[deprecated(note = "renamed to `record_if_slow`")]
+    pub fn note_slow(&self, took: Duration) -> bool {
+        self.record_if_slow(took)
+    }
+}
+
+impl Views {
+    /// The earlier name of [`Views::check_authenticated`].
+    ///
+    /// # Errors
+    /// See [`Views::check_authenticated`].
+    #[deprecated(note = "renamed to `check_authenticated`")]
+    pub fn check_somebody(&self, caller: &Identity) -> Result<(), Refusal> {
+        self.check_authenticated(caller)
     }
 }

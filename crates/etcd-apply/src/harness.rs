@@ -1,7 +1,7 @@
 //! A test harness that drives an applier on a temporary directory, as raft would.
 
 use bytes::Bytes;
-use etcd_figures::Lap;
+use etcd_figures::Stopwatch;
 use etcd_membership::MemberId;
 use etcd_mvcc::KeyRange;
 use etcd_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
@@ -18,7 +18,7 @@ use prost::Message as _;
 use std::ops::ControlFlow;
 use tempfile::TempDir;
 
-use crate::{Answer, Applier, Reply, Views};
+use crate::{Applier, CommandResponse, Reply, Views};
 
 pub(crate) struct Harness {
     storage: Storage,
@@ -110,7 +110,7 @@ impl Harness {
         });
         let payload = Payload::Commands(proposals.collect());
         let entries = [Entry { position: self.applied.position, payload }];
-        let committed = self.applier.commit(&entries, &self.applied, &mut Lap::begin());
+        let committed = self.applier.commit(&entries, &self.applied, &mut Stopwatch::start());
         let replies = committed.expect("the storage works");
         self.applier.publish_keys();
         inspect(&self.views);
@@ -131,7 +131,7 @@ impl Harness {
     pub(crate) fn put(&mut self, key: &'static str, value: &'static str) -> i64 {
         let put = put_request(key, value);
         match self.apply(InternalRaftRequest { put: Some(put), ..Default::default() }) {
-            Ok(Answer::Put(response)) => response.header.expect("a header").revision,
+            Ok(CommandResponse::Put(response)) => response.header.expect("a header").revision,
             other => panic!("{other:?}"),
         }
     }

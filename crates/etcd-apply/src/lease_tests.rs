@@ -9,7 +9,7 @@ use etcd_proto::etcdserverpb::{
 };
 
 use crate::harness::{Harness, compare, delete, operation, put, put_request};
-use crate::{Answer, Refusal, Reply};
+use crate::{CommandResponse, Refusal, Reply};
 
 fn grant(harness: &mut Harness, id: i64, ttl: i64) -> Reply {
     let lease_grant = Some(LeaseGrantRequest { ttl, id });
@@ -32,7 +32,7 @@ fn expire(harness: &mut Harness, id: i64, term: u64) -> Result<i64, Refusal> {
 
 fn revision_of(reply: Reply) -> Result<i64, Refusal> {
     reply.map(|answer| match answer {
-        Answer::LeaseRevoke(response) => response.header.expect("a header").revision,
+        CommandResponse::LeaseRevoke(response) => response.header.expect("a header").revision,
         other => panic!("{other:?}"),
     })
 }
@@ -54,7 +54,7 @@ fn keys(harness: &Harness, lease: i64) -> String {
 #[test]
 fn a_grant_returns_id_and_ttl_and_keeps_the_revision() {
     let mut harness = Harness::new();
-    let Ok(Answer::LeaseGrant(response)) = grant(&mut harness, -7, 10) else { panic!() };
+    let Ok(CommandResponse::LeaseGrant(response)) = grant(&mut harness, -7, 10) else { panic!() };
     assert_eq!((response.id, response.ttl, response.error.as_str()), (-7, 10, ""));
     assert_eq!(response.header.expect("a header").revision, 1);
     assert_eq!(grant(&mut harness, -7, 20), Err(Refusal::LeaseExists));

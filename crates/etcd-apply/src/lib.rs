@@ -8,8 +8,9 @@
 //!   snapshots.
 //! - [`Quota`] knows how much space this member's storage has left. Only this may differ between
 //!   members, so a command that exceeds the quota is still executed.
-//! - [`Reply`] is the result of a command: an [`Answer`], or the same [`Refusal`] on every member.
-//! - [`Figures`] measures how long commands of each [`Kind`] take.
+//! - [`Reply`] is the result of a command: a [`CommandResponse`], or the same [`Refusal`] on every
+//!   member.
+//! - [`Metrics`] measures how long commands of each [`Kind`] take.
 //!
 //! Never in this crate: a clock, randomness, tasks, the order of a hash map, the network. The result
 //! of a command must be the same on every member and on every replay.
@@ -18,7 +19,7 @@ mod refusal;
 mod error;
 mod kind;
 mod version;
-mod figures;
+mod metrics;
 mod cost;
 mod alarms;
 mod downgrade;
@@ -57,18 +58,19 @@ mod nesting_tests;
 
 pub use alarms::Alarms;
 pub use applier::Applier;
-pub use auth::AuthAnswer;
+pub use auth::AuthResponse;
 pub use buckets::Buckets;
 pub use cluster::Cluster;
 pub use cost::{LEASE_COST, put_cost, txn_cost};
+pub use deprecated::{Answer, AuthAnswer, Figures};
 pub use downgrade::Downgrade;
 pub use error::Error;
-pub use figures::{Figures, Outcome};
 pub use kind::Kind;
 pub use list::List;
+pub use metrics::{Metrics, Outcome};
 pub use quota::Quota;
 pub use refusal::Refusal;
-pub use reply::{Answer, Reply};
+pub use reply::{CommandResponse, Reply};
 pub use version::Version;
 pub use views::Views;
 

@@ -1,14 +1,14 @@
 //! Tests that txns of the maximum depth have the same result on every member, whatever its stack
 //! size.
 
-use etcd_nesting::{Deep, LIMIT};
+use etcd_nesting::{Deep, MAX_DEPTH};
 use etcd_proto::etcdserverpb::{InternalRaftRequest, TxnRequest};
 
 use crate::harness::{Harness, Proposer, delete, nested, put, value_is};
-use crate::{Answer, Refusal, Reply};
+use crate::{CommandResponse, Refusal, Reply};
 
 /// The maximum nesting depth of txns in a request.
-const DEEPEST: usize = LIMIT / 2 - 1;
+const DEEPEST: usize = MAX_DEPTH / 2 - 1;
 
 /// Nests txns `levels` deep. Each has a comparison, a delete and the next txn.
 fn deep(levels: usize, innermost: TxnRequest) -> Deep<TxnRequest> {
@@ -41,7 +41,7 @@ fn the_deepest_txn_is_executed_on_a_small_stack() {
     harness.put("a", "1");
     let txn = deep(DEEPEST, innermost());
     match apply_on_small_stack(&mut harness, txn, Proposer::Here) {
-        Ok(Answer::Txn(response)) => {
+        Ok(CommandResponse::Txn(response)) => {
             assert!(response.succeeded);
             assert_eq!(response.levels(), DEEPEST);
         }

@@ -6,15 +6,15 @@ use etcd_proto::etcdserverpb::{
     LeaseRevokeResponse, PutResponse, TxnResponse,
 };
 
-use crate::{AuthAnswer, Refusal};
+use crate::{AuthResponse, Refusal};
 
 /// The result of a command, which raft returns to its caller.
-pub type Reply = Result<Answer, Refusal>;
+pub type Reply = Result<CommandResponse, Refusal>;
 
 /// The response of a command that was executed. Headers have only the revision; the API layer adds the
 /// other fields.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Answer {
+pub enum CommandResponse {
     /// The response to a put.
     Put(PutResponse),
     /// The response to a delete.
@@ -30,7 +30,7 @@ pub enum Answer {
     /// The response to a request on alarms.
     Alarm(AlarmResponse),
     /// The result of a command on users, roles or tokens, and the revision of the keys.
-    Auth(AuthAnswer, i64),
+    Auth(AuthResponse, i64),
     /// The command has no response, or no caller on this member waits for it.
     Done,
 }

@@ -10,7 +10,7 @@ use etcd_proto::etcdserverpb::{
 use crate::harness::{
     Harness, compare, delete, nested, operation, put, put_request, range, value_is,
 };
-use crate::{Answer, Refusal, Reply};
+use crate::{CommandResponse, Refusal, Reply};
 
 fn success(operations: Vec<RequestOp>) -> TxnRequest {
     TxnRequest { success: operations, ..TxnRequest::default() }
@@ -18,7 +18,7 @@ fn success(operations: Vec<RequestOp>) -> TxnRequest {
 
 fn response(reply: Reply) -> TxnResponse {
     match reply {
-        Ok(Answer::Txn(response)) => response.into_inner(),
+        Ok(CommandResponse::Txn(response)) => response.into_inner(),
         other => panic!("{other:?}"),
     }
 }

@@ -15,7 +15,7 @@ use etcd_watch::Hub;
 use parking_lot::RwLock;
 
 use crate::plan::{Plan, Step};
-use crate::{Buckets, Cluster, Error, Figures, List, Quota, Refusal, range};
+use crate::{Buckets, Cluster, Error, List, Metrics, Quota, Refusal, range};
 
 /// The maximum number of attempts of a read whose data a compaction or a snapshot removes. Each
 /// further failure needs another compaction or snapshot to finish during the read.
@@ -40,7 +40,7 @@ pub struct Views {
     /// The quota of the storage.
     pub quota: Quota,
     /// Metrics.
-    pub figures: Arc<Figures>,
+    pub figures: Arc<Metrics>,
     shared: Arc<Shared>,
 }
 
@@ -117,7 +117,7 @@ impl Views {
     /// # Errors
     /// Fails like [`Views::range`].
     pub fn stored_range(&self, request: &RangeRequest) -> Result<RangeResult, Error> {
-        self.mvcc.figures().ranges.raise();
+        self.mvcc.metrics().ranges.increment();
         self.read_with_retries(request, Mvcc::range)
     }
 
@@ -126,7 +126,7 @@ impl Views {
     /// # Errors
     /// Fails like [`Views::range`].
     pub fn long_range(&self, request: &RangeRequest) -> Result<RangeResult<KeyValues>, Error> {
-        self.mvcc.figures().ranges.raise();
+        self.mvcc.metrics().ranges.increment();
         self.read_with_retries(request, Mvcc::long_range)
     }
 
@@ -142,7 +142,7 @@ impl Views {
     ) -> Result<Option<RangeResult<KeyValues>>, Error> {
         let result = self.read_with_retries(request, |mvcc, query| mvcc.range_within(query, limit));
         if !matches!(result, Ok(None)) {
-            self.mvcc.figures().ranges.raise();
+            self.mvcc.metrics().ranges.increment();
         }
         result
     }
@@ -171,7 +171,7 @@ impl Views {
     /// # Errors
     /// Fails like [`Views::range`].
     pub fn list(&self, request: &RangeRequest) -> Result<List, Error> {
-        self.mvcc.figures().ranges.raise();
+        self.mvcc.metrics().ranges.increment();
         Ok(List::new(self.mvcc.range_pages(&range::query(request))?))
     }
 
@@ -192,7 +192,7 @@ impl Views {
                 Err(error) if left > 0 && is_overtaken(&error, &reader, &self.mvcc) => {}
                 response => {
                     let (response, ranges) = response?;
-                    self.mvcc.figures().count(Operations::of_ranges(ranges));
+                    self.mvcc.metrics().count(Operations::of_ranges(ranges));
                     return Ok(response);
                 }
             }

@@ -22,8 +22,8 @@ impl Store {
     ///
     /// # Errors
     /// `UserEmpty`.
-    pub fn check_somebody(&self, caller: &Identity) -> Result<(), Refusal> {
-        if self.is_enabled && caller.is_nobody() { Err(Refusal::UserEmpty) } else { Ok(()) }
+    pub fn check_authenticated(&self, caller: &Identity) -> Result<(), Refusal> {
+        if self.is_enabled && caller.is_anonymous() { Err(Refusal::UserEmpty) } else { Ok(()) }
     }
 
     /// Checks that a caller may access every key of a range. As in requests, an empty `range_end` means a
@@ -92,7 +92,7 @@ impl Store {
     pub fn root(&self) -> Identity {
         match self.is_enabled {
             true => Identity { user: crate::ROOT.to_owned(), revision: self.revision },
-            false => Identity::nobody(),
+            false => Identity::anonymous(),
         }
     }
 }

@@ -11,12 +11,12 @@ pub struct Identity {
 
 impl Identity {
     /// A caller that is not authenticated.
-    pub fn nobody() -> Identity {
+    pub fn anonymous() -> Identity {
         Identity::default()
     }
 
     /// Whether the caller is not authenticated.
-    pub fn is_nobody(&self) -> bool {
+    pub fn is_anonymous(&self) -> bool {
         self.revision == 0 && self.user.is_empty()
     }
 }

@@ -32,6 +32,7 @@ mod keys;
 mod jwt;
 mod token_kind;
 pub mod password;
+mod deprecated;
 
 pub use access::Right;
 pub use account::ROOT;

@@ -23,8 +23,14 @@ pub fn hash(password: &str, cost: u32) -> Result<String, Error> {
 
 /// Whether a password matches a hash. As in etcd, bytes after the 72nd are ignored, and an invalid hash
 /// matches no password.
-pub fn fits(password: &str, hash: &[u8]) -> bool {
+pub fn verify(password: &str, hash: &[u8]) -> bool {
     std::str::from_utf8(hash).is_ok_and(|hash| bcrypt::verify(password, hash).unwrap_or(false))
+}
+
+/// The earlier name of [`verify`].
+#[deprecated(note = "renamed to `verify`")]
+pub fn fits(password: &str, hash: &[u8]) -> bool {
+    verify(password, hash)
 }
 
 #[cfg(test)]
@@ -38,8 +44,8 @@ mod tests {
         for password in ["secret", "", "\0", "p\u{e4}ss"] {
             let hash = hash(password, CHEAP).expect("a hash");
             assert!(hash.starts_with("$2a$04$") && hash.len() == 60, "{hash}");
-            assert!(fits(password, hash.as_bytes()), "{password:?}");
-            assert!(!fits("secret2", hash.as_bytes()), "{password:?}");
+            assert!(verify(password, hash.as_bytes()), "{password:?}");
+            assert!(!verify("secret2", hash.as_bytes()), "{password:?}");
         }
     }
 
@@ -47,16 +53,16 @@ mod tests {
     fn a_hash_from_go_is_verified() {
         // bcrypt of "p2" as etcd 3.7.1 stored it.
         let hash = b"$2a$04$evMusRa7DMofyPJnwCLNEuORA4O60ihUOdCzA8mgoA4F.Xse//PlK";
-        assert!(fits("p2", hash) && !fits("p3", hash));
+        assert!(verify("p2", hash) && !verify("p3", hash));
     }
 
     #[test]
     fn only_seventy_two_bytes_are_hashed_and_compared() {
         let longest = "x".repeat(72);
         let stored = hash(&longest, CHEAP).expect("a hash");
-        assert!(fits(&longest, stored.as_bytes()));
-        assert!(fits(&"x".repeat(90), stored.as_bytes()));
-        assert!(!fits(&"x".repeat(71), stored.as_bytes()));
+        assert!(verify(&longest, stored.as_bytes()));
+        assert!(verify(&"x".repeat(90), stored.as_bytes()));
+        assert!(!verify(&"x".repeat(71), stored.as_bytes()));
         let refused = hash(&"x".repeat(73), CHEAP).expect_err("refused");
         assert_eq!(refused.to_string(), "bcrypt: password length exceeds 72 bytes");
     }
@@ -69,7 +75,7 @@ mod tests {
             b"\xff",
             b"$2a$99$evMusRa7DMofyPJnwCLNEuORA4O60ihUOdCzA8mgoA4F.Xse//PlK",
         ] {
-            assert!(!fits("", hash) && !fits("hello", hash));
+            assert!(!verify("", hash) && !verify("hello", hash));
         }
     }
 }

@@ -300,8 +300,8 @@ fn a_user_has_the_permissions_of_all_its_roles_at_once() {
 fn missing_identities_old_revisions_and_deleted_users_are_refused_in_this_order() {
     let mut harness = Harness::enabled();
     let check = |harness: &Harness, caller: &Identity| harness.check(caller, Right::Read, "a", "");
-    let nobody = Identity::nobody();
-    assert_eq!(check(&harness, &nobody), Err(Refusal::UserEmpty));
+    let anonymous = Identity::anonymous();
+    assert_eq!(check(&harness, &anonymous), Err(Refusal::UserEmpty));
     let old = Identity { revision: harness.store.revision() - 1, ..harness.identity("root") };
     assert_eq!(check(&harness, &old), Err(Refusal::OldRevision));
     assert_eq!(check(&harness, &harness.identity("gone")), Err(Refusal::PermissionDenied));
@@ -313,7 +313,7 @@ fn missing_identities_old_revisions_and_deleted_users_are_refused_in_this_order(
             Ok(())
         })
         .expect("never refused");
-    assert_eq!(check(&harness, &nobody), Ok(()));
+    assert_eq!(check(&harness, &anonymous), Ok(()));
 }
 
 #[test]
@@ -330,16 +330,16 @@ fn administrators_are_accepted_with_an_old_revision() {
 #[test]
 fn users_may_read_themselves_and_their_roles() {
     let harness = Harness::enabled();
-    let (ann, nobody) = (harness.identity("ann"), Identity::nobody());
+    let (ann, anonymous) = (harness.identity("ann"), Identity::anonymous());
     let denied = Err(Refusal::PermissionDenied);
     assert_eq!(harness.store.check_get_user(&ann, "ann"), Ok(()));
     assert_eq!(harness.store.check_get_user(&ann, "root"), denied);
-    assert_eq!(harness.store.check_get_user(&nobody, "ann"), Err(Refusal::UserEmpty));
+    assert_eq!(harness.store.check_get_user(&anonymous, "ann"), Err(Refusal::UserEmpty));
     assert_eq!(harness.store.check_get_role(&ann, "r"), Ok(()));
     assert_eq!(harness.store.check_get_role(&ann, "root"), denied);
-    assert_eq!(harness.store.check_get_role(&nobody, "r"), Err(Refusal::UserEmpty));
-    assert_eq!(harness.store.check_somebody(&harness.identity("")), Ok(()));
-    assert_eq!(harness.store.check_somebody(&nobody), Err(Refusal::UserEmpty));
+    assert_eq!(harness.store.check_get_role(&anonymous, "r"), Err(Refusal::UserEmpty));
+    assert_eq!(harness.store.check_authenticated(&harness.identity("")), Ok(()));
+    assert_eq!(harness.store.check_authenticated(&anonymous), Err(Refusal::UserEmpty));
 }
 
 #[test]
@@ -351,7 +351,7 @@ fn a_read_fails_if_users_or_roles_have_changed_meanwhile() {
     assert_eq!(harness.store.check_unchanged(&ann), Err(Refusal::OldRevision));
     let later = Identity { revision: harness.store.revision() + 1, ..ann };
     assert_eq!(harness.store.check_unchanged(&later), Err(Refusal::OldRevision));
-    assert_eq!(harness.store.check_unchanged(&Identity::nobody()), Ok(()));
+    assert_eq!(harness.store.check_unchanged(&Identity::anonymous()), Ok(()));
 }
 
 #[test]

@@ -1,18 +1,19 @@
 //! Earlier names of public items.
 
-use crate::{Diagnostic, Error, Location, UnsafeFlags};
+use crate::{Diagnostic, Error};
 
-/// The earlier name of [`UnsafeFlags`].
+/// The earlier name of [`UnsafeFlags`](crate::UnsafeFlags).
 #[deprecated(note = "renamed to `UnsafeFlags`")]
-pub type Hazards = UnsafeFlags;
+#[expect(clippy::unsafe_removed_from_name, reason = "the flags are not unsafe code")]
+pub use crate::UnsafeFlags as Hazards;
 
 /// The earlier name of [`Diagnostic`].
 #[deprecated(note = "renamed to `Diagnostic`")]
-pub type Fault = Diagnostic;
+pub use crate::Diagnostic as Fault;
 
-/// The earlier name of [`Location`].
+/// The earlier name of [`Location`](crate::Location).
 #[deprecated(note = "renamed to `Location`")]
-pub type Place = Location;
+pub use crate::Location as Place;
 
 impl Error {
     /// The earlier name of [`Error::diagnostics`].

@@ -4,7 +4,7 @@ use figment::value::{Empty, Value};
 
 use crate::duration;
 use crate::feature_gates::FeatureGates;
-use crate::number::{NumberFault, parse_bool, parse_int, parse_uint};
+use crate::number::{NumberError, parse_bool, parse_int, parse_uint};
 use crate::url;
 
 /// The value type of a flag.
@@ -154,18 +154,18 @@ impl Kind {
     }
 }
 
-fn number_error_message(error: NumberFault) -> &'static str {
+fn number_error_message(error: NumberError) -> &'static str {
     match error {
-        NumberFault::Syntax => "parse error",
-        NumberFault::Range => "value out of range",
+        NumberError::Syntax => "parse error",
+        NumberError::Range => "value out of range",
     }
 }
 
 fn parse_uint32(text: &str) -> Result<u64, String> {
     parse_uint(text, u64::from(u32::MAX)).map_err(|error| {
         let reason = match error {
-            NumberFault::Syntax => "invalid syntax",
-            NumberFault::Range => "value out of range",
+            NumberError::Syntax => "invalid syntax",
+            NumberError::Range => "value out of range",
         };
         format!("strconv.ParseUint: parsing {text:?}: {reason}")
     })

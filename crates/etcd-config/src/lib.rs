@@ -43,7 +43,6 @@ mod deprecated;
 
 pub use crate::command_line::without_passwords;
 pub use crate::config::Config;
-#[expect(deprecated, reason = "programs that use the earlier names still compile")]
 pub use crate::deprecated::{Fault, Hazards, Place};
 pub use crate::diagnostic::{Diagnostic, Location, Position};
 pub use crate::error::Error;

@@ -2,7 +2,7 @@
 
 /// Why a number cannot be parsed. etcd's messages distinguish these two cases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NumberFault {
+pub enum NumberError {
     /// The text is not written as a number.
     Syntax,
     /// The number does not fit the type.
@@ -20,7 +20,7 @@ pub fn parse_bool(text: &str) -> Option<bool> {
 
 /// Parses an integer of at most `max` in decimal, `0x`, `0o`, `0b` or leading-zero octal form.
 /// Digits may be separated by `_`.
-pub fn parse_uint(text: &str, max: u64) -> Result<u64, NumberFault> {
+pub fn parse_uint(text: &str, max: u64) -> Result<u64, NumberError> {
     let lower = text.to_ascii_lowercase();
     let (radix, digits, prefixed) = match lower.as_bytes() {
         [b'0', b'x', ..] => (16, &lower[2..], true),
@@ -34,16 +34,16 @@ pub fn parse_uint(text: &str, max: u64) -> Result<u64, NumberFault> {
         digits.ends_with('_') || digits.contains("__") || (digits.starts_with('_') && !prefixed);
     let plain = digits.replace('_', "");
     if separated || plain.is_empty() || !plain.chars().all(|digit| digit.is_digit(radix)) {
-        return Err(NumberFault::Syntax);
+        return Err(NumberError::Syntax);
     }
     match u64::from_str_radix(&plain, radix) {
         Ok(number) if number <= max => Ok(number),
-        Ok(_) | Err(_) => Err(NumberFault::Range),
+        Ok(_) | Err(_) => Err(NumberError::Range),
     }
 }
 
 /// Parses an optional sign followed by an integer in one of the forms of [`parse_uint`].
-pub fn parse_int(text: &str) -> Result<i64, NumberFault> {
+pub fn parse_int(text: &str) -> Result<i64, NumberError> {
     let (negative, digits) = match text.as_bytes() {
         [b'-', ..] => (true, &text[1..]),
         [b'+', ..] => (false, &text[1..]),
@@ -51,8 +51,12 @@ pub fn parse_int(text: &str) -> Result<i64, NumberFault> {
     };
     let magnitude = i128::from(parse_uint(digits, 1 << 63)?);
     let number = if negative { -magnitude } else { magnitude };
-    i64::try_from(number).map_err(|_| NumberFault::Range)
+    i64::try_from(number).map_err(|_| NumberError::Range)
 }
+
+/// The earlier name of [`NumberError`].
+#[deprecated(note = "renamed to `NumberError`")]
+pub use NumberError as NumberFault;
 
 #[cfg(test)]
 mod tests {
@@ -91,17 +95,17 @@ mod tests {
     #[test]
     fn syntax_errors_are_distinguished_from_range_errors() {
         for text in ["", "-1", "+1", "x", "1.5", "08", "_1", "1_", "1__0", "0x", " 1"] {
-            assert_eq!(parse_uint(text, u64::MAX), Err(NumberFault::Syntax), "{text}");
+            assert_eq!(parse_uint(text, u64::MAX), Err(NumberError::Syntax), "{text}");
         }
-        assert_eq!(parse_uint("18446744073709551616", u64::MAX), Err(NumberFault::Range));
-        assert_eq!(parse_uint("4294967296", u64::from(u32::MAX)), Err(NumberFault::Range));
+        assert_eq!(parse_uint("18446744073709551616", u64::MAX), Err(NumberError::Range));
+        assert_eq!(parse_uint("4294967296", u64::from(u32::MAX)), Err(NumberError::Range));
     }
 
     #[test]
     fn signed_numbers_cover_the_range_of_i64() {
         assert_eq!(parse_int("-9223372036854775808"), Ok(i64::MIN));
         assert_eq!(parse_int("+9223372036854775807"), Ok(i64::MAX));
-        assert_eq!(parse_int("9223372036854775808"), Err(NumberFault::Range));
-        assert_eq!(parse_int("--1"), Err(NumberFault::Syntax));
+        assert_eq!(parse_int("9223372036854775808"), Err(NumberError::Range));
+        assert_eq!(parse_int("--1"), Err(NumberError::Syntax));
     }
 }

@@ -9,7 +9,7 @@ const NANOSECONDS_PER_MILLISECOND: u64 = 1_000_000;
 /// The buckets of a histogram. The first has the upper bound `first`, and each further bound is
 /// twice the previous one. Larger values are counted in an overflow bucket.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub struct Scale {
+pub struct Buckets {
     /// The upper bound of the first bucket, in the exported unit.
     first: f64,
     buckets: usize,
@@ -17,27 +17,27 @@ pub struct Scale {
     per_unit: u64,
 }
 
-impl Scale {
+impl Buckets {
     /// Buckets for durations that are exported in seconds.
-    pub const fn seconds(first: f64, buckets: usize) -> Scale {
-        Scale { first, buckets, per_unit: NANOSECONDS_PER_SECOND }
+    pub const fn seconds(first: f64, buckets: usize) -> Buckets {
+        Buckets { first, buckets, per_unit: NANOSECONDS_PER_SECOND }
     }
 
     /// Buckets for durations that are exported in milliseconds.
-    pub const fn milliseconds(first: f64, buckets: usize) -> Scale {
-        Scale { first, buckets, per_unit: NANOSECONDS_PER_MILLISECOND }
+    pub const fn milliseconds(first: f64, buckets: usize) -> Buckets {
+        Buckets { first, buckets, per_unit: NANOSECONDS_PER_MILLISECOND }
     }
 
     /// Buckets for integers.
-    pub const fn numbers(first: f64, buckets: usize) -> Scale {
-        Scale { first, buckets, per_unit: 1 }
+    pub const fn numbers(first: f64, buckets: usize) -> Buckets {
+        Buckets { first, buckets, per_unit: 1 }
     }
 }
 
 /// Counts samples in buckets. Recording a sample takes two relaxed atomic additions.
 #[derive(Debug)]
 pub struct Histogram {
-    scale: Scale,
+    scale: Buckets,
     /// The upper bound of the first bucket, in the recorded unit.
     first: u64,
     /// The buckets of the scale, followed by the overflow bucket.
@@ -58,7 +58,7 @@ pub struct Distribution {
 
 impl Histogram {
     /// Creates an empty histogram.
-    pub fn new(scale: Scale) -> Histogram {
+    pub fn new(scale: Buckets) -> Histogram {
         // The first bound is at least one recorded unit.
         let first = ((scale.first * scale.per_unit as f64).round() as u64).max(1);
         let buckets = (0..=scale.buckets).map(|_| AtomicU64::new(0)).collect();
@@ -66,18 +66,18 @@ impl Histogram {
     }
 
     /// Records a duration.
-    pub fn note_time(&self, took: Duration) {
+    pub fn record_duration(&self, took: Duration) {
         let seconds = took.as_secs().saturating_mul(NANOSECONDS_PER_SECOND);
-        self.note(seconds.saturating_add(u64::from(took.subsec_nanos())));
+        self.record(seconds.saturating_add(u64::from(took.subsec_nanos())));
     }
 
     /// Records a number, or a duration in nanoseconds.
-    pub fn note(&self, size: u64) {
+    pub fn record(&self, size: u64) {
         self.record_n(size, 1);
     }
 
     /// Records `times` equal samples whose total duration is `took`.
-    pub fn note_together(&self, took: Duration, times: u64) {
+    pub fn record_batch(&self, took: Duration, times: u64) {
         let nanoseconds = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
         self.record_n(nanoseconds / times.max(1), times);
     }
@@ -121,17 +121,17 @@ mod tests {
 
     #[test]
     fn upper_bounds_are_inclusive() {
-        let histogram = Histogram::new(Scale::numbers(3.0, 4));
+        let histogram = Histogram::new(Buckets::numbers(3.0, 4));
         for (size, bucket) in [(0, 0), (1, 0), (3, 0), (4, 1), (6, 1), (7, 2), (12, 2), (13, 3)] {
             let before = bucket_counts(&histogram);
-            histogram.note(size);
+            histogram.record(size);
             let after = bucket_counts(&histogram);
             let grown: Vec<_> = (0..5).filter(|at| after[*at] > before[*at]).collect();
             assert_eq!(grown, [bucket], "{size}");
         }
-        histogram.note(24);
-        histogram.note(25);
-        histogram.note(1 << 60);
+        histogram.record(24);
+        histogram.record(25);
+        histogram.record(1 << 60);
         assert_eq!(bucket_counts(&histogram), [3, 2, 2, 2, 2]);
         let snapshot = histogram.distribution();
         let ends: Vec<f64> = snapshot.places.iter().map(|(end, _)| *end).collect();
@@ -141,19 +141,19 @@ mod tests {
 
     #[test]
     fn times_are_shown_in_their_unit() {
-        let seconds = Histogram::new(Scale::seconds(0.0001, 20));
-        seconds.note_time(Duration::from_micros(100));
-        seconds.note_time(Duration::from_micros(101));
+        let seconds = Histogram::new(Buckets::seconds(0.0001, 20));
+        seconds.record_duration(Duration::from_micros(100));
+        seconds.record_duration(Duration::from_micros(101));
         let snapshot = seconds.distribution();
         assert_eq!(snapshot.places[..2], [(0.0001, 1), (0.0002, 2)]);
         assert_eq!((snapshot.places.len(), snapshot.sum), (20, 0.000_201));
-        let milliseconds = Histogram::new(Scale::milliseconds(0.5, 14));
-        milliseconds.note_time(Duration::from_secs(3));
+        let milliseconds = Histogram::new(Buckets::milliseconds(0.5, 14));
+        milliseconds.record_duration(Duration::from_secs(3));
         let snapshot = milliseconds.distribution();
         assert_eq!((snapshot.places[12], snapshot.places[13]), ((2048.0, 0), (4096.0, 1)));
         assert_eq!((snapshot.count, snapshot.sum), (1, 3000.0));
-        milliseconds.note_together(Duration::from_millis(6), 3);
-        milliseconds.note_together(Duration::from_millis(6), 0);
+        milliseconds.record_batch(Duration::from_millis(6), 3);
+        milliseconds.record_batch(Duration::from_millis(6), 0);
         let snapshot = milliseconds.distribution();
         assert_eq!((snapshot.places[1], snapshot.places[2]), ((1.0, 0), (2.0, 3)));
         assert_eq!((snapshot.count, snapshot.sum), (4, 3006.0));

@@ -2,18 +2,18 @@
 
 use std::sync::OnceLock;
 
-use crate::{Distribution, Histogram, Scale};
+use crate::{Buckets, Distribution, Histogram};
 
 /// An array of histograms, each of which is allocated on first use.
 #[derive(Debug)]
 pub struct Histograms {
-    scale: Scale,
+    scale: Buckets,
     slots: Box<[OnceLock<Box<Histogram>>]>,
 }
 
 impl Histograms {
     /// Creates an array for `len` histograms.
-    pub fn new(scale: Scale, len: usize) -> Histograms {
+    pub fn new(scale: Buckets, len: usize) -> Histograms {
         Histograms { scale, slots: (0..len).map(|_| OnceLock::new()).collect() }
     }
 
@@ -38,10 +38,10 @@ mod tests {
 
     #[test]
     fn only_used_histograms_are_listed() {
-        let histograms = Histograms::new(Scale::numbers(1.0, 3), 5);
+        let histograms = Histograms::new(Buckets::numbers(1.0, 3), 5);
         assert_eq!(histograms.distributions().count(), 0);
-        histograms.at(3).note(2);
-        histograms.at(3).note(3);
+        histograms.at(3).record(2);
+        histograms.at(3).record(3);
         let seen: Vec<_> = histograms.distributions().map(|(at, seen)| (at, seen.sum)).collect();
         assert_eq!(seen, [(3, 5.0)]);
     }

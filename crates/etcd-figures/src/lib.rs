@@ -1,20 +1,23 @@
 //! Counters, gauges and histograms for metrics.
 //!
-//! - [`Count`] is a counter and [`Level`] is a gauge. [`Held`] counts work in progress in a gauge.
+//! - [`Counter`] only increases, and [`Gauge`] goes up and down.
+//! - [`GaugeGuard`] counts work in progress in a gauge.
 //! - [`Histogram`] counts durations or numbers in buckets; [`Histograms`] is an array of them.
-//! - [`Lap`] is a stopwatch.
+//! - [`Stopwatch`] times consecutive steps of work.
 //!
 //! Never in this crate: a metric's name or format, a lock.
 
-mod count;
+mod counter;
 mod histogram;
 mod histograms;
-mod lap;
+mod stopwatch;
+mod deprecated;
 
-pub use count::{Count, Held, Level};
-pub use histogram::{Distribution, Histogram, Scale};
+pub use counter::{Counter, Gauge, GaugeGuard};
+pub use deprecated::{Count, Held, Lap, Level, Scale};
+pub use histogram::{Buckets, Distribution, Histogram};
 pub use histograms::Histograms;
-pub use lap::Lap;
+pub use stopwatch::Stopwatch;
 
 /// Runs the README's example as a doctest.
 #[cfg(doctest)]

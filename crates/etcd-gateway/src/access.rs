@@ -5,7 +5,7 @@ use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use etcd_apply::Views;
-use etcd_transport::{Connection, TlsFacts};
+use etcd_transport::{Connection, TlsInfo};
 use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, HOST,
     ORIGIN,
@@ -47,7 +47,7 @@ impl Access {
         Access { views: Some(views), ..self }
     }
 
-    fn rejects_common_name(&self, tls: &TlsFacts, path: &str) -> bool {
+    fn rejects_common_name(&self, tls: &TlsInfo, path: &str) -> bool {
         let has_name = tls.common_name.as_ref().is_some_and(|name| !name.is_empty());
         let is_json = path.starts_with("/v3/") || path.starts_with("/v3beta/");
         has_name && is_json && self.views.as_ref().is_some_and(|views| views.auth.is_enabled())

@@ -18,14 +18,14 @@ pub(crate) async fn events(
 ) -> Response {
     let query = query.map(|Query(query)| query).unwrap_or_default();
     let mut page = Page::new(PATH);
-    let facts = recent.journal.facts();
+    let snapshot = recent.journal.snapshot();
     page.add(format_args!("<table>\n<tr><th>family</th>"));
     for age in ErrorAge::ALL {
         page.add(format_args!("<th>{}</th>", Escaped(label(age))));
     }
     page.add(format_args!("</tr>\n<tr><td>{FAMILY}</td>"));
     for (number, age) in (0..).zip(ErrorAge::ALL) {
-        let count = u8::from(age.has(&facts));
+        let count = u8::from(age.has(&snapshot));
         let link = link(PATH, FAMILY, number, &count.to_string());
         page.add(format_args!("<td class=\"n\">{link}</td>"));
     }
@@ -34,13 +34,13 @@ pub(crate) async fn events(
         .bucket()
         .filter(|(family, _)| *family == FAMILY)
         .and_then(|(_, number)| ErrorAge::ALL.get(usize::try_from(number).ok()?));
-    if age.is_some_and(|age| age.has(&facts)) {
-        let since = humantime::format_rfc3339_micros(facts.at);
+    if age.is_some_and(|age| age.has(&snapshot)) {
+        let since = humantime::format_rfc3339_micros(snapshot.at);
         page.add(format_args!("<h2>{FAMILY} since {since}</h2>\n"));
-        if facts.left_off > 0 {
-            page.add(format_args!("<p>{} older events omitted</p>", facts.left_off));
+        if snapshot.left_off > 0 {
+            page.add(format_args!("<p>{} older events omitted</p>", snapshot.left_off));
         }
-        write_events(&mut page, &facts.lines);
+        write_events(&mut page, &snapshot.lines);
     }
     page.finish()
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Query, State};
 use axum::response::Response;
-use etcd_spans::{FamilyFacts, Note, Place, Recent, TraceFacts};
+use etcd_spans::{FamilySummary, Recent, RequestList, TraceEvent, TraceSnapshot};
 
 use crate::html::{Escaped, Page, TraceQuery, link};
 
@@ -30,9 +30,9 @@ pub(crate) async fn requests(
 }
 
 /// Writes the table of all families.
-fn write_families(page: &mut Page, families: &[FamilyFacts]) {
+fn write_families(page: &mut Page, families: &[FamilySummary]) {
     page.add(format_args!("<table>\n<tr><th>family</th><th>active</th>"));
-    for bucket in Place::ALL_OVER {
+    for bucket in RequestList::FINISHED {
         page.add(format_args!("<th>{}</th>", Escaped(label(bucket))));
     }
     page.add(format_args!("</tr>\n"));
@@ -55,14 +55,14 @@ fn write_families(page: &mut Page, families: &[FamilyFacts]) {
 fn write_bucket(
     page: &mut Page,
     recent: &Recent,
-    family: &FamilyFacts,
+    family: &FamilySummary,
     number: i64,
     query: &TraceQuery,
 ) {
-    let bucket = match usize::try_from(number).map(|number| Place::ALL_OVER.get(number)) {
+    let bucket = match usize::try_from(number).map(|number| RequestList::FINISHED.get(number)) {
         Ok(Some(bucket)) => *bucket,
         Ok(None) => return write_latencies(page, family),
-        Err(_) => Place::Active,
+        Err(_) => RequestList::Active,
     };
     let name = Escaped(&family.name);
     page.add(format_args!("<h2>{name}: {}</h2>\n", Escaped(label(bucket))));
@@ -70,7 +70,7 @@ fn write_bucket(
         true => ("", "short"),
         false => ("&amp;exp=1", "expanded"),
     };
-    let times = link(PATH, &family.name, Place::ALL_OVER.len() as i64, "how long all took");
+    let times = link(PATH, &family.name, RequestList::FINISHED.len() as i64, "how long all took");
     page.add(format_args!(
         "<p><a href=\"{PATH}?fam={name}&amp;b={number}{other}\">{link_text}</a>, {times}</p>\n\
          <table>\n<tr><th>when</th><th>seconds</th><th>request</th></tr>\n"
@@ -81,7 +81,7 @@ fn write_bucket(
     page.add(format_args!("</table>\n"));
 }
 
-fn write_request(page: &mut Page, request: &TraceFacts, query: &TraceQuery) {
+fn write_request(page: &mut Page, request: &TraceSnapshot, query: &TraceQuery) {
     let at = humantime::format_rfc3339_micros(request.at);
     let end = match (&request.error, request.is_over) {
         (Some(error), _) => format!(" failed: {error}"),
@@ -104,7 +104,7 @@ fn write_request(page: &mut Page, request: &TraceFacts, query: &TraceQuery) {
 }
 
 /// Writes the events of a trace, each with the seconds since the trace started.
-pub(crate) fn write_events(page: &mut Page, notes: &[Note]) {
+pub(crate) fn write_events(page: &mut Page, notes: &[TraceEvent]) {
     page.add(format_args!("<pre>"));
     for note in notes {
         page.add(format_args!("{:12.6} {}\n", note.after.as_secs_f64(), Escaped(&note.text)));
@@ -113,7 +113,7 @@ pub(crate) fn write_events(page: &mut Page, notes: &[Note]) {
 }
 
 /// Writes the latency histogram of a family.
-fn write_latencies(page: &mut Page, family: &FamilyFacts) {
+fn write_latencies(page: &mut Page, family: &FamilySummary) {
     let times = &family.times;
     page.add(format_args!(
         "<h2>{}: how long all took</h2>\n<p>{} requests, {:.6} seconds together</p>\n\
@@ -139,11 +139,11 @@ fn write_latencies(page: &mut Page, family: &FamilyFacts) {
     page.add(format_args!("</table>\n"));
 }
 
-fn label(bucket: Place) -> String {
+fn label(bucket: RequestList) -> String {
     match bucket {
-        Place::Active => "active".to_owned(),
-        Place::Slow(Duration::ZERO) => "all".to_owned(),
-        Place::Slow(limit) => format!("from {}", humantime::format_duration(limit)),
-        Place::Failed => "failed".to_owned(),
+        RequestList::Active => "active".to_owned(),
+        RequestList::Slow(Duration::ZERO) => "all".to_owned(),
+        RequestList::Slow(limit) => format!("from {}", humantime::format_duration(limit)),
+        RequestList::Failed => "failed".to_owned(),
     }
 }

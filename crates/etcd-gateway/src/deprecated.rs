@@ -1,11 +1,9 @@
 //! Earlier names of public items.
 
-use crate::{AppState, ProbeMetrics};
-
-/// The earlier name of [`AppState`].
+/// The earlier name of [`AppState`](crate::AppState).
 #[deprecated(note = "renamed to `AppState`")]
-pub type Facts = AppState;
+pub use crate::AppState as Facts;
 
-/// The earlier name of [`ProbeMetrics`].
+/// The earlier name of [`ProbeMetrics`](crate::ProbeMetrics).
 #[deprecated(note = "renamed to `ProbeMetrics`")]
-pub type Looks = ProbeMetrics;
+pub use crate::ProbeMetrics as Looks;

@@ -2,7 +2,7 @@
 
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};
-use etcd_nesting::with_room;
+use etcd_nesting::with_stack;
 use http_body_util::BodyExt;
 use prost_reflect::MessageDescriptor;
 use tonic::Code;
@@ -31,7 +31,7 @@ impl Value {
     /// Encodes the value as a protobuf message.
     pub(crate) fn transcode(&self, message: &MessageDescriptor) -> Result<Bytes, String> {
         let json = self.json.trim_ascii_start();
-        with_room(self.depth, || transcode(message, json)).map(Bytes::from)
+        with_stack(self.depth, || transcode(message, json)).map(Bytes::from)
     }
 }
 

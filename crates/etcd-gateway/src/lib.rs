@@ -56,7 +56,6 @@ mod json_to_proto_tests;
 
 pub use access::Access;
 pub use app_state::{AppState, Profiling};
-#[expect(deprecated, reason = "programs that use the earlier names still compile")]
 pub use deprecated::{Facts, Looks};
 pub use gateway::Gateway;
 pub use heap_profile::sample_memory;

@@ -7,7 +7,7 @@
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::{Buf, Bytes};
-use etcd_nesting::with_room;
+use etcd_nesting::with_stack;
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
@@ -73,7 +73,7 @@ fn print_value(
     };
     let value = wire.split_to(length);
     match field.kind() {
-        Kind::Message(message) => return with_room(LEVELS, || print(&message, value, text)),
+        Kind::Message(message) => return with_stack(LEVELS, || print(&message, value, text)),
         Kind::Bytes => {
             text.push(b'"');
             text.extend_from_slice(BASE64_STANDARD.encode(&value).as_bytes());

@@ -1,10 +1,14 @@
 //! Earlier names of public items.
 
-use crate::{Clock, Leadership, Lessor, PendingRevocation};
+use crate::{Clock, Leadership, Lessor, Metrics, PendingRevocation};
+
+/// The earlier name of [`Metrics`].
+#[deprecated(note = "renamed to `Metrics`")]
+pub use crate::Metrics as Figures;
 
 /// The earlier name of [`PendingRevocation`].
 #[deprecated(note = "renamed to `PendingRevocation`")]
-pub type Ending = PendingRevocation;
+pub use crate::PendingRevocation as Ending;
 
 impl Clock {
     /// The earlier name of [`Clock::manual`].
@@ -25,5 +29,19 @@ impl Lessor {
     #[deprecated(note = "renamed to `demote`")]
     pub fn step_down(&self) {
         self.demote();
+    }
+
+    /// The earlier name of [`Lessor::metrics`].
+    #[deprecated(note = "renamed to `metrics`")]
+    pub fn figures(&self) -> &Metrics {
+        self.metrics()
+    }
+}
+
+impl PendingRevocation {
+    /// The earlier name of [`PendingRevocation::wait`].
+    #[deprecated(note = "renamed to `wait`")]
+    pub async fn reached(self) {
+        self.wait().await;
     }
 }

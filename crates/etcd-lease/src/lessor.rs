@@ -13,7 +13,7 @@ use crate::clock::{Clock, Timestamp};
 use crate::shared::Shared;
 use crate::spread::{SPREAD_MIN, spread};
 use crate::state::{LeaderState, State};
-use crate::{Error, Figures, Writer};
+use crate::{Error, Metrics, Writer};
 
 /// How many leases or keys are visited while the state is locked: some hundred microseconds.
 const STEP: usize = 1024;
@@ -57,7 +57,7 @@ pub struct PendingRevocation(oneshot::Receiver<()>);
 
 impl PendingRevocation {
     /// Completes when the lease is revoked, or this member is demoted.
-    pub async fn reached(self) {
+    pub async fn wait(self) {
         // The sender is dropped and never sends, so there is always an error.
         let _ = self.0.await;
     }
@@ -93,8 +93,8 @@ impl Lessor {
         leased: impl IntoIterator<Item = (Bytes, i64)>,
         clock: Clock,
     ) -> Result<(Lessor, Writer), Error> {
-        let figures = Figures::default();
-        let shared = Arc::new(Shared { state: Mutex::default(), clock, figures });
+        let metrics = Metrics::default();
+        let shared = Arc::new(Shared { state: Mutex::default(), clock, metrics });
         let mut writer = Writer::new(Arc::clone(&shared));
         writer.reload(storage, leased)?;
         Ok((Lessor { shared }, writer))
@@ -176,13 +176,13 @@ impl Lessor {
             return Ok(Renewal::Expired(PendingRevocation(state.wait_for_revocation(id))));
         }
         state.refresh(id, now);
-        self.shared.figures.renewed.raise();
+        self.shared.metrics.renewed.increment();
         Ok(Renewal::Renewed { ttl_seconds })
     }
 
     /// Metrics since this member was started.
-    pub fn figures(&self) -> &Figures {
-        &self.shared.figures
+    pub fn metrics(&self) -> &Metrics {
+        &self.shared.metrics
     }
 
     /// The number of leases.

@@ -234,12 +234,12 @@ async fn the_renewal_of_an_expired_lease_waits_for_its_revocation() {
         other => panic!("{other:?}"),
     };
     let (revoked, demoted) = (expired(7), expired(8));
-    let mut revoked = Box::pin(revoked.reached());
+    let mut revoked = Box::pin(revoked.wait());
     assert!(is_pending(&mut revoked).await);
     harness.revoke(7);
     revoked.await;
     assert!(matches!(harness.lessor.renew(7), Err(Error::NotFound)));
-    let mut demoted = Box::pin(demoted.reached());
+    let mut demoted = Box::pin(demoted.wait());
     assert!(is_pending(&mut demoted).await);
     harness.lessor.demote();
     demoted.await;

@@ -21,7 +21,7 @@
 //! Never in this crate: deleting a key, proposing a command, a task or thread of its own.
 
 mod error;
-mod figures;
+mod metrics;
 mod clock;
 mod keys;
 mod state;
@@ -35,11 +35,10 @@ mod deprecated;
 mod lessor_tests;
 
 pub use clock::Clock;
-#[expect(deprecated, reason = "programs that use the earlier names still compile")]
-pub use deprecated::Ending;
+pub use deprecated::{Ending, Figures};
 pub use error::Error;
-pub use figures::Figures;
 pub use lessor::{Due, Leadership, Lessor, PendingRevocation, Renewal, TimeToLive};
+pub use metrics::Metrics;
 pub use writer::Writer;
 
 /// The longest time to live, 285 years, as in etcd.

@@ -3,11 +3,11 @@
 use parking_lot::Mutex;
 
 use crate::state::State;
-use crate::{Clock, Figures};
+use crate::{Clock, Metrics};
 
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) state: Mutex<State>,
     pub(crate) clock: Clock,
-    pub(crate) figures: Figures,
+    pub(crate) metrics: Metrics,
 }

@@ -55,8 +55,8 @@ impl Writer {
         let now = self.shared.clock.now();
         state.refresh(id, now);
         state.schedule_checkpoint(id, now);
-        self.shared.figures.granted.raise();
-        self.shared.figures.ttls.note(u64::try_from(ttl_seconds).unwrap_or(0));
+        self.shared.metrics.granted.increment();
+        self.shared.metrics.ttls.record(u64::try_from(ttl_seconds).unwrap_or(0));
         Ok(())
     }
 
@@ -67,7 +67,7 @@ impl Writer {
     pub fn revoke(&mut self, id: i64, batch: &mut Batch) -> Result<Vec<Bytes>, Error> {
         let keys = self.shared.state.lock().remove(id).ok_or(Error::NotFound)?;
         row::delete(batch, id);
-        self.shared.figures.revoked.raise();
+        self.shared.metrics.revoked.increment();
         Ok(keys.into_vec())
     }
 

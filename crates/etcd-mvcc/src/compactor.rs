@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_figures::Lap;
+use etcd_figures::Stopwatch;
 use etcd_storage::{Batch, Table};
 
 use crate::hash::Hasher;
@@ -91,14 +91,14 @@ impl Compactor {
 
     fn run_job(&self, job: Job, epoch: u64) -> Result<(), Error> {
         tracing::debug!(revision = job.revision, "compaction begins");
-        let begun = Lap::begin();
+        let started = Stopwatch::start();
         let hashed = self.options.hashing == Hashing::On && job.history == JobHistory::Complete;
         if hashed && self.hash(job, epoch)? == Pause::Abandoned {
             return Ok(());
         }
         let Some(removed) = self.remove(job, epoch)? else { return Ok(()) };
-        self.store.figures.compactions.note_time(begun.so_far());
-        self.store.figures.record_compaction();
+        self.store.metrics.compactions.record_duration(started.elapsed());
+        self.store.metrics.record_compaction();
         tracing::info!(revision = job.revision, removed, "compaction finished");
         self.store.schedule.finish(epoch);
         Ok(())
@@ -135,25 +135,25 @@ impl Compactor {
     fn remove(&self, job: Job, epoch: u64) -> Result<Option<usize>, Error> {
         let (mut removed, mut dropped) = (0, Vec::new());
         let mut from = Some(Vec::new());
-        let mut lap = Lap::begin();
+        let mut stopwatch = Stopwatch::start();
         while let Some(start) = from {
             from = self.store.index.write().compact_from(&start, job.revision, &mut dropped);
             if dropped.len() < self.options.batch_limit && from.is_some() {
                 continue;
             }
-            self.store.figures.index_steps.note_time(lap.end());
+            self.store.metrics.index_steps.record_duration(stopwatch.lap());
             for dropped in dropped.chunks(self.options.batch_limit) {
                 removed += dropped.len();
-                lap = Lap::begin();
+                stopwatch = Stopwatch::start();
                 self.delete(dropped)?;
-                self.store.figures.removals.note_time(lap.end());
-                self.store.figures.compacted.add(dropped.len() as u64);
+                self.store.metrics.removals.record_duration(stopwatch.lap());
+                self.store.metrics.compacted.add(dropped.len() as u64);
                 if self.pause(epoch) == Pause::Abandoned {
                     return Ok(None);
                 }
             }
             dropped.clear();
-            lap = Lap::begin();
+            stopwatch = Stopwatch::start();
         }
         if self.store.schedule.pause(epoch, Duration::ZERO) == Pause::Abandoned {
             return Ok(None);

@@ -2,11 +2,15 @@
 
 use bytes::BufMut;
 
-use crate::{Error, Mvcc, Operations, RangePages, RangeQuery, WriteTxn, put_field_header};
+use crate::{Error, Metrics, Mvcc, Operations, RangePages, RangeQuery, WriteTxn, put_field_header};
+
+/// The earlier name of [`Metrics`].
+#[deprecated(note = "renamed to `Metrics`")]
+pub use crate::Metrics as Figures;
 
 /// The earlier name of [`RangePages`].
 #[deprecated(note = "renamed to `RangePages`")]
-pub type Listing = RangePages;
+pub use crate::RangePages as Listing;
 
 /// The earlier name of [`put_field_header`].
 #[deprecated(note = "renamed to `put_field_header`")]
@@ -22,6 +26,12 @@ impl Mvcc {
     #[deprecated(note = "renamed to `range_pages`")]
     pub fn list(&self, query: &RangeQuery) -> Result<RangePages, Error> {
         self.range_pages(query)
+    }
+
+    /// The earlier name of [`Mvcc::metrics`].
+    #[deprecated(note = "renamed to `metrics`")]
+    pub fn figures(&self) -> &Metrics {
+        self.metrics()
     }
 }
 

@@ -14,7 +14,7 @@
 //!
 //! Never in this crate: lease clocks, users, watchers, gRPC, a thread that outlives a call.
 
-mod figures;
+mod metrics;
 mod revision;
 mod error;
 mod key_range;
@@ -45,15 +45,15 @@ mod deprecated;
 
 pub use compactor::{Compactor, CompactorOptions, Hashing};
 #[expect(deprecated, reason = "programs that use the earlier names still compile")]
-pub use deprecated::{Listing, put_field_head};
+pub use deprecated::{Figures, Listing, put_field_head};
 pub use error::Error;
 pub use event::Event;
 pub use fields::{Fields, field_bytes, put_field_header};
-pub use figures::{Figures, Operations};
 pub use hash_cache::KeyValueHash;
 pub use history::{History, HistoryLimits};
 pub use index::KeyState;
 pub use key_range::KeyRange;
+pub use metrics::{Metrics, Operations};
 pub use mvcc::Mvcc;
 pub use query::{Content, KeyValues, RangeQuery, RangeResult, SortOrder, SortTarget};
 pub use range_pages::RangePages;

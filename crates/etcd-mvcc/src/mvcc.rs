@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use etcd_figures::Lap;
+use etcd_figures::Stopwatch;
 use etcd_storage::Storage;
 
 use crate::compactor::{Compactor, CompactorOptions};
@@ -16,7 +16,7 @@ use crate::range_pages::RangePages;
 use crate::reader::Reader;
 use crate::store::Store;
 use crate::writer::Writer;
-use crate::{Error, Figures, KeyRange};
+use crate::{Error, KeyRange, Metrics};
 
 /// How often a read of the current revision is retried if a compaction overtakes it.
 const RETRIES_MAX: usize = 8;
@@ -152,9 +152,9 @@ impl Mvcc {
         &self,
         hash: impl FnOnce(&Store) -> Result<KeyValueHash, Error>,
     ) -> Result<KeyValueHash, Error> {
-        let begun = Lap::begin();
+        let started = Stopwatch::start();
         let hash = hash(&self.store)?;
-        self.store.figures.hashes.note_time(begun.so_far());
+        self.store.metrics.hashes.record_duration(started.elapsed());
         Ok(hash)
     }
 
@@ -210,8 +210,8 @@ impl Mvcc {
     }
 
     /// Metrics since the store was opened.
-    pub fn figures(&self) -> &Figures {
-        &self.store.figures
+    pub fn metrics(&self) -> &Metrics {
+        &self.store.metrics
     }
 
     /// Creates the compactor of the store. A thread must [`run`](Compactor::run) it.

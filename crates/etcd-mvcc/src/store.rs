@@ -12,7 +12,7 @@ use crate::hash_cache::{HashCache, KeyValueHash};
 use crate::index::Index;
 use crate::load::Loaded;
 use crate::schedule::{Job, JobHistory, Pause, Schedule};
-use crate::{Error, Figures};
+use crate::{Error, Metrics};
 
 #[derive(Debug)]
 pub(crate) struct Store {
@@ -24,7 +24,7 @@ pub(crate) struct Store {
     pub(crate) index: RwLock<Index>,
     pub(crate) schedule: Schedule,
     pub(crate) hashes: Mutex<HashCache>,
-    pub(crate) figures: Figures,
+    pub(crate) metrics: Metrics,
     /// The newest published revision. All changes up to it are in the index and in storage.
     visible: AtomicI64,
     /// The compact revision: reads below it fail. Invariant: it is raised before any record below
@@ -43,7 +43,7 @@ impl Store {
             index: RwLock::new(loaded.index),
             schedule,
             hashes: Mutex::default(),
-            figures: Figures::default(),
+            metrics: Metrics::default(),
             visible: AtomicI64::new(loaded.revision),
             compacted: AtomicI64::new(loaded.compacted),
         })

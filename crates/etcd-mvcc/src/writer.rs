@@ -85,7 +85,7 @@ impl Writer {
     pub fn publish(&mut self) {
         self.store.publish(self.revision, self.compacted);
         self.pending.clear();
-        self.store.figures.count(std::mem::take(&mut self.operations));
+        self.store.metrics.count(std::mem::take(&mut self.operations));
         if !self.scheduled.is_empty() {
             self.store.schedule.push(self.scheduled.drain(..));
         }

@@ -13,7 +13,7 @@ use crate::nested::drop_nested;
 
 /// The maximum nesting depth of messages, as in etcd's decoder. A txn and the operation that
 /// contains it count as two.
-pub const LIMIT: usize = 10_000;
+pub const MAX_DEPTH: usize = 10_000;
 
 /// The field of a txn that holds conditions.
 const COMPARE: u32 = 1;
@@ -28,7 +28,7 @@ const LEAVES: RangeInclusive<u32> = 1..=3;
 /// A decoding error.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Malformed {
-    /// Messages are nested deeper than [`LIMIT`].
+    /// Messages are nested deeper than [`MAX_DEPTH`].
     #[error("messages are nested too deep")]
     TooDeep,
     /// A message is shorter than its declared length.
@@ -200,7 +200,7 @@ impl OpenOperation {
 }
 
 fn check_depth(depth: usize) -> Result<(), Malformed> {
-    if depth > LIMIT { Err(Malformed::TooDeep) } else { Ok(()) }
+    if depth > MAX_DEPTH { Err(Malformed::TooDeep) } else { Ok(()) }
 }
 
 /// Splits a length-delimited message off the front of `rest`.

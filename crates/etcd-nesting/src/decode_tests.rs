@@ -41,7 +41,7 @@ fn check_error(bytes: impl Into<Bytes>, expected: &Malformed) {
 
 #[test]
 fn the_depth_limit_is_the_same_as_in_etcd() {
-    let deepest = LIMIT / 2 - 1;
+    let deepest = MAX_DEPTH / 2 - 1;
     let txn = decode_txn(nested(deepest, &put())).expect("within the limit");
     assert_eq!(txn.levels(), deepest);
     check_error(nested(deepest + 1, &put()), &Malformed::TooDeep);
@@ -55,20 +55,20 @@ fn the_depth_limit_is_the_same_as_in_etcd() {
 #[test]
 fn a_compare_counts_as_a_level_too() {
     let compare = field(1, &field(3, b"k"));
-    let txn = decode_txn(nested(LIMIT / 2, &compare)).expect("the compare is number 10 000");
-    assert_eq!(txn.levels(), LIMIT / 2);
+    let txn = decode_txn(nested(MAX_DEPTH / 2, &compare)).expect("the compare is number 10 000");
+    assert_eq!(txn.levels(), MAX_DEPTH / 2);
 }
 
 #[test]
 fn what_was_read_of_a_deep_txn_before_an_error_is_dropped_on_a_small_stack() {
-    let mut broken = nested(LIMIT / 2 - 1, &put()).to_vec();
+    let mut broken = nested(MAX_DEPTH / 2 - 1, &put()).to_vec();
     broken.extend([0x12, 0x7f]);
     on_small_stack(move || check_error(broken, &Malformed::Truncated));
 }
 
 #[test]
 fn a_deep_txn_replaced_by_another_operation_is_dropped_on_a_small_stack() {
-    let deep = field(4, &nested(LIMIT / 2 - 3, &put()));
+    let deep = field(4, &nested(MAX_DEPTH / 2 - 3, &put()));
     let range = field(1, &field(1, b"k"));
     let bytes = field(2, &[deep, range].concat());
     on_small_stack(move || {

@@ -5,7 +5,7 @@ use std::ops::{Deref, DerefMut};
 
 use crate::Nested;
 use crate::nested::{drop_nested, levels};
-use crate::stack::with_room;
+use crate::stack::with_stack;
 
 /// A message that may be deeply nested. It is dropped without recursion. Use [`Deep::visit`] for
 /// recursive code, which includes encoding, comparing and printing the inner message.
@@ -25,7 +25,7 @@ impl<T: Nested> Deep<T> {
 
     /// Calls `visitor` on a stack with room for recursion into every level.
     pub fn visit<R>(&self, visitor: impl FnOnce(&T) -> R) -> R {
-        with_room(self.levels(), || visitor(&self.0))
+        with_stack(self.levels(), || visitor(&self.0))
     }
 }
 

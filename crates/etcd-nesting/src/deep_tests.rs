@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::decode::tests::on_small_stack;
-use crate::{LIMIT, decode_command, encode};
+use crate::{MAX_DEPTH, decode_command, encode};
 use bytes::Bytes;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::response_op::Response;
@@ -13,7 +13,7 @@ use etcd_proto::etcdserverpb::{
 use prost::Message as _;
 
 /// No decoded request is deeper than this.
-const DEEPEST: usize = LIMIT / 2;
+const DEEPEST: usize = MAX_DEPTH / 2;
 
 fn txn(levels: usize) -> Deep<TxnRequest> {
     let put = Request::RequestPut(PutRequest { key: "k".into(), ..PutRequest::default() });

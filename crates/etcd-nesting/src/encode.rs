@@ -10,7 +10,7 @@ use prost::encoding::{WireType, encode_key, encode_varint};
 
 use crate::Nested;
 use crate::nested::levels;
-use crate::stack::with_room;
+use crate::stack::with_stack;
 
 /// A message that can be encoded backwards.
 pub trait Encode: Nested + Message {
@@ -25,7 +25,7 @@ pub fn encode<T: Encode>(message: &T) -> Bytes {
         return message.encode_to_vec().into();
     }
     let mut target = Backwards::default();
-    with_room(levels, || message.write(&mut target));
+    with_stack(levels, || message.write(&mut target));
     target.finish()
 }
 

@@ -3,7 +3,7 @@
 //! - [`decode_txn`] and [`decode_command`] decode requests and log entries without recursion.
 //!   [`decode_parts`] decodes a command without memory for every kind of request.
 //! - [`Deep`] owns a nested message, and drops it without recursion. [`Deep::visit`] runs recursive
-//!   code on a stack that is large enough; [`with_room`] does so for code that consumes the
+//!   code on a stack that is large enough; [`with_stack`] does so for code that consumes the
 //!   message.
 //! - [`encode`] encodes a message in linear time.
 //!
@@ -15,13 +15,16 @@ mod deep;
 mod decode;
 mod encode;
 mod command;
+mod deprecated;
 
 pub use command::{CommandParts, decode_command, decode_parts};
-pub use decode::{LIMIT, Malformed, decode_txn};
+pub use decode::{MAX_DEPTH, Malformed, decode_txn};
 pub use deep::Deep;
+#[expect(deprecated, reason = "programs that use the earlier names still compile")]
+pub use deprecated::{LIMIT, with_room};
 pub use encode::{Backwards, Encode, encode};
 pub use nested::Nested;
-pub use stack::with_room;
+pub use stack::with_stack;
 
 /// Runs the README's example as a doctest.
 #[cfg(doctest)]

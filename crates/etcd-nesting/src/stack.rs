@@ -6,7 +6,7 @@ pub(crate) const LEVEL_BYTES: usize = 16 << 10;
 
 /// Runs `work` with enough stack for `levels` levels of recursion. If the current stack is too
 /// small, it uses a temporary one, whose pages cost nothing until they are touched.
-pub fn with_room<T>(levels: usize, work: impl FnOnce() -> T) -> T {
+pub fn with_stack<T>(levels: usize, work: impl FnOnce() -> T) -> T {
     // Every caller's stack is large enough for one level.
     if levels <= 1 {
         return work();

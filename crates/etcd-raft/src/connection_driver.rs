@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
 
-use crate::PeerFigures;
+use crate::PeerMetrics;
 use crate::message_counts::MessageCounts;
 use crate::peer_call::{CallError, PeerCall, ping_request};
 use crate::peer_route::{Connect, Route, client, header, with_metadata};
@@ -57,7 +57,7 @@ pub(crate) struct ConnectionOptions {
     pub(crate) reverse_after: Duration,
     /// Handles requests that the other member sends on this stream; `None` if it may not send any.
     pub(crate) handler: Option<RequestHandler>,
-    pub(crate) figures: Arc<PeerFigures>,
+    pub(crate) metrics: Arc<PeerMetrics>,
 }
 
 /// Whether the stream is open.
@@ -134,10 +134,10 @@ impl ConnectionDriver {
             match self.connect().await {
                 Ok(stream) => {
                     self.state.send_replace(ConnectionState::now(true));
-                    self.options.figures.connected();
+                    self.options.metrics.connected();
                     let error = self.exchange(first, stream).await;
                     self.state.send_replace(ConnectionState::now(false));
-                    self.options.figures.disconnected();
+                    self.options.metrics.disconnected();
                     self.pending.fail(&error);
                     self.reverse.clear();
                     self.log_error(&error);
@@ -258,7 +258,7 @@ impl ConnectionDriver {
 
     /// Passes responses to their callers, and begins to handle requests.
     fn receive(&mut self, received: MessageBatch) {
-        self.options.figures.received_bytes.add(received.encoded_len() as u64);
+        self.options.metrics.received_bytes.add(received.encoded_len() as u64);
         for message in received.messages {
             match &self.options.handler {
                 Some(handler) if is_reverse(&message) => self.reverse.push(handler(message)),
@@ -281,12 +281,12 @@ impl ConnectionDriver {
             let has_room = batch_bytes < BATCH_BYTES && messages.len() < BATCH_REQUESTS;
             next = has_room.then(|| self.calls.try_recv().ok()).flatten();
         }
-        self.options.figures.sent_bytes.add(batch_bytes as u64);
+        self.options.metrics.sent_bytes.add(batch_bytes as u64);
         MessageBatch { messages }
     }
 
     fn log_error(&mut self, error: &str) {
-        self.options.figures.send_failures.raise();
+        self.options.metrics.send_failures.increment();
         let is_new = !self.logged_errors.iter().any(|logged| logged == error);
         if is_new && self.logged_errors.len() < MAX_LOGGED_ERRORS {
             let Route { urls, to, .. } = &self.options.route;

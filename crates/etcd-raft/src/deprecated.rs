@@ -4,11 +4,19 @@ use etcd_membership::MemberId;
 use etcd_storage::{Log, Storage};
 use tokio::time::Instant;
 
-use crate::{Error, LogStats, Raft, ReadError};
+use crate::{Error, LogStats, Metrics, Raft, ReadError};
+
+/// The earlier name of [`Metrics`].
+#[deprecated(note = "renamed to `Metrics`")]
+pub use crate::Metrics as Figures;
+
+/// The earlier name of [`PeerMetrics`](crate::PeerMetrics).
+#[deprecated(note = "renamed to `PeerMetrics`")]
+pub use crate::PeerMetrics as PeerFigures;
 
 /// The earlier name of [`LogStats`].
 #[deprecated(note = "renamed to `LogStats`")]
-pub type LogFacts = LogStats;
+pub use crate::LogStats as LogFacts;
 
 /// The earlier name of [`force_new_cluster`](crate::force_new_cluster).
 ///
@@ -33,5 +41,11 @@ impl<R: Send + 'static> Raft<R> {
     #[deprecated(note = "renamed to `log_stats`")]
     pub fn log_facts(&self) -> Option<LogStats> {
         self.log_stats()
+    }
+
+    /// The earlier name of [`Raft::metrics`].
+    #[deprecated(note = "renamed to `metrics`")]
+    pub fn figures(&self) -> &Metrics {
+        self.metrics()
     }
 }

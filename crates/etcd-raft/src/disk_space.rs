@@ -68,7 +68,7 @@ impl DiskSpaces {
     }
 
     /// Notes the `context` of another member's response.
-    pub(crate) fn note(&self, member: u64, context: &[u8]) {
+    pub(crate) fn record(&self, member: u64, context: &[u8]) {
         let mut others = self.shared.others.lock();
         if context == LOW {
             others.insert(member);
@@ -83,7 +83,7 @@ impl DiskSpaces {
     }
 
     /// Notes that the leader refused a command for lack of space.
-    pub(crate) fn note_refusal(&self) {
+    pub(crate) fn record_refusal(&self) {
         *self.shared.refused.lock() = Some(Instant::now());
     }
 
@@ -107,7 +107,7 @@ mod tests {
             (DiskSpace::Enough, true),
         ] {
             follower.set_own(space);
-            leader.note(7, &follower.to_wire());
+            leader.record(7, &follower.to_wire());
             assert_eq!((leader.may_lead(7), leader.may_lead(8)), (may_lead, true), "{space:?}");
         }
     }
@@ -131,7 +131,7 @@ mod tests {
     async fn a_refusal_is_recent_for_its_lifetime() {
         let disk_spaces = DiskSpaces::default();
         assert!(!disk_spaces.was_refused());
-        disk_spaces.note_refusal();
+        disk_spaces.record_refusal();
         assert!(disk_spaces.was_refused());
         tokio::time::advance(REFUSAL_LIFETIME).await;
         assert!(!disk_spaces.was_refused());

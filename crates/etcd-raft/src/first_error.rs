@@ -11,7 +11,7 @@ pub(crate) struct FirstError {
 
 impl FirstError {
     /// Keeps the error if it is the first, and converts it for openraft.
-    pub(crate) fn note<E>(&self, error: E) -> std::io::Error
+    pub(crate) fn record<E>(&self, error: E) -> std::io::Error
     where
         E: Into<Box<dyn std::error::Error + Send + Sync>>,
     {

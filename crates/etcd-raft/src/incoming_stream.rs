@@ -18,7 +18,7 @@ use crate::message_handler::MessageHandler;
 use crate::peer_call::PeerCall;
 use crate::pending_calls::PendingCalls;
 use crate::reverse_calls::{REVERSE, ReverseReceiver, is_reverse};
-use crate::{PeerFigures, StateMachine};
+use crate::{PeerMetrics, StateMachine};
 
 /// Requests of one stream that are handled concurrently.
 const REQUESTS_IN_FLIGHT: usize = 256;
@@ -32,7 +32,7 @@ pub(crate) type Responses = mpsc::Sender<Result<MessageBatch, Status>>;
 pub(crate) struct IncomingStream<M: StateMachine> {
     handler: Arc<MessageHandler<M>>,
     from: MemberId,
-    figures: Arc<PeerFigures>,
+    metrics: Arc<PeerMetrics>,
     responses: Responses,
     pending: FuturesUnordered<BoxFuture<'static, Result<Message, Status>>>,
     /// Requests with entries for which there is no disk space yet. Later requests wait behind them, since entries
@@ -51,7 +51,7 @@ impl<M: StateMachine> IncomingStream<M> {
     pub(crate) fn new(
         handler: Arc<MessageHandler<M>>,
         from: MemberId,
-        figures: Arc<PeerFigures>,
+        metrics: Arc<PeerMetrics>,
         responses: Responses,
         reverse: Option<ReverseReceiver>,
     ) -> IncomingStream<M> {
@@ -60,7 +60,7 @@ impl<M: StateMachine> IncomingStream<M> {
         IncomingStream {
             handler,
             from,
-            figures,
+            metrics,
             responses,
             pending,
             held,
@@ -77,12 +77,12 @@ impl<M: StateMachine> IncomingStream<M> {
         messages: Streaming<MessageBatch>,
         keep_alive_interval: Duration,
     ) {
-        let figures = self.figures.clone();
-        figures.connected();
+        let metrics = self.metrics.clone();
+        metrics.connected();
         // An error means that the other member is gone, or was refused.
         let _ = self.handle_messages(messages, keep_alive_interval).await;
         self.reverse_pending.fail("the peer closed the stream");
-        figures.disconnected();
+        metrics.disconnected();
     }
 
     async fn handle_messages(
@@ -105,7 +105,7 @@ impl<M: StateMachine> IncomingStream<M> {
                     }
                     ended => {
                         if ended.is_err() {
-                            self.figures.receive_failures.raise();
+                            self.metrics.receive_failures.increment();
                         }
                         is_open = false;
                         self.reverse = None;
@@ -138,9 +138,9 @@ impl<M: StateMachine> IncomingStream<M> {
         if let Err(lost) = self.counts.receive(&batch) {
             return self.close(Status::data_loss(lost.to_string())).await;
         }
-        self.figures.received_bytes.add(batch.encoded_len() as u64);
+        self.metrics.received_bytes.add(batch.encoded_len() as u64);
         if let Some(reverse) = &self.reverse {
-            reverse.note_received();
+            reverse.record_received();
         }
         match self.handler.disk_spaces.own() == DiskSpace::Full && has_entries(&batch) {
             true => self.held = Some(batch),
@@ -190,7 +190,7 @@ impl<M: StateMachine> IncomingStream<M> {
     async fn send(&mut self, messages: Vec<Message>) -> Result<(), Closed> {
         let mut batch = MessageBatch { messages };
         self.counts.send(&mut batch);
-        self.figures.sent_bytes.add(batch.encoded_len() as u64);
+        self.metrics.sent_bytes.add(batch.encoded_len() as u64);
         self.responses.send(Ok(batch)).await.map_err(|_| Closed)
     }
 

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::StateMachine;
 use crate::leader_liveness::LeaderLiveness;
-use crate::openraft_metrics::{Ended, Metrics, ServerMetrics};
+use crate::openraft_metrics::{Ended, OpenRaftMetrics, ServerMetrics};
 use crate::openraft_types::TypeConfig;
 use crate::state_machine_adapter::OpenRaft;
 use crate::tasks::Tasks;
@@ -44,7 +44,7 @@ impl Leader {
 /// Watches for changes of the leader. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct LeaderWatch {
-    pub(crate) metrics: Metrics,
+    pub(crate) metrics: OpenRaftMetrics,
     pub(crate) servers: ServerMetrics,
     liveness: LeaderLiveness,
     state: watch::Receiver<LeaderState>,
@@ -74,7 +74,7 @@ impl LeaderWatch {
         let (sender, state) = watch::channel(LeaderState::default());
         let servers = ServerMetrics::of_servers(raft);
         tasks.spawn(update(servers.clone(), liveness.clone(), sender));
-        LeaderWatch { metrics: Metrics::of(raft), servers, liveness, state }
+        LeaderWatch { metrics: OpenRaftMetrics::of(raft), servers, liveness, state }
     }
 
     /// The leader, if this member heard it, or a quorum confirmed it, within two election timeouts. Otherwise it

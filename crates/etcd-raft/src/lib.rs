@@ -14,7 +14,7 @@ mod openraft_types;
 mod position;
 mod membership;
 mod error;
-mod figures;
+mod metrics;
 mod log_stats;
 mod status;
 mod entry;
@@ -69,18 +69,18 @@ mod raft;
 mod deprecated;
 
 pub use applied::Applied;
-#[expect(deprecated, reason = "these are the earlier names")]
-pub use deprecated::{LogFacts, make_alone};
+#[expect(deprecated, reason = "programs that use the earlier names still compile")]
+pub use deprecated::{Figures, LogFacts, PeerFigures, make_alone};
 pub use disk_space::DiskSpace;
 pub use entry::{Entry, Payload, Proposal};
 pub use error::{ChangeError, Error, ProposeError, ReadError, TransferError};
-pub use figures::{Figures, PeerFigures, Transfers};
 pub use force_new_cluster::force_new_cluster;
 pub use hard_state::HardState;
 pub use identity::Identity;
 pub use log_import::LogImport;
 pub use log_stats::LogStats;
 pub use membership::{Membership, RaftMember};
+pub use metrics::{Metrics, PeerMetrics, Transfers};
 pub use peer_route::Connect;
 pub use position::Position;
 pub use raft::{Options, Progress, Raft, check_state};

@@ -67,9 +67,9 @@ impl LogView {
         let (purged, last) = (Position::of(tail.purged).index, Position::of(tail.last).index);
         drop(tail);
         Some(LogStats {
-            groups: log.figures().groups.distribution(),
-            syncs: log.figures().syncs.distribution(),
-            written_bytes: log.figures().bytes.get(),
+            groups: log.metrics().groups.distribution(),
+            syncs: log.metrics().syncs.distribution(),
+            written_bytes: log.metrics().bytes.get(),
             queue: log.queue_len() as u64,
             first: if last > purged { purged + 1 } else { 0 },
             last: if last > purged { last } else { 0 },
@@ -222,7 +222,7 @@ impl LogStore {
         let first_error = self.shared.first_error.clone();
         let done = Box::new(move |written: Result<(), etcd_storage::Error>| {
             // The caller is gone if raft is stopping.
-            let _ = done.send(written.map_err(|error| first_error.note(error)));
+            let _ = done.send(written.map_err(|error| first_error.record(error)));
         });
         self.shared.log.submit(vec![operation], Some(done));
         result
@@ -334,7 +334,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 tail.push(entry);
             }
             let appended = tail.appended_since_snapshot - before;
-            self.shared.retention_pins.note_appended(appended);
+            self.shared.retention_pins.record_appended(appended);
             if tail.appended_since_snapshot >= SNAPSHOT_BYTES {
                 tail.appended_since_snapshot = 0;
                 self.shared.snapshot_due.notify_one();
@@ -349,7 +349,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             if written.is_ok() {
                 tail.lock().written_up_to(end, truncations);
             }
-            callback.io_completed(written.map_err(|error| first_error.note(error)));
+            callback.io_completed(written.map_err(|error| first_error.record(error)));
         });
         self.shared.log.submit(vec![LogOperation::Append { first_index, records }], Some(done));
         Ok(())

@@ -127,7 +127,7 @@ impl<M: StateMachine> MessageHandler<M> {
             biased;
             result = self.append_request(request) => result?,
             Some(true) = follows => {
-                self.note_leader(&vote);
+                self.record_leader(&vote);
                 Ok(previous)
             }
         };
@@ -165,13 +165,13 @@ impl<M: StateMachine> MessageHandler<M> {
         let result = response.into_stream_result(previous, last);
         // A conflict is a response to the current leader, too. Only a higher vote means that it is outdated.
         if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
-            self.note_leader(&vote);
+            self.record_leader(&vote);
         }
         Ok(result)
     }
 
     /// Notes a message of the leader of this vote.
-    pub(crate) fn note_leader(&self, vote: &Vote) {
+    pub(crate) fn record_leader(&self, vote: &Vote) {
         self.liveness.heartbeat(vote.leader_id.voted_for, vote.leader_id.term);
     }
 

@@ -5,7 +5,7 @@ use std::future::Future;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use etcd_figures::Lap;
+use etcd_figures::Stopwatch;
 use etcd_membership::{ClusterId, MemberId};
 use etcd_proto::raftpb::{Message, MessageType};
 use etcd_storage::Storage;
@@ -35,7 +35,7 @@ use crate::reverse_calls::ReverseCalls;
 use crate::snapshot::{self, Snapshot, SnapshotFiles};
 use crate::tasks::{TaskGuard, Tasks};
 use crate::timing::Timing;
-use crate::{Figures, PeerFigures};
+use crate::{Metrics, PeerMetrics};
 
 /// Unanswered append messages to one member.
 const APPENDS_IN_FLIGHT: usize = 64;
@@ -80,7 +80,7 @@ struct Shared {
     connect: Connect,
     election_timeout: Duration,
     heartbeat_interval: Duration,
-    figures: Arc<Figures>,
+    metrics: Arc<Metrics>,
     tasks: Tasks,
     disk_spaces: DiskSpaces,
     reverse: ReverseCalls,
@@ -106,7 +106,7 @@ impl Peers {
         version: &'static str,
         connect: Connect,
         timing: Timing,
-        figures: Arc<Figures>,
+        metrics: Arc<Metrics>,
         tasks: Tasks,
     ) -> Peers {
         let Timing { heartbeat_interval, election_timeout, .. } = timing;
@@ -117,7 +117,7 @@ impl Peers {
             connect,
             election_timeout,
             heartbeat_interval,
-            figures,
+            metrics,
             tasks,
             disk_spaces: DiskSpaces::default(),
             reverse: ReverseCalls::new(heartbeat_interval * REVERSE_IDLE_INTERVALS),
@@ -162,7 +162,7 @@ impl Peers {
             reverse: shared.reverse.clone(),
             reverse_after,
             handler: (purpose == Purpose::Control).then(|| self.request_handler()),
-            figures: shared.figures.peer(MemberId(member)),
+            metrics: shared.metrics.peer(MemberId(member)),
         };
         let connection = PeerConnection::new(options, &shared.tasks);
         known.connections.insert((member, purpose), connection.clone());
@@ -231,8 +231,8 @@ impl Peers {
     }
 
     /// The metrics of the consensus.
-    pub(crate) fn figures(&self) -> &Figures {
-        &self.shared.figures
+    pub(crate) fn metrics(&self) -> &Metrics {
+        &self.shared.metrics
     }
 
     /// Whether the connection for heartbeats and votes to this member has been up all the time since then.
@@ -301,10 +301,10 @@ impl NetworkFactory {
             storage: self.storage.clone(),
             last_heartbeat: None,
             late_heartbeat: self.peers.shared.heartbeat_interval * 2,
-            figures: self.peers.shared.figures.clone(),
+            metrics: self.peers.shared.metrics.clone(),
             disk_spaces: self.peers.shared.disk_spaces.clone(),
             acknowledged: self.peers.acknowledged(target),
-            peer: self.peers.shared.figures.peer(MemberId(target)),
+            peer: self.peers.shared.metrics.peer(MemberId(target)),
             _guard: self.peers.shared.tasks.guard(),
         }
     }
@@ -319,22 +319,22 @@ pub(crate) struct Network {
     connect: Connect,
     storage: Storage,
     /// The time since the last heartbeat.
-    last_heartbeat: Option<Lap>,
+    last_heartbeat: Option<Stopwatch>,
     /// A heartbeat is late if the previous one was sent longer ago than this.
     late_heartbeat: Duration,
-    figures: Arc<Figures>,
+    metrics: Arc<Metrics>,
     disk_spaces: DiskSpaces,
     acknowledged: AcknowledgedLog,
-    peer: Arc<PeerFigures>,
+    peer: Arc<PeerMetrics>,
     _guard: TaskGuard,
 }
 
 impl Network {
     /// Counts late heartbeats.
-    fn note_heartbeat(&mut self) {
-        let last = self.last_heartbeat.replace(Lap::begin());
-        if last.is_some_and(|last| last.so_far() > self.late_heartbeat) {
-            self.figures.late_heartbeats.raise();
+    fn record_heartbeat(&mut self) {
+        let last = self.last_heartbeat.replace(Stopwatch::start());
+        if last.is_some_and(|last| last.elapsed() > self.late_heartbeat) {
+            self.metrics.late_heartbeats.increment();
         }
     }
 
@@ -397,18 +397,18 @@ impl RaftNetworkV2<TypeConfig> for Network {
         let (disk_spaces, member) = (self.disk_spaces.clone(), self.route.to.0);
         let timed = (kind == MessageType::MsgHeartbeat).then(|| (self.peer.clone(), disk_spaces));
         if timed.is_some() {
-            self.note_heartbeat();
+            self.record_heartbeat();
         }
         let calls = input.map(move |request| {
             // Queued here, in the order of the input. Only the responses are awaited concurrently.
             let response = connection.call(codec::append_to_wire(kind, &request));
-            let timed = timed.clone().map(|heartbeat| (heartbeat, Lap::begin()));
+            let timed = timed.clone().map(|heartbeat| (heartbeat, Stopwatch::start()));
             let (vote, before) = (request.vote, acknowledged.last());
             async move {
                 let response = response.await.map_err(rpc_error)?;
-                if let Some(((peer, disk_spaces), begun)) = timed {
-                    peer.round_trips.note_time(begun.so_far());
-                    disk_spaces.note(member, &response.context);
+                if let Some(((peer, disk_spaces), started)) = timed {
+                    peer.round_trips.record_duration(started.elapsed());
+                    disk_spaces.record(member, &response.context);
                 }
                 Ok::<_, RPCError<TypeConfig>>((
                     vote,
@@ -466,7 +466,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
                 }
             };
         }
-        let begun = Instant::now();
+        let started = Instant::now();
         let sending = snapshot::send(&self.storage, &vote, &self.route, &self.connect);
         let sending = self.peer.snapshots_sent.count(sending);
         let sent = async {
@@ -482,7 +482,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
             tracing::warn!(peer = %self.route.to, %error, "failed to send database snapshot");
             // Unpins the log entries after it: the next snapshot ends at a later entry.
             drop(snapshot);
-            tokio::time::sleep((begun.elapsed() * SNAPSHOT_BACKOFF).min(SNAPSHOT_BACKOFF_MAX))
+            tokio::time::sleep((started.elapsed() * SNAPSHOT_BACKOFF).min(SNAPSHOT_BACKOFF_MAX))
                 .await;
             Err(StreamingError::Unreachable(Unreachable::from_string(error.to_string())))
         };

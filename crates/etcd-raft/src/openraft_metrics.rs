@@ -9,7 +9,7 @@ use crate::openraft_types::{MetricsReceiver, TypeConfig};
 use crate::state_machine_adapter::OpenRaft;
 
 /// All metrics. They change several times with every entry, so a task that waits for changes is woken as often.
-pub(crate) type Metrics = Latest<RaftMetrics<TypeConfig>>;
+pub(crate) type OpenRaftMetrics = Latest<RaftMetrics<TypeConfig>>;
 
 /// The metrics that change only with votes, leaders and members.
 pub(crate) type ServerMetrics = Latest<RaftServerMetrics<TypeConfig>>;
@@ -22,8 +22,8 @@ pub(crate) struct Latest<T: OptionalSend + Sync>(MetricsReceiver<T>);
 #[derive(Debug)]
 pub(crate) struct Ended;
 
-impl Metrics {
-    pub(crate) fn of<M: StateMachine>(raft: &OpenRaft<M>) -> Metrics {
+impl OpenRaftMetrics {
+    pub(crate) fn of<M: StateMachine>(raft: &OpenRaft<M>) -> OpenRaftMetrics {
         Latest(raft.metrics())
     }
 }

@@ -24,7 +24,7 @@ use crate::message_handler::MessageHandler;
 use crate::openraft_types::SnapshotMeta;
 use crate::peer_route::{MAX_MESSAGE_BYTES, header};
 use crate::reverse_calls::ReverseCalls;
-use crate::{Figures, StateMachine, codec, snapshot};
+use crate::{Metrics, StateMachine, codec, snapshot};
 
 /// gRPC messages in the queue of a stream.
 const BATCHES_IN_FLIGHT: usize = 4;
@@ -42,7 +42,7 @@ pub(crate) struct Shared<M: StateMachine> {
     pub(crate) storage: Storage,
     pub(crate) reverse: ReverseCalls,
     pub(crate) keep_alive_interval: Duration,
-    pub(crate) figures: Arc<Figures>,
+    pub(crate) metrics: Arc<Metrics>,
 }
 
 impl<M: StateMachine> PeerService<M> {
@@ -143,7 +143,7 @@ impl<M: StateMachine> Peer for PeerService<M> {
         let incoming = IncomingStream::new(
             shared.handler.clone(),
             from,
-            shared.figures.peer(from),
+            shared.metrics.peer(from),
             responses,
             accepts_requests.then(|| shared.reverse.register(from.0)),
         );
@@ -163,8 +163,8 @@ impl<M: StateMachine> Peer for PeerService<M> {
         let shared = self.shared()?;
         shared.check_metadata(&request)?;
         let sender = sender(&request);
-        let peer = shared.figures.peer(sender);
-        let receiving = snapshot::receive(&shared.storage, &shared.figures, request.into_inner());
+        let peer = shared.metrics.peer(sender);
+        let receiving = snapshot::receive(&shared.storage, &shared.metrics, request.into_inner());
         let received = peer.snapshots_received.count(receiving).await;
         let (header, applied, files) = received.inspect_err(|status| {
             let error = status.message();
@@ -179,7 +179,7 @@ impl<M: StateMachine> Peer for PeerService<M> {
         let installed = shared.handler.raft.install_full_snapshot(vote, snapshot).await;
         let response = installed.map_err(|error| Status::unavailable(error.to_string()))?;
         if response.vote == vote {
-            shared.handler.note_leader(&vote);
+            shared.handler.record_leader(&vote);
         }
         Ok(Response::new(codec::snapshot_response_to_wire(&response.vote)))
     }

@@ -282,7 +282,7 @@ impl<M: StateMachine> Proposer<M> {
     /// Fails commands for which the leader lacks disk space.
     fn fail_for_disk_space(&self, proposals: &[Proposal]) {
         if !proposals.is_empty() {
-            self.disk_spaces.note_refusal();
+            self.disk_spaces.record_refusal();
             self.fail(proposals);
         }
     }

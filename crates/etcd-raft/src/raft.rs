@@ -36,7 +36,7 @@ use crate::tasks::{Tasks, Thread};
 use crate::transfer::transfer_leader;
 use crate::waiters::Waiters;
 use crate::{
-    Applied, DiskSpace, Error, Figures, LogStats, Membership, Position, ProposeError, ReadError,
+    Applied, DiskSpace, Error, LogStats, Membership, Metrics, Position, ProposeError, ReadError,
     StateMachine, Status, TransferError,
 };
 
@@ -97,7 +97,7 @@ struct Inner<R> {
     applied: watch::Receiver<Position>,
     members: watch::Receiver<Arc<Members>>,
     first_error: FirstError,
-    figures: Arc<Figures>,
+    metrics: Arc<Metrics>,
     log: LogView,
     tasks: Tasks,
     core: Box<dyn Core>,
@@ -161,8 +161,8 @@ impl<R: Send + 'static> Raft<R> {
         let (config, timing) = (config(&options)?.into(), timing(&options));
         let thread = Thread::start().map_err(|error| Error::Stopped(error.to_string()))?;
         let tasks = Tasks::new(thread.handle().clone(), Handle::current());
-        let (first_error, figures) = (FirstError::default(), Arc::<Figures>::default());
-        let peers = peers(&options, &figures, &tasks);
+        let (first_error, metrics) = (FirstError::default(), Arc::<Metrics>::default());
+        let peers = peers(&options, &metrics, &tasks);
         let applied = Applied::load(machine.storage())?;
         let log = open_log(options.log, &applied, first_error.clone(), tasks.guard()).await?;
         let waiters = Arc::new(Waiters::new(first_proposal_id(options.member)));
@@ -178,7 +178,7 @@ impl<R: Send + 'static> Raft<R> {
             published,
             retention_pins: log.retention_pins().clone(),
             first_error: first_error.clone(),
-            figures: figures.clone(),
+            metrics: metrics.clone(),
             guard: tasks.guard(),
         };
         let machine = StateMachineAdapter::new(applier, tasks.clone());
@@ -196,7 +196,7 @@ impl<R: Send + 'static> Raft<R> {
         };
         let started = start_tasks(context.clone(), &waiters, &tasks);
         tasks.spawn(purge_log(raft.clone(), log.clone(), peers.clone(), options.catch_up_entries));
-        let files = (storage, figures.clone());
+        let files = (storage, metrics.clone());
         let service = peer_service(options.cluster, files, !is_new, context, &started, &tasks);
         let StartedTasks { leader, leader_loss, channels, .. } = started;
         let handle = Inner {
@@ -210,7 +210,7 @@ impl<R: Send + 'static> Raft<R> {
             applied: applied_position,
             members,
             first_error,
-            figures,
+            metrics,
             log: log.view(),
             tasks,
             routes: service.routes(),
@@ -260,7 +260,7 @@ impl<R: Send + 'static> Raft<R> {
         guard.has_reply = received.is_some();
         let reply = received.unwrap_or(Err(ProposeError::Stopped));
         if reply.is_err() {
-            shared.figures.proposals_failed.raise();
+            shared.metrics.proposals_failed.increment();
         }
         reply
     }
@@ -326,8 +326,8 @@ impl<R: Send + 'static> Raft<R> {
     }
 
     /// Metrics since the start.
-    pub fn figures(&self) -> &Figures {
-        &self.shared.figures
+    pub fn metrics(&self) -> &Metrics {
+        &self.shared.metrics
     }
 
     /// Statistics of this member's log. `None` when the member has stopped.
@@ -447,7 +447,7 @@ impl<R: Send + 'static> Raft<R> {
 
     /// Waits until all proposals on this member have a reply.
     pub async fn settled(&self) {
-        self.shared.waiters.emptied().await;
+        self.shared.waiters.wait_until_empty().await;
     }
 
     /// Completes when there has been no leader for long: at three samples in a row, one in each election timeout, as

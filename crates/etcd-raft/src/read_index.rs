@@ -27,7 +27,7 @@ const REFUSED_PAUSE: Duration = Duration::from_millis(20);
 /// Reads that wait for the next round. More callers wait for room in the queue.
 const QUEUE: usize = 16 << 10;
 /// So many callers are answered on the thread of the consensus; more are answered on their own runtime.
-const ANSWERED_HERE: usize = 16;
+const MAX_INLINE_REPLIES: usize = 16;
 
 /// The queue of a member's [`ReadIndexLoop`].
 pub(crate) type ReadRequests = mpsc::Sender<ReadRequest>;
@@ -79,10 +79,10 @@ impl<M: StateMachine> ReadIndexLoop<M> {
             match self.round(&mut waiting).await {
                 Round::Confirmed(index) => self.complete(std::mem::take(&mut waiting), index),
                 Round::LeaderChanged => {
-                    self.peers.figures().barriers_failed.raise();
+                    self.peers.metrics().barriers_failed.increment();
                     respond(waiting.drain(..), &Err(ReadError::LeaderChanged));
                 }
-                Round::Abandoned => self.peers.figures().barriers_slow.raise(),
+                Round::Abandoned => self.peers.metrics().barriers_slow.increment(),
             }
         }
     }
@@ -113,7 +113,7 @@ impl<M: StateMachine> ReadIndexLoop<M> {
                     Ok(()) = watch.changed_since(changes) => return Round::LeaderChanged,
                     () = tokio::time::sleep(REFUSED_PAUSE) => {}
                 },
-                Err(_) => self.peers.figures().barriers_slow.raise(),
+                Err(_) => self.peers.metrics().barriers_slow.increment(),
             }
         }
     }
@@ -137,7 +137,7 @@ impl<M: StateMachine> ReadIndexLoop<M> {
     fn complete(&self, requests: Vec<ReadRequest>, index: u64) {
         let applied = || self.applied.borrow().index;
         let ready = self.waiters.reads.insert(requests, index, applied);
-        if ready.len() <= ANSWERED_HERE {
+        if ready.len() <= MAX_INLINE_REPLIES {
             return respond(ready, &Ok(()));
         }
         self.tasks.spawn_on_callers(async move { respond(ready, &Ok(())) });

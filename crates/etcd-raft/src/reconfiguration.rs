@@ -113,7 +113,7 @@ impl<M: StateMachine> Reconfiguration<M> {
                 changed = servers.changed() => if changed.is_err() {
                     return;
                 },
-                () = tokio::time::sleep(CATCH_UP_INTERVAL), if awaits_vote => self.give_vote().await,
+                () = tokio::time::sleep(CATCH_UP_INTERVAL), if awaits_vote => self.promote_to_voter().await,
             }
         }
     }
@@ -159,7 +159,7 @@ impl<M: StateMachine> Reconfiguration<M> {
                 if awaiting_vote(&current).next().is_none() {
                     return Some(ChangeResult::Rejected(etcd_membership::Error::LastVoter));
                 }
-                self.give_vote().await;
+                self.promote_to_voter().await;
             } else {
                 match self.append(change, &current).await {
                     Attempt::Applied(index) => return Some(ChangeResult::Applied(index)),
@@ -297,7 +297,7 @@ impl<M: StateMachine> Reconfiguration<M> {
 
     /// Gives a new member its vote, if it is connected and has all entries up to the end of the log at the last
     /// check.
-    async fn give_vote(&mut self) {
+    async fn promote_to_voter(&mut self) {
         if self.leader.current() != Leader::This {
             self.catch_up_index = None;
             return;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::StateMachine;
 use crate::log_store::LogStore;
 use crate::network::Peers;
-use crate::openraft_metrics::Metrics;
+use crate::openraft_metrics::OpenRaftMetrics;
 use crate::state_machine_adapter::OpenRaft;
 
 /// The most bytes of entries that are kept for slow members, however few entries they are. A snapshot is cheaper than
@@ -23,7 +23,7 @@ pub(crate) async fn purge_log<M: StateMachine>(
     catch_up_entries: u64,
 ) {
     let mut snapshots = raft.watch_snapshot_progress();
-    let metrics = Metrics::of(&raft);
+    let metrics = OpenRaftMetrics::of(&raft);
     let mut last = None;
     loop {
         tokio::select! {

@@ -64,7 +64,7 @@ pub(crate) struct RetentionPin {
 
 impl RetentionPins {
     /// Counts the bytes of appended entries.
-    pub(crate) fn note_appended(&self, bytes: u64) {
+    pub(crate) fn record_appended(&self, bytes: u64) {
         self.shared.appended.fetch_add(bytes, Ordering::Relaxed);
     }
 
@@ -161,11 +161,11 @@ mod tests {
     #[test]
     fn more_than_the_most_bytes_are_not_pinned() {
         let retention_pins = RetentionPins::default();
-        retention_pins.note_appended(5);
+        retention_pins.record_appended(5);
         let first = retention_pins.pin(40);
-        retention_pins.note_appended(MAX_PINNED_BYTES);
+        retention_pins.record_appended(MAX_PINNED_BYTES);
         assert_eq!(retention_pins.first_kept(90, all_have(0)), 41);
-        retention_pins.note_appended(1);
+        retention_pins.record_appended(1);
         assert_eq!(retention_pins.first_kept(90, all_have(0)), 90);
         first.installed_by(7);
         let _second = retention_pins.pin(50);

@@ -95,7 +95,7 @@ impl ReverseReceiver {
     }
 
     /// Notes that something was received on the stream.
-    pub(crate) fn note_received(&self) {
+    pub(crate) fn record_received(&self) {
         *self.last_received.lock() = Instant::now();
     }
 }
@@ -142,7 +142,7 @@ mod tests {
         let stream = calls.register(7);
         tokio::time::advance(IDLE * 2).await;
         assert!(calls.send(7, call()).is_some());
-        stream.note_received();
+        stream.record_received();
         assert!(calls.send(7, call()).is_none());
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
-use etcd_figures::Lap;
+use etcd_figures::Stopwatch;
 use etcd_proto::raftpb::snapshot_chunk::Part;
 use etcd_proto::raftpb::{Message, SnapshotChunk, SnapshotEnd, SnapshotFile};
 use etcd_storage::Storage;
@@ -17,7 +17,7 @@ use tonic::{Code, Request, Status, Streaming};
 use crate::openraft_types::{TypeConfig, Vote};
 use crate::peer_route::{Connect, Route, client, with_metadata};
 use crate::retention_pins::RetentionPin;
-use crate::{Applied, Figures, codec};
+use crate::{Applied, Metrics, codec};
 
 /// Bytes of a file in one message.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -150,10 +150,10 @@ fn read_files(
 /// Receives a snapshot into a directory beside the state, and verifies it.
 pub(crate) async fn receive(
     storage: &Storage,
-    figures: &Arc<Figures>,
+    metrics: &Arc<Metrics>,
     mut chunks: Streaming<SnapshotChunk>,
 ) -> Result<(Message, Applied, SnapshotFiles), Status> {
-    let begun = Lap::begin();
+    let started = Stopwatch::start();
     let header = match chunks.message().await?.and_then(|chunk| chunk.part) {
         Some(Part::Header(header)) => header,
         _ => return Err(Status::invalid_argument("a snapshot starts with its header")),
@@ -168,7 +168,7 @@ pub(crate) async fn receive(
     };
     let scratch = ScratchDirectory(directory.clone());
     let (parts, mut received) = mpsc::channel::<Part>(CHUNKS_IN_FLIGHT);
-    let timed = figures.clone();
+    let timed = metrics.clone();
     let writing = tokio::task::spawn_blocking(move || {
         std::fs::create_dir_all(&scratch.0)?;
         let mut writer = Writer::new(&scratch.0, &timed);
@@ -188,7 +188,7 @@ pub(crate) async fn receive(
     drop(parts);
     let written = writing.await.map_err(|error| Status::internal(error.to_string()))?;
     let scratch = written.map_err(failed)?;
-    figures.snapshot_saves.note_time(begun.so_far());
+    metrics.snapshot_saves.record_duration(started.elapsed());
     let checked = blocking(move || {
         // Damage on the sender's disk must be found before this replaces the member's own state.
         Storage::verify_checkpoint(&scratch.0).map_err(crate::Error::from)?;
@@ -203,7 +203,7 @@ pub(crate) async fn receive(
 /// Writes the parts of a snapshot to files, and checks that they are complete and unchanged.
 struct Writer<'d> {
     directory: &'d Path,
-    figures: &'d Figures,
+    metrics: &'d Metrics,
     file: Option<(std::fs::File, u64)>,
     bytes: u64,
     checksum: u32,
@@ -211,8 +211,8 @@ struct Writer<'d> {
 }
 
 impl<'d> Writer<'d> {
-    fn new(directory: &'d Path, figures: &'d Figures) -> Writer<'d> {
-        Writer { directory, figures, file: None, bytes: 0, checksum: 0, complete: false }
+    fn new(directory: &'d Path, metrics: &'d Metrics) -> Writer<'d> {
+        Writer { directory, metrics, file: None, bytes: 0, checksum: 0, complete: false }
     }
 
     fn write(&mut self, part: Part) -> std::io::Result<()> {
@@ -254,9 +254,9 @@ impl<'d> Writer<'d> {
     fn close(&mut self) -> std::io::Result<()> {
         match self.file.take() {
             Some((file, 0)) => {
-                let begun = Lap::begin();
+                let started = Stopwatch::start();
                 file.sync_all()?;
-                self.figures.snapshot_syncs.note_time(begun.so_far());
+                self.metrics.snapshot_syncs.record_duration(started.elapsed());
                 Ok(())
             }
             Some(_) => Err(invalid("a file shorter than announced")),

@@ -19,14 +19,14 @@ use crate::retention_pins::RetentionPins;
 use crate::snapshot::{ScratchDirectory, Snapshot, SnapshotFiles};
 use crate::tasks::{TaskGuard, Tasks};
 use crate::waiters::{ReplySender, Waiters};
-use crate::{Applied, Entry, Figures, Membership, Payload, Position, Proposal, StateMachine};
+use crate::{Applied, Entry, Membership, Metrics, Payload, Position, Proposal, StateMachine};
 
 /// The most entries of a batch.
 const APPLY_ENTRIES: usize = 64;
 /// The most brief commands that are applied on the thread of the consensus.
-const BRIEF_COMMANDS: usize = 16;
+const INLINE_APPLY_COMMANDS: usize = 16;
 /// The most bytes of these commands.
-const BRIEF_BYTES: usize = 64 << 10;
+const INLINE_APPLY_BYTES: usize = 64 << 10;
 
 /// Openraft with this adapter.
 pub(crate) type OpenRaft<M> = openraft::Raft<TypeConfig, StateMachineAdapter<M>>;
@@ -47,7 +47,7 @@ pub(crate) struct Applier<M: StateMachine> {
     pub(crate) published: PublishedState,
     pub(crate) retention_pins: RetentionPins,
     pub(crate) first_error: FirstError,
-    pub(crate) figures: Arc<Figures>,
+    pub(crate) metrics: Arc<Metrics>,
     pub(crate) guard: TaskGuard,
 }
 
@@ -86,10 +86,10 @@ impl<M: StateMachine> StateMachineAdapter<M> {
     /// it.
     async fn apply_batch(&mut self, entries: Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
         let applier = self.applier();
-        let batch = ApplyBatch::new(entries).map_err(|error| applier.first_error.note(error))?;
+        let batch = ApplyBatch::new(entries).map_err(|error| applier.first_error.record(error))?;
         let is_brief = batch.is_brief(&applier.machine) && !applier.machine.storage().is_flushing();
         if is_brief && batch.is_small() {
-            return applier.apply(batch).map_err(|error| applier.first_error.note(error));
+            return applier.apply(batch).map_err(|error| applier.first_error.record(error));
         }
         let mut applier = self.take_applier();
         let work = move || {
@@ -114,7 +114,7 @@ impl<M: StateMachine> StateMachineAdapter<M> {
     ) -> io::Result<()> {
         let (applier, result) = working.await.map_err(io::Error::other)?;
         let applier = self.applier.insert(applier);
-        result.map_err(|error| applier.first_error.note(error))
+        result.map_err(|error| applier.first_error.record(error))
     }
 }
 
@@ -158,8 +158,8 @@ impl<M: StateMachine> Applier<M> {
     }
 
     fn install(&mut self, meta: &SnapshotMeta, directory: &ScratchDirectory) -> io::Result<()> {
-        let figures = self.figures.clone();
-        let _installing = figures.installing.hold();
+        let metrics = self.metrics.clone();
+        let _installing = metrics.installing.hold();
         self.machine.hold();
         self.machine.storage().install(directory.path())?;
         self.machine.reload().map_err(io::Error::other)?;
@@ -204,8 +204,8 @@ impl ApplyBatch {
     /// Whether it has few commands of few bytes.
     fn is_small(&self) -> bool {
         let bytes = proposals(&self.entries).map(|proposal| proposal.command.len());
-        proposals(&self.entries).nth(BRIEF_COMMANDS).is_none()
-            && bytes.sum::<usize>() <= BRIEF_BYTES
+        proposals(&self.entries).nth(INLINE_APPLY_COMMANDS).is_none()
+            && bytes.sum::<usize>() <= INLINE_APPLY_BYTES
     }
 }
 
@@ -332,7 +332,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
             flushed
         });
         let flushed = flushed.await;
-        flushed.map_err(io::Error::other)?.map_err(|error| self.first_error.note(error))?;
+        flushed.map_err(io::Error::other)?.map_err(|error| self.first_error.record(error))?;
         let position = Position::of(self.meta.last_log_id);
         tracing::info!(index = position.index, term = position.term, "saved snapshot");
         Ok(Snapshot { meta: self.meta.clone(), snapshot: SnapshotFiles::Deferred(pin) })

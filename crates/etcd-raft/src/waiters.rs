@@ -15,7 +15,7 @@ pub(crate) struct Waiters<R> {
     pub(crate) reads: PendingReads,
     next_id: AtomicU64,
     waiting: Mutex<Waiting<R>>,
-    emptied: Notify,
+    wait_until_empty: Notify,
     /// Notified when [`Waiting::due`] becomes earlier.
     due_earlier: Notify,
 }
@@ -48,7 +48,7 @@ impl<R> Waiters<R> {
             reads: PendingReads::default(),
             next_id: AtomicU64::new(first_id),
             waiting: Mutex::new(Waiting { callers: HashMap::new(), due: None, snapshot_index: 0 }),
-            emptied: Notify::new(),
+            wait_until_empty: Notify::new(),
             due_earlier: Notify::new(),
         }
     }
@@ -179,19 +179,19 @@ impl<R> Waiters<R> {
     }
 
     /// Completes when no proposal is pending.
-    pub(crate) async fn emptied(&self) {
+    pub(crate) async fn wait_until_empty(&self) {
         loop {
-            let emptied = self.emptied.notified();
+            let wait_until_empty = self.wait_until_empty.notified();
             if self.waiting.lock().callers.is_empty() {
                 return;
             }
-            emptied.await;
+            wait_until_empty.await;
         }
     }
 
     fn notify_if_empty(&self, callers: &HashMap<u64, Waiter<R>>) {
         if callers.is_empty() {
-            self.emptied.notify_waiters();
+            self.wait_until_empty.notify_waiters();
         }
     }
 
@@ -199,7 +199,7 @@ impl<R> Waiters<R> {
     pub(crate) fn clear(&self) {
         self.reads.clear();
         self.waiting.lock().callers.clear();
-        self.emptied.notify_waiters();
+        self.wait_until_empty.notify_waiters();
     }
 }
 
@@ -234,11 +234,11 @@ mod tests {
         let waiters = Arc::new(Waiters::<u8>::new(1));
         let expiring = waiters.clone();
         tokio::spawn(async move { expiring.expire_at_deadlines().await });
-        let begun = Instant::now();
-        let seconds = |seconds| begun + Duration::from_secs(seconds);
+        let started = Instant::now();
+        let seconds = |seconds| started + Duration::from_secs(seconds);
         let wait = |deadline| waiters.register(seconds(deadline));
         let (_, late) = wait(30);
-        let (sent, soon) = wait(5);
+        let (sent, default_deadline) = wait(5);
         // The task has begun to wait when a proposal with an earlier deadline is registered.
         tokio::task::yield_now().await;
         let (_, sooner) = wait(2);
@@ -246,10 +246,10 @@ mod tests {
         waiters.dispatch(&mut vec![sent], |id| *id);
         let reply = waiters.take([answered].into_iter()).pop().flatten().expect("it waits");
         assert_eq!(reply.send(Ok(7)), Ok(()));
-        let at = |reply: Reply| (Instant::now().duration_since(begun).as_secs(), reply);
+        let at = |reply: Reply| (Instant::now().duration_since(started).as_secs(), reply);
         assert_eq!(at(first.await.expect("answered")), (0, Ok(7)));
         assert_eq!(at(sooner.await.expect("answered")), (2, Err(ProposeError::NotAccepted)));
-        assert_eq!(at(soon.await.expect("answered")), (5, Err(ProposeError::Unknown)));
+        assert_eq!(at(default_deadline.await.expect("answered")), (5, Err(ProposeError::Unknown)));
         assert_eq!(at(late.await.expect("answered")), (30, Err(ProposeError::NotAccepted)));
         assert_eq!(waiters.len(), 0);
         // The same when no proposal was left.

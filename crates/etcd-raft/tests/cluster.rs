@@ -12,7 +12,7 @@ use etcd_membership::ClusterId;
 use etcd_raft::{ProposeError, ReadError, TransferError};
 use etcd_storage::{Storage, Table};
 use installs::Installs;
-use register::{Cluster, Member, leader, soon};
+use register::{Cluster, Member, default_deadline, leader};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -27,7 +27,8 @@ async fn a_command_proposed_anywhere_is_applied_everywhere_in_one_order() {
     let mut replies = Vec::new();
     for number in 0..30 {
         let member = &members[number % 3];
-        replies.push(member.raft.propose(command(number), soon()).await.expect("applied"));
+        replies
+            .push(member.raft.propose(command(number), default_deadline()).await.expect("applied"));
     }
     assert_eq!(replies, (0..30).collect::<Vec<_>>());
     for member in &members {
@@ -46,7 +47,9 @@ async fn many_callers_at_once_each_get_the_reply_to_their_own_command() {
     let mut callers = tokio::task::JoinSet::new();
     for number in 0..2000 {
         let raft = members[number % 3].raft.clone();
-        callers.spawn(async move { (number, raft.propose(command(number), soon()).await) });
+        callers.spawn(
+            async move { (number, raft.propose(command(number), default_deadline()).await) },
+        );
     }
     let mut placed = vec![None; 2000];
     while let Some(done) = callers.join_next().await {
@@ -69,7 +72,7 @@ async fn no_command_comes_between_a_state_and_the_commands_built_from_it() {
     let mut callers = tokio::task::JoinSet::new();
     for number in 0..OTHERS {
         let raft = members[number % 3].raft.clone();
-        callers.spawn(async move { raft.propose(command(number), soon()).await });
+        callers.spawn(async move { raft.propose(command(number), default_deadline()).await });
     }
     let mut decided = 0;
     while let Some(answered) = callers.join_next().await {
@@ -83,7 +86,7 @@ async fn no_command_comes_between_a_state_and_the_commands_built_from_it() {
                     Bytes::from(format!("after {}", seen + 1)),
                 ]
             };
-            assert_eq!(members[at].raft.propose_from_state(see, soon()).await, Ok(2));
+            assert_eq!(members[at].raft.propose_from_state(see, default_deadline()).await, Ok(2));
             decided += 2;
         }
     }
@@ -94,10 +97,13 @@ async fn no_command_comes_between_a_state_and_the_commands_built_from_it() {
         seen.is_some_and(|seen| seen != place.to_string())
     };
     assert_eq!(commands.iter().enumerate().find(misplaced), None);
-    assert_eq!(members[at].raft.propose_from_state(Vec::new, soon()).await, Ok(0));
+    assert_eq!(members[at].raft.propose_from_state(Vec::new, default_deadline()).await, Ok(0));
     let follower = &members[(at + 1) % 3].raft;
     let never = || panic!("it does not lead");
-    assert_eq!(follower.propose_from_state(never, soon()).await, Err(ProposeError::Dropped));
+    assert_eq!(
+        follower.propose_from_state(never, default_deadline()).await,
+        Err(ProposeError::Dropped)
+    );
 }
 
 /// How many commands were applied.
@@ -115,7 +121,7 @@ fn count(storage: &Storage) -> usize {
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn a_command_that_is_applied_for_long_keeps_no_other_caller_waiting() {
     let mut cluster = Cluster::of(1).await;
-    let (begin, mut begun) = mpsc::unbounded_channel();
+    let (begin, mut started) = mpsc::unbounded_channel();
     let (end, ended) = std::sync::mpsc::channel();
     let ended = Mutex::new(ended);
     cluster.on_apply = Arc::new(move |_| {
@@ -126,8 +132,8 @@ async fn a_command_that_is_applied_for_long_keeps_no_other_caller_waiting() {
     let members = cluster.start_all().await;
     let raft = members[0].raft.clone();
     // A command of odd length is not brief.
-    let proposed = tokio::spawn(async move { raft.propose(command(7), soon()).await });
-    begun.recv().await.expect("it is applied");
+    let proposed = tokio::spawn(async move { raft.propose(command(7), default_deadline()).await });
+    started.recv().await.expect("it is applied");
     tokio::spawn(async move { end.send(()).expect("it is waited for") });
     assert_eq!(proposed.await.expect("no panic"), Ok(0));
 }
@@ -140,7 +146,11 @@ async fn what_was_acknowledged_survives_the_restart_of_every_member() {
         let members = cluster.start_all().await;
         for number in 0..10 {
             let command = command(round * 100 + number);
-            members[number % 3].raft.propose(command.clone(), soon()).await.expect("applied");
+            members[number % 3]
+                .raft
+                .propose(command.clone(), default_deadline())
+                .await
+                .expect("applied");
             expected.push(command);
         }
         for member in members {
@@ -159,13 +169,13 @@ async fn the_followers_go_on_when_the_leader_stops() {
     let cluster = Cluster::of(3).await;
     let mut members = cluster.start_all().await;
     let place = leader(&members).await;
-    members[place].raft.propose(command(1), soon()).await.expect("applied");
+    members[place].raft.propose(command(1), default_deadline()).await.expect("applied");
     let stopped = members.remove(place);
     let number = usize::try_from(stopped.id.0 - 1).expect("a place");
     stopped.stop().await;
     // A proposal that was sent to the stopped leader has an unknown result.
     leader(&members).await;
-    members[0].raft.propose(command(2), soon()).await.expect("applied by the others");
+    members[0].raft.propose(command(2), default_deadline()).await.expect("applied by the others");
     let back = cluster.start(number).await;
     back.catch_up().await;
     assert_eq!(back.commands(), vec![command(1), command(2)]);
@@ -184,13 +194,14 @@ async fn a_member_behind_the_kept_log_comes_back_by_a_snapshot() {
     let mut expected = Vec::new();
     for number in 0..200 {
         // One entry each: nothing else is waiting.
-        members[0].raft.propose(command(number), soon()).await.expect("applied");
+        members[0].raft.propose(command(number), default_deadline()).await.expect("applied");
         expected.push(command(number));
     }
     let back = cluster.start(number).await;
     // If the snapshot includes this command, the call must fail before its deadline.
     let late = Instant::now() + Duration::from_secs(3600);
-    let proposing = tokio::time::timeout_at(soon(), back.raft.propose(command(200), late));
+    let proposing =
+        tokio::time::timeout_at(default_deadline(), back.raft.propose(command(200), late));
     let proposed = proposing.await.expect("an answer");
     assert!(matches!(proposed, Ok(200) | Err(ProposeError::Unknown)), "{proposed:?}");
     expected.push(command(200));
@@ -212,7 +223,7 @@ async fn a_snapshot_that_takes_long_to_install_is_not_followed_by_another() {
     cluster.election_timeout = Duration::from_secs(3);
     let installs = Installs::default();
     let noted = installs.clone();
-    cluster.on_install = Arc::new(move || noted.note());
+    cluster.on_install = Arc::new(move || noted.record());
     let mut members = cluster.start_all().await;
     let away = members.remove((leader(&members).await + 1) % 3);
     let number = usize::try_from(away.id.0 - 1).expect("a place");
@@ -220,10 +231,10 @@ async fn a_snapshot_that_takes_long_to_install_is_not_followed_by_another() {
     let leader = &members[leader(&members).await];
     let mut expected = Vec::new();
     fill_log_until(leader, &mut expected, 100).await;
-    let held_up = installs.hold_up();
+    let held_up = installs.block();
     let back = cluster.start(number).await;
-    let limit = soon();
-    while installs.begun() == 0 {
+    let limit = default_deadline();
+    while installs.started() == 0 {
         assert!(Instant::now() < limit, "no snapshot came");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
@@ -234,7 +245,7 @@ async fn a_snapshot_that_takes_long_to_install_is_not_followed_by_another() {
     drop(held_up);
     back.catch_up().await;
     assert_eq!(back.commands(), expected);
-    assert_eq!(installs.begun(), 1);
+    assert_eq!(installs.started(), 1);
     // The pin ends when the member has caught up.
     let last = expected.len() as u64;
     fill_log_until(leader, &mut expected, last).await;
@@ -242,7 +253,7 @@ async fn a_snapshot_that_takes_long_to_install_is_not_followed_by_another() {
 
 /// Proposes until the leader has purged all entries before this one.
 async fn fill_log_until(leader: &Member, expected: &mut Vec<Bytes>, first: u64) {
-    let limit = soon();
+    let limit = default_deadline();
     while leader.raft.log_stats().expect("a log").first <= first {
         assert!(Instant::now() < limit, "the log is not let go: {:?}", leader.raft.log_stats());
         propose_next(leader, expected).await;
@@ -251,7 +262,7 @@ async fn fill_log_until(leader: &Member, expected: &mut Vec<Bytes>, first: u64) 
 
 async fn propose_next(member: &Member, expected: &mut Vec<Bytes>) {
     let next = command(expected.len());
-    member.raft.propose(next.clone(), soon()).await.expect("applied");
+    member.raft.propose(next.clone(), default_deadline()).await.expect("applied");
     expected.push(next);
 }
 
@@ -267,7 +278,7 @@ async fn without_a_quorum_nothing_is_accepted_and_nothing_is_confirmed() {
     assert_eq!(member.raft.status().leader, None);
     // A proposal that was not accepted is not applied later.
     let other = cluster.start(1).await;
-    other.raft.propose(command(2), soon()).await.expect("two of three suffice");
+    other.raft.propose(command(2), default_deadline()).await.expect("two of three suffice");
     assert_eq!(other.commands(), vec![command(2)]);
 }
 
@@ -276,14 +287,14 @@ async fn leadership_can_be_transferred() {
     let cluster = Cluster::of(3).await;
     let members = cluster.start_all().await;
     let old = leader(&members).await;
-    members[old].raft.propose(command(1), soon()).await.expect("applied");
+    members[old].raft.propose(command(1), default_deadline()).await.expect("applied");
     let target = members[old].raft.successor().expect("two others follow");
-    members[old].raft.transfer_leader(target, soon()).await.expect("handed over");
+    members[old].raft.transfer_leader(target, default_deadline()).await.expect("handed over");
     let new = leader(&members).await;
     assert_eq!(members[new].id, target);
-    let again = members[old].raft.transfer_leader(target, soon()).await;
+    let again = members[old].raft.transfer_leader(target, default_deadline()).await;
     assert_eq!(again, Err(TransferError::NotLeader));
-    members[old].raft.propose(command(2), soon()).await.expect("applied");
+    members[old].raft.propose(command(2), default_deadline()).await.expect("applied");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -295,9 +306,9 @@ async fn a_leader_remains_when_the_target_of_a_transfer_does_not_respond() {
     away.stop().await;
     let old = &members[leader(&members).await].raft;
     let term = old.status().term;
-    let moved = old.transfer_leader(target, soon()).await;
+    let moved = old.transfer_leader(target, default_deadline()).await;
     assert_eq!(moved, Err(TransferError::TimedOut));
-    old.propose(command(1), soon()).await.expect("applied");
+    old.propose(command(1), default_deadline()).await.expect("applied");
     assert_eq!(old.status().term, term, "there was no election");
 }
 
@@ -308,11 +319,11 @@ async fn a_member_of_another_cluster_is_refused() {
     let two = cluster.start(1).await;
     let place = cluster.path(2);
     let stranger = cluster.start_in(2, &place, ClusterId(8)).await;
-    one.raft.propose(command(1), soon()).await.expect("two of three suffice");
+    one.raft.propose(command(1), default_deadline()).await.expect("two of three suffice");
     let deadline = Instant::now() + Duration::from_secs(2);
     assert!(stranger.raft.wait_for_read_index(deadline).await.is_err());
     assert_eq!(stranger.commands(), Vec::<Bytes>::new());
-    two.raft.propose(command(2), soon()).await.expect("undisturbed");
+    two.raft.propose(command(2), default_deadline()).await.expect("undisturbed");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -324,9 +335,9 @@ async fn reads_fail_when_a_leader_becomes_known_and_not_when_one_is_lost() {
     let lost = members.remove(0);
     lost.stop().await;
     // Without a second member there is no next leader yet.
-    let read = follower.raft.wait_for_read_index(soon());
+    let read = follower.raft.wait_for_read_index(default_deadline());
     let mut read = std::pin::pin!(read);
-    let limit = soon();
+    let limit = default_deadline();
     while follower.raft.leader().is_some() {
         let early = tokio::time::timeout(Duration::from_millis(10), &mut read).await;
         assert!(early.is_err() && Instant::now() < limit, "the loss is no answer: {early:?}");
@@ -347,12 +358,14 @@ async fn commands_wait_while_leadership_moves_and_are_applied_once() {
         let (old, target) = (&members[place].raft, members[1 - place].id);
         let is_moving = Cell::new(true);
         let moving = async {
-            old.transfer_leader(target, soon()).await.expect("the other member answers");
+            old.transfer_leader(target, default_deadline())
+                .await
+                .expect("the other member answers");
             is_moving.set(false);
         };
         let proposing = async {
             while is_moving.get() {
-                old.propose(command(expected.len()), soon()).await.expect("applied");
+                old.propose(command(expected.len()), default_deadline()).await.expect("applied");
                 expected.push(command(expected.len()));
             }
         };
@@ -385,11 +398,11 @@ async fn pending_calls_fail_when_the_member_stops() {
     let raft = member.raft.clone();
     let proposing = tokio::spawn({
         let raft = raft.clone();
-        async move { raft.propose(command(1), soon()).await }
+        async move { raft.propose(command(1), default_deadline()).await }
     });
     let reading = tokio::spawn({
         let raft = raft.clone();
-        async move { raft.wait_for_read_index(soon()).await }
+        async move { raft.wait_for_read_index(default_deadline()).await }
     });
     // The call starts when its task runs.
     while tokio::time::timeout(Duration::from_millis(50), raft.settled()).await.is_ok() {}
@@ -403,27 +416,29 @@ async fn pending_calls_fail_when_the_member_stops() {
 async fn the_command_of_a_cancelled_call_is_not_proposed_later() {
     let cluster = Cluster::of(3).await;
     let member = cluster.start(0).await;
-    let given_up =
-        tokio::time::timeout(Duration::from_millis(50), member.raft.propose(command(1), soon()));
+    let given_up = tokio::time::timeout(
+        Duration::from_millis(50),
+        member.raft.propose(command(1), default_deadline()),
+    );
     assert!(given_up.await.is_err(), "there is no quorum");
     member.raft.settled().await;
     // Nor is it proposed later.
     let other = cluster.start(1).await;
-    other.raft.propose(command(2), soon()).await.expect("two of three suffice");
+    other.raft.propose(command(2), default_deadline()).await.expect("two of three suffice");
     assert_eq!(other.commands(), vec![command(2)]);
 }
 
 /// A moment since which the leader is connected to a quorum: heartbeats begin soon after the
 /// election.
 async fn connected(raft: &etcd_raft::Raft<u64>) -> Instant {
-    let limit = soon();
+    let limit = default_deadline();
     loop {
-        let begun = Instant::now();
+        let started = Instant::now();
         tokio::time::sleep(Duration::from_millis(10)).await;
-        if raft.is_connected_since(begun) {
-            return begun;
+        if raft.is_connected_since(started) {
+            return started;
         }
-        assert!(begun < limit, "no quorum is connected");
+        assert!(started < limit, "no quorum is connected");
     }
 }
 
@@ -433,17 +448,17 @@ async fn a_leader_knows_whether_its_quorum_is_connected_all_the_time() {
     let mut members = cluster.start_all().await;
     let place = leader(&members).await;
     let old = members.remove(place);
-    old.raft.propose(command(1), soon()).await.expect("applied");
+    old.raft.propose(command(1), default_deadline()).await.expect("applied");
     let elected = old.raft.elected().expect("it leads");
     assert!(elected < Instant::now());
     assert!(old.raft.had_leader_since(elected));
-    let begun = connected(&old.raft).await;
-    assert!(begun > elected);
+    let started = connected(&old.raft).await;
+    assert!(started > elected);
     members.remove(0).stop().await;
     // One of two followers completes the quorum.
-    let begun = connected(&old.raft).await;
+    let started = connected(&old.raft).await;
     members.remove(0).stop().await;
-    while old.raft.is_connected_since(begun) {
+    while old.raft.is_connected_since(started) {
         assert!(old.raft.leader().is_some(), "the connection is lost before leadership is");
         tokio::task::yield_now().await;
     }

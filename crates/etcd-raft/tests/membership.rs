@@ -8,14 +8,14 @@ use bytes::Bytes;
 use etcd_membership::{Change, Error, Member as Newcomer, MemberId};
 use etcd_raft::{ChangeError, force_new_cluster};
 use etcd_storage::{Log, LogOptions, Storage, StorageOptions};
-use register::{Cluster, Member, leader, soon};
+use register::{Cluster, Member, default_deadline, leader};
 use tokio::time::Instant;
 
 fn command(number: usize) -> Bytes {
     Bytes::from(format!("command {number}"))
 }
 
-async fn founded_by_one(members: usize) -> Cluster {
+async fn bootstrapped_by_one(members: usize) -> Cluster {
     let mut cluster = Cluster::of(members).await;
     cluster.founders = 1;
     cluster
@@ -27,7 +27,7 @@ fn newcomer(cluster: &Cluster, number: usize) -> Newcomer {
 }
 
 async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
-    let limit = soon();
+    let limit = default_deadline();
     while !holds() {
         assert!(Instant::now() < limit, "{what}: not in time");
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -43,30 +43,30 @@ async fn decided_by(member: &Member, voters: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn members_are_added_and_removed_while_commands_are_applied() {
-    let cluster = founded_by_one(3).await;
+    let cluster = bootstrapped_by_one(3).await;
     let mut members = vec![cluster.start(0).await];
     let mut expected = Vec::new();
     for number in 0..3 {
         if number > 0 {
             let change = Change::Add(newcomer(&cluster, number));
-            members[0].raft.change_members(change, soon()).await.expect("added");
+            members[0].raft.change_members(change, default_deadline()).await.expect("added");
             members.push(cluster.start(number).await);
             decided_by(&members[0], number + 1).await;
         }
         for member in &members {
             let next = command(expected.len());
-            member.raft.propose(next.clone(), soon()).await.expect("applied");
+            member.raft.propose(next.clone(), default_deadline()).await.expect("applied");
             expected.push(next);
         }
     }
     for _ in 0..2 {
         let asked = members.last().expect("one stays").raft.clone();
         let first = members.remove(0);
-        asked.change_members(Change::Remove(first.id), soon()).await.expect("removed");
+        asked.change_members(Change::Remove(first.id), default_deadline()).await.expect("removed");
         tokio::time::timeout(Duration::from_secs(10), first.raft.removed()).await.expect("told");
         first.stop().await;
         let next = command(expected.len());
-        asked.propose(next.clone(), soon()).await.expect("applied by those that stay");
+        asked.propose(next.clone(), default_deadline()).await.expect("applied by those that stay");
         expected.push(next);
     }
     members[0].catch_up().await;
@@ -76,14 +76,14 @@ async fn members_are_added_and_removed_while_commands_are_applied() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_member_that_never_starts_does_not_cost_the_quorum() {
-    let cluster = founded_by_one(2).await;
+    let cluster = bootstrapped_by_one(2).await;
     let first = cluster.start(0).await;
     let newcomer = Change::Add(newcomer(&cluster, 1));
-    first.raft.change_members(newcomer, soon()).await.expect("added");
-    first.raft.propose(command(1), soon()).await.expect("applied by the first alone");
+    first.raft.change_members(newcomer, default_deadline()).await.expect("added");
+    first.raft.propose(command(1), default_deadline()).await.expect("applied by the first alone");
     assert_eq!(first.raft.members().len(), 2);
     let gone = Change::Remove(MemberId(2));
-    first.raft.change_members(gone, soon()).await.expect("removed");
+    first.raft.change_members(gone, default_deadline()).await.expect("removed");
     assert!(first.raft.members().is_removed(MemberId(2)));
 }
 
@@ -99,7 +99,7 @@ async fn every_member_returns_why_a_change_is_refused() {
         Newcomer { is_learner: true, ..unstarted }
     };
     let first = Change::Add(learner(7, "http://127.0.0.1:1"));
-    members[0].raft.change_members(first, soon()).await.expect("one may learn");
+    members[0].raft.change_members(first, default_deadline()).await.expect("one may learn");
     for member in &members {
         for (change, error) in [
             (Change::Add(newcomer(&cluster, 1)), Error::IdExists),
@@ -108,13 +108,19 @@ async fn every_member_returns_why_a_change_is_refused() {
             (Change::Remove(MemberId(9)), Error::IdNotFound),
             (Change::Promote(MemberId(1)), Error::NotLearner),
         ] {
-            let refused = member.raft.change_members(change, soon()).await;
+            let refused = member.raft.change_members(change, default_deadline()).await;
             assert_eq!(refused, Err(ChangeError::Refused(error)));
         }
     }
-    members[1].raft.change_members(Change::Remove(MemberId(7)), soon()).await.expect("removed");
-    let back =
-        members[0].raft.change_members(Change::Add(learner(7, "http://127.0.0.1:1")), soon()).await;
+    members[1]
+        .raft
+        .change_members(Change::Remove(MemberId(7)), default_deadline())
+        .await
+        .expect("removed");
+    let back = members[0]
+        .raft
+        .change_members(Change::Add(learner(7, "http://127.0.0.1:1")), default_deadline())
+        .await;
     assert_eq!(back, Err(ChangeError::Refused(Error::IdRemoved)));
 }
 
@@ -128,7 +134,7 @@ async fn concurrent_changes_are_all_made() {
         asked.spawn(async move {
             let url = format!("http://127.0.0.1:{}", 1 + number);
             let member = Newcomer::unstarted(MemberId(100 + number), vec![url]);
-            raft.change_members(Change::Add(member), soon()).await
+            raft.change_members(Change::Add(member), default_deadline()).await
         });
     }
     while let Some(changed) = asked.join_next().await {
@@ -155,7 +161,7 @@ async fn a_forced_new_cluster_keeps_the_whole_log() {
     let members = cluster.start_all().await;
     let expected: Vec<_> = (0..20).map(command).collect();
     for command in &expected {
-        members[0].raft.propose(command.clone(), soon()).await.expect("applied");
+        members[0].raft.propose(command.clone(), default_deadline()).await.expect("applied");
     }
     for member in members {
         member.stop().await;

@@ -130,7 +130,7 @@ impl Server {
         let server = Server::new(paths, raft, views, authentication, metrics, spans, &tuning)?;
         let slow_request = logging.warning_unary_request_duration;
         let api = server.api(identity, &member, &clustering, &dialer, &state, slow_request);
-        Metrics::show(&state.registry, &api, settings::features(&member));
+        Metrics::register(&state.registry, &api, settings::features(&member));
         server.serve_peers(peer_listener, state.clone(), api.clone());
         server.start_background_tasks(&api, &clustering)?;
         server.start_corruption_checks(checker.clone(), &member, &tuning, request_timeout);

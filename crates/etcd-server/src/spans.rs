@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use etcd_config::{LogLevel, Logging, Tracing};
-use etcd_spans::{Export, Recent, Spans};
+use etcd_spans::{ExportOptions, Recent, Spans};
 
 /// How long a stopping member tries to export pending spans.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
@@ -38,11 +38,11 @@ pub(crate) async fn stop(spans: Option<Spans>) {
     let _ = tokio::task::spawn_blocking(move || spans.stop(FLUSH_TIMEOUT)).await;
 }
 
-fn export(options: &Tracing) -> Export {
+fn export(options: &Tracing) -> ExportOptions {
     let instance_id = options.distributed_tracing_instance_id.clone();
     // The configuration allows at most a million.
     let samples = u32::try_from(options.distributed_tracing_sampling_rate).unwrap_or_default();
-    Export {
+    ExportOptions {
         address: options.distributed_tracing_address.clone(),
         service_name: options.distributed_tracing_service_name.clone(),
         instance_id: (!instance_id.is_empty()).then_some(instance_id),

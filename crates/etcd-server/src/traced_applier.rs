@@ -5,14 +5,14 @@ use std::time::SystemTime;
 use etcd_apply::{Applier, Reply};
 use etcd_membership::Members;
 use etcd_raft::{Applied, Entry, Payload, StateMachine, StateMachineError};
-use etcd_spans::{Applies, Spans};
+use etcd_spans::{ApplyTimes, Spans};
 use etcd_storage::Storage;
 
 /// An [`Applier`] that records when it has applied the commands of traced requests.
 pub(crate) struct TracedApplier {
     applier: Applier,
     /// Passes the times on to the traces; `None` if tracing is disabled.
-    applies: Option<Applies>,
+    applies: Option<ApplyTimes>,
 }
 
 impl TracedApplier {

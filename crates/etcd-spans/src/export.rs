@@ -28,7 +28,7 @@ const MILLION: f64 = 1_000_000.0;
 
 /// The options of the exporter.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Export {
+pub struct ExportOptions {
     /// The collector's host and port.
     pub address: String,
     /// The name of the service.
@@ -62,7 +62,7 @@ pub(crate) struct Exporter {
 
 impl Exporter {
     /// Starts the exporter. It connects to the collector when there is something to export.
-    pub(crate) fn start(options: &Export) -> Result<Exporter, Error> {
+    pub(crate) fn start(options: &ExportOptions) -> Result<Exporter, Error> {
         let exporter = OtlpExporter::builder()
             .with_tonic()
             .with_endpoint(format!("http://{}", options.address))
@@ -113,7 +113,7 @@ impl Exporter {
 }
 
 /// The attributes that all spans share.
-fn resource(options: &Export) -> Resource {
+fn resource(options: &ExportOptions) -> Resource {
     let mut attributes = vec![KeyValue::new("service.name", options.service_name.clone())];
     if let Some(id) = &options.instance_id {
         attributes.push(KeyValue::new("service.instance.id", id.clone()));

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::Note;
+use crate::TraceEvent;
 
 /// How many events are kept.
 const MAX_EVENTS: usize = 100;
@@ -19,7 +19,7 @@ pub struct Journal(Arc<Mutex<Lines>>);
 struct Lines {
     at: SystemTime,
     started: Instant,
-    lines: VecDeque<Note>,
+    lines: VecDeque<TraceEvent>,
     left_off: usize,
     last_error: Option<Instant>,
 }
@@ -37,13 +37,13 @@ pub enum ErrorAge {
 
 /// The contents of a journal.
 #[derive(Debug, Clone)]
-pub struct JournalFacts {
+pub struct JournalSnapshot {
     /// When the journal was created.
     pub at: SystemTime,
     /// How long ago its last error was.
     pub last_error: Option<Duration>,
     /// The last events, oldest first.
-    pub lines: Vec<Note>,
+    pub lines: Vec<TraceEvent>,
     /// How many earlier events were dropped.
     pub left_off: usize,
 }
@@ -74,9 +74,9 @@ impl Journal {
     }
 
     /// The current contents.
-    pub fn facts(&self) -> JournalFacts {
+    pub fn snapshot(&self) -> JournalSnapshot {
         let lines = self.0.lock();
-        JournalFacts {
+        JournalSnapshot {
             at: lines.at,
             last_error: lines.last_error.map(|at| at.elapsed()),
             lines: lines.lines.iter().cloned().collect(),
@@ -91,7 +91,7 @@ impl Lines {
             self.lines.pop_front();
             self.left_off += 1;
         }
-        self.lines.push_back(Note { after: self.started.elapsed(), text });
+        self.lines.push_back(TraceEvent { after: self.started.elapsed(), text });
     }
 }
 
@@ -108,8 +108,8 @@ impl ErrorAge {
     ];
 
     /// Whether a journal meets the condition.
-    pub fn has(self, facts: &JournalFacts) -> bool {
-        match (self, facts.last_error) {
+    pub fn has(self, snapshot: &JournalSnapshot) -> bool {
+        match (self, snapshot.last_error) {
             (ErrorAge::Any, _) | (ErrorAge::Ever, Some(_)) => true,
             (ErrorAge::Within(limit), Some(ago)) => ago <= limit,
             (ErrorAge::Within(_) | ErrorAge::Ever, None) => false,
@@ -126,8 +126,8 @@ mod tests {
         let journal = Journal::default();
         journal.note("it serves");
         let conditions = |journal: &Journal| {
-            let facts = journal.facts();
-            ErrorAge::ALL.map(|age| u8::from(age.has(&facts)))
+            let snapshot = journal.snapshot();
+            ErrorAge::ALL.map(|age| u8::from(age.has(&snapshot)))
         };
         assert_eq!(conditions(&journal), [1, 0, 0, 0, 0, 0, 0]);
         journal.fail("a call broke");
@@ -142,8 +142,8 @@ mod tests {
         for number in 0..MAX_EVENTS + 5 {
             journal.note(number.to_string());
         }
-        let facts = journal.facts();
-        assert_eq!((facts.lines.len(), facts.left_off), (MAX_EVENTS, 5));
-        assert_eq!(facts.lines[0].text, "5");
+        let snapshot = journal.snapshot();
+        assert_eq!((snapshot.lines.len(), snapshot.left_off), (MAX_EVENTS, 5));
+        assert_eq!(snapshot.lines[0].text, "5");
     }
 }

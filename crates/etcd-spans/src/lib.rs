@@ -1,15 +1,15 @@
 //! Traces requests: exports them as OpenTelemetry spans, and keeps recent ones in memory for debug
 //! pages.
 //!
-//! - [`Spans`] creates traces. It has an [`Export`], a [`Recent`], or both.
+//! - [`Spans`] creates traces. It has an [`ExportOptions`], a [`Recent`], or both.
 //! - [`Request`] is the trace of one call: its steps, events and result.
-//! - [`Applies`] tells traces when their commands were applied.
+//! - [`ApplyTimes`] tells traces when their commands were applied.
 //! - [`Recent`] keeps the pending and the last requests of each service.
 //!
 //! Never in this crate: what a request means, its values, anything that may fail or delay it.
 
 mod attribute;
-mod applies;
+mod apply_times;
 mod incoming;
 mod code;
 mod trace;
@@ -18,16 +18,18 @@ mod recent;
 mod export;
 mod spans;
 mod request;
+mod deprecated;
 
-pub use applies::{Applies, Expected};
+pub use apply_times::{ApplyTimes, Expected};
 pub use attribute::{Attribute, Value};
-pub use export::{Error, Export};
+pub use deprecated::{Applies, Export, FamilyFacts, JournalFacts, Note, Place, TraceFacts};
+pub use export::{Error, ExportOptions};
 pub use incoming::Incoming;
-pub use journal::{ErrorAge, Journal, JournalFacts};
-pub use recent::{FamilyFacts, Place, Recent};
+pub use journal::{ErrorAge, Journal, JournalSnapshot};
+pub use recent::{FamilySummary, Recent, RequestList};
 pub use request::{LongStep, Request, Step};
 pub use spans::Spans;
-pub use trace::{Note, TraceFacts};
+pub use trace::{TraceEvent, TraceSnapshot};
 
 /// Runs the README's example as a doctest.
 #[cfg(doctest)]

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_figures::{Distribution, Histogram, Scale};
+use etcd_figures::{Buckets, Distribution, Histogram};
 use parking_lot::Mutex;
 
 use crate::trace::Trace;
-use crate::{Incoming, Journal, TraceFacts};
+use crate::{Incoming, Journal, TraceSnapshot};
 
 /// How many requests each list of a family keeps.
 const MAX_PER_LIST: usize = 10;
@@ -33,7 +33,7 @@ const THRESHOLDS: [Duration; 8] = [
 ];
 const LISTS: usize = THRESHOLDS.len() + 1;
 /// The buckets of the distribution of durations.
-const SCALE: Scale = Scale::seconds(0.0001, 24);
+const SCALE: Buckets = Buckets::seconds(0.0001, 24);
 
 /// Recent requests by family. It is cheap to clone, and its size is bounded.
 #[derive(Clone, Default)]
@@ -45,7 +45,7 @@ pub struct Recent {
 
 /// A list of requests of a family.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum RequestList {
     /// Pending requests.
     Active,
     /// Requests that took at least this long.
@@ -56,12 +56,12 @@ pub enum Place {
 
 /// The sizes of a family's lists.
 #[derive(Debug)]
-pub struct FamilyFacts {
+pub struct FamilySummary {
     /// The name of the family.
     pub name: String,
     /// The number of pending requests.
     pub active: usize,
-    /// The lengths of the other lists, in the order of [`Place::ALL_OVER`].
+    /// The lengths of the other lists, in the order of [`RequestList::FINISHED`].
     pub over: Vec<usize>,
     /// The durations of all requests that have ended.
     pub times: Distribution,
@@ -74,13 +74,13 @@ struct Family {
     times: Histogram,
 }
 
-impl Place {
+impl RequestList {
     /// All lists of requests that have ended.
-    pub const ALL_OVER: [Place; LISTS] = {
-        let mut lists = [Place::Failed; LISTS];
+    pub const FINISHED: [RequestList; LISTS] = {
+        let mut lists = [RequestList::Failed; LISTS];
         let mut number = 0;
         while number < THRESHOLDS.len() {
-            lists[number] = Place::Slow(THRESHOLDS[number]);
+            lists[number] = RequestList::Slow(THRESHOLDS[number]);
             number += 1;
         }
         lists
@@ -106,31 +106,33 @@ impl Recent {
     }
 
     /// All families, ordered by name.
-    pub fn families(&self) -> Vec<FamilyFacts> {
+    pub fn families(&self) -> Vec<FamilySummary> {
         let families = self.families.lock();
-        let facts = families.iter().map(|(name, family)| FamilyFacts {
+        let snapshot = families.iter().map(|(name, family)| FamilySummary {
             name: name.clone(),
             active: family.active.len(),
             over: family.over.iter().map(VecDeque::len).collect(),
             times: family.times.distribution(),
         });
-        facts.collect()
+        snapshot.collect()
     }
 
     /// The requests in a list of a family, newest first.
-    pub fn requests(&self, family: &str, list: Place) -> Vec<TraceFacts> {
+    pub fn requests(&self, family: &str, list: RequestList) -> Vec<TraceSnapshot> {
         let families = self.families.lock();
         let Some(family) = families.get(family) else { return Vec::new() };
         let traces: Vec<Arc<Trace>> = match list {
-            Place::Active => family.active.values().rev().take(MAX_ACTIVE_SHOWN).cloned().collect(),
+            RequestList::Active => {
+                family.active.values().rev().take(MAX_ACTIVE_SHOWN).cloned().collect()
+            }
             over => {
-                let number = Place::ALL_OVER.iter().position(|list| *list == over);
+                let number = RequestList::FINISHED.iter().position(|list| *list == over);
                 let traces = number.map(|number| family.over[number].iter().rev().cloned());
                 traces.into_iter().flatten().collect()
             }
         };
         drop(families);
-        traces.iter().map(|trace| trace.facts()).collect()
+        traces.iter().map(|trace| trace.snapshot()).collect()
     }
 }
 
@@ -145,12 +147,12 @@ impl Family {
     }
 
     fn keep(&mut self, trace: &Arc<Trace>, took: Duration, has_failed: Failing) {
-        self.times.note_time(took);
-        for (list, kept) in Place::ALL_OVER.into_iter().zip(&mut self.over) {
+        self.times.record_duration(took);
+        for (list, kept) in RequestList::FINISHED.into_iter().zip(&mut self.over) {
             let belongs = match list {
-                Place::Slow(limit) => took >= limit,
-                Place::Failed => has_failed == Failing::Yes,
-                Place::Active => false,
+                RequestList::Slow(limit) => took >= limit,
+                RequestList::Failed => has_failed == Failing::Yes,
+                RequestList::Active => false,
             };
             if belongs {
                 if kept.len() == MAX_PER_LIST {
@@ -203,7 +205,7 @@ mod tests {
         let recent = Recent::default();
         let fast = recent.begin_in("kv", "/kv/Range");
         let slow = recent.begin_in("kv", "/kv/Put");
-        assert_eq!(recent.requests("kv", Place::Active).len(), 2);
+        assert_eq!(recent.requests("kv", RequestList::Active).len(), 2);
         fast.end(None);
         tokio::time::advance(Duration::from_millis(150)).await;
         slow.end(Some("late".to_owned()));
@@ -211,11 +213,11 @@ mod tests {
         assert_eq!((family.name.as_str(), family.active), ("kv", 0));
         assert_eq!(family.over, [2, 1, 1, 0, 0, 0, 0, 0, 1]);
         assert_eq!(family.times.count, 2);
-        let found = recent.requests("kv", Place::Slow(Duration::from_millis(100)));
+        let found = recent.requests("kv", RequestList::Slow(Duration::from_millis(100)));
         assert_eq!(found.len(), 1);
         assert_eq!((found[0].title.as_str(), found[0].took.as_millis()), ("/kv/Put", 150));
-        assert_eq!(recent.requests("kv", Place::Failed), found);
-        assert_eq!(recent.requests("none", Place::Active), []);
+        assert_eq!(recent.requests("kv", RequestList::Failed), found);
+        assert_eq!(recent.requests("none", RequestList::Active), []);
     }
 
     #[test]

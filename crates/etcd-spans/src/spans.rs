@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::export::Exporter;
-use crate::{Applies, Error, Export, Recent};
+use crate::{ApplyTimes, Error, ExportOptions, Recent};
 
 /// Creates traces. It is cheap to clone.
 #[derive(Clone)]
@@ -13,7 +13,7 @@ pub struct Spans(Arc<Parts>);
 struct Parts {
     exporter: Option<Exporter>,
     recent: Option<Recent>,
-    applies: Applies,
+    applies: ApplyTimes,
 }
 
 impl Spans {
@@ -25,16 +25,19 @@ impl Spans {
     ///
     /// # Panics
     /// Outside of a tokio runtime, which the exporter needs.
-    pub fn start(export: Option<&Export>, recent: Option<Recent>) -> Result<Option<Spans>, Error> {
+    pub fn start(
+        export: Option<&ExportOptions>,
+        recent: Option<Recent>,
+    ) -> Result<Option<Spans>, Error> {
         if export.is_none() && recent.is_none() {
             return Ok(None);
         }
         let exporter = export.map(Exporter::start).transpose()?;
-        Ok(Some(Spans(Arc::new(Parts { exporter, recent, applies: Applies::default() }))))
+        Ok(Some(Spans(Arc::new(Parts { exporter, recent, applies: ApplyTimes::default() }))))
     }
 
     /// Receives the times at which commands are applied.
-    pub fn applies(&self) -> &Applies {
+    pub fn applies(&self) -> &ApplyTimes {
         &self.0.applies
     }
 

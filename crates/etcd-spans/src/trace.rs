@@ -21,7 +21,7 @@ pub(crate) struct Trace {
 /// The events so far.
 #[derive(Debug, Default)]
 struct Events {
-    notes: Vec<Note>,
+    notes: Vec<TraceEvent>,
     left_off: usize,
     ended: Option<End>,
 }
@@ -34,7 +34,7 @@ struct End {
 
 /// An event of a trace.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Note {
+pub struct TraceEvent {
     /// The time since the start of the trace.
     pub after: Duration,
     /// A description.
@@ -43,7 +43,7 @@ pub struct Note {
 
 /// The contents of a trace.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TraceFacts {
+pub struct TraceSnapshot {
     /// The method, such as `/etcdserverpb.KV/Put`.
     pub title: String,
     /// The start time.
@@ -55,7 +55,7 @@ pub struct TraceFacts {
     /// The error, if it failed.
     pub error: Option<String>,
     /// The first events, in order.
-    pub notes: Vec<Note>,
+    pub notes: Vec<TraceEvent>,
     /// How many later events were dropped.
     pub left_off: usize,
 }
@@ -78,7 +78,7 @@ impl Trace {
         let after = self.started.elapsed();
         let mut events = self.events.lock();
         if events.notes.len() < MAX_NOTES {
-            events.notes.push(Note { after, text: text.to_string() });
+            events.notes.push(TraceEvent { after, text: text.to_string() });
         } else {
             events.left_off += 1;
         }
@@ -91,13 +91,13 @@ impl Trace {
         after
     }
 
-    pub(crate) fn facts(&self) -> TraceFacts {
+    pub(crate) fn snapshot(&self) -> TraceSnapshot {
         let events = self.events.lock();
         let End { after, error } = match &events.ended {
             Some(end) => end.clone(),
             None => End { after: self.started.elapsed(), error: None },
         };
-        TraceFacts {
+        TraceSnapshot {
             title: self.title.clone(),
             at: self.at,
             took: after,
@@ -119,10 +119,16 @@ mod tests {
         for number in 0..MAX_NOTES + 3 {
             trace.note(number);
         }
-        let facts = trace.facts();
-        assert_eq!((facts.notes.len(), facts.left_off, facts.is_over), (MAX_NOTES, 3, false));
+        let snapshot = trace.snapshot();
+        assert_eq!(
+            (snapshot.notes.len(), snapshot.left_off, snapshot.is_over),
+            (MAX_NOTES, 3, false)
+        );
         let took = trace.end(Some("why".to_owned()));
-        let facts = trace.facts();
-        assert_eq!((facts.took, facts.error.as_deref(), facts.is_over), (took, Some("why"), true));
+        let snapshot = trace.snapshot();
+        assert_eq!(
+            (snapshot.took, snapshot.error.as_deref(), snapshot.is_over),
+            (took, Some("why"), true)
+        );
     }
 }

@@ -2,15 +2,25 @@
 
 use std::ops::Range;
 
-use crate::{Batch, EngineStats, Error, OnWritten, Seek, Storage, Table, View};
+use crate::{
+    Batch, EngineStats, Error, Log, LogMetrics, OnWritten, Seek, StateMetrics, Storage, Table, View,
+};
+
+/// The earlier name of [`LogMetrics`].
+#[deprecated(note = "renamed to `LogMetrics`")]
+pub use crate::LogMetrics as LogFigures;
+
+/// The earlier name of [`StateMetrics`].
+#[deprecated(note = "renamed to `StateMetrics`")]
+pub use crate::StateMetrics as StateFigures;
 
 /// The earlier name of [`Seek`].
 #[deprecated(note = "renamed to `Seek`")]
-pub type Leap = Seek;
+pub use crate::Seek as Leap;
 
 /// The earlier name of [`EngineStats`].
 #[deprecated(note = "renamed to `EngineStats`")]
-pub type Engine = EngineStats;
+pub use crate::EngineStats as Engine;
 
 /// The earlier name of [`OnWritten`].
 #[deprecated(note = "renamed to `OnWritten`")]
@@ -49,5 +59,19 @@ impl Storage {
     #[deprecated(note = "renamed to `engine_stats`")]
     pub fn engine(&self) -> EngineStats {
         self.engine_stats()
+    }
+
+    /// The earlier name of [`Storage::metrics`].
+    #[deprecated(note = "renamed to `metrics`")]
+    pub fn figures(&self) -> &StateMetrics {
+        self.metrics()
+    }
+}
+
+impl Log {
+    /// The earlier name of [`Log::metrics`].
+    #[deprecated(note = "renamed to `metrics`")]
+    pub fn figures(&self) -> &LogMetrics {
+        self.metrics()
     }
 }

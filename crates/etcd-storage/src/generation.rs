@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use etcd_figures::Lap;
+use etcd_figures::Stopwatch;
 use parking_lot::{Mutex, MutexGuard};
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamily, DB, DBCompressionType, ReadOptions, WriteBatch,
@@ -17,7 +17,7 @@ use crate::batch::Change;
 use crate::column_families::{self, Family};
 use crate::revisions::{Appender, Contents, ReclaimPolicy, Revisions, RowLocation};
 use crate::sizes::InUse;
-use crate::{Batch, Error, Sizes, StateFigures, StorageOptions};
+use crate::{Batch, Error, Sizes, StateMetrics, StorageOptions};
 
 /// A flush is due when the memtable holds `write_buffer_bytes`. At this multiple of that size,
 /// commits stall until the memtable is flushed.
@@ -65,7 +65,7 @@ pub(crate) struct Generation {
     /// The options of lookups. They are reused, because creating them takes a noticeable part of a
     /// lookup's time.
     pub(crate) read_options: ReadOptions,
-    pub(crate) figures: Arc<StateFigures>,
+    pub(crate) metrics: Arc<StateMetrics>,
 }
 
 /// The work that is due after a commit.
@@ -128,12 +128,12 @@ impl Generation {
         number: u64,
         path: &Path,
         options: &StorageOptions,
-        figures: Arc<StateFigures>,
+        metrics: Arc<StateMetrics>,
     ) -> Result<Generation, Error> {
         let cache = Cache::new_lru_cache(options.block_cache_bytes / 4);
         let db = column_families::open(|_| rocksdb_options(options, true, &cache), path)?;
         let revisions = Revisions::open(path, &db, options.block_cache_bytes)?;
-        let new = Generation::new(number, path, db, revisions.into(), options, figures);
+        let new = Generation::new(number, path, db, revisions.into(), options, metrics);
         Ok(Generation { is_writable: true, ..new })
     }
 
@@ -142,12 +142,12 @@ impl Generation {
         number: u64,
         path: &Path,
         options: &StorageOptions,
-        figures: Arc<StateFigures>,
+        metrics: Arc<StateMetrics>,
     ) -> Result<Generation, Error> {
         let open = || {
             let db = column_families::open_to_read(path)?;
             let revisions = Revisions::open(path, &db, options.block_cache_bytes)?;
-            Ok(Generation::new(number, path, db, revisions.into(), options, figures))
+            Ok(Generation::new(number, path, db, revisions.into(), options, metrics))
         };
         open().map_err(|error| column_families::in_use_or(path, error))
     }
@@ -158,8 +158,8 @@ impl Generation {
         let cache = Cache::new_lru_cache(options.block_cache_bytes / 4);
         let db = column_families::open(|_| rocksdb_options(options, false, &cache), &self.path)?;
         self.revisions.remove_unflushed(&self.path)?;
-        let (revisions, figures) = (self.revisions.clone(), self.figures.clone());
-        let new = Generation::new(self.number, &self.path, db, revisions, options, figures);
+        let (revisions, metrics) = (self.revisions.clone(), self.metrics.clone());
+        let new = Generation::new(self.number, &self.path, db, revisions, options, metrics);
         Ok(Generation { is_writable: true, ..new })
     }
 
@@ -169,7 +169,7 @@ impl Generation {
         db: DB,
         revisions: Arc<Revisions>,
         options: &StorageOptions,
-        figures: Arc<StateFigures>,
+        metrics: Arc<StateMetrics>,
     ) -> Generation {
         let removal = RemovalOnDrop { path: path.to_owned(), is_replaced: AtomicBool::new(false) };
         Generation {
@@ -186,14 +186,14 @@ impl Generation {
             unflushed_bytes: AtomicU64::new(0),
             unflushed_limit: options.write_buffer_bytes,
             read_options: ReadOptions::default(),
-            figures,
+            metrics,
         }
     }
 
     /// See [`Storage::commit`](crate::Storage::commit).
     pub(crate) fn commit(&self, batch: Batch) -> Result<Maintenance, Error> {
         self.check_failure()?;
-        let begun = Lap::begin();
+        let started = Stopwatch::start();
         let Batch { rows, other_changes, mut deletions, counts, .. } = batch;
         let deletion_lock = (!deletions.is_empty()).then(|| self.revisions.lock_deletions());
         let deleted = match deletion_lock {
@@ -208,7 +208,7 @@ impl Generation {
         drop(appender);
         let unflushed = self.unflushed_bytes.fetch_add(bytes, Ordering::Relaxed);
         self.in_use.count(counts);
-        self.figures.commits.note_time(begun.so_far());
+        self.metrics.commits.record_duration(started.elapsed());
         if deletion_lock.is_some() {
             match self.revisions.reclaim(ReclaimPolicy::HalfDeleted) {
                 // The old files are still in use, and the next deletion tries again.
@@ -275,8 +275,8 @@ impl Generation {
 
     /// See [`Storage::compact`](crate::Storage::compact).
     pub(crate) fn compact(&self) -> Result<(), Error> {
-        let begun = Lap::begin();
-        let _compacting = self.figures.compacting.hold();
+        let started = Stopwatch::start();
+        let _compacting = self.metrics.compacting.hold();
         let deletion_lock = self.revisions.lock_deletions();
         self.revisions.reclaim(ReclaimPolicy::AnyDeleted)?;
         drop(deletion_lock);
@@ -286,7 +286,7 @@ impl Generation {
         let compacted = column_families::compact(&self.db).map_err(|error| self.error(&error));
         compacted.inspect_err(|error| self.fail(error))?;
         self.in_use.reset(&self.db);
-        self.figures.compactions.note_time(begun.so_far());
+        self.metrics.compactions.record_duration(started.elapsed());
         Ok(())
     }
 
@@ -349,10 +349,10 @@ impl Generation {
         active_file: ActiveFile,
     ) -> Result<Contents, Error> {
         self.check_failure()?;
-        let begun = Lap::begin();
+        let started = Stopwatch::start();
         let flushed = self.try_flush(flushing, active_file);
         match &flushed {
-            Ok(_) => self.figures.flushes.note_time(begun.so_far()),
+            Ok(_) => self.metrics.flushes.record_duration(started.elapsed()),
             Err(error) => self.fail(error),
         }
         flushed

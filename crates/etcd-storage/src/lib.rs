@@ -11,7 +11,7 @@
 //! Never in this crate: what a key means, protobuf, raft's own types. No other crate names RocksDB.
 
 mod error;
-mod figures;
+mod metrics;
 mod engine_stats;
 mod table;
 mod options;
@@ -29,11 +29,11 @@ mod deprecated;
 
 pub use batch::Batch;
 #[expect(deprecated, reason = "programs that use the earlier names still compile")]
-pub use deprecated::{Done, Engine, Leap};
+pub use deprecated::{Done, Engine, Leap, LogFigures, StateFigures};
 pub use engine_stats::EngineStats;
 pub use error::Error;
-pub use figures::{LogFigures, StateFigures};
 pub use log::{Log, LogOperation, LogOptions, OnWritten};
+pub use metrics::{LogMetrics, StateMetrics};
 pub use options::StorageOptions;
 pub use scan::Seek;
 pub use sizes::Sizes;

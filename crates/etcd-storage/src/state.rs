@@ -15,7 +15,7 @@ use crate::generation::{Generation, Maintenance};
 use crate::generations::Generations;
 use crate::revisions::Revisions;
 use crate::{
-    Batch, EngineStats, Error, Seek, Sizes, StateFigures, StorageOptions, TableId, View, scan,
+    Batch, EngineStats, Error, Seek, Sizes, StateMetrics, StorageOptions, TableId, View, scan,
 };
 
 /// The number of the first generation.
@@ -34,7 +34,7 @@ struct Shared {
     options: StorageOptions,
     /// [`Storage::install`] replaces the generation. Reads in progress finish on the old one.
     current: ArcSwap<Generation>,
-    figures: Arc<StateFigures>,
+    metrics: Arc<StateMetrics>,
     /// The thread that last synced or flushed in the background.
     background: Mutex<Option<JoinHandle<()>>>,
 }
@@ -85,23 +85,23 @@ impl Storage {
         if current.is_none() && !Generation::exists_in(&path) {
             return Ok(None);
         }
-        let figures = Arc::new(StateFigures::default());
-        let generation = Generation::open_to_read(number, &path, &options, figures)?;
+        let metrics = Arc::new(StateMetrics::default());
+        let generation = Generation::open_to_read(number, &path, &options, metrics)?;
         Ok(Some(Storage::with(generations, options, generation)))
     }
 
     fn create(directory: &Path, options: StorageOptions) -> Result<Storage, Error> {
         let generations = Generations::open(directory)?;
-        let (path, figures) = (generations.path(FIRST_GENERATION), Arc::default());
-        let generation = Generation::create(FIRST_GENERATION, &path, &options, figures)?;
+        let (path, metrics) = (generations.path(FIRST_GENERATION), Arc::default());
+        let generation = Generation::create(FIRST_GENERATION, &path, &options, metrics)?;
         generations.point_to(FIRST_GENERATION)?;
         Ok(Storage::with(generations, options, generation))
     }
 
     fn with(generations: Generations, options: StorageOptions, generation: Generation) -> Storage {
-        let figures = generation.figures.clone();
+        let metrics = generation.metrics.clone();
         let (current, background) = (ArcSwap::from_pointee(generation), Mutex::default());
-        Storage { shared: Arc::new(Shared { generations, options, current, figures, background }) }
+        Storage { shared: Arc::new(Shared { generations, options, current, metrics, background }) }
     }
 
     /// Makes a read-only state writable. Removes from disk what a crash left: an interrupted
@@ -229,11 +229,11 @@ impl Storage {
     /// this state after another has replaced it. Writes through it are lost then.
     #[must_use]
     pub fn pinned(&self) -> Storage {
-        let Shared { generations, options, current, figures, .. } = &*self.shared;
-        let (generations, options, figures) =
-            (generations.clone(), options.clone(), figures.clone());
+        let Shared { generations, options, current, metrics, .. } = &*self.shared;
+        let (generations, options, metrics) =
+            (generations.clone(), options.clone(), metrics.clone());
         let (current, background) = (ArcSwap::new(current.load_full()), Mutex::default());
-        Storage { shared: Arc::new(Shared { generations, options, current, figures, background }) }
+        Storage { shared: Arc::new(Shared { generations, options, current, metrics, background }) }
     }
 
     /// The first damage that a read of the current state has found. Reads that returned no error
@@ -357,8 +357,8 @@ impl Storage {
         let number = old.number + 1;
         let path = generations.path(number);
         std::fs::rename(directory, &path).map_err(|error| Error::from_io(directory, &error))?;
-        let (options, figures) = (&self.shared.options, self.shared.figures.clone());
-        let new = Generation::open_to_read(number, &path, options, figures)?;
+        let (options, metrics) = (&self.shared.options, self.shared.metrics.clone());
+        let new = Generation::open_to_read(number, &path, options, metrics)?;
         let new = new.open_to_write(options)?;
         generations.point_to(number)?;
         self.shared.current.store(Arc::new(new));
@@ -374,8 +374,8 @@ impl Storage {
     }
 
     /// Metrics since the state was opened.
-    pub fn figures(&self) -> &StateFigures {
-        &self.shared.figures
+    pub fn metrics(&self) -> &StateMetrics {
+        &self.shared.metrics
     }
 
     /// The current statistics of the storage engine.

@@ -4,12 +4,12 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use x509_parser::prelude::{CertificateRevocationList, FromDer, GeneralName, X509Certificate};
 
-use crate::connection::TlsFacts;
+use crate::connection::TlsInfo;
 
 /// Extracts the common name and the subject alternative names of a certificate.
-pub(crate) fn identity(der: &[u8]) -> Result<TlsFacts, String> {
+pub(crate) fn identity(der: &[u8]) -> Result<TlsInfo, String> {
     let certificate = parse(der)?;
-    let mut identity = TlsFacts { has_certificate: true, ..TlsFacts::default() };
+    let mut identity = TlsInfo { has_certificate: true, ..TlsInfo::default() };
     // If there are several common names, etcd's TLS library uses the last one.
     identity.common_name = certificate
         .subject()

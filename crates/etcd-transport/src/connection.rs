@@ -15,7 +15,7 @@ pub struct Connection {
     /// The listen URL, as configured, that accepted the connection.
     pub listener: Arc<str>,
     /// The client's identity from the TLS handshake; `None` without TLS.
-    pub tls: Option<Arc<TlsFacts>>,
+    pub tls: Option<Arc<TlsInfo>>,
 }
 
 /// The other end of a connection.
@@ -51,7 +51,7 @@ impl fmt::Display for Remote {
 /// the listener requests none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct TlsFacts {
+pub struct TlsInfo {
     /// Whether the client presented a certificate.
     pub has_certificate: bool,
     /// The subject's common name of the client's certificate, when there is one.

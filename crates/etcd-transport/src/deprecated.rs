@@ -2,6 +2,10 @@
 
 use crate::ResponseFuture;
 
+/// The earlier name of [`TlsInfo`](crate::TlsInfo).
+#[deprecated(note = "renamed to `TlsInfo`")]
+pub use crate::TlsInfo as TlsFacts;
+
 /// The earlier name of [`RequestHandler`](crate::RequestHandler).
 #[deprecated(note = "renamed to `RequestHandler`")]
 pub use crate::mux::RequestHandler as Answers;

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use crate::connection::{Connection, Remote, TlsFacts};
+use crate::connection::{Connection, Remote, TlsInfo};
 use crate::error::{EOF, handshake_reason};
 use crate::socket::Socket;
 use crate::{ServerTls, certificate, san_check};
@@ -53,7 +53,7 @@ pub(crate) struct Rejection {
     /// The server name that the client asked for (SNI).
     pub(crate) server_name: String,
     /// The names in the client's certificate, if it has sent one.
-    certificate: Option<Box<TlsFacts>>,
+    certificate: Option<Box<TlsInfo>>,
 }
 
 impl Rejection {
@@ -113,7 +113,7 @@ async fn accept_tls(
     remote: Remote,
     tls: &ServerTls,
     san_check: SanCheck,
-) -> Result<(TlsStream<Socket>, TlsFacts), Rejection> {
+) -> Result<(TlsStream<Socket>, TlsInfo), Rejection> {
     // No file is read for a client that has sent nothing.
     let start = LazyConfigAcceptor::new(Acceptor::default(), socket)
         .await
@@ -127,7 +127,7 @@ async fn accept_tls(
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let identity = match chain.first() {
         Some(leaf) => certificate::identity(leaf).map_err(|reason| reject(reason, None))?,
-        None => TlsFacts::default(),
+        None => TlsInfo::default(),
     };
     let verified = async {
         if let (SanCheck::Verify, Some(ip)) = (san_check, remote.ip()) {

@@ -56,9 +56,9 @@ mod dial;
 mod http_client;
 mod deprecated;
 
-pub use connection::{Connection, Remote, TlsFacts};
+pub use connection::{Connection, Remote, TlsInfo};
 #[expect(deprecated, reason = "programs that use the earlier names still compile")]
-pub use deprecated::{Answering, Answers};
+pub use deprecated::{Answering, Answers, TlsFacts};
 pub use dial::{DialOptions, Dialer};
 pub use error::Error;
 pub use handshake::SanCheck;

@@ -2,13 +2,13 @@
 
 use std::net::IpAddr;
 
-use crate::connection::TlsFacts;
+use crate::connection::TlsInfo;
 
 /// Checks the names of a peer's certificate by etcd's rule. The IP addresses decide if one of them
 /// matches or there are no DNS names. Otherwise a DNS name must match the reverse lookup of the
 /// address, or resolve to the address. Wildcards such as `*.example.com` apply only to the reverse
 /// lookup.
-pub(crate) async fn check(identity: &TlsFacts, ip: IpAddr) -> Result<(), String> {
+pub(crate) async fn check(identity: &TlsInfo, ip: IpAddr) -> Result<(), String> {
     if identity.ip_addresses.is_empty() && identity.dns_names.is_empty() {
         return Ok(());
     }
@@ -54,11 +54,11 @@ mod tests {
     use super::*;
 
     async fn check_loopback(ips: &[&str], names: &[&str]) -> Result<(), String> {
-        let identity = TlsFacts {
+        let identity = TlsInfo {
             has_certificate: true,
             dns_names: names.iter().map(|&name| name.to_owned()).collect(),
             ip_addresses: ips.iter().map(|ip| ip.parse().expect("an address")).collect(),
-            ..TlsFacts::default()
+            ..TlsInfo::default()
         };
         check(&identity, IpAddr::from([127, 0, 0, 1])).await
     }

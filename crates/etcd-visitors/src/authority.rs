@@ -115,7 +115,7 @@ impl Authority {
     }
 
     /// A revocation list in DER that revokes one serial number.
-    pub fn list(&self, serial: u64) -> Vec<u8> {
+    pub fn revocation_list(&self, serial: u64) -> Vec<u8> {
         let revoked = RevokedCertParams {
             serial_number: SerialNumber::from(serial),
             revocation_time: date_time_ymd(2020, 1, 1),
@@ -148,7 +148,7 @@ pub enum Side {
 ///
 /// # Panics
 /// If it cannot be created or written.
-pub fn own_authority(directory: &Path, names: &[&str]) -> Identity {
+pub fn self_signed(directory: &Path, names: &[&str]) -> Identity {
     let mut params = CertificateParams::new(owned(names)).expect("good names");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let key = KeyPair::generate().expect("a key");

@@ -3,8 +3,8 @@
 //! - [`Authority`] issues certificates of every kind. Each is an [`Identity`]: two PEM files.
 //! - [`Flaw`] is an error in the certificate of an authority, for which clients and servers must
 //!   refuse it.
-//! - [`own_authority`] creates a self-signed certificate.
-//! - [`allows_files`] raises the limit of open files, for tests with many connections.
+//! - [`self_signed`] creates a self-signed certificate.
+//! - [`raise_open_file_limit`] raises the limit of open files, for tests with many connections.
 //!
 //! All errors are panics. Never in this crate: anything that a member uses outside of tests.
 
@@ -14,11 +14,14 @@ mod flaw;
 mod authority;
 mod x509_v1;
 mod limits;
+mod deprecated;
 
-pub use authority::{Authority, Side, own_authority};
+pub use authority::{Authority, Side, self_signed};
+#[expect(deprecated, reason = "programs that use the earlier names still compile")]
+pub use deprecated::{BEGUN_HANDSHAKE, allows_files, own_authority};
 pub use flaw::Flaw;
 pub use identity::{Identity, rename_over};
-pub use limits::{BEGUN_HANDSHAKE, allows_files};
+pub use limits::{PARTIAL_HANDSHAKE, raise_open_file_limit};
 
 /// Runs the README's example as a doctest.
 #[cfg(doctest)]

@@ -1,22 +1,26 @@
 //! Earlier names of public items.
 
-use crate::{Created, EventBatch, Hub, Notification, WatchStream};
+use crate::{EventBatch, Hub, Metrics, WatchStream};
+
+/// The earlier name of [`Metrics`].
+#[deprecated(note = "renamed to `Metrics`")]
+pub use crate::Metrics as Figures;
 
 /// The earlier name of [`WatchStream`].
 #[deprecated(note = "renamed to `WatchStream`")]
-pub type Feed = WatchStream;
+pub use crate::WatchStream as Feed;
 
-/// The earlier name of [`Notification`].
+/// The earlier name of [`Notification`](crate::Notification).
 #[deprecated(note = "renamed to `Notification`")]
-pub type Told = Notification;
+pub use crate::Notification as Told;
 
-/// The earlier name of [`Created`].
+/// The earlier name of [`Created`](crate::Created).
 #[deprecated(note = "renamed to `Created`")]
-pub type Begun = Created;
+pub use crate::Created as Begun;
 
 /// The earlier name of [`EventBatch`].
 #[deprecated(note = "renamed to `EventBatch`")]
-pub type News = EventBatch;
+pub use crate::EventBatch as News;
 
 impl Hub {
     /// The earlier name of [`Hub::event_batch`].
@@ -41,6 +45,12 @@ impl Hub {
     #[deprecated(note = "renamed to `unsynced_watchers`")]
     pub fn watchers_behind(&self) -> u64 {
         self.unsynced_watchers()
+    }
+
+    /// The earlier name of [`Hub::metrics`].
+    #[deprecated(note = "renamed to `metrics`")]
+    pub fn figures(&self) -> &Metrics {
+        self.metrics()
     }
 }
 

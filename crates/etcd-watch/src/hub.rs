@@ -7,7 +7,7 @@ use etcd_mvcc::{Event, Mvcc};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 
-use crate::Figures;
+use crate::Metrics;
 use crate::changes::{Changes, SelectedChanges};
 use crate::index::Index;
 use crate::recent_changes::{RecentChanges, RevisionBatch};
@@ -32,7 +32,7 @@ pub(crate) struct Shared {
     /// How often the store was reloaded.
     pub(crate) reloads: AtomicU64,
     pub(crate) readers: Arc<Semaphore>,
-    pub(crate) figures: Figures,
+    pub(crate) metrics: Metrics,
 }
 
 /// Locked for short steps only, since the applier waits for the lock, too.
@@ -91,7 +91,7 @@ impl Hub {
             streams: AtomicUsize::new(0),
             reloads: AtomicU64::new(0),
             readers: Arc::new(Semaphore::new(MAX_HISTORY_READERS)),
-            figures: Figures::default(),
+            metrics: Metrics::default(),
         };
         Hub { shared: Arc::new(shared) }
     }
@@ -121,7 +121,7 @@ impl Hub {
         let queued: usize = batch.iter().map(|changes| state.dispatch(changes)).sum();
         state.recent.push(batch);
         if queued > 0 {
-            self.shared.figures.pending.add(queued as u64);
+            self.shared.metrics.pending.add(queued as u64);
         }
     }
 
@@ -133,8 +133,8 @@ impl Hub {
     }
 
     /// The counters of this hub.
-    pub fn figures(&self) -> &Figures {
-        &self.shared.figures
+    pub fn metrics(&self) -> &Metrics {
+        &self.shared.metrics
     }
 
     /// How many streams are open.
@@ -145,7 +145,7 @@ impl Hub {
     /// How many watchers read history.
     pub fn unsynced_watchers(&self) -> u64 {
         let synced = self.shared.lock().watchers as u64;
-        self.shared.figures.watchers.get().saturating_sub(synced)
+        self.shared.metrics.watchers.get().saturating_sub(synced)
     }
 }
 

@@ -12,7 +12,7 @@
 //! Never in this crate: writing, gRPC, an unbounded queue, a thread.
 
 mod error;
-mod figures;
+mod metrics;
 mod changes;
 mod range_tree;
 mod index;
@@ -30,11 +30,10 @@ mod harness;
 mod stress_tests;
 
 pub use changes::Change;
-#[expect(deprecated, reason = "programs that use the earlier names still compile")]
-pub use deprecated::{Begun, Feed, News, Told};
+pub use deprecated::{Begun, Feed, Figures, News, Told};
 pub use error::Error;
-pub use figures::Figures;
 pub use hub::{EventBatch, Hub};
+pub use metrics::Metrics;
 pub use notification::{Changed, Notification};
 pub use watch_stream::{Created, WatchStream};
 pub use watcher::{Filter, Interest};

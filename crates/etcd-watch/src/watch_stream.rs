@@ -120,7 +120,7 @@ impl WatchStream {
         let (number, state) = (self.created, WatcherState::Active);
         self.created += 1;
         self.watchers.insert(id, StreamWatcher { watcher: Arc::clone(&watcher), number, state });
-        self.hub.shared.figures.watchers.add(1);
+        self.hub.shared.metrics.watchers.add(1);
         let mut state = self.hub.shared.lock();
         // Readers see a batch shortly before the hub publishes it.
         let revision = state.revision.max(self.hub.shared.mvcc.revision());
@@ -152,7 +152,7 @@ impl WatchStream {
     /// such watcher.
     pub fn cancel(&mut self, id: i64) -> Option<i64> {
         let StreamWatcher { watcher, .. } = self.watchers.remove(&id)?;
-        self.hub.shared.figures.watchers.take(1);
+        self.hub.shared.metrics.watchers.sub(1);
         let mut state = self.hub.shared.lock();
         state.remove(&watcher);
         let revision = state.revision.max(self.hub.shared.mvcc.revision());
@@ -262,7 +262,7 @@ impl WatchStream {
         loop {
             if let Some(notification) = self.ready.pop_front() {
                 if let Notification::Changed(changed) = &notification {
-                    self.hub.shared.figures.events.add(changed.count() as u64);
+                    self.hub.shared.metrics.events.add(changed.count() as u64);
                 }
                 return Some(notification);
             }
@@ -283,10 +283,10 @@ impl WatchStream {
                     }
                 }
                 Some(Queued::Changed(watcher, part)) => {
-                    let (figures, count) = (&self.hub.shared.figures, part.count() as u64);
-                    figures.pending.take(count);
+                    let (metrics, count) = (&self.hub.shared.metrics, part.count() as u64);
+                    metrics.pending.sub(count);
                     if is_current(&self.watchers, &watcher) {
-                        figures.events.add(count);
+                        metrics.events.add(count);
                         let (id, revision) = (watcher.id, part.changes.revision);
                         let parts = Parts::One(part);
                         return Some(Notification::Changed(Changed { id, revision, parts }));
@@ -417,9 +417,9 @@ impl Drop for WatchStream {
         for StreamWatcher { watcher, .. } in self.watchers.values() {
             state.remove(watcher);
         }
-        let figures = &self.hub.shared.figures;
-        figures.watchers.take(self.watchers.len() as u64);
-        figures.pending.take(self.queue.clear() as u64);
+        let metrics = &self.hub.shared.metrics;
+        metrics.watchers.sub(self.watchers.len() as u64);
+        metrics.pending.sub(self.queue.clear() as u64);
         self.hub.shared.streams.fetch_sub(1, Ordering::AcqRel);
     }
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use etcd_config::duration;
-use etcd_config::number::{NumberFault, parse_bool, parse_int, parse_uint};
+use etcd_config::number::{NumberError, parse_bool, parse_int, parse_uint};
 
 use crate::quote::quote;
 
@@ -41,13 +41,13 @@ impl Kind {
 
     /// Reads a value. The error is etcd's text.
     pub(crate) fn parse(self, text: &str) -> Result<Value, String> {
-        let wrong = |function: &str, fault: NumberFault| {
+        let wrong = |function: &str, fault: NumberError| {
             format!("strconv.{function}: parsing {}: {}", quote(text), reason(fault))
         };
         match self {
             Kind::Bool => parse_bool(text)
                 .map(Value::Bool)
-                .ok_or_else(|| wrong("ParseBool", NumberFault::Syntax)),
+                .ok_or_else(|| wrong("ParseBool", NumberError::Syntax)),
             Kind::Int => parse_int(text).map(Value::Int).map_err(|fault| wrong("ParseInt", fault)),
             Kind::Uint => parse_uint(text, u64::MAX)
                 .map(Value::Uint)
@@ -60,10 +60,10 @@ impl Kind {
     }
 }
 
-fn reason(fault: NumberFault) -> &'static str {
+fn reason(fault: NumberError) -> &'static str {
     match fault {
-        NumberFault::Syntax => "invalid syntax",
-        NumberFault::Range => "value out of range",
+        NumberError::Syntax => "invalid syntax",
+        NumberError::Range => "value out of range",
     }
 }
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use etcd_api::Limits;
-use etcd_apply::{Answer, Reply};
+use etcd_apply::{CommandResponse, Reply};
 use etcd_nesting::{Deep, decode_command, decode_txn, encode};
 use etcd_proto::etcdserverpb::request_op;
 use etcd_proto::etcdserverpb::{
@@ -112,7 +112,9 @@ impl Cluster {
         // A read-only transaction must give the same result on the read path as through the log.
         if let (Some(txn), Some(reply)) = (read_only, reply) {
             match (self.serving.views.read_txn(&txn), reply) {
-                (Ok(read), Ok(Answer::Txn(applied))) => assert!(read == *applied, "{txn:?}"),
+                (Ok(read), Ok(CommandResponse::Txn(applied))) => {
+                    assert!(read == *applied, "{txn:?}")
+                }
                 (Err(etcd_apply::Error::Refused(read)), Err(applied)) => assert_eq!(read, applied),
                 (read, applied) => panic!("{txn:?}: {read:?}, but {applied:?}"),
             }

@@ -10,9 +10,9 @@ use fuser::Errno;
 #[derive(Debug, Clone, Copy)]
 pub enum Fault {
     /// The call has no effect and returns this error.
-    Refuse(Errno),
+    Fail(Errno),
     /// The call takes effect but returns this error, as when NFS loses a reply.
-    Lose(Errno),
+    FailAfterEffect(Errno),
     /// The call is delayed by this time.
     Delay(Duration),
 }
@@ -82,8 +82,10 @@ impl Faults {
         std::thread::sleep(time.unwrap_or_default());
         let number = self.calls.fetch_add(1, Ordering::SeqCst);
         match self.fault_of(number, call) {
-            Some(Fault::Refuse(error)) => return Err(error),
-            Some(Fault::Lose(error)) => return work().map_err(Errno::from).and(Err(error)),
+            Some(Fault::Fail(error)) => return Err(error),
+            Some(Fault::FailAfterEffect(error)) => {
+                return work().map_err(Errno::from).and(Err(error));
+            }
             Some(Fault::Delay(time)) => std::thread::sleep(time),
             None => {}
         }

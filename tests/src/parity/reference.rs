@@ -1,7 +1,7 @@
 //! Finds and starts the real etcd that serves as the reference.
 
 use super::MAX_REQUEST_BYTES;
-use crate::{Member, Place, Signal, golang};
+use crate::{Member, NetworkNamespace, Signal, golang};
 use std::fs::File;
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
@@ -38,7 +38,9 @@ impl Program {
     pub(crate) fn data_dir(&self, home: &Path, name: &str) -> PathBuf {
         match self {
             Program::Embedded(_) => home.join(name),
-            Program::Server(_) => Member::new("alone", &home.join(name), Place::Here).data_dir,
+            Program::Server(_) => {
+                Member::new("alone", &home.join(name), NetworkNamespace::Current).data_dir
+            }
         }
     }
 
@@ -94,7 +96,7 @@ impl Reference {
     }
 
     fn start_server(program: &Path, home: &Path, name: &str, flags: &[String]) -> Reference {
-        let mut member = Member::alone(&home.join(name));
+        let mut member = Member::standalone(&home.join(name));
         member.program = Some(program.to_owned());
         member.arguments.push(format!("--max-request-bytes={MAX_REQUEST_BYTES}"));
         member.arguments.extend_from_slice(flags);
@@ -107,7 +109,7 @@ impl Reference {
     pub(crate) fn kill(&mut self) {
         match &mut self.process {
             Running::Embedded(process) => process.kill(),
-            Running::Server(member) => member.end(Signal::KILL),
+            Running::Server(member) => member.stop(Signal::KILL),
         }
     }
 }

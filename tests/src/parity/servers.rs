@@ -5,7 +5,7 @@ use super::reference::{Program, Reference};
 use super::tokens::TokenType;
 use super::watch_compare::Implementation;
 use crate::process::{built_program, server_is_ours};
-use crate::{Member, Place, ports};
+use crate::{Member, NetworkNamespace, ports};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
@@ -116,7 +116,7 @@ fn export(from: &Path, to: &Path) {
 fn new_members(home: &Path, count: usize) -> Vec<Member> {
     let url = || format!("http://127.0.0.1:{}", ports::free());
     let members = (1..=count).map(|number| {
-        let mut member = Member::new(&format!("m{number}"), home, Place::Here);
+        let mut member = Member::new(&format!("m{number}"), home, NetworkNamespace::Current);
         (member.client_url, member.peer_url) = (url(), url());
         member
     });

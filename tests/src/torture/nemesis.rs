@@ -12,7 +12,7 @@ use super::history::SharedHistory;
 use super::preload::{self, WallClock};
 use super::violation::{Property, Violation};
 use crate::peer_proxies::{PeerProxies, Traffic};
-use crate::{Cluster, Member, Plan, Signal, VolatileDisk};
+use crate::{Cluster, ClusterConfig, Member, Signal, VolatileDisk};
 
 const MEMBERS: [usize; 3] = [0, 1, 2];
 /// Members take a snapshot after this many entries, and keep a tenth of them.
@@ -37,11 +37,11 @@ pub(super) struct Nemesis {
 impl Nemesis {
     /// Prepares a cluster for these faults. No member runs yet.
     pub(super) fn new(faults: &[Fault], defect: Option<Defect>) -> Nemesis {
-        let plan = Plan::namespaces()
+        let config = ClusterConfig::namespaces()
             .flag(&format!("--snapshot-count={SNAPSHOT_ENTRIES}"))
             .flag(&format!("--snapshot-catchup-entries={}", SNAPSHOT_ENTRIES / 10))
             .flag("--watch-progress-notify-interval=200ms");
-        let mut cluster = Cluster::prepare(&plan);
+        let mut cluster = Cluster::prepare(&config);
         let needs_proxies = faults.iter().any(|fault| fault.needs_proxies());
         let proxies = needs_proxies.then(|| PeerProxies::start(&mut cluster));
         let clocks = preload::install(&mut cluster, defect);
@@ -63,10 +63,10 @@ impl Nemesis {
         let inbound = [(next, target), (last, target)];
         let outbound = [(target, next), (target, last)];
         match fault {
-            Fault::Kill => self.end(&[target], Signal::KILL, duration),
-            Fault::KillAll => self.end(&MEMBERS, Signal::KILL, Duration::ZERO),
-            Fault::Stop => self.end(&[target], Signal::TERM, duration),
-            Fault::StopAll => self.end(&MEMBERS, Signal::TERM, Duration::ZERO),
+            Fault::Kill => self.stop(&[target], Signal::KILL, duration),
+            Fault::KillAll => self.stop(&MEMBERS, Signal::KILL, Duration::ZERO),
+            Fault::Stop => self.stop(&[target], Signal::TERM, duration),
+            Fault::StopAll => self.stop(&MEMBERS, Signal::TERM, Duration::ZERO),
             Fault::Pause => {
                 self.cluster.members[target].process().signal(Signal::STOP);
                 sleep(duration);
@@ -74,7 +74,7 @@ impl Nemesis {
             }
             Fault::RollingRestart => {
                 for member in [target, next, last] {
-                    self.end(&[member], Signal::TERM, Duration::ZERO);
+                    self.stop(&[member], Signal::TERM, Duration::ZERO);
                     self.recover()?;
                 }
             }
@@ -100,7 +100,7 @@ impl Nemesis {
             Fault::MoveLeader => self.move_leader()?,
             Fault::ReplaceMember => self.replace(target)?,
             Fault::Snapshot => {
-                self.end(&[target], Signal::KILL, Duration::ZERO);
+                self.stop(&[target], Signal::KILL, Duration::ZERO);
                 let purged = self.history.lock().events.last() + SNAPSHOT_ENTRIES * 2;
                 let is_purged = || (self.history.lock().events.last() > purged).then_some(());
                 self.wait(Property::Recovery, "writes without one member", is_purged)?;
@@ -157,7 +157,7 @@ impl Nemesis {
         }
     }
 
-    fn end(&mut self, members: &[usize], signal: Signal, downtime: Duration) {
+    fn stop(&mut self, members: &[usize], signal: Signal, downtime: Duration) {
         members.iter().for_each(|&at| self.cluster.members[at].process().signal(signal));
         for &at in members {
             self.cluster.members[at].take_process().wait_for_exit(TIMEOUT);
@@ -169,7 +169,7 @@ impl Nemesis {
     fn restart_if_failed(&mut self, target: usize) {
         let member = &self.cluster.members[target];
         if member.client().put("disk", "").is_err() && member.process().has_exited() {
-            self.end(&[target], Signal::KILL, Duration::ZERO);
+            self.stop(&[target], Signal::KILL, Duration::ZERO);
         }
     }
 
@@ -196,12 +196,12 @@ impl Nemesis {
         self.disks[target].cut_power();
         process.signal(Signal::CONT);
         sleep(duration);
-        self.end(&[target], Signal::KILL, Duration::ZERO);
+        self.stop(&[target], Signal::KILL, Duration::ZERO);
         self.disks[target].restore_power();
     }
 
     fn cut_power(&mut self, members: &[usize], downtime: Duration) {
-        self.end(members, Signal::KILL, Duration::ZERO);
+        self.stop(members, Signal::KILL, Duration::ZERO);
         members.iter().for_each(|&at| self.disks[at].cut_power());
         members.iter().for_each(|&at| self.disks[at].restore_power());
         sleep(downtime);
@@ -238,7 +238,7 @@ impl Nemesis {
             let _ = client.add_member(&old.peer_urls[0]);
             has_size(3).then_some(())
         })?;
-        self.cluster.members[target].forget();
+        self.cluster.members[target].delete_data();
         self.cluster.members[target].set_flag("--initial-cluster-state", "existing");
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::cluster::eventually;
-use etcd_tests::{Cluster, Member, Plan, Signal};
+use etcd_tests::{Cluster, ClusterConfig, Member, Signal};
 use pb::auth_client::AuthClient;
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
@@ -52,7 +52,7 @@ impl Fixture {
     /// Like `start`, but first calls `prepare` with the member and its temporary directory.
     pub(crate) fn start_with(prepare: impl FnOnce(&mut Member, &Path)) -> Fixture {
         let home = TempDir::with_prefix("etcd-test-").expect("a temporary directory");
-        let mut member = Member::alone(home.path());
+        let mut member = Member::standalone(home.path());
         member.arguments.push("--bcrypt-cost=4".to_owned());
         prepare(&mut member, home.path());
         member.start();
@@ -184,7 +184,7 @@ impl Fixture {
     /// Stops the member with `signal` and starts it again.
     pub(crate) fn restart(&mut self, signal: Signal) {
         let member = self.member.as_mut().expect("the fixture owns the member");
-        member.end(signal);
+        member.stop(signal);
         member.start();
         member.wait_until_ready();
         self.channel = channel(&self.runtime, &member.client_url);
@@ -221,7 +221,7 @@ impl Fixture {
 
 /// Runs `check` on a three-member cluster, with tokens that the first member issued.
 pub(crate) fn on_three_members(check: impl Fn(&[Fixture], &str)) {
-    let cluster = Cluster::start(&Plan::loopback(3).flag("--bcrypt-cost=4"));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3).flag("--bcrypt-cost=4"));
     let mut members: Vec<Fixture> =
         cluster.members.iter().map(|member| Fixture::at(&member.client_url)).collect();
     members[0].set_up();
@@ -239,13 +239,13 @@ pub(crate) fn on_three_members(check: impl Fn(&[Fixture], &str)) {
 
 /// Runs `check` on one of three members, with a token that was issued while it was down.
 pub(crate) fn on_a_restarted_member(check: impl Fn(&Fixture, &str)) {
-    let mut cluster = Cluster::start(&Plan::loopback(3).flag("--bcrypt-cost=4"));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).flag("--bcrypt-cost=4"));
     // Kill a follower: without its leader the cluster could not serve logins for a while.
     let follower = if cluster.leader() == 2 { 1 } else { 2 };
     let mut other = Fixture::at(&cluster.members[0].client_url);
     other.set_up();
     let stopped = &mut cluster.members[follower];
-    stopped.end(Signal::KILL);
+    stopped.stop(Signal::KILL);
     let token = other.login("ann", "ann");
     assert_eq!(other.get("a", Some(&token)), Ok(()));
     stopped.start();

@@ -1,6 +1,6 @@
 //! Selects which fault cases a run covers.
 
-use etcd_tests::chance;
+use etcd_tests::random;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::IteratorRandom as _;
@@ -19,11 +19,11 @@ pub(crate) fn select<T>(cases: impl Iterator<Item = T>, default_count: usize) ->
                 Some((part, parts)) => {
                     cases.skip(number(part) - 1).step_by(number(parts)).collect()
                 }
-                None => cases.sample(&mut chance::random(), number(&rounds)),
+                None => cases.sample(&mut random::rng(), number(&rounds)),
             }
         }
         Err(_) => {
-            let seed = chance::given_seed().unwrap_or_default();
+            let seed = random::given_seed().unwrap_or_default();
             cases.sample(&mut StdRng::seed_from_u64(seed), default_count)
         }
     }

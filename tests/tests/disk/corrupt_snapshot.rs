@@ -4,7 +4,7 @@ use crate::data_loss::corrupt_file;
 use crate::workload;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Cluster, Plan, Signal};
+use etcd_tests::{Cluster, ClusterConfig, Signal};
 
 /// Data that the leader cannot read itself must not spread: no follower may accept it as valid.
 #[test]
@@ -12,7 +12,7 @@ fn a_follower_keeps_its_state_when_the_leaders_snapshot_is_damaged() {
     if !server_is_ours() {
         return;
     }
-    let mut cluster = Cluster::prepare(&Plan::loopback(3));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
     for member in &mut cluster.members {
         member.arguments.extend(workload::frequent_flush_flags());
     }
@@ -20,8 +20,8 @@ fn a_follower_keeps_its_state_when_the_leaders_snapshot_is_damaged() {
     let leader = cluster.leader();
     let (lagging, healthy) = ((leader + 1) % 3, (leader + 2) % 3);
     workload::run(&cluster.members[healthy].client());
-    cluster.wait_until_level();
-    cluster.members[lagging].end(Signal::KILL);
+    cluster.wait_for_same_revision();
+    cluster.members[lagging].stop(Signal::KILL);
     let record = workload::run(&cluster.members[healthy].client());
     corrupt_file(&cluster.members[leader].data_dir.join("member/state/00000001"), "revisions-");
 
@@ -34,7 +34,7 @@ fn a_follower_keeps_its_state_when_the_leaders_snapshot_is_damaged() {
     // On a slow machine another member may have become the leader by then.
     let is_rejected = line.contains("failed to receive") && line.contains("damaged");
     assert!(is_rejected || cluster.leader() != leader, "{line}");
-    cluster.members[leader].end(Signal::KILL);
+    cluster.members[leader].stop(Signal::KILL);
     cluster.members[lagging].wait_until_ready();
     let client = cluster.members[lagging].client();
     eventually(workload::TIMEOUT, "the keys from the other one", || {

@@ -3,7 +3,7 @@
 use crate::case_selection::select;
 use crate::workload::{self, KeyValues, TIMEOUT};
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Member, Scene, Signal};
+use etcd_tests::{Fixture, Member, Signal};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use std::collections::BTreeMap;
@@ -46,17 +46,17 @@ fn a_member_with_a_damaged_file_serves_what_it_had_or_refuses_to_start() {
     if !server_is_ours() {
         return;
     }
-    let scene = Scene::new();
-    let mut member = workload::member(&scene, scene.home());
-    let earlier = scene.home().join("earlier");
+    let fixture = Fixture::new();
+    let mut member = workload::member(&fixture, fixture.home());
+    let earlier = fixture.home().join("earlier");
     member.start();
     member.wait_until_ready();
     workload::run(&member.client());
     copy(&member.data_dir, &earlier);
     workload::run(&member.client());
     let record = workload::read(&member.client());
-    member.end(Signal::KILL);
-    let intact = scene.home().join("whole");
+    member.stop(Signal::KILL);
+    let intact = fixture.home().join("whole");
     copy(&member.data_dir, &intact);
 
     let (files, old) = (files(&intact), files(&earlier));
@@ -91,7 +91,7 @@ fn check(member: &mut Member, record: &KeyValues, context: &str) -> bool {
         member.start();
         if !member.stays_unready(TIMEOUT) {
             assert!(workload::read(&member.client()) == *record, "the keys differ: {context}");
-            member.end(Signal::KILL);
+            member.stop(Signal::KILL);
             return true;
         }
         let mut process = member.take_process();

@@ -4,20 +4,20 @@ use crate::workload;
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Cluster, Member, Plan, Signal};
+use etcd_tests::{Cluster, ClusterConfig, Member, Signal};
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
 /// Starts three members that flush often, runs the workload, and returns the acknowledged writes.
 fn cluster() -> (Cluster, workload::KeyValues) {
-    let mut cluster = Cluster::prepare(&Plan::loopback(3));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
     for member in &mut cluster.members {
         member.arguments.extend(workload::frequent_flush_flags());
     }
     cluster.start_all();
     let record = workload::run(&cluster.members[0].client());
-    cluster.wait_until_level();
+    cluster.wait_for_same_revision();
     (cluster, record)
 }
 
@@ -36,7 +36,7 @@ fn check_recovered(
 ) {
     assert_eq!(id(&cluster.members[index]), id_before, "the id must not change");
     let other = (index + 1) % 3;
-    cluster.members[other].end(Signal::KILL);
+    cluster.members[other].stop(Signal::KILL);
     let client = cluster.members[index].client();
     eventually(workload::TIMEOUT, "a quorum", || client.put("after", "").ok());
     assert_eq!(&workload::read(&client), record);
@@ -53,7 +53,7 @@ fn a_member_that_lost_its_data_rejoins_with_its_id() {
     // Include the leader, which tracks the progress of the others.
     for index in [cluster.leader(), (cluster.leader() + 1) % 3] {
         let id_before = id(&cluster.members[index]);
-        cluster.members[index].end(Signal::KILL);
+        cluster.members[index].stop(Signal::KILL);
         fs::remove_dir_all(&cluster.members[index].data_dir).expect("a data directory");
         cluster.members[index].set_flag("--initial-cluster-state", "existing");
         cluster.members[index].start();
@@ -72,7 +72,7 @@ fn data_found_damaged_at_startup_is_moved_aside_and_replaced() {
         [(0, "state/00000001", "revisions-"), (1, "log", ".segment")]
     {
         let id_before = id(&cluster.members[index]);
-        cluster.members[index].end(Signal::KILL);
+        cluster.members[index].stop(Signal::KILL);
         let data = cluster.members[index].data_dir.clone();
         corrupt_file(&data.join("member").join(directory), name_part);
         cluster.members[index].start();

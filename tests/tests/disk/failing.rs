@@ -4,7 +4,7 @@ use crate::case_selection::select;
 use crate::workload::{self, KeyValues, TIMEOUT};
 use etcd_tests::faulty_disk::{Errno, Fault, FaultPlan, FaultyDisk};
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Member, Scene, Signal};
+use etcd_tests::{Fixture, Member, Signal};
 use std::time::Duration;
 
 /// The number of faults that a default run samples from startup and the workload.
@@ -12,14 +12,14 @@ const DEFAULT_CASES: usize = 8;
 const LOG_BYTES_MAX: usize = 1 << 20;
 
 const FAULTS: [Fault; 9] = [
-    Fault::Refuse(Errno::EIO),
-    Fault::Refuse(Errno::ENOSPC),
-    Fault::Refuse(Errno::EDQUOT),
-    Fault::Refuse(Errno::EPERM),
-    Fault::Refuse(Errno::EOPNOTSUPP),
-    Fault::Refuse(Errno::ESTALE),
-    Fault::Lose(Errno::EIO),
-    Fault::Lose(Errno::EEXIST),
+    Fault::Fail(Errno::EIO),
+    Fault::Fail(Errno::ENOSPC),
+    Fault::Fail(Errno::EDQUOT),
+    Fault::Fail(Errno::EPERM),
+    Fault::Fail(Errno::EOPNOTSUPP),
+    Fault::Fail(Errno::ESTALE),
+    Fault::FailAfterEffect(Errno::EIO),
+    Fault::FailAfterEffect(Errno::EEXIST),
     Fault::Delay(Duration::from_secs(3)),
 ];
 
@@ -39,9 +39,9 @@ fn acknowledged_writes_survive_a_failed_file_system_call() {
 /// Runs the workload with the fault, then restarts without it. Returns the number of file system
 /// calls before the restart.
 fn check(plan: Option<FaultPlan>) -> u64 {
-    let scene = Scene::new();
-    let disk = FaultyDisk::mount(scene.home());
-    let mut member = workload::member(&scene, disk.path());
+    let fixture = Fixture::new();
+    let disk = FaultyDisk::mount(fixture.home());
+    let mut member = workload::member(&fixture, disk.path());
     if let Some(plan) = plan {
         disk.plan(plan);
     }
@@ -62,7 +62,7 @@ fn check(plan: Option<FaultPlan>) -> u64 {
         for (key, value) in &record {
             assert!(stored.get(key) == Some(value), "{key} was acknowledged: {context}");
         }
-        member.end(Signal::KILL);
+        member.stop(Signal::KILL);
     }
     calls
 }
@@ -76,7 +76,7 @@ fn check_serves_or_exits(member: &mut Member, context: &str) {
     let bytes: usize = lines.iter().map(String::len).sum();
     assert!(bytes < LOG_BYTES_MAX, "a log of {bytes} bytes: {context}");
     if serves {
-        return process.end(Signal::KILL);
+        return process.stop(Signal::KILL);
     }
     let status = process.wait_for_exit(TIMEOUT);
     assert_eq!(status.code(), Some(1), "{context}");

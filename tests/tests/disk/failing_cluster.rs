@@ -5,18 +5,18 @@ use crate::workload::{self, KeyValues, TIMEOUT};
 use etcd_tests::cluster::eventually;
 use etcd_tests::faulty_disk::{Errno, Fault, FaultPlan, FaultyDisk};
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Cluster, Plan, Signal};
+use etcd_tests::{Cluster, ClusterConfig, Signal};
 use std::time::Duration;
 
 /// The number of faults that a default run samples for each role.
 const DEFAULT_CASES: usize = 1;
 
 const FAULTS: [Fault; 6] = [
-    Fault::Refuse(Errno::EIO),
-    Fault::Refuse(Errno::ENOSPC),
-    Fault::Refuse(Errno::EPERM),
-    Fault::Refuse(Errno::ESTALE),
-    Fault::Lose(Errno::EIO),
+    Fault::Fail(Errno::EIO),
+    Fault::Fail(Errno::ENOSPC),
+    Fault::Fail(Errno::EPERM),
+    Fault::Fail(Errno::ESTALE),
+    Fault::FailAfterEffect(Errno::EIO),
     Fault::Delay(Duration::from_secs(3)),
 ];
 
@@ -51,7 +51,7 @@ fn check_all(role: Role) {
 /// Lets a member lag until it needs a snapshot, then injects the fault. Returns the number of calls
 /// that the faulty disk handled from then on.
 fn check(role: Role, plan: Option<FaultPlan>) -> u64 {
-    let mut cluster = Cluster::prepare(&Plan::loopback(3));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
     let home = cluster.home.path().to_owned();
     let mut disks = Vec::new();
     for member in &mut cluster.members {
@@ -64,7 +64,7 @@ fn check(role: Role, plan: Option<FaultPlan>) -> u64 {
     let leader = cluster.leader();
     let (lagging, other) = ((leader + 1) % 3, (leader + 2) % 3);
     let faulty = if role == Role::Sender { leader } else { lagging };
-    cluster.members[lagging].end(Signal::KILL);
+    cluster.members[lagging].stop(Signal::KILL);
     let mut record = workload::run(&cluster.members[other].client());
 
     let before = disks[faulty].calls();
@@ -90,7 +90,7 @@ fn check(role: Role, plan: Option<FaultPlan>) -> u64 {
         process.wait_for_exit(TIMEOUT);
     }
     cluster.start_all();
-    cluster.wait_until_level();
+    cluster.wait_for_same_revision();
     for member in &cluster.members {
         check_record(&workload::read(&member.client()), &record, &context);
     }

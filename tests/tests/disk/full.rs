@@ -7,7 +7,7 @@ use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType};
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Client, Cluster, Member, Plan, Scene, Signal};
+use etcd_tests::{Client, Cluster, ClusterConfig, Fixture, Member, Signal};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use std::fs::{self, File};
@@ -67,9 +67,9 @@ impl Drop for SmallDisk {
     }
 }
 
-fn member_on_small_disk(scene: &Scene, megabytes: usize) -> (SmallDisk, Member) {
-    let disk = SmallDisk::mount(scene.home().join("disk"), megabytes);
-    let mut member = scene.member(&[]);
+fn member_on_small_disk(fixture: &Fixture, megabytes: usize) -> (SmallDisk, Member) {
+    let disk = SmallDisk::mount(fixture.home().join("disk"), megabytes);
+    let mut member = fixture.member(&[]);
     member.set_data_dir(disk.path.join("data"));
     (disk, member)
 }
@@ -109,8 +109,8 @@ fn a_member_on_a_full_disk_serves_reads_and_accepts_puts_again_once_space_is_fre
     if !server_is_ours() {
         return;
     }
-    let scene = Scene::new();
-    let (disk, mut member) = member_on_small_disk(&scene, DISK_MEGABYTES);
+    let fixture = Fixture::new();
+    let (disk, mut member) = member_on_small_disk(&fixture, DISK_MEGABYTES);
     let client = member.start_serving();
     client.put("k", "v").expect("there is room");
     client.put("other", "v").expect("there is room");
@@ -121,7 +121,7 @@ fn a_member_on_a_full_disk_serves_reads_and_accepts_puts_again_once_space_is_fre
     client.delete_prefix("other").expect("deletes are allowed: they may free space");
     check_no_alarm(&client);
     // The space that the member reserves is enough for a restart.
-    member.end(Signal::KILL);
+    member.stop(Signal::KILL);
     fs::remove_file(&ballast).expect("the ballast");
     let ballast = disk.fill(4 << 20);
     let client = member.start_serving();
@@ -138,7 +138,7 @@ fn a_leader_whose_disk_fills_up_hands_over_to_one_that_has_room() {
     if !server_is_ours() {
         return;
     }
-    let mut cluster = Cluster::prepare(&Plan::loopback(3));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
     let disks: Vec<SmallDisk> = cluster
         .members
         .iter_mut()
@@ -177,7 +177,7 @@ fn a_leader_whose_disk_fills_up_hands_over_to_one_that_has_room() {
     ballast.iter().for_each(|ballast| fs::remove_file(ballast).expect("the ballast"));
     clients.iter().for_each(wait_until_puts_succeed);
     clients.iter().for_each(|client| check_value(client, "k", "w"));
-    cluster.wait_until_level();
+    cluster.wait_for_same_revision();
 }
 
 /// Startup must remove the partial snapshot before it needs any space.
@@ -186,10 +186,10 @@ fn a_member_starts_on_a_disk_filled_by_a_partial_snapshot() {
     if !server_is_ours() {
         return;
     }
-    let scene = Scene::new();
-    let (disk, mut member) = member_on_small_disk(&scene, 100);
+    let fixture = Fixture::new();
+    let (disk, mut member) = member_on_small_disk(&fixture, 100);
     member.start_serving().put("k", "v").expect("there is room");
-    member.end(Signal::KILL);
+    member.stop(Signal::KILL);
     let leftover = member.data_dir.join("member/state/receiving-0");
     fs::create_dir(&leftover).expect("a new folder");
     fs::rename(disk.fill(0), leftover.join("000007.sst")).expect("on the same disk");
@@ -206,8 +206,8 @@ fn a_defragmentation_without_space_fails_and_the_member_keeps_serving() {
     if !server_is_ours() {
         return;
     }
-    let scene = Scene::new();
-    let (disk, mut member) = member_on_small_disk(&scene, 100);
+    let fixture = Fixture::new();
+    let (disk, mut member) = member_on_small_disk(&fixture, 100);
     let client = member.start_serving();
     client.put("k", "v").expect("there is room");
     let ballast = disk.fill(2 << 20);
@@ -225,8 +225,8 @@ fn a_rocksdb_compaction_waits_for_free_space() {
     if !server_is_ours() {
         return;
     }
-    let scene = Scene::new();
-    let (disk, mut member) = member_on_small_disk(&scene, 400);
+    let fixture = Fixture::new();
+    let (disk, mut member) = member_on_small_disk(&fixture, 400);
     member.arguments.extend(workload::frequent_flush_flags());
     let client = member.start_serving();
     client.put("k", "v").expect("there is room");
@@ -248,7 +248,7 @@ fn a_rocksdb_compaction_waits_for_free_space() {
     check_value(&client, "k", "v");
     fs::remove_file(ballast).expect("the ballast");
     wait_until_puts_succeed(&client);
-    member.end(Signal::KILL);
+    member.stop(Signal::KILL);
     let client = member.start_serving();
     check_value(&client, "k", "v");
     assert_eq!(client.roles().expect("they are served").len(), ROLES);

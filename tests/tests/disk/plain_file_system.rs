@@ -2,7 +2,7 @@
 
 use crate::workload;
 use etcd_tests::faulty_disk::{Errno, FaultyDisk};
-use etcd_tests::{Cluster, Plan, Signal};
+use etcd_tests::{Cluster, ClusterConfig, Signal};
 use std::path::Path;
 
 /// Names a directory on a real file system to test instead of the simulated one.
@@ -11,9 +11,9 @@ const DIRECTORY_VARIABLE: &str = "ETCD_TEST_FOLDER";
 #[test]
 fn a_cluster_forms_catches_up_by_snapshot_and_restarts_without_links() {
     if let Some(directory) = std::env::var_os(DIRECTORY_VARIABLE) {
-        return check(Cluster::prepare(&Plan::loopback(3)), Path::new(&directory));
+        return check(Cluster::prepare(&ClusterConfig::loopback(3)), Path::new(&directory));
     }
-    let cluster = Cluster::prepare(&Plan::loopback(3));
+    let cluster = Cluster::prepare(&ClusterConfig::loopback(3));
     let disk = FaultyDisk::mount(cluster.home.path());
     disk.forbid("link", Errno::EPERM);
     disk.forbid("fallocate", Errno::EOPNOTSUPP);
@@ -27,18 +27,18 @@ fn check(mut cluster: Cluster, directory: &Path) {
     }
     cluster.start_all();
     let lagging = (cluster.leader() + 1) % 3;
-    cluster.members[lagging].end(Signal::KILL);
+    cluster.members[lagging].stop(Signal::KILL);
     let record = workload::run(&cluster.members[(lagging + 1) % 3].client());
     cluster.members[lagging].start();
     cluster.members[lagging].wait_until_ready();
-    cluster.wait_until_level();
+    cluster.wait_for_same_revision();
     let others = cluster.members.iter().enumerate().filter(|(index, _)| *index != lagging);
     let sent = |line: &String| line.contains("sent database snapshot");
     let sends = others.filter(|(_, member)| member.process().lines().iter().any(sent)).count();
     assert!(sends > 0, "the member must have needed a snapshot");
 
     for member in &mut cluster.members {
-        member.end(Signal::KILL);
+        member.stop(Signal::KILL);
     }
     cluster.start_all();
     for member in &cluster.members {

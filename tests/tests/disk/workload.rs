@@ -1,7 +1,7 @@
 //! A workload of a few seconds: puts, flushes, log purges, a compaction and a defragmentation.
 
 use etcd_proto::etcdserverpb::CompactionRequest;
-use etcd_tests::{Client, Member, Scene};
+use etcd_tests::{Client, Fixture, Member};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
@@ -25,8 +25,8 @@ pub(crate) fn frequent_flush_flags() -> [String; 2] {
 }
 
 /// Prepares a member that keeps its data under `directory`.
-pub(crate) fn member(scene: &Scene, directory: &Path) -> Member {
-    let mut member = scene.member(&[]);
+pub(crate) fn member(fixture: &Fixture, directory: &Path) -> Member {
+    let mut member = fixture.member(&[]);
     member.arguments.extend(frequent_flush_flags());
     member.set_data_dir(directory.join("data"));
     member

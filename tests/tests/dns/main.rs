@@ -1,7 +1,7 @@
 //! DNS SRV discovery, and the source addresses of peer connections.
 
 use etcd_tests::cluster::{ADDRESSES, eventually};
-use etcd_tests::{Cluster, Plan};
+use etcd_tests::{Cluster, ClusterConfig};
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::Ipv4Addr;
@@ -64,19 +64,19 @@ fn check_srv_discovery(cluster: &mut Cluster, flags: &[&str]) {
     let names: BTreeSet<&str> = members.iter().map(|member| &member.name[..]).collect();
     assert_eq!(names, BTreeSet::from(["m1", "m2", "m3"]));
     cluster.members[2].client().put("key", "value").expect("a cluster of three");
-    cluster.wait_until_level();
+    cluster.wait_for_same_revision();
 }
 
 #[test]
 fn three_members_find_each_other_by_the_records_of_a_domain() {
-    let mut cluster = Cluster::prepare(&Plan::namespaces());
+    let mut cluster = Cluster::prepare(&ClusterConfig::namespaces());
     let _server = Server::start(&["_etcd-server._tcp"]);
     check_srv_discovery(&mut cluster, &[]);
 }
 
 #[test]
 fn the_srv_name_selects_one_cluster_of_a_domain() {
-    let mut cluster = Cluster::prepare(&Plan::namespaces());
+    let mut cluster = Cluster::prepare(&ClusterConfig::namespaces());
     let _server = Server::start(&["_etcd-server-blue._tcp"]);
     check_srv_discovery(&mut cluster, &["--discovery-srv-name=blue"]);
 }
@@ -106,7 +106,7 @@ fn secondary_address(address: Ipv4Addr) -> Ipv4Addr {
 /// Starts members that advertise their secondary addresses, and returns each one's source
 /// addresses.
 fn source_addresses_with(flags: &[&str]) -> Vec<BTreeSet<Ipv4Addr>> {
-    let mut cluster = Cluster::prepare(&Plan::namespaces());
+    let mut cluster = Cluster::prepare(&ClusterConfig::namespaces());
     let network = cluster.network.as_ref().expect("the plan has namespaces");
     for (number, address) in ADDRESSES.into_iter().enumerate() {
         let address = secondary_address(address);
@@ -130,7 +130,7 @@ fn source_addresses_with(flags: &[&str]) -> Vec<BTreeSet<Ipv4Addr>> {
     }
     cluster.start_all();
     cluster.members[0].client().put("key", "value").expect("a cluster of three");
-    cluster.wait_until_level();
+    cluster.wait_for_same_revision();
     let sources = cluster.members.iter().map(|member| source_addresses(member.process().id()));
     sources.collect()
 }

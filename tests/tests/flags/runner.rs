@@ -1,8 +1,10 @@
 //! Runs one case: starts a server and waits until it serves or exits.
 
 use crate::cases::Case;
-use etcd_tests::process::{dying_with_us, server_is_ours, server_program, unconfigured};
-use etcd_tests::{Certificates, Scene, ports};
+use etcd_tests::process::{
+    command_without_etcd_env, kill_on_parent_exit, server_is_ours, server_program,
+};
+use etcd_tests::{Certificates, Fixture, ports};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use std::io::{ErrorKind, Read};
@@ -36,7 +38,7 @@ const DEFAULT_FLAGS: &[(&str, &str)] = &[
 
 /// Runs the cases of one file.
 pub(crate) struct Runner {
-    scene: Scene,
+    fixture: Fixture,
     certificates: Certificates,
     program: PathBuf,
 }
@@ -44,15 +46,15 @@ pub(crate) struct Runner {
 impl Runner {
     /// Creates a temporary directory with certificates.
     pub(crate) fn new() -> Runner {
-        let scene = Scene::new();
+        let fixture = Fixture::new();
         let loopback = IpAddr::from(Ipv4Addr::LOCALHOST);
-        let certificates = Certificates::new(&scene.home().join("certificates"), &[loopback]);
-        Runner { scene, certificates, program: server_program() }
+        let certificates = Certificates::new(&fixture.home().join("certificates"), &[loopback]);
+        Runner { fixture, certificates, program: server_program() }
     }
 
     /// Runs a case and returns its result line.
     pub(crate) fn run(&self, case: &Case) -> String {
-        let directory = self.scene.home().join(case.number.to_string());
+        let directory = self.fixture.home().join(case.number.to_string());
         std::fs::create_dir(&directory).expect("every case has its own directory");
         let placeholders = self.placeholders(&directory);
         let fill = |text: &str| {
@@ -62,7 +64,7 @@ impl Runner {
         };
         let (environment, arguments): (Vec<&String>, Vec<&String>) =
             case.tokens.iter().partition(|token| token.starts_with("ETCD_"));
-        let mut command = unconfigured(&self.program);
+        let mut command = command_without_etcd_env(&self.program);
         command.current_dir(&directory);
         for (flag, value) in DEFAULT_FLAGS {
             if !case.tokens.iter().any(|token| overrides_flag(token, flag)) {
@@ -76,7 +78,7 @@ impl Runner {
             arguments.iter().filter(|token| !token.starts_with('^')).map(|token| fill(token)),
         );
         let result =
-            ServerProcess::spawn(dying_with_us(&command), &directory.join("notify")).result();
+            ServerProcess::spawn(kill_on_parent_exit(&command), &directory.join("notify")).result();
         // Replace the case's paths and addresses with their placeholders again.
         placeholders.iter().fold(result, |text, (name, value)| text.replace(value, name))
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_tests::{Certificates, Cluster, Plan, web};
+use etcd_tests::{Certificates, Cluster, ClusterConfig, http_client};
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -23,7 +23,8 @@ const H2: &[u8] = b"h2";
 /// Adds the user `root`, enables authentication, and returns a token for root.
 pub(crate) fn enable_auth(url: &str) -> String {
     let post = |path: &str, body: &str| {
-        let response = web::send("POST", &format!("{url}/v3/auth/{path}"), &[], body.as_bytes());
+        let response =
+            http_client::send("POST", &format!("{url}/v3/auth/{path}"), &[], body.as_bytes());
         let response = response.expect("a response");
         assert_eq!(response.status, 200, "{path}: {}", response.body);
         response.body
@@ -82,7 +83,7 @@ async fn range(cluster: &Cluster, protocol: &[u8], token: &str) -> (StatusCode, 
 
 #[test]
 fn a_certificate_with_a_common_name_is_rejected_once_auth_is_enabled() {
-    let cluster = Cluster::start(&Plan::loopback(1).client_tls().flag("--bcrypt-cost=4"));
+    let cluster = Cluster::start(&ClusterConfig::loopback(1).client_tls().flag("--bcrypt-cost=4"));
     let runtime = Runtime::new().expect("a runtime");
     let send = |protocol, token: &str| {
         runtime.block_on(async {

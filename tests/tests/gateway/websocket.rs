@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use etcd_tests::{Cluster, Plan};
+use etcd_tests::{Cluster, ClusterConfig};
 use futures_util::{SinkExt, StreamExt};
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
@@ -50,7 +50,7 @@ impl Socket {
 }
 
 fn run(test: impl AsyncFnOnce(&Cluster)) {
-    let cluster = Cluster::start(&Plan::loopback(1).flag("--bcrypt-cost=4"));
+    let cluster = Cluster::start(&ClusterConfig::loopback(1).flag("--bcrypt-cost=4"));
     Runtime::new().expect("a runtime").block_on(test(&cluster));
 }
 

@@ -1,7 +1,7 @@
 //! A malformed or unusual request with its expected response, and the server that receives it.
 
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Call, Member, Raw, Turn};
+use etcd_tests::{Call, Member, RawClient, ServerLock};
 use std::fmt::Write as _;
 use tempfile::TempDir;
 
@@ -42,23 +42,23 @@ impl Case {
 pub(crate) struct Server {
     pub(crate) member: Member,
     _home: TempDir,
-    _turn: Turn,
+    _server_lock: ServerLock,
 }
 
 impl Server {
     /// Starts the member with `flags` in addition to the defaults.
     pub(crate) fn start(flags: &[&str]) -> Server {
-        let turn = Turn::take();
+        let server_lock = ServerLock::take();
         let home = TempDir::with_prefix("etcd-test-").expect("a temporary folder");
-        let mut member = Member::alone(home.path());
+        let mut member = Member::standalone(home.path());
         member.arguments.extend(flags.iter().map(|&flag| flag.to_owned()));
         member.start();
         member.wait_until_ready();
-        Server { member, _home: home, _turn: turn }
+        Server { member, _home: home, _server_lock: server_lock }
     }
 
-    pub(crate) fn connect(&self) -> Raw {
-        Raw::connect(&self.member.client_url)
+    pub(crate) fn connect(&self) -> RawClient {
+        RawClient::connect(&self.member.client_url)
     }
 
     /// Sends every case, then reports all unexpected responses at once.

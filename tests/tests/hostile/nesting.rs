@@ -2,7 +2,7 @@
 
 use crate::case::{Case, Server};
 use etcd_tests::wire::{bytes, txns};
-use etcd_tests::{Cluster, Outcome, Plan, Raw};
+use etcd_tests::{Cluster, ClusterConfig, Outcome, RawClient};
 
 const TOO_MANY: &str = "InvalidArgument: etcdserver: too many operations in txn request";
 const TOO_DEEP: &str =
@@ -58,17 +58,17 @@ fn with_a_higher_limit_every_depth_that_can_be_read_is_served() {
 
 #[test]
 fn every_member_executes_the_deepest_txn_and_a_restarted_one_executes_it_again() {
-    let plan = Plan::loopback(3).flag("--max-txn-ops=100000");
-    let mut cluster = Cluster::start(&plan);
+    let config = ClusterConfig::loopback(3).flag("--max-txn-ops=100000");
+    let mut cluster = Cluster::start(&config);
     let followers: Vec<usize> = (0..3).filter(|&index| index != cluster.leader()).collect();
     for (index, key) in [(followers[0], "by/follower"), (cluster.leader(), "by/leader")] {
-        let raw = Raw::connect(&cluster.members[index].client_url);
+        let raw = RawClient::connect(&cluster.members[index].client_url);
         let outcome = raw.call("KV/Txn", &txns(MAX_DEPTH, &put(key)));
-        assert!(matches!(outcome, Outcome::Answered(_)), "{outcome}");
+        assert!(matches!(outcome, Outcome::Ok(_)), "{outcome}");
     }
     check_equal(&cluster);
     for member in &mut cluster.members {
-        member.end(etcd_tests::Signal::KILL);
+        member.stop(etcd_tests::Signal::KILL);
     }
     cluster.start_all();
     check_equal(&cluster);
@@ -77,7 +77,7 @@ fn every_member_executes_the_deepest_txn_and_a_restarted_one_executes_it_again()
 /// Checks that every member has both puts and the same hash.
 #[track_caller]
 fn check_equal(cluster: &Cluster) {
-    let revision = cluster.wait_until_level();
+    let revision = cluster.wait_for_same_revision();
     let mut hashes = Vec::new();
     for member in &cluster.members {
         let client = member.client();

@@ -2,8 +2,8 @@
 
 use crate::case::Server;
 use etcd_tests::cluster::eventually;
-use etcd_tests::raw::Open;
-use etcd_tests::{Call, Raw, Scrape, wire};
+use etcd_tests::raw_client::PendingCall;
+use etcd_tests::{Call, RawClient, Scrape, wire};
 use std::time::Duration;
 
 /// More than any sane client has.
@@ -26,8 +26,8 @@ fn half_open_calls_block_no_other_calls_and_leak_no_sockets() {
     let server = Server::start(&[]);
     server.check_serving();
     let before = server.member.process().sockets();
-    let connections: Vec<Raw> = (0..CONNECTIONS).map(|_| server.connect()).collect();
-    let mut open: Vec<Open> = Vec::new();
+    let connections: Vec<RawClient> = (0..CONNECTIONS).map(|_| server.connect()).collect();
+    let mut open: Vec<PendingCall> = Vec::new();
     for (number, call) in unfinished().into_iter().cycle().take(STREAMS).enumerate() {
         open.push(connections[number % CONNECTIONS].open(call));
     }
@@ -37,7 +37,7 @@ fn half_open_calls_block_no_other_calls_and_leak_no_sockets() {
         assert_eq!(response.to_string(), "OK");
     }
     server.check_serving();
-    assert!(open.iter().all(Open::is_unanswered), "an incomplete request got a response");
+    assert!(open.iter().all(PendingCall::is_pending), "an incomplete request got a response");
     // Half of them are reset, then all connections close.
     open.truncate(STREAMS / 2);
     server.check_serving();
@@ -59,7 +59,7 @@ fn very_many_watches_are_created_at_once_on_one_stream() {
     let connection = server.connect();
     let stream = connection.open(call.unfinished());
     eventually(Duration::from_secs(20), "all watchers", || {
-        assert!(stream.is_unanswered(), "the stream has ended");
+        assert!(stream.is_pending(), "the stream has ended");
         let watchers =
             Scrape::of(&server.member.client_url).value("etcd_debugging_mvcc_watcher_total");
         (watchers >= f64::from(WATCHES)).then_some(())

@@ -3,7 +3,7 @@
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::KeyValue;
 use etcd_tests::cluster::eventually;
-use etcd_tests::{Client, Cluster, Plan};
+use etcd_tests::{Client, Cluster, ClusterConfig};
 use pb::request_op::Request;
 use std::time::Duration;
 use tonic::Code;
@@ -27,10 +27,10 @@ const DONE: [&str; 2] = ["compaction finished", "finished scheduled compaction"]
 
 #[test]
 fn a_compaction_that_is_killed_again_and_again_is_finished_in_the_end() {
-    let plan = SLOW
-        .iter()
-        .fold(Plan::loopback(3), |plan, (flag, value)| plan.flag(&format!("{flag}={value}")));
-    let mut cluster = Cluster::start(&plan);
+    let config = SLOW.iter().fold(ClusterConfig::loopback(3), |config, (flag, value)| {
+        config.flag(&format!("{flag}={value}"))
+    });
+    let mut cluster = Cluster::start(&config);
     let client = cluster.members[0].client();
     for number in 2..=REVISIONS {
         write(&client, number);

@@ -23,7 +23,7 @@ fn kill_all(cluster: &mut Cluster) {
 /// Checks that the members reach the same revision and the same hash.
 #[track_caller]
 fn check_equal(cluster: &Cluster) {
-    let revision = cluster.wait_until_level();
+    let revision = cluster.wait_for_same_revision();
     let mut hashes = Vec::new();
     for member in &cluster.members {
         let client = member.client();

@@ -5,7 +5,7 @@ use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::{Event, KeyValue};
 use etcd_tests::cluster::eventually;
 use etcd_tests::metrics::Scrape;
-use etcd_tests::{Client, Cluster, GoWorkload, Member, Plan, chance};
+use etcd_tests::{Client, Cluster, ClusterConfig, GoWorkload, Member, random};
 use pb::request_op::Request;
 use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
@@ -44,13 +44,15 @@ struct WatchResult {
 #[test]
 fn watches_miss_nothing_though_their_member_was_cut_off_for_long() {
     GoWorkload::build();
-    let plan = Plan::namespaces().flag("--snapshot-count=10").flag("--snapshot-catchup-entries=5");
-    let cluster = Cluster::start(&plan);
-    let mut random = chance::random();
+    let config = ClusterConfig::namespaces()
+        .flag("--snapshot-count=10")
+        .flag("--snapshot-catchup-entries=5");
+    let cluster = Cluster::start(&config);
+    let mut random = random::rng();
     let runtime = Runtime::new().expect("a runtime");
     fill(&cluster.members[0].client());
     let mut compacted = 0;
-    for _ in 0..chance::rounds(ROUNDS) {
+    for _ in 0..random::rounds(ROUNDS) {
         compacted = check(&cluster, compacted, &runtime, &mut random);
     }
     check_equal(&cluster);
@@ -75,7 +77,7 @@ fn fill(client: &Client) {
 /// Makes a member miss entries, usually including a compaction, and opens watches on it while it
 /// catches up. Returns the compact revision.
 fn check(cluster: &Cluster, before: i64, runtime: &Runtime, random: &mut StdRng) -> i64 {
-    let synced_revision = cluster.wait_until_level();
+    let synced_revision = cluster.wait_for_same_revision();
     let leader = cluster.leader();
     let lagging = (leader + 1) % 3;
     let member = &cluster.members[lagging];
@@ -97,7 +99,7 @@ fn check(cluster: &Cluster, before: i64, runtime: &Runtime, random: &mut StdRng)
     let go_watch = GoWorkload::start(&member.client_url, &["watch", &revision, &until]);
     go_watch.wait_for("the watcher is created");
     let network = cluster.network.as_ref().expect("the members have namespaces");
-    network.cut(lagging);
+    network.partition(lagging);
     // After this purge the member can only catch up by snapshot.
     eventually(TIMEOUT, "a log purged past the member's last index", || {
         put("missed");
@@ -113,7 +115,7 @@ fn check(cluster: &Cluster, before: i64, runtime: &Runtime, random: &mut StdRng)
         let request = pb::CompactionRequest { revision: compacted, physical: false };
         client.compact(request).expect("the cluster has a quorum");
     }
-    network.mend(lagging);
+    network.heal(lagging);
     // The old connection may stall for seconds.
     let channel = connect(runtime, member);
 

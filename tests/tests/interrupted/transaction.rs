@@ -1,7 +1,7 @@
 //! All members are killed while a large transaction is in flight.
 
 use etcd_tests::wire::bytes;
-use etcd_tests::{Cluster, Outcome, Plan, Raw, chance};
+use etcd_tests::{Cluster, ClusterConfig, Outcome, RawClient, random};
 use rand::RngExt as _;
 use std::time::{Duration, Instant};
 
@@ -17,11 +17,11 @@ const KILL_WINDOW: Duration = Duration::from_millis(120);
 
 #[test]
 fn a_large_transaction_is_applied_completely_or_not_at_all() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
-    let mut random = chance::random();
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let mut random = random::rng();
     let (mut applied, mut lost) = (0, 0);
     for round in 0..ROUNDS {
-        let raw = Raw::connect(&cluster.members[round % 3].client_url);
+        let raw = RawClient::connect(&cluster.members[round % 3].client_url);
         let prefix = format!("round{round}/");
         let kill_at = Instant::now() + KILL_WINDOW.mul_f64(random.random());
         let call = raw.open(etcd_tests::Call::new("KV/Txn").message(&transaction(&prefix)));
@@ -31,7 +31,7 @@ fn a_large_transaction_is_applied_completely_or_not_at_all() {
         kill_all(&mut cluster);
         let outcome = call.wait();
         cluster.start_all();
-        cluster.wait_until_level();
+        cluster.wait_for_same_revision();
         for member in &cluster.members {
             let keys = member.client().get_prefix(&prefix).expect("it serves");
             let is_complete =
@@ -40,7 +40,7 @@ fn a_large_transaction_is_applied_completely_or_not_at_all() {
             let revisions: std::collections::BTreeSet<i64> =
                 keys.iter().map(|kv| kv.mod_revision).collect();
             assert!(revisions.len() <= 1, "one transaction, one revision: {revisions:?}");
-            if matches!(outcome, Outcome::Answered(_)) {
+            if matches!(outcome, Outcome::Ok(_)) {
                 assert!(is_complete, "it was acknowledged, and {} has nothing of it", member.name);
             }
             if is_complete { applied += 1 } else { lost += 1 }

@@ -2,7 +2,7 @@
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::Event;
-use etcd_tests::{Cluster, Plan};
+use etcd_tests::{Cluster, ClusterConfig};
 use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
 use std::time::Duration;
@@ -22,7 +22,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
 fn a_watcher_that_resumes_after_its_last_event_gets_every_event_once() {
-    let mut cluster = Cluster::start(&Plan::loopback(1));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(1));
     let client = cluster.members[0].client();
     for number in 2..=REVISIONS {
         assert_eq!(client.put("watched/key", &value(number)), Ok(number));

@@ -2,8 +2,8 @@
 
 use crate::history::{History, Lease};
 use crate::leaderships::Leadership;
-use etcd_tests::lifetime;
-use etcd_tests::witness::Seen;
+use etcd_tests::lease_expiry;
+use etcd_tests::watch_recorder::RecordedEvent;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -34,15 +34,19 @@ pub(crate) struct Outcome {
 
 /// Returns the time by which an abandoned lease must be revoked.
 pub(crate) fn expiry_deadline(lease: &Lease, leaderships: &[Leadership]) -> Instant {
-    let times: Vec<lifetime::Leadership> = leaderships.iter().map(Leadership::time).collect();
-    lifetime::last_moment(lease.last_possible_renewal, lease.ttl, REVOKE_DELAY, &times)
+    let times: Vec<lease_expiry::Leadership> = leaderships.iter().map(Leadership::time).collect();
+    lease_expiry::expiry_deadline(lease.last_possible_renewal, lease.ttl, REVOKE_DELAY, &times)
 }
 
 /// Checks every lease, and panics on a violation.
 #[track_caller]
-pub(crate) fn check(history: &History, leaderships: &[Leadership], events: &[Seen]) -> Outcome {
+pub(crate) fn check(
+    history: &History,
+    leaderships: &[Leadership],
+    events: &[RecordedEvent],
+) -> Outcome {
     check_no_gap(events);
-    let mut events_by_key: BTreeMap<&str, Vec<&Seen>> = BTreeMap::new();
+    let mut events_by_key: BTreeMap<&str, Vec<&RecordedEvent>> = BTreeMap::new();
     for event in events {
         events_by_key.entry(&event.key).or_default().push(event);
     }
@@ -94,7 +98,7 @@ pub(crate) fn check(history: &History, leaderships: &[Leadership], events: &[See
 }
 
 /// Describes what happened to a lease, with times in seconds since its last renewal.
-fn describe(lease: &Lease, deletes: &[&Seen], leaderships: &[Leadership]) -> String {
+fn describe(lease: &Lease, deletes: &[&RecordedEvent], leaderships: &[Leadership]) -> String {
     let start = lease.renewed;
     let at = |moment: Instant| match moment.checked_duration_since(start) {
         Some(after) => format!("{:.2}", after.as_secs_f64()),
@@ -123,7 +127,7 @@ fn describe(lease: &Lease, deletes: &[&Seen], leaderships: &[Leadership]) -> Str
 /// Checks that an abandoned lease expired on time, and that one revision deleted all its keys.
 fn check_expiry(
     lease: &Lease,
-    deletes: &[&Seen],
+    deletes: &[&RecordedEvent],
     leaderships: &[Leadership],
 ) -> Result<(), &'static str> {
     let Some(delete) = deletes.first() else { return Err("never expired") };
@@ -143,12 +147,15 @@ fn check_expiry(
 
 /// Returns the delete events of a lease's keys. Each key must have one put and at most one delete.
 #[track_caller]
-fn deletes<'a>(lease: &Lease, events_by_key: &BTreeMap<&str, Vec<&'a Seen>>) -> Vec<&'a Seen> {
+fn deletes<'a>(
+    lease: &Lease,
+    events_by_key: &BTreeMap<&str, Vec<&'a RecordedEvent>>,
+) -> Vec<&'a RecordedEvent> {
     let mut deletes = Vec::new();
     for key in &lease.keys {
         match events_by_key.get(key.as_str()).map(|events| &events[..]) {
-            Some([put]) if !put.is_end => {}
-            Some([put, delete]) if !put.is_end && delete.is_end => deletes.push(*delete),
+            Some([put]) if !put.is_delete => {}
+            Some([put, delete]) if !put.is_delete && delete.is_delete => deletes.push(*delete),
             other => panic!("{key} was not put once and deleted at most once: {other:?}"),
         }
     }
@@ -157,7 +164,7 @@ fn deletes<'a>(lease: &Lease, events_by_key: &BTreeMap<&str, Vec<&'a Seen>>) -> 
 
 /// Checks that the events cover every revision in order, so nothing else changed in the cluster.
 #[track_caller]
-fn check_no_gap(events: &[Seen]) {
+fn check_no_gap(events: &[RecordedEvent]) {
     let mut last = 1;
     for event in events {
         let is_next = event.revision == last + 1;
@@ -198,15 +205,15 @@ mod tests {
     fn check_deletes(deletes: &[(&str, i64, u64)], leaderships: &[(u64, u64)]) -> Outcome {
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
-        let seen = |key: &str, is_end, revision, at| {
+        let seen = |key: &str, is_delete, revision, at| {
             let key = key.to_owned();
-            Seen { key, is_end, lease: 0, revision, at }
+            RecordedEvent { key, is_delete, lease: 0, revision, at }
         };
         let puts = [("a", 2), ("b", 3), ("c", 4)];
         let puts = puts.iter().map(|(key, revision)| seen(key, false, *revision, start));
         let deletes =
             deletes.iter().map(|(key, revision, after)| seen(key, true, *revision, at(*after)));
-        let events: Vec<Seen> = puts.chain(deletes).collect();
+        let events: Vec<RecordedEvent> = puts.chain(deletes).collect();
         let leaderships = (1..).zip(leaderships).map(|(term, (first, last))| Leadership {
             member: term,
             term,

@@ -1,7 +1,7 @@
 //! Tracks which member was the leader when, by polling their status.
 
 use etcd_proto::etcdserverpb as pb;
-use etcd_tests::lifetime;
+use etcd_tests::lease_expiry;
 use pb::maintenance_client::MaintenanceClient;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -31,8 +31,8 @@ pub(crate) struct Leadership {
 
 impl Leadership {
     /// Returns the observed interval.
-    pub(crate) fn time(&self) -> lifetime::Leadership {
-        lifetime::Leadership { first_seen: self.first_seen, last_seen: self.last_seen }
+    pub(crate) fn time(&self) -> lease_expiry::Leadership {
+        lease_expiry::Leadership { first_seen: self.first_seen, last_seen: self.last_seen }
     }
 }
 

@@ -14,7 +14,7 @@ mod checker;
 
 use checker::{Outcome, expiry_deadline};
 use etcd_tests::cluster::eventually;
-use etcd_tests::{Cluster, Member, Plan, Signal, Witness, chance};
+use etcd_tests::{Cluster, ClusterConfig, Member, Signal, WatchRecorder, random};
 use history::History;
 use keep_alive::{KeepAliveClient, LeaseSpec};
 use leaderships::Leaderships;
@@ -92,7 +92,7 @@ impl Config {
 struct Clients {
     history: History,
     leaderships: Leaderships,
-    watcher: Witness,
+    watcher: WatchRecorder,
     reader: Reader,
     runtime: Runtime,
 }
@@ -100,8 +100,8 @@ struct Clients {
 #[test]
 fn leases_live_as_long_as_they_are_renewed_while_leaders_are_killed() {
     let config = Config::from_env();
-    let mut random = chance::random();
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut random = random::rng();
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let clients = Clients::start(&cluster, &config, &mut random);
     clients.history.begin();
     let kills = kill_leaders(&mut cluster, &clients, &config, &mut random);
@@ -135,7 +135,7 @@ fn kill_leaders(
     let mut kills = Vec::new();
     while started.elapsed() < config.time {
         let leader = cluster.leader();
-        cluster.members[leader].end(Signal::KILL);
+        cluster.members[leader].stop(Signal::KILL);
         clients.leaderships.end();
         kills.push(Instant::now());
         // Restart the member either at once, or after the next leader has led for a while.
@@ -168,7 +168,7 @@ impl Clients {
         let runtime = runtime.expect("a runtime");
         let history = History::default();
         let (leaderships, urls) = (Leaderships::default(), cluster.client_urls());
-        let (watcher, reader) = (Witness::default(), Reader::new(&history));
+        let (watcher, reader) = (WatchRecorder::default(), Reader::new(&history));
         let (watch, reporter) = (watcher.clone().watch(urls.clone(), PREFIX), history.clone());
         runtime.spawn(async move { reporter.report_violation(watch.await) });
         let (sender, mut all_granted) = mpsc::channel(config.clients);
@@ -200,7 +200,7 @@ impl Clients {
                 leases.values().filter(|lease| self.history.is_abandoned_at(lease, now)).collect();
             let keys: usize = abandoned.iter().map(|lease| lease.keys.len()).sum();
             let last = abandoned.iter().map(|lease| expiry_deadline(lease, &leaderships)).max();
-            if self.watcher.ends() >= keys || last.is_none_or(|last| now > last) {
+            if self.watcher.deletes() >= keys || last.is_none_or(|last| now > last) {
                 return;
             }
         }
@@ -210,7 +210,7 @@ impl Clients {
 /// Every member has those leases and keys that are still renewed, and nothing else.
 #[track_caller]
 fn check_members(cluster: &Cluster, history: &History) {
-    let revision = cluster.wait_until_level();
+    let revision = cluster.wait_for_same_revision();
     let now = Instant::now();
     let leases =
         history.leases().into_iter().filter(|(_, lease)| !history.is_abandoned_at(lease, now));

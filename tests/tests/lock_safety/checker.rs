@@ -5,8 +5,8 @@
 
 use crate::history::{Hold, Lease, Record};
 use crate::probes::Timeline;
-use etcd_tests::lifetime::{EXTENSION, last_moment};
-use etcd_tests::witness::Seen;
+use etcd_tests::lease_expiry::{EXTENSION, expiry_deadline};
+use etcd_tests::watch_recorder::RecordedEvent;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -20,7 +20,7 @@ const FIRST_RETRANSMISSION: Duration = Duration::from_secs(1);
 /// What the watcher and the probes observed until `at`.
 pub(crate) struct Observations {
     pub(crate) at: Instant,
-    pub(crate) events: Vec<Seen>,
+    pub(crate) events: Vec<RecordedEvent>,
     pub(crate) timeline: Timeline,
 }
 
@@ -87,7 +87,7 @@ pub(crate) fn check(record: &Record, observations: &Observations) -> Outcome {
 }
 
 /// Checks that the events cover every revision in order.
-fn check_no_gap(events: &[Seen], outcome: &mut Outcome) {
+fn check_no_gap(events: &[RecordedEvent], outcome: &mut Outcome) {
     let mut last = 1;
     for event in events {
         if event.revision != last && event.revision != last + 1 {
@@ -180,7 +180,7 @@ fn check_expiry(
     let slow = timeline.longest(last_acknowledged + lease.ttl, last_alive);
     // The leader confirms its quorum before it proposes the revoke, so allow for two commands.
     let revoke_delay = REVOKE_DELAY + slow * 2;
-    let last = last_moment(
+    let last = expiry_deadline(
         last_acknowledged,
         lease.ttl,
         revoke_delay,
@@ -214,12 +214,12 @@ impl Hold {
     }
 }
 
-fn generations(events: &[Seen]) -> BTreeMap<&str, Vec<Generation>> {
+fn generations(events: &[RecordedEvent]) -> BTreeMap<&str, Vec<Generation>> {
     let mut by_key: BTreeMap<&str, Vec<Generation>> = BTreeMap::new();
     for event in events {
         let generations = by_key.entry(&event.key).or_default();
         let current = generations.last_mut().filter(|generation| generation.deleted.is_none());
-        match (current, event.is_end) {
+        match (current, event.is_delete) {
             (Some(generation), true) => {
                 generation.deleted = Some(Deletion { revision: event.revision, at: event.at });
             }
@@ -249,7 +249,7 @@ mod tests {
     struct Scenario {
         start: Instant,
         history: History,
-        events: Vec<Seen>,
+        events: Vec<RecordedEvent>,
     }
 
     impl Scenario {
@@ -265,10 +265,16 @@ mod tests {
         }
 
         /// Adds a put or a delete of the lease's key at the next revision.
-        fn event(mut self, lease: i64, is_end: bool, second: u64) -> Scenario {
+        fn event(mut self, lease: i64, is_delete: bool, second: u64) -> Scenario {
             let revision = self.events.last().map_or(2, |event| event.revision + 1);
             let at = self.at(second);
-            self.events.push(Seen { key: format!("q/{lease}"), is_end, lease, revision, at });
+            self.events.push(RecordedEvent {
+                key: format!("q/{lease}"),
+                is_delete,
+                lease,
+                revision,
+                at,
+            });
             self
         }
 

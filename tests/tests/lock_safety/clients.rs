@@ -9,7 +9,7 @@ use crate::history::History;
 use crate::json::Json;
 use crate::probes::Probes;
 use etcd_tests::cluster::eventually;
-use etcd_tests::{Cluster, Witness};
+use etcd_tests::{Cluster, WatchRecorder};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use std::sync::Arc;
@@ -24,7 +24,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) struct Clients {
     pub(crate) history: History,
     pub(crate) go_clients: Vec<GoClients>,
-    watcher: Witness,
+    watcher: WatchRecorder,
     probes: Probes,
     /// Runs the gRPC and JSON clients.
     runtime: Option<Runtime>,
@@ -46,7 +46,7 @@ impl Clients {
         random: &mut StdRng,
     ) -> Clients {
         let (history, watcher, probes) =
-            (History::default(), Witness::default(), Probes::default());
+            (History::default(), WatchRecorder::default(), Probes::default());
         let (runtime, observers) = (new_runtime(2), new_runtime(1));
         let urls = Arc::new(cluster.client_urls());
         let (watch, reporter) = (watcher.clone().watch(urls.to_vec(), ""), history.clone());

@@ -3,7 +3,7 @@
 
 use crate::client::Workload;
 use crate::history::{History, Hold};
-use etcd_tests::process::unconfigured;
+use etcd_tests::process::command_without_etcd_env;
 use etcd_tests::{Cluster, MachineClock, Process, Signal, golang};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -36,7 +36,7 @@ impl GoClients {
     ) -> GoClients {
         let program = golang::build_in("3.7", "./contender", "contender-3.7.4");
         let network = cluster.network.as_ref().expect("members have namespaces");
-        let mut command = unconfigured("ip");
+        let mut command = command_without_etcd_env("ip");
         command.args(["netns", "exec", network.name(member)]).arg(program);
         command.arg(format!("--endpoint={}", cluster.members[member].client_url));
         command.arg(format!("--clients={clients}"));
@@ -67,7 +67,7 @@ impl GoClients {
 
     /// Kills the process and records its remaining events.
     pub(crate) fn kill(&mut self, history: &History) {
-        self.process.end(Signal::KILL);
+        self.process.stop(Signal::KILL);
         let now = Instant::now();
         self.record_events(history);
         for lease in std::mem::take(&mut self.leases) {
@@ -94,7 +94,7 @@ impl GoClients {
 
     fn record_event(&mut self, history: &History, line: &str) -> Option<()> {
         let event: Value = serde_json::from_str(line).ok()?;
-        let moment = |name: &str| self.clock.moment(event[name].as_u64()?);
+        let moment = |name: &str| self.clock.to_instant(event[name].as_u64()?);
         let text = |name: &str| event[name].as_str().map(str::to_owned);
         let (lease, at) = (event["lease"].as_i64()?, moment("at")?);
         match event["what"].as_str()? {

@@ -21,7 +21,7 @@ use checker::Outcome;
 use client::Workload;
 use clients::Clients;
 use etcd_tests::cluster::eventually;
-use etcd_tests::{Cluster, Plan, chance};
+use etcd_tests::{Cluster, ClusterConfig, random};
 use nemesis::{Fault, Kind, Target};
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -97,8 +97,8 @@ struct Harness {
 
 #[test]
 fn locks_are_exclusive_and_abandoned_locks_expire() {
-    let (config, mut random) = (Config::from_env(), chance::random());
-    let plan = Plan::namespaces().flag("--warning-unary-request-duration=1m");
+    let (config, mut random) = (Config::from_env(), random::rng());
+    let plan = ClusterConfig::namespaces().flag("--warning-unary-request-duration=1m");
     let cluster = Cluster::start(&plan);
     let clients = Clients::start(&cluster, config.clients, &config.workload, &mut random);
     let mut harness = Harness { cluster, clients, started: Instant::now(), fault_count: 0 };

@@ -135,7 +135,7 @@ fn inject_on_member(
 ) {
     match kind {
         Kind::Kill => {
-            cluster.members[index].end(Signal::KILL);
+            cluster.members[index].stop(Signal::KILL);
             clients.run_for(time);
             cluster.members[index].start();
         }
@@ -153,9 +153,9 @@ fn inject_on_member(
         }
         Kind::Partition => {
             let network = cluster.network.as_ref().expect("members have namespaces");
-            network.cut(index);
+            network.partition(index);
             clients.run_for(time);
-            network.mend(index);
+            network.heal(index);
         }
         Kind::KillClients => {
             clients.go_clients[index].kill(&clients.history);

@@ -2,7 +2,7 @@
 //! in which interval each revision was created.
 
 use etcd_proto::etcdserverpb as pb;
-use etcd_tests::lifetime::{EXTENSION, Leadership};
+use etcd_tests::lease_expiry::{EXTENSION, Leadership};
 use pb::kv_client::KvClient;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -4,7 +4,7 @@ use super::workload::{exists, get, move_leader, run_mixed_workload, txn};
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Cluster, Plan, Scrape, Signal};
+use etcd_tests::{Cluster, ClusterConfig, Scrape, Signal};
 use std::time::Duration;
 
 /// Longer than a cluster takes to recover.
@@ -21,7 +21,7 @@ fn id(cluster: &Cluster, index: usize) -> u64 {
 
 #[test]
 fn a_change_of_the_leader_is_seen_by_all() {
-    let cluster = Cluster::start(&Plan::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();
     let before: Vec<Scrape> = (0..3).map(|index| scrape(&cluster, index)).collect();
     for (index, scrape) in before.iter().enumerate() {
@@ -43,11 +43,11 @@ fn a_change_of_the_leader_is_seen_by_all() {
 
 #[test]
 fn followers_count_the_operations_that_they_apply() {
-    let cluster = Cluster::start(&Plan::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();
     let client = cluster.members[leader].client();
     client.put("k", "v").expect("a put");
-    cluster.wait_until_level();
+    cluster.wait_for_same_revision();
     let before: Vec<Scrape> = (0..3).map(|index| scrape(&cluster, index)).collect();
     let previous = |key: &'static str| {
         let put = pb::PutRequest { key: key.into(), prev_kv: true, ..Default::default() };
@@ -58,7 +58,7 @@ fn followers_count_the_operations_that_they_apply() {
     let key: bytes::Bytes = "k".into();
     let delete = pb::DeleteRangeRequest { key, prev_kv: true, ..Default::default() };
     txn(&client, vec![], vec![pb::request_op::Request::RequestDeleteRange(delete)]);
-    cluster.wait_until_level();
+    cluster.wait_for_same_revision();
     for (index, before) in before.iter().enumerate() {
         let now = scrape(&cluster, index);
         let increase = |series: &str| now.value(series) - before.value(series);
@@ -76,12 +76,12 @@ fn followers_count_the_operations_that_they_apply() {
 
 #[test]
 fn a_member_without_a_quorum_reports_no_leader_and_failed_proposals() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();
     let others: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
     let before = scrape(&cluster, leader);
     for index in &others {
-        cluster.members[*index].end(Signal::KILL);
+        cluster.members[*index].stop(Signal::KILL);
     }
     let client = cluster.members[leader].client();
     client.put("k", "v").expect_err("there is no quorum");
@@ -91,7 +91,8 @@ fn a_member_without_a_quorum_reports_no_leader_and_failed_proposals() {
     let failed = "etcd_server_proposals_failed_total";
     assert!(scrape(&cluster, leader).value(failed) > before.value(failed), "the put failed");
     let lost = scrape(&cluster, leader);
-    let lost: f64 = lost.beginning("etcd_network_disconnected_peers_total{").map(|(_, n)| n).sum();
+    let lost: f64 =
+        lost.with_prefix("etcd_network_disconnected_peers_total{").map(|(_, n)| n).sum();
     assert!(lost >= 1.0, "the others are gone");
     cluster.members[others[0]].start();
     eventually(TIMEOUT, "a leader again", || {
@@ -101,7 +102,7 @@ fn a_member_without_a_quorum_reports_no_leader_and_failed_proposals() {
 
 #[test]
 fn traffic_between_members_is_counted_by_peer() {
-    let cluster = Cluster::start(&Plan::loopback(3));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
     let (from, to) = (id(&cluster, leader), id(&cluster, follower));
@@ -124,7 +125,7 @@ fn traffic_between_members_is_counted_by_peer() {
         assert_eq!(scrape.value(&format!("etcd_network_known_peers{pair}")), 1.0);
         assert_eq!(scrape.value(&format!("etcd_network_active_peers{pair}")), 1.0);
     }
-    let known = after.0.beginning("etcd_network_known_peers{").count();
+    let known = after.0.with_prefix("etcd_network_known_peers{").count();
     assert!(known >= 2, "both others are known");
     let trips = format!("etcd_network_peer_round_trip_time_seconds_count{{To=\"{to:x}\"}}");
     eventually(TIMEOUT, "a round trip", || {
@@ -134,13 +135,14 @@ fn traffic_between_members_is_counted_by_peer() {
 
 #[test]
 fn a_snapshot_to_a_member_that_was_away_is_counted_on_both_sides() {
-    let plan = Plan::loopback(3).flag("--snapshot-count=10").flag("--snapshot-catchup-entries=5");
-    let mut cluster = Cluster::start(&plan);
+    let config =
+        ClusterConfig::loopback(3).flag("--snapshot-count=10").flag("--snapshot-catchup-entries=5");
+    let mut cluster = Cluster::start(&config);
     let leader = cluster.leader();
     let lagging = (leader + 1) % 3;
     let (from, to) = (id(&cluster, leader), id(&cluster, lagging));
     let before = scrape(&cluster, leader).value("etcd_server_proposals_committed_total");
-    cluster.members[lagging].end(Signal::KILL);
+    cluster.members[lagging].stop(Signal::KILL);
     let client = cluster.members[leader].client();
     for _ in 0..100 {
         client.put("k", "v").expect("a put");
@@ -207,14 +209,14 @@ const QUERIED: &[&str] = &[
 
 #[test]
 fn every_series_that_dashboards_query_exists() {
-    let cluster = Cluster::start(&Plan::loopback(3).flag("--metrics=extensive"));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3).flag("--metrics=extensive"));
     for member in &cluster.members {
         run_mixed_workload(member);
     }
     let leader = cluster.leader();
     eventually(TIMEOUT, "every query finds something", || {
         let scrape = scrape(&cluster, leader);
-        let missing = QUERIED.iter().find(|query| scrape.beginning(query).next().is_none());
+        let missing = QUERIED.iter().find(|query| scrape.with_prefix(query).next().is_none());
         missing.is_none().then_some(())
     });
 }

@@ -4,7 +4,7 @@ use super::workload::{WatchStream, delete, exists, get, put, snapshot_and_defrag
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
-use etcd_tests::{Cluster, Plan, Scrape, web};
+use etcd_tests::{Cluster, ClusterConfig, Scrape, http_client};
 use prost::Message as _;
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ struct Fixture {
 }
 
 impl Fixture {
-    fn start(plan: &Plan) -> Fixture {
-        let cluster = Cluster::start(plan);
+    fn start(config: &ClusterConfig) -> Fixture {
+        let cluster = Cluster::start(config);
         let before = Scrape::of(&cluster.members[0].client_url);
         Fixture { cluster, before }
     }
@@ -47,7 +47,7 @@ impl Fixture {
 }
 
 fn single_member() -> Fixture {
-    Fixture::start(&Plan::loopback(1))
+    Fixture::start(&ClusterConfig::loopback(1))
 }
 
 #[test]
@@ -324,7 +324,8 @@ fn calls_and_their_bytes_are_counted() {
 #[test]
 fn health_checks_are_counted() {
     let fixture = single_member();
-    let http_get = |path: &str| web::ask("GET", &format!("{}{path}", fixture.url()), &[]);
+    let http_get =
+        |path: &str| http_client::request("GET", &format!("{}{path}", fixture.url()), &[]);
     for path in ["/health", "/health", "/livez", "/readyz/data_corruption"] {
         assert_eq!(http_get(path).expect("a response").status, 200, "{path}");
     }
@@ -349,8 +350,8 @@ fn health_checks_are_counted() {
 fn a_member_exports_its_identity_and_configuration() {
     let flag = "--feature-gates=AllAlpha=true,LeaseCheckpoint=false,LeaseCheckpointPersist=false,\
                 InitialCorruptCheck=false";
-    let plan = Plan::loopback(1).flag("--quota-backend-bytes=123456789").flag(flag);
-    let fixture = Fixture::start(&plan);
+    let config = ClusterConfig::loopback(1).flag("--quota-backend-bytes=123456789").flag(flag);
+    let fixture = Fixture::start(&config);
     let id = fixture.cluster.members[0].role().expect("a response").0;
     let now = fixture.scrape();
     assert_eq!(now.value(&format!("etcd_server_id{{server_id=\"{id:x}\"}}")), 1.0);
@@ -402,7 +403,7 @@ fn alarms_are_exported_while_they_are_active() {
 
 #[test]
 fn calls_are_timed_only_with_extensive_metrics() {
-    let fixture = Fixture::start(&Plan::loopback(1).flag("--metrics=extensive"));
+    let fixture = Fixture::start(&ClusterConfig::loopback(1).flag("--metrics=extensive"));
     let client = fixture.cluster.members[0].client();
     for _ in 0..3 {
         client.put("k", "v").expect("a put");

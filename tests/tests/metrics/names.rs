@@ -4,7 +4,7 @@ use super::workload::run_mixed_workload;
 use etcd_tests::cluster::eventually;
 use etcd_tests::metrics::Family;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Cluster, Plan, Scrape};
+use etcd_tests::{Cluster, ClusterConfig, Scrape};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
@@ -42,7 +42,7 @@ fn omitted() -> BTreeSet<String> {
 
 /// Returns all metric families that three members export after a mixed workload.
 fn exported() -> BTreeMap<String, Family> {
-    let cluster = Cluster::start(&Plan::loopback(3).flag("--metrics=extensive"));
+    let cluster = Cluster::start(&ClusterConfig::loopback(3).flag("--metrics=extensive"));
     for member in &cluster.members {
         run_mixed_workload(member);
     }
@@ -50,7 +50,7 @@ fn exported() -> BTreeMap<String, Family> {
     eventually(TIMEOUT, "a peer round trip", || {
         let scrape = Scrape::of(&cluster.members[leader].client_url);
         let trips = "etcd_network_peer_round_trip_time_seconds_count{";
-        let trips = scrape.beginning(trips).map(|(_, count)| count).sum::<f64>();
+        let trips = scrape.with_prefix(trips).map(|(_, count)| count).sum::<f64>();
         (trips > 0.0).then_some(())
     });
     let mut families = BTreeMap::new();

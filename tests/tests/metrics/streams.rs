@@ -2,8 +2,8 @@
 
 use super::workload::WatchStream;
 use etcd_tests::cluster::eventually;
-use etcd_tests::raw::Open;
-use etcd_tests::{Call, Cluster, Plan, Raw, Scrape, wire};
+use etcd_tests::raw_client::PendingCall;
+use etcd_tests::{Call, Cluster, ClusterConfig, RawClient, Scrape, wire};
 use std::time::Duration;
 
 /// Longer than a server takes to see that a client is gone.
@@ -17,7 +17,7 @@ fn watch() -> Call {
     Call::new("Watch/Watch").message(&create).bytes(&[0, 0]).unfinished()
 }
 
-fn open(raw: &Raw) -> Open {
+fn open(raw: &RawClient) -> PendingCall {
     raw.open(watch())
 }
 
@@ -33,7 +33,7 @@ fn failures(url: &str) -> [f64; 2] {
 
 #[test]
 fn client_disconnects_are_not_counted_as_failures() {
-    let cluster = Cluster::start(&Plan::loopback(1));
+    let cluster = Cluster::start(&ClusterConfig::loopback(1));
     let member = &cluster.members[0];
     let url = &member.client_url;
     let streams = |count: f64| {
@@ -41,7 +41,7 @@ fn client_disconnects_are_not_counted_as_failures() {
             (Scrape::of(url).value(STREAMS) == count).then_some(())
         });
     };
-    let (closes, resets) = (Raw::connect(url), Raw::connect_to_be_reset(url));
+    let (closes, resets) = (RawClient::connect(url), RawClient::connect_to_be_reset(url));
     let _calls = [&closes, &resets].map(open);
     let graceful = WatchStream::start(member, 0);
     streams(3.0);

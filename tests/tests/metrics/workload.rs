@@ -2,7 +2,7 @@
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::client::Consistency;
-use etcd_tests::{Client, Member, web};
+use etcd_tests::{Client, Member, http_client};
 use pb::compare::{CompareResult, CompareTarget, TargetUnion};
 use pb::maintenance_client::MaintenanceClient;
 use pb::request_op::Request;
@@ -147,7 +147,7 @@ pub(crate) fn run_mixed_workload(member: &Member) {
     client.txn(pb::TxnRequest::default()).expect("an empty txn");
     snapshot_and_defragment(member);
     for path in ["/health", "/livez", "/readyz"] {
-        let response = web::ask("GET", &format!("{}{path}", member.client_url), &[]);
+        let response = http_client::request("GET", &format!("{}{path}", member.client_url), &[]);
         assert_eq!(response.expect("a response").status, 200, "{path}");
     }
 }

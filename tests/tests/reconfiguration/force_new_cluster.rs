@@ -1,7 +1,7 @@
 //! `--force-new-cluster` turns the last surviving member into a single-member cluster.
 
 use crate::membership;
-use etcd_tests::{Cluster, History, Plan, Signal, process};
+use etcd_tests::{Cluster, ClusterConfig, History, Signal, process};
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -9,14 +9,14 @@ const PREFIX: &str = "solitude/";
 
 #[test]
 fn the_last_member_of_three_becomes_a_cluster_of_one_with_all_its_data() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let history = History::start(&cluster.client_urls(), 4, PREFIX);
     history.wait_for_more(200, TIMEOUT);
     let record = history.finish();
-    cluster.wait_until_level();
+    cluster.wait_for_same_revision();
     let before = cluster.members[0].client().status().expect("a status").header;
     for member in &mut cluster.members {
-        member.end(Signal::KILL);
+        member.stop(Signal::KILL);
     }
     cluster.members.truncate(1);
     cluster.members[0].arguments.push("--force-new-cluster".to_owned());
@@ -33,13 +33,13 @@ fn the_last_member_of_three_becomes_a_cluster_of_one_with_all_its_data() {
     }
 
     // The cluster can grow again, also after a restart without the flag.
-    cluster.members[0].end(Signal::KILL);
+    cluster.members[0].stop(Signal::KILL);
     cluster.members[0].arguments.pop();
     cluster.start_all();
     let index = membership::prepare(&mut cluster, "new");
     membership::add(&mut cluster, 0, index);
     membership::start(&mut cluster, index);
-    cluster.wait_until_level();
+    cluster.wait_for_same_revision();
     let stored = |index: usize| cluster.members[index].client().get_prefix(PREFIX).expect("a read");
     assert_eq!(stored(index), stored(0));
 }

@@ -2,7 +2,7 @@
 
 use crate::membership;
 use etcd_tests::cluster::eventually;
-use etcd_tests::{Cluster, History, Plan, Signal, process};
+use etcd_tests::{Cluster, ClusterConfig, History, Signal, process};
 use std::time::Duration;
 
 /// Within this time the cluster serves again, whatever happened.
@@ -26,7 +26,7 @@ impl Load {
     /// Checks that every member has all acknowledged writes.
     fn check(self, cluster: &Cluster) {
         let record = self.history.finish();
-        cluster.wait_until_level();
+        cluster.wait_for_same_revision();
         for member in &cluster.members {
             let stored = member.client().get_prefix(self.prefix).expect("a serializable read");
             record.check(&member.name, &stored);
@@ -37,8 +37,10 @@ impl Load {
 #[test]
 fn a_cluster_grows_to_five_and_removes_its_leader_without_losing_a_write() {
     // The log is short, so a joining member needs a snapshot.
-    let plan = Plan::loopback(1).flag("--snapshot-count=50").flag("--snapshot-catchup-entries=10");
-    let mut cluster = Cluster::start(&plan);
+    let config = ClusterConfig::loopback(1)
+        .flag("--snapshot-count=50")
+        .flag("--snapshot-catchup-entries=10");
+    let mut cluster = Cluster::start(&config);
     let load = Load::start(&cluster.client_urls(), "growth/");
     for name in ["m2", "m3", "m4", "m5"] {
         let index = membership::prepare(&mut cluster, name);
@@ -67,7 +69,7 @@ fn a_cluster_grows_to_five_and_removes_its_leader_without_losing_a_write() {
 
     // Restart all members from their data directories.
     for member in &mut cluster.members {
-        member.end(Signal::KILL);
+        member.stop(Signal::KILL);
     }
     cluster.start_all();
     let load = Load::start(&cluster.client_urls(), "return/");
@@ -77,7 +79,7 @@ fn a_cluster_grows_to_five_and_removes_its_leader_without_losing_a_write() {
 
 #[test]
 fn a_cluster_with_tls_grows_to_three_and_loses_its_leader() {
-    let mut cluster = Cluster::start(&Plan::loopback(1).tls());
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(1).tls());
     cluster.members[0].client().put("a", "0").expect("one serves");
     for name in ["m2", "m3"] {
         let index = membership::prepare(&mut cluster, name);
@@ -86,14 +88,14 @@ fn a_cluster_with_tls_grows_to_three_and_loses_its_leader() {
         cluster.members[index].client().put("a", name).expect("it serves");
     }
     let leader = cluster.leader();
-    cluster.members[leader].end(Signal::KILL);
+    cluster.members[leader].stop(Signal::KILL);
     let client = cluster.members[(leader + 1) % 3].client();
     eventually(TIMEOUT, "a put without the first leader", || client.put("a", "1").ok());
 }
 
 #[test]
 fn a_cluster_of_two_shrinks_to_one() {
-    let mut cluster = Cluster::start(&Plan::loopback(1));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(1));
     let index = membership::prepare(&mut cluster, "m2");
     membership::add(&mut cluster, 0, index);
     membership::start(&mut cluster, index);
@@ -107,7 +109,7 @@ fn a_cluster_of_two_shrinks_to_one() {
     cluster.members.remove(0);
     eventually(TIMEOUT, "a put", || client.put("a", "2").ok());
     assert_eq!(membership::member_list(&cluster, 0), [("m2".to_owned(), false)]);
-    cluster.members[0].end(Signal::KILL);
+    cluster.members[0].stop(Signal::KILL);
     cluster.start_all();
     cluster.members[0].client().put("a", "3").expect("one serves again");
 }
@@ -119,7 +121,7 @@ fn a_second_voter_that_never_starts_can_be_removed() {
     if !process::server_is_ours() {
         return;
     }
-    let mut cluster = Cluster::start(&Plan::loopback(1));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(1));
     let index = membership::prepare(&mut cluster, "m2");
     let id = membership::add(&mut cluster, 0, index);
     let client = cluster.members[0].client();

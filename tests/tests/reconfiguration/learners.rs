@@ -3,7 +3,7 @@
 use crate::membership;
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
-use etcd_tests::{Cluster, History, Plan, Signal, web};
+use etcd_tests::{Cluster, ClusterConfig, History, Signal, http_client};
 use std::time::Duration;
 use tonic::Code;
 
@@ -15,7 +15,7 @@ const NOT_SUPPORTED: &str = "etcdserver: rpc not supported for learner";
 
 #[test]
 fn a_learner_is_promoted_once_it_is_in_sync_whatever_happens_to_it_before() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let history = History::start(&cluster.client_urls(), 4, PREFIX);
     history.wait_for_more(200, TIMEOUT);
     let leader = cluster.leader();
@@ -32,7 +32,7 @@ fn a_learner_is_promoted_once_it_is_in_sync_whatever_happens_to_it_before() {
 
     cluster.members[index].start();
     cluster.members[index].wait_until_ready();
-    cluster.members[index].end(Signal::KILL);
+    cluster.members[index].stop(Signal::KILL);
     history.wait_for_more(200, TIMEOUT);
     membership::start(&mut cluster, index);
     check_learner(&cluster, index);
@@ -52,7 +52,7 @@ fn a_learner_is_promoted_once_it_is_in_sync_whatever_happens_to_it_before() {
     let voter = cluster.members[index].client();
     eventually(TIMEOUT, "a put through the new voter", || voter.put("a", "1").ok());
     let record = history.finish();
-    cluster.wait_until_level();
+    cluster.wait_for_same_revision();
     for member in &cluster.members {
         let stored = member.client().get_prefix(PREFIX).expect("a serializable read");
         record.check(&member.name, &stored);
@@ -69,7 +69,7 @@ fn check_learner(cluster: &Cluster, index: usize) {
     client.get("a", Consistency::Serializable).expect("a serializable read");
     for (path, status) in [("/health", 200), ("/livez", 200), ("/readyz", 503)] {
         let url = format!("{}{path}", cluster.members[index].client_url);
-        let response = web::ask("GET", &url, &[]).expect("a response");
+        let response = http_client::request("GET", &url, &[]).expect("a response");
         assert_eq!(response.status, status, "{path}: {response:?}");
         assert_eq!(response.body.contains("[-]non_learner"), status == 503, "{path}: {response:?}");
     }
@@ -87,12 +87,12 @@ fn check_learner(cluster: &Cluster, index: usize) {
 
 #[test]
 fn a_learner_does_not_count_towards_the_quorum() {
-    let mut cluster = Cluster::start(&Plan::loopback(1));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(1));
     let index = membership::prepare(&mut cluster, "m2");
     let id = membership::add_learner(&mut cluster, 0, index);
     membership::start(&mut cluster, index);
     let client = cluster.members[0].client();
-    cluster.members[index].end(Signal::KILL);
+    cluster.members[index].stop(Signal::KILL);
     client.put("a", "1").expect("a learner is not needed");
     client.remove_member(id).expect("a learner can always be removed");
     // On restart the learner finds out that it was removed.

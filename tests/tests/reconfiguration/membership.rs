@@ -2,7 +2,7 @@
 
 use etcd_proto::etcdserverpb::MemberAddResponse;
 use etcd_tests::cluster::{client_tls_flags, eventually, peer_tls_flags};
-use etcd_tests::{Client, Cluster, Failure, Member, Place, ports};
+use etcd_tests::{Client, Cluster, Failure, Member, NetworkNamespace, ports};
 use std::time::Duration;
 use tonic::Code;
 
@@ -13,7 +13,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// cluster does.
 pub(crate) fn prepare(cluster: &mut Cluster, name: &str) -> usize {
     let url = |scheme: &str| format!("{scheme}://127.0.0.1:{}", ports::free());
-    let mut member = Member::new(name, cluster.home.path(), Place::Here);
+    let mut member = Member::new(name, cluster.home.path(), NetworkNamespace::Current);
     let scheme = if cluster.certificates.is_some() { "https" } else { "http" };
     (member.peer_url, member.client_url) = (url(scheme), url("http"));
     member.advertised_url = match &cluster.certificates {

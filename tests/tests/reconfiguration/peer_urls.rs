@@ -1,14 +1,14 @@
 //! Members that move to other peer URLs.
 
 use crate::membership;
-use etcd_tests::{Cluster, Plan, Signal, ports};
+use etcd_tests::{Cluster, ClusterConfig, Signal, ports};
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
 fn a_member_moves_to_another_peer_url_and_nobody_else_restarts() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     // Move every member in turn: any leader must reach it at its new URL.
     for index in 0..3 {
         let id = membership::id(&cluster, index);
@@ -21,16 +21,16 @@ fn a_member_moves_to_another_peer_url_and_nobody_else_restarts() {
         let member = response.members.iter().find(|member| member.id == id);
         assert_eq!(member.expect("it is there").peer_urls, [url.as_str()]);
         let member = &mut cluster.members[index];
-        member.end(Signal::KILL);
+        member.stop(Signal::KILL);
         member.peer_url.clone_from(&url);
         member.set_flag("--listen-peer-urls", &url);
         membership::start(&mut cluster, index);
         let value = index.to_string();
         cluster.members[index].client().put("a", &value).expect("all three serve");
-        cluster.wait_until_level();
+        cluster.wait_for_same_revision();
         // With another member down, the quorum needs the moved one.
         let other = (index + 1) % 3;
-        cluster.members[other].end(Signal::KILL);
+        cluster.members[other].stop(Signal::KILL);
         etcd_tests::cluster::eventually(TIMEOUT, "a put with the one that moved", || {
             cluster.members[index].client().put("b", &value).ok()
         });

@@ -1,7 +1,7 @@
 //! A misconfigured member fails to join and reports the reason.
 
 use crate::membership;
-use etcd_tests::{Cluster, Plan, ports};
+use etcd_tests::{Cluster, ClusterConfig, ports};
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -18,7 +18,7 @@ fn check_rejected(cluster: &mut Cluster, index: usize, message: &str) {
 
 #[test]
 fn a_member_with_a_wrong_initial_cluster_does_not_join() {
-    let mut cluster = Cluster::start(&Plan::loopback(1));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(1));
     let index = membership::prepare(&mut cluster, "m2");
     let (first, second) =
         (cluster.members[0].peer_url.clone(), cluster.members[index].peer_url.clone());

@@ -2,7 +2,7 @@
 
 use crate::membership;
 use etcd_tests::cluster::eventually;
-use etcd_tests::{Cluster, Plan, Signal};
+use etcd_tests::{Cluster, ClusterConfig, Signal};
 use std::time::Duration;
 use tonic::Code;
 
@@ -10,11 +10,11 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
 fn a_dead_member_is_replaced_and_rejected_when_it_restarts() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let dead = (cluster.leader() + 1) % 3;
     let via = (dead + 1) % 3;
     let id = membership::id(&cluster, dead);
-    cluster.members[dead].end(Signal::KILL);
+    cluster.members[dead].stop(Signal::KILL);
     let client = cluster.members[via].client();
     client.put("a", "1").expect("two of three serve");
     membership::retry_until_healthy(|| client.remove_member(id));
@@ -36,12 +36,12 @@ fn a_dead_member_is_replaced_and_rejected_when_it_restarts() {
     assert!(matches!(status.code(), Some(0 | 1)), "the member must exit by itself: {status}");
     client.put("a", "2").expect("the cluster still serves");
     cluster.members.remove(dead);
-    cluster.wait_until_level();
+    cluster.wait_for_same_revision();
 }
 
 #[test]
 fn members_remove_themselves_whether_they_lead_or_not() {
-    let mut cluster = Cluster::start(&Plan::loopback(3));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();
     for index in [leader, 0] {
         let id = membership::id(&cluster, index);
@@ -60,7 +60,7 @@ fn members_remove_themselves_whether_they_lead_or_not() {
 
 #[test]
 fn the_last_started_voters_cannot_be_removed() {
-    let mut cluster = Cluster::start(&Plan::loopback(1));
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(1));
     let own = membership::id(&cluster, 0);
     let client = cluster.members[0].client();
     let text = "etcdserver: re-configuration failed due to not enough started members";

@@ -1,35 +1,36 @@
 //! Members whose round trip is longer than the heartbeat interval.
 
 use etcd_tests::client::Consistency;
-use etcd_tests::distance::Distance;
-use etcd_tests::{Cluster, GoWorkload, Member, Plan, Signal};
+use etcd_tests::peer_latency::PeerLatency;
+use etcd_tests::{Cluster, ClusterConfig, GoWorkload, Member, Signal};
 use std::thread::sleep;
 use std::time::Duration;
 
 /// After this long without requests, only heartbeats have confirmed the leader.
-const REST: Duration = Duration::from_secs(3);
+const IDLE_TIME: Duration = Duration::from_secs(3);
 /// Long enough for a busy machine; etcd answers within three round trips.
 const LIMIT: Duration = Duration::from_secs(30);
 
 #[test]
 fn members_in_two_regions_serve_with_default_flags_also_after_a_rest() {
-    check(Duration::from_millis(120), &Plan::loopback(3));
+    check(Duration::from_millis(120), &ClusterConfig::loopback(3));
 }
 
 /// The flags are those that etcd's guide on tuning gives for such a distance.
 #[test]
 fn members_on_two_continents_serve_with_fitting_flags() {
-    let plan = Plan::loopback(3).flag("--heartbeat-interval=300").flag("--election-timeout=3000");
-    check(Duration::from_millis(300), &plan);
+    let config =
+        ClusterConfig::loopback(3).flag("--heartbeat-interval=300").flag("--election-timeout=3000");
+    check(Duration::from_millis(300), &config);
 }
 
-fn check(round_trip: Duration, plan: &Plan) {
+fn check(round_trip: Duration, config: &ClusterConfig) {
     GoWorkload::build();
-    let mut cluster = Cluster::prepare(plan);
-    let _distance = Distance::between(&mut cluster, round_trip);
+    let mut cluster = Cluster::prepare(config);
+    let _distance = PeerLatency::between(&mut cluster, round_trip);
     cluster.start_all();
     use_each(&cluster, "first");
-    sleep(REST);
+    sleep(IDLE_TIME);
     use_each(&cluster, "after a rest");
     let start = |url: &String| GoWorkload::start(url, &["mixed", "--clients=10", "--leases=5"]);
     let workloads: Vec<_> = cluster.client_urls().iter().map(start).collect();
@@ -38,7 +39,7 @@ fn check(round_trip: Duration, plan: &Plan) {
         workload.finish();
     }
     let leader = cluster.leader();
-    cluster.members[leader].end(Signal::KILL);
+    cluster.members[leader].stop(Signal::KILL);
     cluster.members[leader].start();
     cluster.members[leader].wait_until_ready();
     use_each(&cluster, "after a kill");

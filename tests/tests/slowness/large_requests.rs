@@ -5,7 +5,7 @@
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Client, Member, Scene};
+use etcd_tests::{Client, Fixture, Member};
 use pb::request_op::Request;
 use std::collections::BTreeMap;
 use std::fs;
@@ -36,8 +36,8 @@ fn check(txns: usize, keys_per_txn: usize, value_bytes: usize, request: impl Fn(
         // Go preempts its goroutines, and has no such thread.
         return;
     }
-    let scene = Scene::new();
-    let mut member = scene.member(&["--max-txn-ops=500"]);
+    let fixture = Fixture::new();
+    let mut member = fixture.member(&["--max-txn-ops=500"]);
     member.environment.push(("TOKIO_WORKER_THREADS".to_owned(), "1".to_owned()));
     let client = member.start_serving();
     let (worker, _) = busiest_thread(&member, || {

@@ -4,7 +4,7 @@ use etcd_proto::etcdserverpb as pb;
 use etcd_proto::v3lockpb::lock_client::LockClient;
 use etcd_proto::v3lockpb::{LockRequest, UnlockRequest};
 use etcd_tests::cluster::eventually;
-use etcd_tests::{GoWorkload, Resources, Scene, chance, silent_streams};
+use etcd_tests::{Fixture, GoWorkload, Resources, random, stalled_clients};
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use pb::watch_client::WatchClient;
@@ -29,54 +29,55 @@ const TTL_SECONDS: i64 = 10;
 const VALUES: usize = 20;
 const VALUE_BYTES: usize = 100 << 10;
 /// The runtime starts threads under load, and the storage keeps what the workers have written.
-const SPARE: Resources = Resources { sockets: 0, files: 10, threads: 10, memory_kib: 48 << 10 };
+const RESOURCE_MARGIN: Resources =
+    Resources { sockets: 0, files: 10, threads: 10, memory_kib: 48 << 10 };
 const LIMIT: Duration = Duration::from_secs(60);
 
 #[test]
 fn stalled_clients_block_nobody_and_leave_nothing_behind() {
     GoWorkload::build();
-    let scene = Scene::new();
-    let mut member = scene.member(&[]);
+    let fixture = Fixture::new();
+    let mut member = fixture.member(&[]);
     let client = member.start_serving();
     for key in 0..VALUES {
         client
-            .put(&format!("{}{key}", silent_streams::PREFIX), &"v".repeat(VALUE_BYTES))
+            .put(&format!("{}{key}", stalled_clients::PREFIX), &"v".repeat(VALUE_BYTES))
             .expect("a put");
     }
     let url = &member.client_url;
     let runtime = Runtime::new().expect("threads");
     // A warm-up, so that the baseline includes what the member opens once and keeps.
-    runtime.block_on(work_all(url, "before", 1));
+    runtime.block_on(run_workers(url, "before", 1));
     let before = Resources::of(member.process());
 
-    let count = chance::rounds(STALLED);
+    let count = random::rounds(STALLED);
     let in_go = count / 5;
-    let prefix = format!("--prefix={}", silent_streams::PREFIX);
+    let prefix = format!("--prefix={}", stalled_clients::PREFIX);
     let stalled_in_go =
         GoWorkload::start(url, &["stalled", &prefix, &format!("--clients={in_go}")]);
-    let stalled = runtime.block_on(silent_streams::open(url, count - in_go));
+    let stalled = runtime.block_on(stalled_clients::open(url, count - in_go));
     stalled_in_go.wait_for("all streams are open");
     let leases = format!("--leases={}", count * GO_LEASES / 10);
     let go_workers = GoWorkload::start(url, &["mixed", "--clients=10", "--rounds=10", &leases]);
-    runtime.block_on(work_all(url, "beside", 1 + WORKERS * LEASES));
+    runtime.block_on(run_workers(url, "beside", 1 + WORKERS * LEASES));
     go_workers.finish();
     let peak = Resources::of(member.process());
     assert!(peak.sockets > before.sockets + count, "they are still connected");
 
     drop((stalled, stalled_in_go, runtime));
     eventually(LIMIT, &format!("a return from {peak:?} to {before:?}"), || {
-        Resources::of(member.process()).is_within(before, SPARE).then_some(())
+        Resources::of(member.process()).is_within(before, RESOURCE_MARGIN).then_some(())
     });
 }
 
 /// Runs all workers concurrently.
-async fn work_all(url: &str, name: &str, first_lease: i64) {
+async fn run_workers(url: &str, name: &str, first_lease: i64) {
     let mut workers = JoinSet::new();
     for number in 0..WORKERS {
         let (url, prefix) = (url.to_owned(), format!("{name}-{number}/"));
         workers.spawn(async move {
             let working =
-                work(silent_streams::connect(&url).await, &prefix, first_lease + number * LEASES);
+                work(stalled_clients::connect(&url).await, &prefix, first_lease + number * LEASES);
             tokio::time::timeout(LIMIT, working).await.expect("the worker is not blocked");
         });
     }
@@ -104,7 +105,7 @@ async fn work(channel: Channel, prefix: &str, first_lease: i64) {
         revisions.push(header.expect("a header").revision);
     }
     let end = format!("{prefix}~");
-    let watch = tokio_stream::once(silent_streams::watch_from(prefix, &end, revisions[0]));
+    let watch = tokio_stream::once(stalled_clients::watch_from(prefix, &end, revisions[0]));
     let watch = watch.chain(tokio_stream::pending());
     let mut responses =
         WatchClient::new(channel.clone()).watch(watch).await.expect("a stream").into_inner();

@@ -2,7 +2,7 @@
 
 use etcd_tests::cluster::eventually;
 use etcd_tests::faulty_disk::FaultyDisk;
-use etcd_tests::{Cluster, GoWorkload, Member, Plan, Signal};
+use etcd_tests::{Cluster, ClusterConfig, GoWorkload, Member, Signal};
 use std::time::Duration;
 
 const SYNC: Duration = Duration::from_millis(600);
@@ -14,18 +14,18 @@ const LIMIT: Duration = Duration::from_secs(60);
 #[test]
 fn a_leader_is_elected_although_votes_are_synced_slowly() {
     GoWorkload::build();
-    let mut cluster = Cluster::prepare(&Plan::loopback(3));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
     let disks = FaultyDisk::under_all(&mut cluster);
     cluster.start_all();
     disks.iter().for_each(|disk| disk.slow_down("sync", SYNC));
 
     let leader = cluster.leader();
-    cluster.members[leader].end(Signal::KILL);
+    cluster.members[leader].stop(Signal::KILL);
     wait_for_puts(&cluster);
     cluster.members[leader].start();
     cluster.members[leader].wait_until_ready();
 
-    cluster.members.iter_mut().for_each(|member| member.end(Signal::KILL));
+    cluster.members.iter_mut().for_each(|member| member.stop(Signal::KILL));
     cluster.members.iter_mut().for_each(Member::start);
     wait_for_puts(&cluster);
     GoWorkload::start(&cluster.members[0].client_url, &["mixed"]).finish();
@@ -34,7 +34,7 @@ fn a_leader_is_elected_although_votes_are_synced_slowly() {
 /// Only the leader's state is on the slow disk. A snapshot flushes it after every few entries.
 #[test]
 fn a_slow_sync_of_the_state_does_not_cost_the_leader_its_term() {
-    let mut cluster = Cluster::prepare(&Plan::loopback(3).flag("--snapshot-count=30"));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).flag("--snapshot-count=30"));
     let disks = FaultyDisk::under_all(&mut cluster);
     for member in &mut cluster.members {
         let log = cluster.home.path().join(format!("{}.wal", member.name));

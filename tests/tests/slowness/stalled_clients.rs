@@ -2,8 +2,8 @@
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::cluster::eventually;
-use etcd_tests::raw::{Call, Raw};
-use etcd_tests::{Client, Scene, Scrape, web, wire};
+use etcd_tests::raw_client::{Call, RawClient};
+use etcd_tests::{Client, Fixture, Scrape, http_client, wire};
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use std::io::Write as _;
@@ -20,17 +20,17 @@ const STREAMS: usize = 100;
 const VALUES: usize = 40;
 const VALUE_BYTES: usize = 200 << 10;
 /// A send queue has this many bytes only if its client reads nothing.
-const STUCK: usize = 1 << 20;
+const STALLED_QUEUE_BYTES: usize = 1 << 20;
 /// Long enough for a busy machine. A blocked request would wait as long as the streams are open.
 const LIMIT: Duration = Duration::from_secs(30);
 
-type Unread = Streaming<pb::RangeStreamResponse>;
+type UnreadStream = Streaming<pb::RangeStreamResponse>;
 
 /// If each stream held a blocking thread, leases would not expire and long reads would hang.
 #[test]
 fn range_streams_that_nobody_reads_hold_up_nobody_else() {
-    let scene = Scene::new();
-    let mut member = scene.member(&[]);
+    let fixture = Fixture::new();
+    let mut member = fixture.member(&[]);
     member.start();
     member.wait_until_ready();
     let client = member.client().with_deadline(LIMIT);
@@ -44,7 +44,7 @@ fn range_streams_that_nobody_reads_hold_up_nobody_else() {
     let url = member.client_url.clone();
     runtime.block_on(put_with_a_short_lease(url));
     assert_eq!(client.get_prefix("k").expect("a long get").len(), VALUES);
-    let metrics = web::ask("GET", &format!("{}/metrics", member.client_url), &[]);
+    let metrics = http_client::request("GET", &format!("{}/metrics", member.client_url), &[]);
     assert_eq!(metrics.expect("an answer").status, 200);
     wait_until_gone(&client);
     drop(unread);
@@ -53,16 +53,16 @@ fn range_streams_that_nobody_reads_hold_up_nobody_else() {
 
 #[test]
 fn nothing_is_kept_for_a_stopped_client_after_the_keepalive_timeout() {
-    let scene = Scene::new();
+    let fixture = Fixture::new();
     let flags = ["--grpc-keepalive-interval=1s", "--grpc-keepalive-timeout=1s"];
-    let mut member = scene.member(&flags);
+    let mut member = fixture.member(&flags);
     let client = member.start_serving();
     let value = "v".repeat(VALUE_BYTES);
     for key in 0..VALUES {
         client.put(&format!("k{key}"), &value).expect("a put");
     }
 
-    let stopped = Raw::connect(&member.client_url);
+    let stopped = RawClient::connect(&member.client_url);
     let all = [wire::bytes(1, b"k"), wire::bytes(2, b"l")].concat();
     // The responses exceed the socket buffers.
     let calls: Vec<_> =
@@ -72,7 +72,7 @@ fn nothing_is_kept_for_a_stopped_client_after_the_keepalive_timeout() {
     let _frozen = stopped.freeze();
     let port = member.client_url.rsplit(':').next().and_then(|port| port.parse().ok());
     let port = port.expect("a URL with a port");
-    eventually(LIMIT, "a full send queue", || (unsent(port) > STUCK).then_some(()));
+    eventually(LIMIT, "a full send queue", || (unsent(port) > STALLED_QUEUE_BYTES).then_some(()));
     // The client reads nothing, so only the end of the connection empties the queue.
     eventually(LIMIT, "the end of the connection", || (unsent(port) == 0).then_some(()));
     drop(calls);
@@ -80,14 +80,15 @@ fn nothing_is_kept_for_a_stopped_client_after_the_keepalive_timeout() {
 
 #[test]
 fn scrapers_that_disconnect_are_not_counted_as_in_flight() {
-    let scene = Scene::new();
-    let member = scene.start(&[]);
+    let fixture = Fixture::new();
+    let member = fixture.start(&[]);
     let address = member.client_url.trim_start_matches("http://");
     for _ in 0..50 {
         let mut scraper = TcpStream::connect(address).expect("a connection");
         scraper.write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n").expect("a request");
         // This round trip lets the member begin the scrape, which takes longer.
-        web::ask("GET", &format!("{}/version", member.client_url), &[]).expect("a response");
+        http_client::request("GET", &format!("{}/version", member.client_url), &[])
+            .expect("a response");
     }
     eventually(LIMIT, "no other scrape in flight", || {
         let scrape = Scrape::of(&member.client_url);
@@ -105,7 +106,7 @@ fn unsent(port: u16) -> usize {
 }
 
 /// Opens the streams, and waits for their response headers.
-async fn open_streams(url: &str) -> Vec<Unread> {
+async fn open_streams(url: &str) -> Vec<UnreadStream> {
     let mut unread = Vec::new();
     for _ in 0..CONNECTIONS {
         let endpoint = Endpoint::from_shared(url.to_owned()).expect("a URL");

@@ -2,7 +2,7 @@
 
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Cluster, HeldDisk, Plan};
+use etcd_tests::{Cluster, ClusterConfig, StalledDisk};
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -13,10 +13,10 @@ fn a_leader_whose_disk_hangs_hands_over() {
         // Go makes system calls directly, so the preloaded library cannot stall them.
         return;
     }
-    let mut cluster = Cluster::prepare(&Plan::loopback(3));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
     let home = cluster.home.path();
     let members = cluster.members.iter_mut();
-    let disks: Vec<_> = members.map(|member| HeldDisk::under(member, home)).collect();
+    let disks: Vec<_> = members.map(|member| StalledDisk::under(member, home)).collect();
     cluster.start_all();
     let leader = cluster.leader();
     let (old, _) = cluster.members[leader].role().expect("it serves");
@@ -35,5 +35,5 @@ fn a_leader_whose_disk_hangs_hands_over() {
         eventually(LIMIT, "a put", || client.put("key", "later").ok());
     }
     disks[leader].release();
-    cluster.wait_until_level();
+    cluster.wait_for_same_revision();
 }

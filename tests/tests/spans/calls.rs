@@ -4,7 +4,7 @@ use crate::client::TracingClient;
 use crate::collector::{Collector, ExportedSpan};
 use crate::start;
 use etcd_proto::etcdserverpb as pb;
-use etcd_tests::{Member, Scene, ports, web};
+use etcd_tests::{Fixture, Member, http_client, ports};
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;
 use std::fmt::Write as _;
 use tonic::Code;
@@ -16,20 +16,20 @@ const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 const METADATA: &str = "Grpc-Metadata-traceparent";
 
 /// Sends calls one at a time, each under its own parent span.
-struct Fixture {
+struct TracedMember {
     collector: Collector,
     client: TracingClient,
     calls: u64,
     member: Member,
 }
 
-impl Fixture {
-    fn start(scene: &Scene) -> Fixture {
+impl TracedMember {
+    fn start(fixture: &Fixture) -> TracedMember {
         let port = ports::free();
         let collector = Collector::listen(port);
         // Only calls with a sampled parent are traced.
-        let member = start(scene, port, 0);
-        Fixture { collector, client: TracingClient::new(&member.client_url), calls: 0, member }
+        let member = start(fixture, port, 0);
+        TracedMember { collector, client: TracingClient::new(&member.client_url), calls: 0, member }
     }
 
     /// Makes a call and checks its span and those child spans that etcd also has.
@@ -93,31 +93,31 @@ fn put(key: &'static str, lease: i64) -> pb::RequestOp {
 
 #[test]
 fn read_spans_describe_the_request() {
-    let scene = Scene::new();
-    let mut fixture = Fixture::start(&scene);
-    fixture.check(
+    let fixture = Fixture::new();
+    let mut traced = TracedMember::start(&fixture);
+    traced.check(
         |client| client.range(key("k")),
         "etcdserverpb.KV/Range rpc.response.status_code=OK\n  \
          range count_only=false keys_only=false limit=0 range_begin=k range_end= rev=0",
     );
     let request = pb::RangeRequest { range_end: "z".into(), limit: 3, keys_only: true, ..key("k") };
-    fixture.check(
+    traced.check(
         |client| client.range(pb::RangeRequest { serializable: true, ..request }),
         "etcdserverpb.KV/Range rpc.response.status_code=OK\n  \
          range count_only=false keys_only=true limit=3 range_begin=k range_end=z rev=0",
     );
-    fixture.check(
+    traced.check(
         |client| client.range(pb::RangeRequest { revision: 1000, ..key("k") }),
         "etcdserverpb.KV/Range rpc.response.status_code=OUT_OF_RANGE\n  \
          range count_only=false keys_only=false limit=0 range_begin=k range_end= rev=1000\n\
          = OutOfRange",
     );
-    fixture.check(
+    traced.check(
         |client| client.range_stream(key("k")),
         "etcdserverpb.KV/RangeStream rpc.response.status_code=OK\n  \
          range_streaming count_only=false limit=0 range_begin=k range_end= rev=0",
     );
-    fixture.check(
+    traced.check(
         |client| client.txn(pb::TxnRequest::default()),
         "etcdserverpb.KV/Txn rpc.response.status_code=OK\n  \
          txn compare_first_key= compare_len=0 failure_len=0 read_only=true success_first_key= \
@@ -127,18 +127,18 @@ fn read_spans_describe_the_request() {
 
 #[test]
 fn write_spans_describe_the_change() {
-    let scene = Scene::new();
-    let mut fixture = Fixture::start(&scene);
-    fixture.check(
+    let fixture = Fixture::new();
+    let mut traced = TracedMember::start(&fixture);
+    traced.check(
         |client| client.put("k"),
         "etcdserverpb.KV/Put rpc.response.status_code=OK\n  \
          put key=k: Send raft proposal, Receive raft result",
     );
-    fixture.check(
+    traced.check(
         |client| client.put(""),
         "etcdserverpb.KV/Put rpc.response.status_code=INVALID_ARGUMENT\n= InvalidArgument",
     );
-    fixture.check(
+    traced.check(
         |client| client.put_bytes("k", 1_700_000),
         "etcdserverpb.KV/Put rpc.response.status_code=INVALID_ARGUMENT\n  \
          put key=k: exception\n= InvalidArgument",
@@ -148,24 +148,24 @@ fn write_spans_describe_the_change() {
         success: vec![put("p", 0)],
         failure: vec![put("f", 0), put("g", 0)],
     };
-    fixture.check(
+    traced.check(
         |client| client.txn(request),
         "etcdserverpb.KV/Txn rpc.response.status_code=OK\n  \
          txn compare_first_key=c compare_len=1 failure_len=2 read_only=false success_first_key=p \
          success_first_lease=0 success_first_type=put success_len=1: \
          Send raft proposal, Receive raft result",
     );
-    fixture.check(
+    traced.check(
         |client| client.delete("k", "l"),
         "etcdserverpb.KV/DeleteRange rpc.response.status_code=OK\n  \
          delete_range range_begin=k range_end=l: Send raft proposal, Receive raft result",
     );
-    fixture.check(
+    traced.check(
         |client| client.compact(2),
         "etcdserverpb.KV/Compact rpc.response.status_code=OK\n  \
          compact is_physical=true rev=2: Send raft proposal, Receive raft result",
     );
-    fixture.check(
+    traced.check(
         |client| client.compact(2),
         "etcdserverpb.KV/Compact rpc.response.status_code=OUT_OF_RANGE\n  \
          compact is_physical=true rev=2: Send raft proposal, Receive raft result\n\
@@ -175,27 +175,27 @@ fn write_spans_describe_the_change() {
 
 #[test]
 fn lease_spans_have_the_lease_id() {
-    let scene = Scene::new();
-    let mut fixture = Fixture::start(&scene);
-    fixture.check(
+    let fixture = Fixture::new();
+    let mut traced = TracedMember::start(&fixture);
+    traced.check(
         |client| client.grant(7, 600),
         "etcdserverpb.Lease/LeaseGrant rpc.response.status_code=OK\n  \
          lease_grant id=7 ttl=600: Send raft proposal, Receive raft result",
     );
-    fixture.check(
+    traced.check(
         |client| client.renew(7),
         "etcdserverpb.Lease/LeaseKeepAlive rpc.response.status_code=OK\n  lease_renew id=7",
     );
-    fixture.check(
+    traced.check(
         |client| client.time_to_live(7),
         "etcdserverpb.Lease/LeaseTimeToLive rpc.response.status_code=OK",
     );
-    fixture.check(
+    traced.check(
         |client| client.revoke(7),
         "etcdserverpb.Lease/LeaseRevoke rpc.response.status_code=OK\n  \
          lease_revoke id=7: Send raft proposal, Receive raft result",
     );
-    fixture.check(
+    traced.check(
         |client| client.revoke(7),
         "etcdserverpb.Lease/LeaseRevoke rpc.response.status_code=NOT_FOUND\n  \
          lease_revoke id=7: Send raft proposal, Receive raft result\n\
@@ -205,9 +205,9 @@ fn lease_spans_have_the_lease_id() {
 
 #[test]
 fn a_watchers_span_ends_on_cancel_before_the_span_of_its_stream() {
-    let scene = Scene::new();
-    let mut fixture = Fixture::start(&scene);
-    let Fixture { client, collector, .. } = &mut fixture;
+    let fixture = Fixture::new();
+    let mut traced = TracedMember::start(&fixture);
+    let TracedMember { client, collector, .. } = &mut traced;
     client.set_parent(TRACE, "00000000000000ff", "01");
     let mut watch_stream = client.watch("a").expect("it serves");
     assert!(watch_stream.create("", 0) && !watch_stream.create("c", -1));
@@ -235,9 +235,9 @@ fn a_watchers_span_ends_on_cancel_before_the_span_of_its_stream() {
 
 #[test]
 fn a_lock_call_has_child_spans_for_its_operations() {
-    let scene = Scene::new();
-    let mut fixture = Fixture::start(&scene);
-    let Fixture { client, collector, .. } = &mut fixture;
+    let fixture = Fixture::new();
+    let mut traced = TracedMember::start(&fixture);
+    let TracedMember { client, collector, .. } = &mut traced;
     client.set_parent(TRACE, "00000000000000ff", "01");
     client.lock("l").expect("it serves");
     let call = collector.wait_for_child("00000000000000ff");
@@ -250,9 +250,9 @@ fn a_lock_call_has_child_spans_for_its_operations() {
 
 #[test]
 fn unknown_methods_are_not_traced() {
-    let scene = Scene::new();
-    let mut fixture = Fixture::start(&scene);
-    let Fixture { client, collector, .. } = &mut fixture;
+    let fixture = Fixture::new();
+    let mut traced = TracedMember::start(&fixture);
+    let TracedMember { client, collector, .. } = &mut traced;
     client.set_parent(TRACE, "00000000000000fe", "01");
     assert_eq!(client.unknown(), Err(Code::Unimplemented));
     client.set_parent(TRACE, "00000000000000ff", "01");
@@ -263,16 +263,16 @@ fn unknown_methods_are_not_traced() {
 
 #[test]
 fn a_json_call_takes_its_parent_only_from_grpc_metadata() {
-    let scene = Scene::new();
-    let fixture = Fixture::start(&scene);
+    let fixture = Fixture::new();
+    let traced = TracedMember::start(&fixture);
     for (header, key, parent) in [("traceparent", "YQ==", "aa"), (METADATA, "Yg==", "bb")] {
         let parent = format!("00-{TRACE}-00000000000000{parent}-01");
-        let url = format!("{}/v3/kv/put", fixture.member.client_url);
+        let url = format!("{}/v3/kv/put", traced.member.client_url);
         let body = format!("{{\"key\":\"{key}\"}}");
-        let result = web::send("POST", &url, &[(header, &parent)], body.as_bytes());
+        let result = http_client::send("POST", &url, &[(header, &parent)], body.as_bytes());
         assert_eq!(result.map(|response| response.status), Some(200));
     }
-    let call = fixture.collector.wait_for_child("00000000000000bb");
+    let call = traced.collector.wait_for_child("00000000000000bb");
     assert_eq!((call.trace.as_str(), call.name.as_str()), (TRACE, "etcdserverpb.KV/Put"));
-    assert!(!fixture.collector.spans().iter().any(|span| span.parent == "00000000000000aa"));
+    assert!(!traced.collector.spans().iter().any(|span| span.parent == "00000000000000aa"));
 }

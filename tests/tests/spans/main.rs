@@ -7,7 +7,7 @@ mod calls;
 use client::TracingClient;
 use collector::{Collector, ExportedSpan};
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Member, Scene, Signal, ports};
+use etcd_tests::{Fixture, Member, Signal, ports};
 use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
@@ -18,8 +18,8 @@ const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 const SPAN: &str = "b7ad6b7169203331";
 
 /// A member that exports to a collector on this port.
-fn member(scene: &Scene, port: u16, samples_per_million: u32) -> Member {
-    let mut member = scene.member(&[
+fn member(fixture: &Fixture, port: u16, samples_per_million: u32) -> Member {
+    let mut member = fixture.member(&[
         "--enable-distributed-tracing",
         &format!("--distributed-tracing-address=127.0.0.1:{port}"),
         &format!("--distributed-tracing-sampling-rate={samples_per_million}"),
@@ -30,8 +30,8 @@ fn member(scene: &Scene, port: u16, samples_per_million: u32) -> Member {
     member
 }
 
-fn start(scene: &Scene, port: u16, samples_per_million: u32) -> Member {
-    let mut member = member(scene, port, samples_per_million);
+fn start(fixture: &Fixture, port: u16, samples_per_million: u32) -> Member {
+    let mut member = member(fixture, port, samples_per_million);
     member.start();
     member.wait_until_ready();
     member
@@ -46,10 +46,10 @@ fn find_put(spans: &[ExportedSpan], key: &str) -> Option<ExportedSpan> {
 
 #[test]
 fn at_rate_zero_only_calls_with_a_sampled_parent_are_traced() {
-    let scene = Scene::new();
+    let fixture = Fixture::new();
     let port = ports::free();
     let collector = Collector::listen(port);
-    let member = start(&scene, port, 0);
+    let member = start(&fixture, port, 0);
     let mut client = TracingClient::new(&member.client_url);
     client.put("of nobody").expect("it serves");
     client.set_parent(TRACE, SPAN, "00");
@@ -72,10 +72,10 @@ fn at_rate_zero_only_calls_with_a_sampled_parent_are_traced() {
 
 #[test]
 fn at_full_rate_all_calls_are_traced_unless_their_parent_is_unsampled() {
-    let scene = Scene::new();
+    let fixture = Fixture::new();
     let port = ports::free();
     let collector = Collector::listen(port);
-    let member = start(&scene, port, 1_000_000);
+    let member = start(&fixture, port, 1_000_000);
     let mut client = TracingClient::new(&member.client_url);
     client.set_parent(TRACE, SPAN, "00");
     client.put("unsampled").expect("it serves");
@@ -89,23 +89,23 @@ fn at_full_rate_all_calls_are_traced_unless_their_parent_is_unsampled() {
 
 #[test]
 fn buffered_spans_are_exported_at_shutdown() {
-    let scene = Scene::new();
+    let fixture = Fixture::new();
     let port = ports::free();
     let collector = Collector::listen(port);
-    let mut member = member(&scene, port, 1_000_000);
+    let mut member = member(&fixture, port, 1_000_000);
     member.environment = vec![("OTEL_BSP_SCHEDULE_DELAY".to_owned(), "3600000".to_owned())];
     member.start();
     member.wait_until_ready();
     TracingClient::new(&member.client_url).put("the last").expect("it serves");
     assert!(find_put(&collector.spans(), "the last").is_none(), "the span is still buffered");
-    member.end(Signal::TERM);
+    member.stop(Signal::TERM);
     collector.wait("last put", |spans| find_put(spans, "the last"));
 }
 
 #[test]
 fn an_unreachable_collector_does_not_affect_requests() {
-    let scene = Scene::new();
-    let mut member = start(&scene, ports::free(), 1_000_000);
+    let fixture = Fixture::new();
+    let mut member = start(&fixture, ports::free(), 1_000_000);
     let client = TracingClient::new(&member.client_url);
     for number in 0..3000 {
         client.put(&format!("key {number}")).expect("it serves");
@@ -113,17 +113,17 @@ fn an_unreachable_collector_does_not_affect_requests() {
     // A real etcd tries to export the rest for half a minute.
     if server_is_ours() {
         let started = Instant::now();
-        member.end(Signal::TERM);
+        member.stop(Signal::TERM);
         assert!(started.elapsed() < Duration::from_secs(3), "{:?}", started.elapsed());
     }
 }
 
 #[test]
 fn an_unresponsive_collector_does_not_affect_requests() {
-    let scene = Scene::new();
+    let fixture = Fixture::new();
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let port = listener.local_addr().expect("it listens").port();
-    let mut member = start(&scene, port, 1_000_000);
+    let mut member = start(&fixture, port, 1_000_000);
     let client = TracingClient::new(&member.client_url);
     let (_connection, _) = (0..)
         .find_map(|number| {
@@ -135,16 +135,16 @@ fn an_unresponsive_collector_does_not_affect_requests() {
     client.put("k").expect("it serves");
     if server_is_ours() {
         let started = Instant::now();
-        member.end(Signal::TERM);
+        member.stop(Signal::TERM);
         assert!(started.elapsed() < Duration::from_secs(3), "{:?}", started.elapsed());
     }
 }
 
 #[test]
 fn export_resumes_after_the_collector_restarts() {
-    let scene = Scene::new();
+    let fixture = Fixture::new();
     let port = ports::free();
-    let member = start(&scene, port, 1_000_000);
+    let member = start(&fixture, port, 1_000_000);
     let client = TracingClient::new(&member.client_url);
     for key in ["before", "between", "after"] {
         let collector = Collector::listen(port);
@@ -163,10 +163,10 @@ fn writes_and_reads_have_child_spans_for_their_stages() {
     if !server_is_ours() {
         return;
     }
-    let scene = Scene::new();
+    let fixture = Fixture::new();
     let port = ports::free();
     let collector = Collector::listen(port);
-    let member = start(&scene, port, 1_000_000);
+    let member = start(&fixture, port, 1_000_000);
     let client = TracingClient::new(&member.client_url);
     client.put("k").expect("it serves");
     let with_parent = |name: &'static str| {

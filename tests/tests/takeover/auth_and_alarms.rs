@@ -20,7 +20,7 @@ fn passwords_and_alarms_of_an_etcd_stay_in_force() {
     raise_alarm(&client);
     client.enable_auth().expect("authentication");
     drop(client);
-    cluster.members[0].end(Signal::KILL);
+    cluster.members[0].stop(Signal::KILL);
 
     successor::start(&mut cluster, Release::V3_7);
     let etcdctl = Etcdctl::newest().with_endpoints(&cluster.client_urls());

@@ -17,7 +17,7 @@ fn a_damaged_log_or_database_is_reported_by_name_and_left_unchanged() {
     let client = cluster.members[0].client();
     client.put("k", "something that is found in the log").expect("a put");
     drop(client);
-    cluster.members[0].end(Signal::KILL);
+    cluster.members[0].stop(Signal::KILL);
 
     check(&mut cluster, WAL, |log| {
         let value = b"found in the log";
@@ -36,7 +36,7 @@ fn a_damaged_log_or_database_is_reported_by_name_and_left_unchanged() {
     member.program = Some(Release::V3_7.server());
     member.start();
     member.wait_until_ready();
-    member.end(Signal::KILL);
+    member.stop(Signal::KILL);
     successor::start(&mut cluster, Release::V3_7);
     let kept = cluster.members[0].client().get_prefix("k").expect("it serves");
     assert_eq!(kept.len(), 1, "the repaired directory must have the key");

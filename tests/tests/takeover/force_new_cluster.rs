@@ -12,15 +12,15 @@ fn the_last_member_of_an_etcd_becomes_a_single_member_cluster() {
     let history = History::start(&cluster.client_urls(), 2, PREFIX);
     history.wait_for_more(200, TIMEOUT);
     let record = history.finish();
-    cluster.wait_until_level();
+    cluster.wait_for_same_revision();
     for member in &mut cluster.members {
-        member.end(Signal::KILL);
+        member.stop(Signal::KILL);
     }
     cluster.members.truncate(1);
     cluster.members[0].arguments.push("--force-new-cluster".to_owned());
     successor::start(&mut cluster, Release::V3_7);
     // The cluster keeps its single member after a restart without the flag.
-    cluster.members[0].end(Signal::KILL);
+    cluster.members[0].stop(Signal::KILL);
     cluster.members[0].arguments.pop();
     cluster.start_all();
     let client = cluster.members[0].client();

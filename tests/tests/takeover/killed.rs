@@ -2,7 +2,7 @@
 
 use crate::source_cluster::{ClusterSpec, SourceCluster, TIMEOUT};
 use crate::{successor, torn_write};
-use etcd_tests::{Release, Signal, chance};
+use etcd_tests::{Release, Signal, random};
 use rand::RngExt;
 use rand::rngs::StdRng;
 
@@ -12,25 +12,25 @@ const ROUNDS_VARIABLE: &str = "ETCD_TEST_ROUNDS";
 #[test]
 fn three_members_killed_at_different_times_are_taken_over_as_one_cluster() {
     let Ok(rounds) = std::env::var(ROUNDS_VARIABLE) else {
-        return take_over(ClusterSpec::new(Release::V3_7, 3), 100, &mut chance::random());
+        return take_over(ClusterSpec::new(Release::V3_7, 3), 100, &mut random::rng());
     };
     for _ in 0..rounds.parse().expect("ETCD_TEST_ROUNDS is a number") {
         // Each round prints its own seed, which reproduces it as the first round of a run.
-        let mut random = chance::random();
+        let mut random = random::rng();
         take_over_random_cluster(&mut random);
     }
 }
 
 #[test]
 fn a_member_of_etcd_3_4_is_taken_over() {
-    take_over(ClusterSpec::new(Release::V3_4, 1), 300, &mut chance::random());
+    take_over(ClusterSpec::new(Release::V3_4, 1), 300, &mut random::rng());
 }
 
 /// The member is killed before its first snapshot, so the membership is only in its WAL, which has
 /// two files.
 #[test]
 fn a_member_of_etcd_3_5_is_taken_over() {
-    let mut random = chance::random();
+    let mut random = random::rng();
     let spec = ClusterSpec { flags: Vec::new(), ..ClusterSpec::new(Release::V3_5, 1) };
     let source = SourceCluster::start(spec, &mut random);
     source.fill_log();
@@ -40,13 +40,13 @@ fn a_member_of_etcd_3_5_is_taken_over() {
 #[test]
 fn a_member_of_etcd_3_6_with_its_log_elsewhere_is_taken_over() {
     let spec = ClusterSpec { has_wal_dir: true, ..ClusterSpec::new(Release::V3_6, 1) };
-    take_over(spec, 300, &mut chance::random());
+    take_over(spec, 300, &mut random::rng());
 }
 
 /// The learner joins after the log was truncated, and is killed while it installs a snapshot.
 #[test]
 fn a_learner_killed_right_after_joining_catches_up_and_can_be_promoted() {
-    let mut random = chance::random();
+    let mut random = random::rng();
     let mut spec = ClusterSpec { has_learner: true, ..ClusterSpec::new(Release::V3_7, 1) };
     spec.flags.push("--snapshot-catchup-entries=20");
     let mut source = SourceCluster::start(spec, &mut random);
@@ -54,7 +54,7 @@ fn a_learner_killed_right_after_joining_catches_up_and_can_be_promoted() {
     source.add_learner();
     let learner = &mut source.cluster.members[1];
     learner.process().wait_for_line("received and saved database snapshot", TIMEOUT);
-    learner.end(Signal::KILL);
+    learner.stop(Signal::KILL);
     successor::check(source.kill(&mut random), &mut random);
 }
 
@@ -95,7 +95,7 @@ fn take_over_random_cluster(random: &mut StdRng) {
     }
     if random.random_bool(0.4) {
         let lagging = random.random_range(0..3);
-        source.cluster.members[lagging].end(Signal::KILL);
+        source.cluster.members[lagging].stop(Signal::KILL);
         source.wait_for_puts(random.random_range(300..2000));
         if random.random_bool(0.5) {
             source.cluster.members[lagging].start();

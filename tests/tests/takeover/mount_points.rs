@@ -30,14 +30,14 @@ impl Drop for Mount {
 fn directories_that_cannot_be_renamed_are_taken_over() {
     let mut cluster = source_cluster::start(&ClusterSpec::new(Release::V3_7, 1));
     cluster.members[0].client().put("k", "v").expect("a put");
-    cluster.members[0].end(Signal::KILL);
+    cluster.members[0].stop(Signal::KILL);
     let member = cluster.members[0].data_dir.join("member");
     let backing = |name| cluster.home.path().join(name);
     let mounts = ["snap", "wal"].map(|name| Mount::bind(&member.join(name), &backing(name)));
     for _ in 0..2 {
         successor::start(&mut cluster, Release::V3_7);
         assert_eq!(cluster.members[0].client().get_prefix("k").expect("it serves").len(), 1);
-        cluster.members[0].end(Signal::KILL);
+        cluster.members[0].stop(Signal::KILL);
     }
     drop(mounts);
 }

@@ -2,7 +2,7 @@
 
 use crate::source_cluster::{ClusterSpec, SourceCluster};
 use crate::successor;
-use etcd_tests::{Cluster, Contents, Etcdctl, Etcdutl, Release, Signal, chance};
+use etcd_tests::{Cluster, Contents, Etcdctl, Etcdutl, Release, Signal, random};
 
 /// The restore options that keep clients from seeing a revision twice, and the resulting increase
 /// of the revision.
@@ -13,7 +13,7 @@ const BUMPED: i64 = 1_000_000;
 fn a_directory_restored_by_etcdutl_is_taken_over() {
     // The tools may have to be built, so get them before the load starts.
     let (etcdctl, etcdutl) = (Etcdctl::newest(), Etcdutl::of(Release::V3_7));
-    let mut random = chance::random();
+    let mut random = random::rng();
     let source = SourceCluster::start(ClusterSpec::new(Release::V3_7, 1), &mut random);
     source.wait_for_puts(300);
     let file = source.cluster.home.path().join("snapshot.db");
@@ -35,14 +35,14 @@ fn a_directory_restored_by_etcdutl_is_taken_over() {
         let revision = next(&cluster);
         let contents = Contents::of(&cluster, revision);
         contents.assert_same("the server under test", &expected, "etcd");
-        cluster.members[0].end(Signal::KILL);
+        cluster.members[0].stop(Signal::KILL);
     }
 }
 
 /// Replaces the data of the cluster's only member with the snapshot.
 fn restore(etcdutl: &Etcdutl, cluster: &Cluster, file: &str, options: &[&str]) {
     let member = &cluster.members[0];
-    member.forget();
+    member.delete_data();
     let arguments = [
         format!("--name={}", member.name),
         format!("--data-dir={}", member.data_dir.display()),

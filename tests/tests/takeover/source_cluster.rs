@@ -5,7 +5,7 @@ use etcd_proto::etcdserverpb as pb;
 use etcd_tests::churn::{self, Trace};
 use etcd_tests::cluster::eventually;
 use etcd_tests::history::Record;
-use etcd_tests::{Churn, Client, Cluster, History, Plan, Release, Signal, ports};
+use etcd_tests::{Churn, Client, Cluster, ClusterConfig, History, Release, Signal, ports};
 use pb::alarm_request::AlarmAction;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
@@ -138,7 +138,7 @@ impl SourceCluster {
                 std::thread::sleep(LONGEST_PAUSE.mul_f64(random.random()));
             }
             let victim = running.pop().expect("a running member");
-            self.cluster.members[victim].end(Signal::KILL);
+            self.cluster.members[victim].stop(Signal::KILL);
         }
         let (record, trace) = (self.history.finish(), self.churn.finish());
         KilledCluster { cluster: self.cluster, spec: self.spec, record, trace }
@@ -166,8 +166,9 @@ fn wal_dir(data_dir: &Path) -> PathBuf {
 /// Starts the voters.
 pub(crate) fn start(spec: &ClusterSpec) -> Cluster {
     let size = spec.voters + usize::from(spec.has_learner);
-    let plan = spec.flags.iter().fold(Plan::loopback(size), |plan, flag| plan.flag(flag));
-    let mut cluster = Cluster::prepare(&plan);
+    let config =
+        spec.flags.iter().fold(ClusterConfig::loopback(size), |config, flag| config.flag(flag));
+    let mut cluster = Cluster::prepare(&config);
     let directory = cluster.home.path().join(ORIGINAL_DIR);
     std::fs::create_dir(&directory).expect("a directory");
     let all_members = cluster.initial_cluster();

@@ -53,7 +53,7 @@ pub(crate) fn check(mut killed: KilledCluster, random: &mut StdRng) {
     restart(cluster);
     history.wait_for_more(PUTS, TIMEOUT);
     let record = history.finish();
-    let revision = cluster.wait_until_level();
+    let revision = cluster.wait_for_same_revision();
     Contents::of(cluster, revision);
     check_puts(cluster, source_cluster::PREFIX, &killed.record);
     check_puts(cluster, PREFIX, &record);
@@ -78,7 +78,7 @@ pub(crate) fn contents_in_etcd(
     cluster.start_all();
     let revision = revision(cluster);
     let contents = Contents::of(cluster, revision);
-    cluster.members.iter_mut().for_each(|member| member.end(Signal::KILL));
+    cluster.members.iter_mut().for_each(|member| member.stop(Signal::KILL));
     move_to(cluster, COPY_DIR, ORIGINAL_DIR);
     std::fs::remove_dir_all(copy).expect("a directory");
     contents
@@ -110,7 +110,7 @@ fn interrupt_start(cluster: &mut Cluster, random: &mut StdRng) {
     for member in &mut cluster.members {
         member.start();
         std::thread::sleep(MAX_KILL_DELAY.mul_f64(random.random()));
-        member.end(Signal::KILL);
+        member.stop(Signal::KILL);
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::source_cluster::{self, ClusterSpec, TIMEOUT};
 use crate::{rejection, successor};
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Member, Release, Signal, web};
+use etcd_tests::{Member, Release, Signal, http_client};
 
 /// Makes etcd serve the v2 API.
 const V2: &str = "--enable-v2";
@@ -15,7 +15,7 @@ fn a_running_etcd_keeps_its_data() {
         return;
     }
     let cluster = source_cluster::start(&ClusterSpec::new(Release::V3_7, 1));
-    let mut second = Member::alone(cluster.home.path());
+    let mut second = Member::standalone(cluster.home.path());
     second.set_flag("--data-dir", &cluster.members[0].data_dir.to_string_lossy());
     second.start();
     let mut process = second.take_process();
@@ -31,7 +31,7 @@ fn keys_of_the_v2_api_are_refused_by_name() {
     spec.flags = vec![V2, "--snapshot-count=20"];
     let mut cluster = source_cluster::start(&spec);
     let key = format!("{}/v2/keys/kept", cluster.members[0].client_url);
-    let response = web::ask("PUT", &format!("{key}?value=v"), &[]).expect("a response");
+    let response = http_client::request("PUT", &format!("{key}?value=v"), &[]).expect("a response");
     assert_eq!(response.status, 201, "{response:?}");
     kill_etcd(&mut cluster.members[0]);
     // The key is in the WAL at first, and later only in a snapshot file.
@@ -43,7 +43,7 @@ fn keys_of_the_v2_api_are_refused_by_name() {
 
     // Follow the advice of the error message.
     restart_etcd(&mut cluster.members[0]);
-    assert_eq!(web::ask("DELETE", &key, &[]).expect("a response").status, 200);
+    assert_eq!(http_client::request("DELETE", &key, &[]).expect("a response").status, 200);
     force_snapshots(&cluster.members[0]);
     kill_etcd(&mut cluster.members[0]);
     successor::start(&mut cluster, Release::V3_4);
@@ -52,7 +52,7 @@ fn keys_of_the_v2_api_are_refused_by_name() {
 
 /// Kills etcd and removes the flag that only old releases accept.
 fn kill_etcd(member: &mut Member) {
-    member.end(Signal::KILL);
+    member.stop(Signal::KILL);
     member.arguments.retain(|argument| argument != V2);
 }
 

@@ -61,7 +61,7 @@ fn a_member_makes_its_certificates_and_keeps_them() {
     server.client().get(server.port, "/version").expect_err("no authority has signed it");
 
     let [before, key_before] = files(&server, "client").map(|file| fs::read(file).expect("read"));
-    server.member.end(Signal::KILL);
+    server.member.stop(Signal::KILL);
     server.serve();
     let [after, key_after] = files(&server, "client").map(|file| fs::read(file).expect("read"));
     assert!(before == after && key_before == key_after, "existing files are reused");
@@ -105,8 +105,8 @@ fn auto_tls_ignores_the_client_certificate_settings() {
 
 #[test]
 fn members_with_peer_auto_tls_trust_each_other() {
-    let plan = etcd_tests::Plan::loopback(3).flag("--peer-auto-tls");
-    let mut cluster = etcd_tests::Cluster::prepare(&plan);
+    let config = etcd_tests::ClusterConfig::loopback(3).flag("--peer-auto-tls");
+    let mut cluster = etcd_tests::Cluster::prepare(&config);
     for member in &mut cluster.members {
         member.peer_url = member.peer_url.replace("http://", "https://");
     }
@@ -119,5 +119,5 @@ fn members_with_peer_auto_tls_trust_each_other() {
     }
     cluster.start_all();
     cluster.members[0].client().put("key", "value").expect("a quorum");
-    cluster.wait_until_level();
+    cluster.wait_for_same_revision();
 }

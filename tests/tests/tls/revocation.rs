@@ -13,7 +13,7 @@ fn start_with_crl(list: Option<u64>) -> (Server, TlsClient) {
     server.require_client_certificates();
     let file = server.path("list.crl");
     if let Some(serial) = list {
-        fs::write(&file, server.trusted.list(serial)).expect("written");
+        fs::write(&file, server.trusted.revocation_list(serial)).expect("written");
     }
     server.set_file("--client-crl-file", &file);
     server.set_file("--peer-crl-file", &file);
@@ -28,11 +28,11 @@ fn a_changed_crl_applies_from_the_next_connection() {
     let file = server.path("list.crl");
     assert!(server.accepts_client(&numbered, ""));
     assert!(server.accepts_peer(&numbered, ""));
-    fs::write(&file, server.trusted.list(77)).expect("written");
+    fs::write(&file, server.trusted.revocation_list(77)).expect("written");
     assert!(!server.accepts_client(&numbered, REVOKED));
     assert!(!server.accepts_peer(&numbered, REVOKED));
     assert!(server.accepts_client(&server.trusted_client("another"), ""));
-    fs::write(&file, server.trusted.list(78)).expect("written");
+    fs::write(&file, server.trusted.revocation_list(78)).expect("written");
     assert!(server.accepts_client(&numbered, ""));
     assert!(server.accepts_peer(&numbered, ""));
 }
@@ -40,7 +40,8 @@ fn a_changed_crl_applies_from_the_next_connection() {
 #[test]
 fn a_crl_applies_regardless_of_its_signer() {
     let (server, numbered) = start_with_crl(Some(76));
-    fs::write(server.path("list.crl"), server.untrusted_authority().list(77)).expect("written");
+    fs::write(server.path("list.crl"), server.untrusted_authority().revocation_list(77))
+        .expect("written");
     assert!(!server.accepts_client(&numbered, REVOKED));
 }
 
@@ -50,7 +51,7 @@ fn an_unreadable_crl_rejects_all_clients_until_it_is_fixed() {
     let file = server.path("list.crl");
     assert!(!server.accepts_client(&numbered, "no such file"));
     assert!(!server.accepts_peer(&numbered, "no such file"));
-    fs::write(&file, server.trusted.list(1)).expect("written");
+    fs::write(&file, server.trusted.revocation_list(1)).expect("written");
     assert!(server.accepts_client(&numbered, ""));
     assert!(server.accepts_peer(&numbered, ""));
     fs::write(&file, "no list").expect("written");

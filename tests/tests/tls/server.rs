@@ -1,7 +1,7 @@
 //! A single member with TLS on its client and peer listeners.
 
 use crate::client::TlsClient;
-use etcd_tests::{Member, Turn, ports};
+use etcd_tests::{Member, ServerLock, ports};
 use etcd_visitors::{Authority, Identity};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -18,7 +18,7 @@ pub(crate) struct Server {
     pub(crate) trusted: Authority,
     pub(crate) identity: Identity,
     home: TempDir,
-    _turn: Turn,
+    _server_lock: ServerLock,
 }
 
 impl Server {
@@ -36,11 +36,11 @@ impl Server {
 
     /// Prepares a member with `https` URLs but no certificate flags.
     pub(crate) fn without_certificates() -> Server {
-        let turn = Turn::take();
+        let server_lock = ServerLock::take();
         let home = TempDir::with_prefix("etcd-test-").expect("a temporary folder");
         let trusted = Authority::new(home.path(), "trusted");
         let identity = trusted.issue("member", &["127.0.0.1", "localhost"]);
-        let mut member = Member::alone(home.path());
+        let mut member = Member::standalone(home.path());
         let (port, peer_port) = (ports::free(), ports::free());
         member.advertised_url = format!("https://127.0.0.1:{port}");
         member.peer_url = format!("https://127.0.0.1:{peer_port}");
@@ -53,7 +53,7 @@ impl Server {
         ] {
             member.set_flag(flag, &value);
         }
-        Server { member, port, peer_port, trusted, identity, home, _turn: turn }
+        Server { member, port, peer_port, trusted, identity, home, _server_lock: server_lock }
     }
 
     /// Prepares a member with additional flags, and starts it.

@@ -2,7 +2,7 @@
 
 use crate::server::Server;
 use etcd_tests::process::server_is_ours;
-use etcd_visitors::{BEGUN_HANDSHAKE, allows_files};
+use etcd_visitors::{PARTIAL_HANDSHAKE, raise_open_file_limit};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};
@@ -15,7 +15,7 @@ const REJECTED: &str = "rejected connection on client endpoint";
 
 #[test]
 fn thousands_of_half_open_connections_do_not_block_other_clients() {
-    if !allows_files(2 * CONNECTIONS as u64 + 1000) {
+    if !raise_open_file_limit(2 * CONNECTIONS as u64 + 1000) {
         eprintln!("skipped: the open file limit is too low for {CONNECTIONS} connections");
         return;
     }
@@ -28,7 +28,7 @@ fn thousands_of_half_open_connections_do_not_block_other_clients() {
             let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, server.port));
             let mut stream = stream.expect("connected");
             if number % 2 == 1 {
-                stream.write_all(&BEGUN_HANDSHAKE).expect("sent");
+                stream.write_all(&PARTIAL_HANDSHAKE).expect("sent");
             }
             stream
         })

@@ -75,9 +75,9 @@ impl Api {
         let command = InternalRaftRequest { txn: Some(txn), ..InternalRaftRequest::default() };
         let mut pause = MIN_RETRY_PAUSE;
         while self.views.lessor.contains(lease) {
-            let begun = Instant::now();
-            let at = begun + self.leases.election_timeout();
-            let deadline = Deadline { begun, at, set_by: SetBy::Member };
+            let started = Instant::now();
+            let at = started + self.leases.election_timeout();
+            let deadline = Deadline { started, at, set_by: SetBy::Member };
             match self.propose_as_root(&command, deadline).await {
                 Ok(_) | Err(Error::Stopped) => return,
                 Err(error) => {

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use etcd_figures::{Count, Distribution};
+use etcd_figures::{Counter, Distribution};
 use etcd_membership::MemberId;
-use etcd_raft::{PeerFigures, Transfers};
+use etcd_raft::{PeerMetrics, Transfers};
 
 use crate::Api;
 use crate::metrics::families::{Families, Labels};
@@ -14,8 +14,8 @@ pub(super) fn collect(api: &Api, families: &mut Families) {
     collect_proposals(api, families);
     collect_reads(api, families);
     collect_queues(api, families);
-    let figures = api.raft.figures();
-    let peers: Vec<Peer> = figures.peers().into_iter().map(Peer::new).collect();
+    let metrics = api.raft.metrics();
+    let peers: Vec<Peer> = metrics.peers().into_iter().map(Peer::new).collect();
     collect_members(api, &peers, families);
     collect_traffic(&peers, families);
     collect_round_trips(&peers, families);
@@ -40,12 +40,12 @@ fn collect_leader(api: &Api, families: &mut Families) {
     );
     families.int_gauge("etcd_raft_term", "The current term.", status.term);
     let late = "Heartbeats that this member sent late as the leader.";
-    let late_heartbeats = &api.raft.figures().late_heartbeats;
+    let late_heartbeats = &api.raft.metrics().late_heartbeats;
     families.counter("etcd_server_heartbeat_send_failures_total", late, late_heartbeats);
     families.int_gauge(
         "etcd_server_snapshot_apply_in_progress_total",
         "Whether a received snapshot is being installed.",
-        api.raft.figures().installing.get(),
+        api.raft.metrics().installing.get(),
     );
 }
 
@@ -66,21 +66,21 @@ fn collect_proposals(api: &Api, families: &mut Families) {
     families.counter(
         "etcd_server_proposals_failed_total",
         "Proposals of this member that failed, or whose outcome is unknown.",
-        &api.raft.figures().proposals_failed,
+        &api.raft.metrics().proposals_failed,
     );
 }
 
 fn collect_reads(api: &Api, families: &mut Families) {
-    let figures = api.raft.figures();
+    let metrics = api.raft.metrics();
     families.counter(
         "etcd_server_read_indexes_failed_total",
         "Read index requests that failed because the leader changed.",
-        &figures.barriers_failed,
+        &metrics.barriers_failed,
     );
     families.counter(
         "etcd_server_slow_read_indexes_total",
         "Read index requests that timed out.",
-        &figures.barriers_slow,
+        &metrics.barriers_slow,
     );
 }
 
@@ -108,12 +108,12 @@ fn collect_queues(api: &Api, families: &mut Families) {
 /// Another member that this one has had a connection with.
 struct Peer {
     id: String,
-    figures: Arc<PeerFigures>,
+    metrics: Arc<PeerMetrics>,
 }
 
 impl Peer {
-    fn new((id, figures): (MemberId, Arc<PeerFigures>)) -> Peer {
-        Peer { id: id.to_string(), figures }
+    fn new((id, metrics): (MemberId, Arc<PeerMetrics>)) -> Peer {
+        Peer { id: id.to_string(), metrics }
     }
 }
 
@@ -129,7 +129,7 @@ fn collect_members(api: &Api, peers: &[Peer], families: &mut Families) {
         known.iter().map(|id| (pair(id), 1.0)),
     );
     let active = peers.iter().map(|peer| {
-        let is_active = peer.figures.connections.get() > 0;
+        let is_active = peer.metrics.connections.get() > 0;
         (pair(&peer.id), f64::from(u8::from(is_active)))
     });
     families.gauges(
@@ -137,7 +137,7 @@ fn collect_members(api: &Api, peers: &[Peer], families: &mut Families) {
         "Peers with a connection in either direction.",
         active,
     );
-    let lost = peers.iter().map(|peer| (pair(&peer.id), peer.figures.losses.get()));
+    let lost = peers.iter().map(|peer| (pair(&peer.id), peer.metrics.losses.get()));
     families.counters(
         "etcd_network_disconnected_peers_total",
         "Times that the last connection with a peer was lost.",
@@ -146,7 +146,7 @@ fn collect_members(api: &Api, peers: &[Peer], families: &mut Families) {
 }
 
 fn collect_traffic(peers: &[Peer], families: &mut Families) {
-    type Counted = fn(&PeerFigures) -> &Count;
+    type Counted = fn(&PeerMetrics) -> &Counter;
     let counters: [(&str, &str, &'static str, Counted); 4] = [
         ("sent_bytes", "Bytes sent to a peer.", "To", |peer| &peer.sent_bytes),
         ("sent_failures", "Failed connections to a peer.", "To", |p| &p.send_failures),
@@ -156,16 +156,16 @@ fn collect_traffic(peers: &[Peer], families: &mut Families) {
         }),
     ];
     for (name, help, label, counted) in counters {
-        let metrics =
-            peers.iter().map(|peer| (vec![(label, &*peer.id)], counted(&peer.figures).get()));
-        let metrics = metrics.filter(|(_, count)| *count > 0);
-        families.counters(&format!("etcd_network_peer_{name}_total"), help, metrics);
+        let samples =
+            peers.iter().map(|peer| (vec![(label, &*peer.id)], counted(&peer.metrics).get()));
+        let samples = samples.filter(|(_, count)| *count > 0);
+        families.counters(&format!("etcd_network_peer_{name}_total"), help, samples);
     }
 }
 
 fn collect_round_trips(peers: &[Peer], families: &mut Families) {
     let trips =
-        peers.iter().map(|peer| (vec![("To", &*peer.id)], peer.figures.round_trips.distribution()));
+        peers.iter().map(|peer| (vec![("To", &*peer.id)], peer.metrics.round_trips.distribution()));
     families.histograms(
         "etcd_network_peer_round_trip_time_seconds",
         "Round-trip time of heartbeats.",
@@ -174,13 +174,13 @@ fn collect_round_trips(peers: &[Peer], families: &mut Families) {
 }
 
 fn collect_snapshots(peers: &[Peer], families: &mut Families) {
-    type TransfersOf = fn(&PeerFigures) -> &Transfers;
+    type TransfersOf = fn(&PeerMetrics) -> &Transfers;
     let directions: [(&str, &'static str, TransfersOf); 2] = [
         ("send", "To", |peer| &peer.snapshots_sent),
         ("receive", "From", |peer| &peer.snapshots_received),
     ];
     for (direction, label, transfers_of) in directions {
-        let peers = peers.iter().map(|peer| (&*peer.id, transfers_of(&peer.figures)));
+        let peers = peers.iter().map(|peer| (&*peer.id, transfers_of(&peer.metrics)));
         let peers: Vec<(&str, &Transfers, Distribution)> = peers
             .map(|(id, transfers)| (id, transfers, transfers.times.distribution()))
             .filter(|(_, transfers, times)| {

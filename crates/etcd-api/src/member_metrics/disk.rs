@@ -30,24 +30,24 @@ fn collect_log(api: &Api, families: &mut Families) {
 }
 
 fn collect_state(api: &Api, families: &mut Families) {
-    let (figures, applied) = (api.views.storage.figures(), &api.views.figures);
+    let (metrics, applied) = (api.views.storage.metrics(), &api.views.figures);
     let commits = "Duration of a commit of applied entries.";
-    families.histogram("etcd_disk_backend_commit_duration_seconds", commits, &figures.commits);
+    families.histogram("etcd_disk_backend_commit_duration_seconds", commits, &metrics.commits);
     let name = "etcd_debugging_disk_backend_commit_write_duration_seconds";
     families.histogram(
         name,
         "Duration of the write of a commit, which is all of it.",
-        &figures.commits,
+        &metrics.commits,
     );
     families.histogram(
         "etcd_disk_backend_defrag_duration_seconds",
         "Duration of a defragmentation.",
-        &figures.compactions,
+        &metrics.compactions,
     );
     families.int_gauge(
         "etcd_disk_defrag_inflight",
         "Whether a defragmentation is in progress.",
-        figures.compacting.get().min(1),
+        metrics.compacting.get().min(1),
     );
     families.histogram(
         "etcd_disk_backend_snapshot_duration_seconds",
@@ -59,7 +59,7 @@ fn collect_state(api: &Api, families: &mut Families) {
 }
 
 fn collect_snapshots(api: &Api, families: &mut Families) {
-    let (flushes, raft) = (&api.views.storage.figures().flushes, api.raft.figures());
+    let (flushes, raft) = (&api.views.storage.metrics().flushes, api.raft.metrics());
     let help = "Duration of a flush of the memtables to synced files.";
     families.histogram("etcd_snap_fsync_duration_seconds", help, flushes);
     families.histogram("etcd_debugging_snap_save_total_duration_seconds", help, flushes);
@@ -110,6 +110,6 @@ fn collect_engine(api: &Api, families: &mut Families) {
     }
     let levels = (0..).map(|level: u32| level.to_string()).zip(&engine.files);
     let levels: Vec<_> = levels.collect();
-    let metrics = levels.iter().map(|(level, files)| (vec![("level", &**level)], **files as f64));
-    families.gauges("etcd_rocksdb_level_files", "SST files at a level.", metrics);
+    let samples = levels.iter().map(|(level, files)| (vec![("level", &**level)], **files as f64));
+    families.gauges("etcd_rocksdb_level_files", "SST files at a level.", samples);
 }

@@ -17,21 +17,21 @@ pub(super) fn collect(views: &Views, families: &mut Families) {
 }
 
 fn collect_operations(views: &Views, families: &mut Families) {
-    let figures = views.mvcc.figures();
-    families.counter("etcd_mvcc_put_total", "Puts.", &figures.puts);
-    families.counter("etcd_mvcc_delete_total", "Deletes.", &figures.deletes);
-    families.counter("etcd_mvcc_range_total", "Ranges.", &figures.ranges);
+    let metrics = views.mvcc.metrics();
+    families.counter("etcd_mvcc_put_total", "Puts.", &metrics.puts);
+    families.counter("etcd_mvcc_delete_total", "Deletes.", &metrics.deletes);
+    families.counter("etcd_mvcc_range_total", "Ranges.", &metrics.ranges);
     let txns = "Transactions of more than one operation.";
-    families.counter("etcd_mvcc_txn_total", txns, &figures.txns);
+    families.counter("etcd_mvcc_txn_total", txns, &metrics.txns);
     families.int_gauge(
         "etcd_debugging_mvcc_total_put_size_in_bytes",
         "Bytes of keys and values in puts.",
-        figures.put_bytes.get(),
+        metrics.put_bytes.get(),
     );
     let hashes = "Duration of hashing the whole state.";
     families.histogram("etcd_mvcc_hash_duration_seconds", hashes, &views.figures.hashes);
     let hashes = "Duration of hashing the keys up to a revision.";
-    families.histogram("etcd_mvcc_hash_rev_duration_seconds", hashes, &figures.hashes);
+    families.histogram("etcd_mvcc_hash_rev_duration_seconds", hashes, &metrics.hashes);
 }
 
 fn collect_revisions(views: &Views, families: &mut Families) {
@@ -62,21 +62,21 @@ fn collect_revisions(views: &Views, families: &mut Families) {
 }
 
 fn collect_compactions(views: &Views, families: &mut Families) {
-    let figures = views.mvcc.figures();
+    let metrics = views.mvcc.metrics();
     families.counter(
         "etcd_debugging_mvcc_db_compaction_keys_total",
         "Revisions that compactions have removed.",
-        &figures.compacted,
+        &metrics.compacted,
     );
     families.int_gauge(
         "etcd_debugging_mvcc_db_compaction_last",
         "Unix time of the last compaction, in seconds.",
-        figures.last_compaction(),
+        metrics.last_compaction(),
     );
     let histograms = [
-        ("db_compaction_pause", "a batch of deletes of a compaction", &figures.removals),
-        ("db_compaction_total", "a compaction", &figures.compactions),
-        ("index_compaction_pause", "a step of a compaction in the index", &figures.index_steps),
+        ("db_compaction_pause", "a batch of deletes of a compaction", &metrics.removals),
+        ("db_compaction_total", "a compaction", &metrics.compactions),
+        ("index_compaction_pause", "a step of a compaction in the index", &metrics.index_steps),
     ];
     for (name, what, histogram) in histograms {
         let name = format!("etcd_debugging_mvcc_{name}_duration_milliseconds");
@@ -85,18 +85,18 @@ fn collect_compactions(views: &Views, families: &mut Families) {
 }
 
 fn collect_watches(views: &Views, families: &mut Families) {
-    let (hub, figures) = (&views.hub, views.hub.figures());
+    let (hub, metrics) = (&views.hub, views.hub.metrics());
     let events = "Events sent to watchers.";
-    families.counter("etcd_debugging_mvcc_events_total", events, &figures.events);
+    families.counter("etcd_debugging_mvcc_events_total", events, &metrics.events);
     let gauges = [
-        ("pending_events_total", "Events in the queues of watch streams.", figures.pending.get()),
+        ("pending_events_total", "Events in the queues of watch streams.", metrics.pending.get()),
         (
             "slow_watcher_total",
             "Unsynced watchers: they read history until they have caught up.",
             hub.unsynced_watchers(),
         ),
         ("watch_stream_total", "Open watch streams.", hub.streams() as u64),
-        ("watcher_total", "Watchers.", figures.watchers.get()),
+        ("watcher_total", "Watchers.", metrics.watchers.get()),
     ];
     for (name, help, value) in gauges {
         families.int_gauge(&format!("etcd_debugging_mvcc_{name}"), help, value);
@@ -104,23 +104,23 @@ fn collect_watches(views: &Views, families: &mut Families) {
 }
 
 fn collect_leases(views: &Views, families: &mut Families) {
-    let figures = views.lessor.figures();
+    let metrics = views.lessor.metrics();
     let counters = [
-        ("granted", "Leases granted.", &figures.granted),
-        ("renewed", "Leases renewed by this member as the leader.", &figures.renewed),
-        ("revoked", "Leases revoked.", &figures.revoked),
+        ("granted", "Leases granted.", &metrics.granted),
+        ("renewed", "Leases renewed by this member as the leader.", &metrics.renewed),
+        ("revoked", "Leases revoked.", &metrics.revoked),
     ];
     for (name, help, count) in counters {
         families.counter(&format!("etcd_debugging_lease_{name}_total"), help, count);
     }
     let ttls = "Time to live of granted leases, in seconds.";
-    families.histogram("etcd_debugging_lease_ttl_total", ttls, &figures.ttls);
+    families.histogram("etcd_debugging_lease_ttl_total", ttls, &metrics.ttls);
     families.int_gauge("etcd_lease_leases", "Leases.", views.lessor.count() as u64);
 }
 
 fn collect_commands(views: &Views, families: &mut Families) {
-    let figures = &views.figures;
-    let commands = figures.commands().map(|(kind, outcome, times)| {
+    let metrics = &views.figures;
+    let commands = metrics.commands().map(|(kind, outcome, times)| {
         let labels = vec![("op", kind.name()), ("success", success(outcome)), ("version", "v3")];
         (labels, times)
     });
@@ -130,11 +130,11 @@ fn collect_commands(views: &Views, families: &mut Families) {
         commands,
     );
     let ranges =
-        figures.ranges().map(|(outcome, times)| (vec![("success", success(outcome))], times));
+        metrics.ranges().map(|(outcome, times)| (vec![("success", success(outcome))], times));
     let help = "Duration of ranges.";
     families.histograms("etcd_server_range_duration_seconds", help, ranges);
     let slow = "Commands and reads that were slow to apply.";
-    families.counter("etcd_server_slow_apply_total", slow, &figures.slow);
+    families.counter("etcd_server_slow_apply_total", slow, &metrics.slow);
 }
 
 fn success(outcome: Outcome) -> &'static str {

@@ -1,6 +1,6 @@
 //! Metric families of the Prometheus library, made when the metrics are collected.
 
-use etcd_figures::{Count, Distribution, Histogram};
+use etcd_figures::{Counter, Distribution, Histogram};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::{Bucket, LabelPair, Metric, MetricFamily, MetricType};
 use prometheus::{Registry, proto};
@@ -40,7 +40,7 @@ impl Families {
     }
 
     /// Adds a counter.
-    pub(crate) fn counter(&mut self, name: &str, help: &str, count: &Count) {
+    pub(crate) fn counter(&mut self, name: &str, help: &str, count: &Counter) {
         self.counters(name, help, [(Labels::new(), count.get())]);
     }
 

@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use axum::http::HeaderMap;
-use etcd_figures::{Count, Lap};
+use etcd_figures::{Counter, Stopwatch};
 use prometheus::{Histogram, HistogramVec};
 use tonic::Code;
 
@@ -20,20 +20,20 @@ pub(crate) struct MethodMetrics {
     pub(crate) name: &'static str,
     pub(crate) rpc_type: RpcType,
     exported: Exported,
-    started: Count,
+    started: Counter,
     /// Messages received, if requests are a stream.
-    received: Count,
+    received: Counter,
     /// Messages sent, if responses are a stream.
-    sent: Count,
+    sent: Counter,
     /// Calls that ended with a status, by its code.
-    handled: [Count; CODES],
+    handled: [Counter; CODES],
     /// Calls that were dropped without a status.
-    dropped: Count,
+    dropped: Counter,
     /// Set if calls are timed.
     latency: Option<Latency>,
     /// Bytes of messages, without their prefixes.
-    pub(crate) received_bytes: Count,
-    pub(crate) sent_bytes: Count,
+    pub(crate) received_bytes: Counter,
+    pub(crate) sent_bytes: Counter,
 }
 
 /// The histogram of a method's durations. It exists from the first call on.
@@ -62,14 +62,14 @@ impl MethodMetrics {
             name,
             rpc_type,
             exported,
-            started: Count::new(),
-            received: Count::new(),
-            sent: Count::new(),
+            started: Counter::new(),
+            received: Counter::new(),
+            sent: Counter::new(),
             handled: Default::default(),
-            dropped: Count::new(),
+            dropped: Counter::new(),
             latency: None,
-            received_bytes: Count::new(),
-            sent_bytes: Count::new(),
+            received_bytes: Counter::new(),
+            sent_bytes: Counter::new(),
         }
     }
 
@@ -85,12 +85,12 @@ impl MethodMetrics {
 
     /// Counts a message of a request stream.
     pub(crate) fn count_received(&self) {
-        self.received.raise();
+        self.received.increment();
     }
 
     /// Counts a message of a response stream.
     pub(crate) fn count_sent(&self) {
-        self.sent.raise();
+        self.sent.increment();
     }
 
     /// Whether a counter with this value is exported.
@@ -114,7 +114,7 @@ impl MethodMetrics {
     /// responses that do not reach the client.
     pub(super) fn sent(&self) -> u64 {
         match self.rpc_type {
-            RpcType::Unary => self.handled.iter().map(Count::get).sum(),
+            RpcType::Unary => self.handled.iter().map(Counter::get).sum(),
             RpcType::ServerStream | RpcType::BidiStream => self.sent.get(),
         }
     }
@@ -131,7 +131,7 @@ pub(crate) struct Call {
     method: Arc<MethodMetrics>,
     state: State,
     /// Set if calls are timed.
-    begun: Option<Lap>,
+    started: Option<Stopwatch>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -143,9 +143,9 @@ enum State {
 impl Call {
     /// Counts the start of a call.
     pub(crate) fn start(method: Arc<MethodMetrics>) -> Call {
-        method.started.raise();
-        let begun = method.latency.is_some().then(Lap::begin);
-        Call { method, state: State::InProgress, begun }
+        method.started.increment();
+        let started = method.latency.is_some().then(Stopwatch::start);
+        Call { method, state: State::InProgress, started }
     }
 
     pub(crate) fn method(&self) -> &MethodMetrics {
@@ -155,7 +155,7 @@ impl Call {
     /// Counts the end of the call, unless it has ended before.
     pub(crate) fn end(&mut self, code: Code) {
         if self.set_ended() {
-            self.method.handled[code as usize].raise();
+            self.method.handled[code as usize].increment();
         }
     }
 
@@ -165,8 +165,8 @@ impl Call {
             return false;
         }
         self.state = State::Ended;
-        if let (Some(latency), Some(begun)) = (&self.method.latency, self.begun) {
-            latency.histogram().observe(begun.so_far().as_secs_f64());
+        if let (Some(latency), Some(started)) = (&self.method.latency, self.started) {
+            latency.histogram().observe(started.elapsed().as_secs_f64());
         }
         true
     }
@@ -175,7 +175,7 @@ impl Call {
 impl Drop for Call {
     fn drop(&mut self) {
         if self.set_ended() {
-            self.method.dropped.raise();
+            self.method.dropped.increment();
         }
     }
 }

@@ -5,14 +5,14 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use etcd_apply::{Kind, Outcome};
-use etcd_figures::{Count, Histogram, Histograms, Scale};
+use etcd_figures::{Buckets, Counter, Histogram, Histograms};
 use parking_lot::Mutex;
 
 use crate::methods::RpcType;
 use crate::metrics::families::Families;
 
 /// The buckets of all durations here, as in etcd.
-const SCALE: Scale = Scale::seconds(0.001, 14);
+const SCALE: Buckets = Buckets::seconds(0.001, 14);
 /// The maximum number of client versions with counters of their own. Any further one counts as
 /// unknown.
 const MAX_VERSIONS: usize = 32;
@@ -37,11 +37,11 @@ pub(crate) enum ClientStream {
 #[derive(Debug)]
 pub(crate) struct RequestMetrics {
     /// Calls of clients without a version: unary ones and streams.
-    unversioned: [Count; 2],
+    unversioned: [Counter; 2],
     /// Calls of clients with a version, by version: unary ones and streams.
-    versions: [OnceLock<(Box<str>, [Count; 2])>; MAX_VERSIONS],
+    versions: [OnceLock<(Box<str>, [Counter; 2])>; MAX_VERSIONS],
     /// Streams whose next request could not be received, by [`ClientStream`].
-    failed_streams: [Count; 2],
+    failed_streams: [Counter; 2],
     /// Durations of requests: two histograms for each type, of failed and of successful ones.
     durations: Histograms,
     /// The time to build watch responses: those with events, the same time per event, responses to
@@ -51,9 +51,9 @@ pub(crate) struct RequestMetrics {
     pub(crate) watch_control: Histogram,
     pub(crate) watch_progress: Histogram,
     /// Expired leases that this member has revoked.
-    pub(crate) leases_expired: Count,
+    pub(crate) leases_expired: Counter,
     /// Learners that this member has promoted.
-    pub(crate) learners_promoted: Count,
+    pub(crate) learners_promoted: Counter,
     /// Failed promotions of learners, by reason.
     failed_promotions: Mutex<BTreeMap<String, u64>>,
 }
@@ -69,8 +69,8 @@ impl Default for RequestMetrics {
             watch_single_events: Histogram::new(SCALE),
             watch_control: Histogram::new(SCALE),
             watch_progress: Histogram::new(SCALE),
-            leases_expired: Count::new(),
-            learners_promoted: Count::new(),
+            leases_expired: Counter::new(),
+            learners_promoted: Counter::new(),
             failed_promotions: Mutex::default(),
         }
     }
@@ -100,14 +100,14 @@ impl RequestMetrics {
     pub(crate) fn count_client_request(&self, rpc_type: RpcType, version: Option<&str>) {
         let index = usize::from(rpc_type != RpcType::Unary);
         let version = version.filter(|version| *version != UNKNOWN);
-        let Some(version) = version else { return self.unversioned[index].raise() };
+        let Some(version) = version else { return self.unversioned[index].increment() };
         for slot in &self.versions {
             let (known, counts) = slot.get_or_init(|| (version.into(), Default::default()));
             if &**known == version {
-                return counts[index].raise();
+                return counts[index].increment();
             }
         }
-        self.unversioned[index].raise();
+        self.unversioned[index].increment();
     }
 
     /// Counts a failed promotion. The map stays small, because there are few reasons.
@@ -117,13 +117,13 @@ impl RequestMetrics {
 
     /// Counts a stream that failed without its client having ended it.
     pub(crate) fn count_failed_stream(&self, stream: ClientStream) {
-        self.failed_streams[stream as usize].raise();
+        self.failed_streams[stream as usize].increment();
     }
 
     /// Adds the duration of a request to the histogram of its type.
     pub(crate) fn observe(&self, request: RequestType, outcome: Outcome, duration: Duration) {
         let index = request.index() * 2 + usize::from(outcome == Outcome::Done);
-        self.durations.at(index).note_time(duration);
+        self.durations.at(index).record_duration(duration);
     }
 
     pub(super) fn collect(&self, families: &mut Families) {

@@ -75,7 +75,7 @@ impl<R: Send + 'static> Raft<R> {
         let mut watch = self.shared.leader.clone();
         loop {
             let leader = watch.current();
-            match self.ask_leader(&leader, &request).await {
+            match self.send_to_leader(&leader, &request).await {
                 Some(ChangeResult::Applied(index)) => {
                     return self.wait_until_applied(index, deadline).await;
                 }
@@ -101,7 +101,7 @@ impl<R: Send + 'static> Raft<R> {
         let mut may_be_applied = false;
         loop {
             let leader = watch.current();
-            match self.ask_leader(&leader, &request).await {
+            match self.send_to_leader(&leader, &request).await {
                 Some(ChangeResult::Applied(index)) => {
                     if *change == Change::Remove(self.shared.member) {
                         // The leader sends it no more entries, so it may never apply this one.
@@ -127,7 +127,11 @@ impl<R: Send + 'static> Raft<R> {
     }
 
     /// Sends a request to the leader. `None` if the result is unknown.
-    async fn ask_leader(&self, leader: &Leader, request: &ChangeRequest) -> Option<ChangeResult> {
+    async fn send_to_leader(
+        &self,
+        leader: &Leader,
+        request: &ChangeRequest,
+    ) -> Option<ChangeResult> {
         match leader {
             Leader::Unknown => Some(ChangeResult::NotLeader),
             Leader::This => {

@@ -29,7 +29,7 @@ use crate::timers;
 use crate::timing::Timing;
 use crate::unreachable_leader;
 use crate::waiters::Waiters;
-use crate::{Applied, Error, Figures, Membership, Options, Position, StateMachine};
+use crate::{Applied, Error, Membership, Metrics, Options, Position, StateMachine};
 
 /// How long a follower may take to install a snapshot.
 const INSTALL_SNAPSHOT_MS: u64 = 10 * 60 * 1000;
@@ -94,7 +94,7 @@ pub(super) fn start_tasks<M: StateMachine>(
 /// Makes the service for the messages of other members.
 pub(super) fn peer_service<M: StateMachine>(
     cluster: ClusterId,
-    (storage, figures): (Storage, Arc<Figures>),
+    (storage, metrics): (Storage, Arc<Metrics>),
     had_log: bool,
     context: Context<M>,
     started: &StartedTasks,
@@ -118,21 +118,21 @@ pub(super) fn peer_service<M: StateMachine>(
         storage,
         reverse: peers.reverse().clone(),
         keep_alive_interval: timing.heartbeat_interval,
-        figures,
+        metrics,
     });
     peers.set_request_handler(service.request_handler());
     service
 }
 
 /// The connections to the other members.
-pub(super) fn peers(options: &Options, figures: &Arc<Figures>, tasks: &Tasks) -> Peers {
+pub(super) fn peers(options: &Options, metrics: &Arc<Metrics>, tasks: &Tasks) -> Peers {
     Peers::new(
         options.cluster,
         options.member,
         options.version,
         options.connect.clone(),
         timing(options),
-        figures.clone(),
+        metrics.clone(),
         tasks.clone(),
     )
 }

@@ -12,35 +12,35 @@ pub(crate) struct Installs {
 
 #[derive(Default)]
 struct State {
-    begun: usize,
+    started: usize,
     are_held_up: bool,
 }
 
 impl Installs {
     /// The number of installations that have started.
-    pub(crate) fn begun(&self) -> usize {
-        self.shared.0.lock().begun
+    pub(crate) fn started(&self) -> usize {
+        self.shared.0.lock().started
     }
 
     /// Blocks all installations until the returned guard is dropped.
-    pub(crate) fn hold_up(&self) -> HeldUp<'_> {
+    pub(crate) fn block(&self) -> BlockGuard<'_> {
         self.shared.0.lock().are_held_up = true;
-        HeldUp(self)
+        BlockGuard(self)
     }
 
     /// Counts an installation, and waits while installations are blocked.
-    pub(crate) fn note(&self) {
+    pub(crate) fn record(&self) {
         let (state, changed) = &*self.shared;
         let mut state = state.lock();
-        state.begun += 1;
+        state.started += 1;
         changed.wait_while(&mut state, |state| state.are_held_up);
     }
 }
 
 /// Blocks installations while it exists.
-pub(crate) struct HeldUp<'i>(&'i Installs);
+pub(crate) struct BlockGuard<'i>(&'i Installs);
 
-impl Drop for HeldUp<'_> {
+impl Drop for BlockGuard<'_> {
     fn drop(&mut self) {
         self.0.shared.0.lock().are_held_up = false;
         self.0.shared.1.notify_all();

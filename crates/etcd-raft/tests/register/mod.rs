@@ -132,7 +132,7 @@ impl Member {
     /// Waits until this member holds everything committed so far, whatever leaders come and go.
     pub(crate) async fn catch_up(&self) {
         loop {
-            match self.raft.wait_for_read_index(soon()).await {
+            match self.raft.wait_for_read_index(default_deadline()).await {
                 Err(ReadError::LeaderChanged) => {}
                 done => return done.expect("a read index"),
             }
@@ -251,13 +251,13 @@ impl Cluster {
     }
 }
 
-pub(crate) fn soon() -> Instant {
+pub(crate) fn default_deadline() -> Instant {
     Instant::now() + Duration::from_secs(10)
 }
 
 /// The index of the leader in `members`.
 pub(crate) async fn leader(members: &[Member]) -> usize {
-    let deadline = soon();
+    let deadline = default_deadline();
     loop {
         let known = members.iter().map(|member| member.raft.status().leader);
         let known: Vec<_> = known.collect();

@@ -21,7 +21,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::RwLock;
 
-use crate::{Error, LogFigures};
+use crate::{Error, LogMetrics};
 use directory::Directory;
 use index::{EntryHandle, LogIndex};
 pub use queue::{LogOperation, OnWritten};
@@ -51,7 +51,7 @@ pub struct Log {
     path: PathBuf,
     log_index: Arc<RwLock<LogIndex>>,
     queue: Arc<LogQueue>,
-    figures: Arc<LogFigures>,
+    metrics: Arc<LogMetrics>,
     /// `None` only while it is dropped.
     writer: Option<JoinHandle<()>>,
 }
@@ -66,14 +66,14 @@ impl Log {
     /// `Io`.
     pub fn open(directory: &Path, options: &LogOptions) -> Result<Log, Error> {
         let files = Directory::open(directory, options.sync)?;
-        let (queue, figures) = (Arc::new(LogQueue::default()), Arc::new(LogFigures::default()));
-        let (writer, log_index) = Writer::open(files, options.sync, figures.clone())?;
+        let (queue, metrics) = (Arc::new(LogQueue::default()), Arc::new(LogMetrics::default()));
+        let (writer, log_index) = Writer::open(files, options.sync, metrics.clone())?;
         let submissions = queue.clone();
         let writer = std::thread::Builder::new()
             .name("raft-log".to_owned())
             .spawn(move || writer.run(&submissions))
             .map_err(|error| Error::from_io(directory, &error))?;
-        Ok(Log { path: directory.to_owned(), log_index, queue, figures, writer: Some(writer) })
+        Ok(Log { path: directory.to_owned(), log_index, queue, metrics, writer: Some(writer) })
     }
 
     /// Queues operations for the writer thread, and returns at once.
@@ -138,8 +138,8 @@ impl Log {
     }
 
     /// Metrics since the log was opened.
-    pub fn figures(&self) -> &LogFigures {
-        &self.figures
+    pub fn metrics(&self) -> &LogMetrics {
+        &self.metrics
     }
 
     /// The number of segments.

@@ -184,22 +184,22 @@ mod tests {
         queue.push(mark("a", None));
         queue.push(mark("b", Some(Box::new(|_| {}))));
         queue.push(mark("c", None));
-        let begun = Instant::now();
+        let started = Instant::now();
         let group: Vec<_> = std::iter::once(queue.wait())
             .chain(std::iter::repeat_with(|| queue.next()))
             .map_while(|next| next.as_ref().map(name))
             .collect();
         assert_eq!(group, ["a", "b", "c"]);
-        assert!(begun.elapsed() < LINGER, "a submission has a callback");
+        assert!(started.elapsed() < LINGER, "a submission has a callback");
     }
 
     #[test]
     fn a_submission_without_a_callback_is_taken_after_the_linger_time() {
         let queue = LogQueue::default();
         queue.push(mark("a", None));
-        let begun = Instant::now();
+        let started = Instant::now();
         assert_eq!(queue.wait().as_ref().map(name), Some("a"));
-        assert!(begun.elapsed() >= LINGER);
+        assert!(started.elapsed() >= LINGER);
     }
 
     #[test]
@@ -229,9 +229,9 @@ mod tests {
         let queue = LogQueue::default();
         queue.push(mark("a", None));
         queue.close();
-        let begun = Instant::now();
+        let started = Instant::now();
         assert_eq!(queue.wait().as_ref().map(name), Some("a"));
-        assert!(begun.elapsed() < LINGER, "nothing else can follow");
+        assert!(started.elapsed() < LINGER, "nothing else can follow");
         assert!(queue.wait().is_none());
     }
 }

@@ -3,7 +3,7 @@
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
-use etcd_figures::Lap;
+use etcd_figures::Stopwatch;
 use parking_lot::RwLock;
 
 use super::directory::{Directory, SEGMENT_BYTES};
@@ -11,7 +11,7 @@ use super::frame::{END_BYTES, FrameHeader, FrameWriter};
 use super::index::{LogIndex, Segment};
 use super::queue::{LogOperation, LogQueue};
 use super::recovery::{LogEnd, recover};
-use crate::{Error, LogFigures};
+use crate::{Error, LogMetrics};
 
 /// How far a new segment is filled with zeros ahead of the log's end. The first write to a
 /// preallocated block changes metadata, which each sync would have to write too.
@@ -34,7 +34,7 @@ pub(super) struct Writer {
     group: FrameWriter,
     /// Invariant: nothing is written after a failed write, because the log could get a gap.
     failure: Option<Error>,
-    figures: Arc<LogFigures>,
+    metrics: Arc<LogMetrics>,
 }
 
 impl Writer {
@@ -42,7 +42,7 @@ impl Writer {
     pub(super) fn open(
         mut directory: Directory,
         sync: bool,
-        figures: Arc<LogFigures>,
+        metrics: Arc<LogMetrics>,
     ) -> Result<(Writer, Arc<RwLock<LogIndex>>), Error> {
         let recovered = recover(&directory)?;
         directory.set_newest(recovered.end.segment_number, recovered.end.frame);
@@ -62,7 +62,7 @@ impl Writer {
             zeroed: SEGMENT_BYTES,
             group: FrameWriter::default(),
             failure: None,
-            figures,
+            metrics,
         };
         Ok((writer, index))
     }
@@ -71,7 +71,7 @@ impl Writer {
     pub(super) fn run(mut self, queue: &LogQueue) {
         let mut callbacks = Vec::new();
         while let Some(first) = queue.wait() {
-            let mut lap = Lap::begin();
+            let mut stopwatch = Stopwatch::start();
             self.group.clear();
             let mut next = Some(first);
             let (mut purges, mut truncates) = (false, false);
@@ -87,7 +87,7 @@ impl Writer {
             // A purge must be durable before its segments are removed, and a truncation before the
             // state has applied the entries that replace the truncated ones.
             let syncs = purges || truncates || !callbacks.is_empty();
-            let result = self.unless_failed(|writer| writer.write_group(syncs, &mut lap));
+            let result = self.unless_failed(|writer| writer.write_group(syncs, &mut stopwatch));
             for callback in callbacks.drain(..) {
                 callback(result.clone());
             }
@@ -116,13 +116,13 @@ impl Writer {
         done
     }
 
-    fn write_group(&mut self, syncs: bool, lap: &mut Lap) -> Result<(), Error> {
-        self.figures.bytes.add(self.group.len() as u64);
+    fn write_group(&mut self, syncs: bool, stopwatch: &mut Stopwatch) -> Result<(), Error> {
+        self.metrics.bytes.add(self.group.len() as u64);
         let segment = self.append_group()?;
-        self.figures.groups.note_time(lap.end());
+        self.metrics.groups.record_duration(stopwatch.lap());
         if syncs {
             self.sync_segment(&segment)?;
-            self.figures.syncs.note_time(lap.end());
+            self.metrics.syncs.record_duration(stopwatch.lap());
         }
         Ok(())
     }

@@ -22,6 +22,6 @@ pub(crate) fn trusting(authority: &Authority, presented: &Identity) -> Tls {
 /// Writes a CA's revocation list with one serial number.
 pub(crate) fn revoke(authority: &Authority, serial: u64) -> PathBuf {
     let file = authority.file().with_extension("crl");
-    std::fs::write(&file, authority.list(serial)).expect("written");
+    std::fs::write(&file, authority.revocation_list(serial)).expect("written");
     file
 }

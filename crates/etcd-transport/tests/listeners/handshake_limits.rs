@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use etcd_transport::ListenOptions;
-use etcd_visitors::{BEGUN_HANDSHAKE, allows_files};
+use etcd_visitors::{PARTIAL_HANDSHAKE, raise_open_file_limit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
@@ -23,7 +23,7 @@ async fn open_stalled(member: &Member, size: usize) -> Vec<TcpStream> {
     for number in 0..size {
         let mut stream = TcpStream::connect(member.address).await.expect("connected");
         if number % 2 == 1 {
-            stream.write_all(&BEGUN_HANDSHAKE).await.expect("sent");
+            stream.write_all(&PARTIAL_HANDSHAKE).await.expect("sent");
         }
         stalled.push(stream);
     }
@@ -40,7 +40,7 @@ async fn wait_for_close(stream: &mut TcpStream) {
 
 #[tokio::test]
 async fn thousands_of_stalled_handshakes_neither_block_clients_nor_flood_the_log() {
-    if !allows_files(2 * CONNECTIONS as u64 + 500) {
+    if !raise_open_file_limit(2 * CONNECTIONS as u64 + 500) {
         eprintln!("skipped: this process may not open the files of {CONNECTIONS} connections");
         return;
     }
@@ -113,7 +113,7 @@ async fn a_handshake_sent_byte_by_byte_times_out() {
     let mut slow = TcpStream::connect(member.address).await.expect("connected");
     let address = slow.local_addr().expect("an address").to_string();
     let drip = async {
-        for byte in BEGUN_HANDSHAKE.into_iter().chain(std::iter::repeat(0)) {
+        for byte in PARTIAL_HANDSHAKE.into_iter().chain(std::iter::repeat(0)) {
             if slow.write_all(&[byte]).await.is_err() {
                 return;
             }

@@ -1,7 +1,7 @@
 //! Tests of certificate verification, and of the client identity that handlers see.
 
 use etcd_transport::{Dialer, Error, SanCheck, Tls, TlsVersion};
-use etcd_visitors::{Authority, own_authority};
+use etcd_visitors::{Authority, self_signed};
 
 use crate::certificates::{presenting, trusting};
 use crate::log_capture::LogCapture;
@@ -218,7 +218,7 @@ async fn a_version_1_client_certificate_is_accepted_if_a_trusted_ca_signed_it() 
 #[tokio::test]
 async fn a_certificate_that_is_its_own_authority_serves_a_cluster() {
     let directory = tempfile::tempdir().expect("a directory");
-    let own = own_authority(directory.path(), &["127.0.0.1"]);
+    let own = self_signed(directory.path(), &["127.0.0.1"]);
     let tls = Tls { trusted_ca_file: Some(own.certificate.clone()), ..presenting(&own) };
     let member = Member::secure(tls.clone());
     get_who(&dialer(Some(tls.clone())), &member.url("https")).await.expect("trusted by itself");

@@ -23,7 +23,7 @@ use tonic::Code;
 const DEADLINE: Duration = Duration::from_secs(20);
 
 /// An HTTP/2 connection to one member.
-pub struct Raw {
+pub struct RawClient {
     runtime: Runtime,
     sender: SendRequest<RequestBody>,
     address: String,
@@ -52,26 +52,26 @@ enum Ending {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     /// Status OK, with the response messages.
-    Answered(Vec<Bytes>),
+    Ok(Vec<Bytes>),
     /// An error status.
-    Refused(Code, String),
+    Error(Code, String),
     /// An HTTP error without a gRPC status.
     Http(StatusCode),
     /// The stream or the connection ended without a status.
     Broken,
     /// The call timed out.
-    Silence,
+    Timeout,
 }
 
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Outcome::Answered(_) => f.write_str("OK"),
+            Outcome::Ok(_) => f.write_str("OK"),
             // Go's protobuf library has a space or a no-break space here, depending on the build.
-            Outcome::Refused(code, text) => write!(f, "{code:?}: {}", text.replace('\u{a0}', " ")),
+            Outcome::Error(code, text) => write!(f, "{code:?}: {}", text.replace('\u{a0}', " ")),
             Outcome::Http(status) => write!(f, "HTTP {}", status.as_u16()),
             Outcome::Broken => f.write_str("broken"),
-            Outcome::Silence => f.write_str("silence"),
+            Outcome::Timeout => f.write_str("silence"),
         }
     }
 }
@@ -150,12 +150,12 @@ impl Call {
 }
 
 /// A call in flight. Dropping it resets its stream if the request is finished.
-pub struct Open {
+pub struct PendingCall {
     task: JoinHandle<Outcome>,
     runtime: Handle,
 }
 
-impl Open {
+impl PendingCall {
     /// Waits for the outcome.
     pub fn wait(mut self) -> Outcome {
         let ended = self.runtime.block_on(&mut self.task);
@@ -163,25 +163,25 @@ impl Open {
     }
 
     /// Whether the call is still pending.
-    pub fn is_unanswered(&self) -> bool {
+    pub fn is_pending(&self) -> bool {
         !self.task.is_finished()
     }
 }
 
-impl Drop for Open {
+impl Drop for PendingCall {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-impl Raw {
+impl RawClient {
     /// Connects to the member at `url`.
     ///
     /// # Panics
     ///
     /// When the connection fails.
-    pub fn connect(url: &str) -> Raw {
-        Raw::connect_by(url, |socket| socket.set_nodelay(true))
+    pub fn connect(url: &str) -> RawClient {
+        RawClient::connect_by(url, |socket| socket.set_nodelay(true))
     }
 
     /// Connects to the member at `url`. Dropping the client sends a TCP reset, as when the client's
@@ -190,11 +190,11 @@ impl Raw {
     /// # Panics
     ///
     /// When the connection fails.
-    pub fn connect_to_be_reset(url: &str) -> Raw {
-        Raw::connect_by(url, TcpStream::set_zero_linger)
+    pub fn connect_to_be_reset(url: &str) -> RawClient {
+        RawClient::connect_by(url, TcpStream::set_zero_linger)
     }
 
-    fn connect_by(url: &str, prepare: fn(&TcpStream) -> io::Result<()>) -> Raw {
+    fn connect_by(url: &str, prepare: fn(&TcpStream) -> io::Result<()>) -> RawClient {
         let address = url.strip_prefix("http://").expect("a URL without TLS").to_owned();
         let mut builder = Builder::new_multi_thread();
         let runtime = builder.worker_threads(1).enable_all().build().expect("a runtime");
@@ -208,7 +208,7 @@ impl Raw {
             tokio::spawn(connection);
             sender
         });
-        Raw { runtime, sender, address }
+        RawClient { runtime, sender, address }
     }
 
     /// Suspends all I/O until the returned sender is dropped, like a client that got SIGSTOP.
@@ -233,8 +233,8 @@ impl Raw {
     }
 
     /// Sends a call without waiting.
-    pub fn open(&self, call: Call) -> Open {
-        Open {
+    pub fn open(&self, call: Call) -> PendingCall {
+        PendingCall {
             task: self.runtime.spawn(self.outcome(call)),
             runtime: self.runtime.handle().clone(),
         }
@@ -254,7 +254,7 @@ impl Raw {
             };
             match tokio::time::timeout(DEADLINE, response).await {
                 Ok(outcome) => outcome.unwrap_or(Outcome::Broken),
-                Err(_) => Outcome::Silence,
+                Err(_) => Outcome::Timeout,
             }
         }
     }
@@ -272,7 +272,7 @@ async fn read(response: http::Response<hyper::body::Incoming>) -> Option<Outcome
     let body = body.collect().await.ok()?;
     let trailers = body.trailers().cloned().unwrap_or_default();
     let outcome = status(&trailers)?;
-    if outcome != Outcome::Answered(Vec::new()) {
+    if outcome != Outcome::Ok(Vec::new()) {
         return Some(outcome);
     }
     let mut bytes = body.to_bytes();
@@ -282,15 +282,15 @@ async fn read(response: http::Response<hyper::body::Incoming>) -> Option<Outcome
         let length = u32::from_be_bytes([head[1], head[2], head[3], head[4]]);
         messages.push(bytes.split_to(length as usize));
     }
-    Some(Outcome::Answered(messages))
+    Some(Outcome::Ok(messages))
 }
 
 /// The status in headers or trailers.
 fn status(headers: &HeaderMap) -> Option<Outcome> {
     let status = tonic::Status::from_header_map(headers)?;
     Some(match status.code() {
-        Code::Ok => Outcome::Answered(Vec::new()),
-        code => Outcome::Refused(code, status.message().to_owned()),
+        Code::Ok => Outcome::Ok(Vec::new()),
+        code => Outcome::Error(code, status.message().to_owned()),
     })
 }
 

@@ -17,22 +17,22 @@ const CHUNK_BYTES: usize = 64 << 10;
 const MAX_CHUNKS_IN_FLIGHT: usize = 1000;
 
 /// Proxies that delay the traffic between members. They stop when this is dropped.
-pub struct Distance {
+pub struct PeerLatency {
     _runtime: Runtime,
 }
 
-impl Distance {
+impl PeerLatency {
     /// Adds `round_trip` of latency between the members of a cluster that is not started yet.
     /// Client traffic is not delayed.
     ///
     /// # Panics
     ///
     /// When the proxies cannot be started.
-    pub fn between(cluster: &mut Cluster, round_trip: Duration) -> Distance {
+    pub fn between(cluster: &mut Cluster, round_trip: Duration) -> PeerLatency {
         let delay = round_trip / 2;
         let runtime =
             peer_proxy::start(cluster, move |_, _, from, to| forward_delayed(from, to, delay));
-        Distance { _runtime: runtime }
+        PeerLatency { _runtime: runtime }
     }
 }
 

@@ -9,12 +9,12 @@ use parking_lot::Mutex;
 /// Passes these times from the applier to the traces. It is cheap to clone. It has one entry for
 /// each [`Expected`] that exists.
 #[derive(Debug, Clone, Default)]
-pub struct Applies(Arc<Mutex<HashMap<u64, Option<Applied>>>>);
+pub struct ApplyTimes(Arc<Mutex<HashMap<u64, Option<Applied>>>>);
 
 /// The start and the end.
 type Applied = (SystemTime, SystemTime);
 
-impl Applies {
+impl ApplyTimes {
     /// Requests the times of the command with this id.
     pub fn expect(&self, id: u64) -> Expected {
         self.0.lock().insert(id, None);
@@ -39,7 +39,7 @@ impl Applies {
 /// The requested times of one command.
 #[derive(Debug)]
 pub struct Expected {
-    applies: Applies,
+    applies: ApplyTimes,
     id: u64,
 }
 
@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn only_requested_times_are_kept_until_they_are_dropped() {
-        let applies = Applies::default();
+        let applies = ApplyTimes::default();
         let started = SystemTime::UNIX_EPOCH;
         let ended = started + Duration::from_secs(1);
         let expected = applies.expect(2);

@@ -29,7 +29,7 @@ pub fn given_seed() -> Option<u64> {
 /// Returns a generator with the [`given_seed`], or else a random one. Prints the seed, so that a
 /// failed test can be reproduced.
 #[expect(clippy::print_stderr, reason = "the seed of a failed test is for a person")]
-pub fn random() -> StdRng {
+pub fn rng() -> StdRng {
     let seed = given_seed().unwrap_or_else(rand::random);
     eprintln!("{SEED_VARIABLE}={seed}");
     StdRng::seed_from_u64(seed)

@@ -160,5 +160,5 @@ impl<'a> End<'a> {
 }
 
 #[cfg(test)]
-#[path = "overlap_tests.rs"]
+#[path = "txn_duplicate_keys_tests.rs"]
 mod tests;

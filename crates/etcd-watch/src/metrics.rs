@@ -1,14 +1,14 @@
 //! Counters of watchers and events.
 
-use etcd_figures::{Count, Level};
+use etcd_figures::{Counter, Gauge};
 
 /// The counters of a hub.
 #[derive(Debug, Default)]
-pub struct Figures {
+pub struct Metrics {
     /// Open watchers.
-    pub watchers: Level,
+    pub watchers: Gauge,
     /// Queued changes, counted once for each watcher.
-    pub pending: Level,
+    pub pending: Gauge,
     /// Changes that were delivered to watchers.
-    pub events: Count,
+    pub events: Counter,
 }

@@ -28,18 +28,18 @@ int fdatasync(int file) {
 "#;
 
 /// The disk of one member.
-pub struct HeldDisk {
+pub struct StalledDisk {
     flag_file: PathBuf,
 }
 
-impl HeldDisk {
+impl StalledDisk {
     /// Preloads the library into a member that is not started yet. This has no effect on programs
     /// that make system calls directly, as Go programs do.
     ///
     /// # Panics
     ///
     /// When there is no C compiler.
-    pub fn under(member: &mut Member, home: &Path) -> HeldDisk {
+    pub fn under(member: &mut Member, home: &Path) -> StalledDisk {
         let (source, library) = (home.join("held_disk.c"), home.join("held_disk.so"));
         if !library.exists() {
             fs::write(&source, BLOCKING_SYNC).expect("the directory is writable");
@@ -52,16 +52,16 @@ impl HeldDisk {
         let text = |path: &Path| path.to_str().expect("a path in UTF-8").to_owned();
         member.environment.push(("LD_PRELOAD".to_owned(), text(&library)));
         member.environment.push(("HELD_BY".to_owned(), text(&flag_file)));
-        HeldDisk { flag_file }
+        StalledDisk { flag_file }
     }
 
-    /// Blocks all later syncs until [`HeldDisk::release`].
+    /// Blocks all later syncs until [`StalledDisk::release`].
     pub fn hold(&self) {
         fs::write(&self.flag_file, "").expect("the directory is writable");
     }
 
     /// Whether a sync has been blocked.
-    pub fn is_waited_for(&self) -> bool {
+    pub fn has_blocked_sync(&self) -> bool {
         self.flag_file.with_extension("held.waiting").exists()
     }
 
@@ -71,7 +71,7 @@ impl HeldDisk {
     }
 }
 
-impl Drop for HeldDisk {
+impl Drop for StalledDisk {
     fn drop(&mut self) {
         // It may be released already.
         let _ = fs::remove_file(&self.flag_file);

@@ -18,7 +18,7 @@ pub struct Leadership {
 /// Returns the time by which a lease must be gone that was last renewed at `renewed`, given all
 /// `leaderships`. Each leader change before the expiry restarts the TTL. A leader detects an
 /// expired lease within `check_interval`.
-pub fn last_moment(
+pub fn expiry_deadline(
     renewed: Instant,
     ttl: Duration,
     check_interval: Duration,

@@ -5,18 +5,18 @@ use std::time::{Duration, Instant};
 /// A stopwatch that reads the clock once between two laps: the end of one is the start of the next.
 /// Its times are only for metrics, and never affect behaviour.
 #[derive(Debug, Clone, Copy)]
-pub struct Lap {
+pub struct Stopwatch {
     started: Instant,
 }
 
-impl Lap {
+impl Stopwatch {
     /// Starts the first lap.
-    pub fn begin() -> Lap {
-        Lap { started: Instant::now() }
+    pub fn start() -> Stopwatch {
+        Stopwatch { started: Instant::now() }
     }
 
     /// Returns the duration of the current lap, and starts the next.
-    pub fn end(&mut self) -> Duration {
+    pub fn lap(&mut self) -> Duration {
         let now = Instant::now();
         let took = now.saturating_duration_since(self.started);
         self.started = now;
@@ -24,7 +24,7 @@ impl Lap {
     }
 
     /// The elapsed time of the current lap, which continues.
-    pub fn so_far(&self) -> Duration {
+    pub fn elapsed(&self) -> Duration {
         self.started.elapsed()
     }
 }

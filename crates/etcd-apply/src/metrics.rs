@@ -4,17 +4,17 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use etcd_figures::{Count, Distribution, Histogram, Histograms, Scale};
+use etcd_figures::{Buckets, Counter, Distribution, Histogram, Histograms};
 use parking_lot::Mutex;
 
 use crate::{Kind, Version};
 
 /// etcd's histogram buckets for the durations of commands and ranges.
-const SCALE: Scale = Scale::seconds(0.0001, 20);
+const SCALE: Buckets = Buckets::seconds(0.0001, 20);
 /// Buckets for the durations of snapshots.
-const SNAPSHOT_SCALE: Scale = Scale::seconds(0.01, 17);
+const SNAPSHOT_SCALE: Buckets = Buckets::seconds(0.01, 17);
 /// Buckets for the durations of hashes.
-const HASH_SCALE: Scale = Scale::seconds(0.01, 15);
+const HASH_SCALE: Buckets = Buckets::seconds(0.01, 15);
 /// The default of `--warning-apply-duration`, as in etcd.
 const DEFAULT_SLOW_THRESHOLD: Duration = Duration::from_millis(100);
 
@@ -29,12 +29,12 @@ pub enum Outcome {
 
 /// Durations of commands and reads since the process was started.
 #[derive(Debug)]
-pub struct Figures {
+pub struct Metrics {
     /// Two histograms for each kind: refused, then done.
     commands: Histograms,
     ranges: Histograms,
     /// Slow commands and reads.
-    pub slow: Count,
+    pub slow: Counter,
     /// Durations of sending a snapshot to a client.
     pub copies: Histogram,
     /// Durations of hashing the whole state.
@@ -45,23 +45,23 @@ pub struct Figures {
     versions: Mutex<BTreeSet<Version>>,
 }
 
-impl Default for Figures {
-    fn default() -> Figures {
-        let figures = Figures {
+impl Default for Metrics {
+    fn default() -> Metrics {
+        let metrics = Metrics {
             commands: Histograms::new(SCALE, Kind::ALL.len() * 2),
             ranges: Histograms::new(SCALE, 2),
-            slow: Count::new(),
+            slow: Counter::new(),
             copies: Histogram::new(SNAPSHOT_SCALE),
             hashes: Histogram::new(HASH_SCALE),
             slow_threshold: AtomicU64::new(0),
             versions: Mutex::default(),
         };
-        figures.set_slow_threshold(DEFAULT_SLOW_THRESHOLD);
-        figures
+        metrics.set_slow_threshold(DEFAULT_SLOW_THRESHOLD);
+        metrics
     }
 }
 
-impl Figures {
+impl Metrics {
     /// Sets the duration above which a request is slow (`--warning-apply-duration`).
     pub fn set_slow_threshold(&self, threshold: Duration) {
         let threshold = u64::try_from(threshold.as_nanos()).unwrap_or(u64::MAX);
@@ -75,21 +75,21 @@ impl Figures {
 
     /// Records the duration of a command. Returns whether it was slow.
     pub(crate) fn record_command(&self, kind: Kind, outcome: Outcome, took: Duration) -> bool {
-        self.commands.at(histogram_index(kind as usize, outcome)).note_time(took);
-        self.note_slow(took)
+        self.commands.at(histogram_index(kind as usize, outcome)).record_duration(took);
+        self.record_if_slow(took)
     }
 
     /// Records the duration of a range request.
-    pub fn note_range(&self, outcome: Outcome, took: Duration) {
-        self.ranges.at(histogram_index(0, outcome)).note_time(took);
-        self.note_slow(took);
+    pub fn record_range(&self, outcome: Outcome, took: Duration) {
+        self.ranges.at(histogram_index(0, outcome)).record_duration(took);
+        self.record_if_slow(took);
     }
 
     /// Counts a request if it was slow. Returns whether it was.
-    pub fn note_slow(&self, took: Duration) -> bool {
+    pub fn record_if_slow(&self, took: Duration) -> bool {
         let is_slow = took > self.slow_threshold();
         if is_slow {
-            self.slow.raise();
+            self.slow.increment();
         }
         is_slow
     }
@@ -132,18 +132,18 @@ mod tests {
 
     #[test]
     fn durations_are_recorded_by_kind_and_outcome() {
-        let figures = Figures::default();
-        assert!(!figures.record_command(Kind::Put, Outcome::Done, Duration::from_millis(1)));
-        assert!(figures.record_command(Kind::Put, Outcome::Done, Duration::from_millis(101)));
-        assert!(!figures.record_command(Kind::Txn, Outcome::Refused, Duration::from_millis(1)));
+        let metrics = Metrics::default();
+        assert!(!metrics.record_command(Kind::Put, Outcome::Done, Duration::from_millis(1)));
+        assert!(metrics.record_command(Kind::Put, Outcome::Done, Duration::from_millis(101)));
+        assert!(!metrics.record_command(Kind::Txn, Outcome::Refused, Duration::from_millis(1)));
         let seen: Vec<_> =
-            figures.commands().map(|(kind, outcome, times)| (kind, outcome, times.count)).collect();
+            metrics.commands().map(|(kind, outcome, times)| (kind, outcome, times.count)).collect();
         assert_eq!(seen, [(Kind::Put, Outcome::Done, 2), (Kind::Txn, Outcome::Refused, 1)]);
-        assert_eq!(figures.slow.get(), 1);
-        figures.set_slow_threshold(Duration::from_millis(1));
-        figures.note_range(Outcome::Done, Duration::from_millis(2));
-        assert_eq!(figures.slow.get(), 2);
-        assert_eq!(figures.ranges().count(), 1);
+        assert_eq!(metrics.slow.get(), 1);
+        metrics.set_slow_threshold(Duration::from_millis(1));
+        metrics.record_range(Outcome::Done, Duration::from_millis(2));
+        assert_eq!(metrics.slow.get(), 2);
+        assert_eq!(metrics.ranges().count(), 1);
     }
 
     #[test]

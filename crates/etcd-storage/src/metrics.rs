@@ -1,15 +1,15 @@
 //! Counters and histograms of the state and the raft log.
 
-use etcd_figures::{Count, Histogram, Level, Scale};
+use etcd_figures::{Buckets, Counter, Gauge, Histogram};
 
 /// Buckets for the durations of writes, the same as in etcd's histograms.
-const WRITES: Scale = Scale::seconds(0.001, 14);
+const WRITES: Buckets = Buckets::seconds(0.001, 14);
 /// Buckets for the durations of full compactions.
-const COMPACTIONS: Scale = Scale::seconds(0.1, 13);
+const COMPACTIONS: Buckets = Buckets::seconds(0.1, 13);
 
 /// Metrics of the state.
 #[derive(Debug)]
-pub struct StateFigures {
+pub struct StateMetrics {
     /// Durations of commits.
     pub commits: Histogram,
     /// Durations of flushes.
@@ -17,37 +17,37 @@ pub struct StateFigures {
     /// Durations of full compactions.
     pub compactions: Histogram,
     /// Full compactions in progress.
-    pub compacting: Level,
+    pub compacting: Gauge,
 }
 
 /// Metrics of the raft log.
 #[derive(Debug)]
-pub struct LogFigures {
+pub struct LogMetrics {
     /// Durations of writing a group of operations, without the sync.
     pub groups: Histogram,
     /// Durations of syncs.
     pub syncs: Histogram,
     /// Bytes of all groups that were written.
-    pub bytes: Count,
+    pub bytes: Counter,
 }
 
-impl Default for StateFigures {
-    fn default() -> StateFigures {
-        StateFigures {
+impl Default for StateMetrics {
+    fn default() -> StateMetrics {
+        StateMetrics {
             commits: Histogram::new(WRITES),
             flushes: Histogram::new(WRITES),
             compactions: Histogram::new(COMPACTIONS),
-            compacting: Level::default(),
+            compacting: Gauge::default(),
         }
     }
 }
 
-impl Default for LogFigures {
-    fn default() -> LogFigures {
-        LogFigures {
+impl Default for LogMetrics {
+    fn default() -> LogMetrics {
+        LogMetrics {
             groups: Histogram::new(WRITES),
             syncs: Histogram::new(WRITES),
-            bytes: Count::new(),
+            bytes: Counter::new(),
         }
     }
 }

@@ -3,55 +3,55 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use etcd_figures::{Count, Histogram, Level, Scale};
+use etcd_figures::{Buckets, Counter, Gauge, Histogram};
 use etcd_membership::MemberId;
 use parking_lot::Mutex;
 
 /// The buckets of round-trip times.
-const ROUND_TRIPS: Scale = Scale::seconds(0.0001, 16);
+const ROUND_TRIPS: Buckets = Buckets::seconds(0.0001, 16);
 /// The buckets of the times that snapshots take.
-const SNAPSHOTS: Scale = Scale::seconds(0.1, 10);
+const SNAPSHOTS: Buckets = Buckets::seconds(0.1, 10);
 /// The buckets of the times that syncs take.
-const SYNCS: Scale = Scale::seconds(0.001, 14);
+const SYNCS: Buckets = Buckets::seconds(0.001, 14);
 
 /// The most members with metrics.
 const PEERS: usize = 1024;
 
 /// Metrics since the start of the member.
 #[derive(Debug)]
-pub struct Figures {
+pub struct Metrics {
     /// Proposals on this member that failed, or were not applied in time.
-    pub proposals_failed: Count,
+    pub proposals_failed: Counter,
     /// Read index rounds that failed because a new leader became known.
-    pub barriers_failed: Count,
+    pub barriers_failed: Counter,
     /// Read index requests without a response in time.
-    pub barriers_slow: Count,
+    pub barriers_slow: Counter,
     /// Heartbeats that a leader sent more than two intervals after the previous one.
-    pub late_heartbeats: Count,
+    pub late_heartbeats: Counter,
     /// Snapshots that are being installed.
-    pub installing: Level,
+    pub installing: Gauge,
     /// The time to receive and write a snapshot.
     pub snapshot_saves: Histogram,
     /// The time to sync a file of a received snapshot.
     pub snapshot_syncs: Histogram,
-    peers: Mutex<BTreeMap<MemberId, Arc<PeerFigures>>>,
+    peers: Mutex<BTreeMap<MemberId, Arc<PeerMetrics>>>,
 }
 
 /// The metrics of the connections to another member.
 #[derive(Debug)]
-pub struct PeerFigures {
+pub struct PeerMetrics {
     /// Open connections in both directions.
-    pub connections: Level,
+    pub connections: Gauge,
     /// How often the last open connection was lost.
-    pub losses: Count,
+    pub losses: Counter,
     /// Bytes of messages to it.
-    pub sent_bytes: Count,
+    pub sent_bytes: Counter,
     /// Failed attempts to connect to it, and broken connections to it.
-    pub send_failures: Count,
+    pub send_failures: Counter,
     /// Bytes of messages from it.
-    pub received_bytes: Count,
+    pub received_bytes: Counter,
     /// Broken connections from it.
-    pub receive_failures: Count,
+    pub receive_failures: Counter,
     /// The time from a heartbeat to its response.
     pub round_trips: Histogram,
     /// Snapshots to it.
@@ -64,23 +64,23 @@ pub struct PeerFigures {
 #[derive(Debug)]
 pub struct Transfers {
     /// Snapshots in progress.
-    pub under_way: Level,
+    pub under_way: Gauge,
     /// Snapshots that were transferred.
-    pub succeeded: Count,
+    pub succeeded: Counter,
     /// Snapshots that failed.
-    pub failed: Count,
+    pub failed: Counter,
     /// The times of the successful ones.
     pub times: Histogram,
 }
 
-impl Default for Figures {
-    fn default() -> Figures {
-        Figures {
-            proposals_failed: Count::new(),
-            barriers_failed: Count::new(),
-            barriers_slow: Count::new(),
-            late_heartbeats: Count::new(),
-            installing: Level::default(),
+impl Default for Metrics {
+    fn default() -> Metrics {
+        Metrics {
+            proposals_failed: Counter::new(),
+            barriers_failed: Counter::new(),
+            barriers_slow: Counter::new(),
+            late_heartbeats: Counter::new(),
+            installing: Gauge::default(),
             snapshot_saves: Histogram::new(SNAPSHOTS),
             snapshot_syncs: Histogram::new(SYNCS),
             peers: Mutex::default(),
@@ -88,15 +88,15 @@ impl Default for Figures {
     }
 }
 
-impl Default for PeerFigures {
-    fn default() -> PeerFigures {
-        PeerFigures {
-            connections: Level::default(),
-            losses: Count::new(),
-            sent_bytes: Count::new(),
-            send_failures: Count::new(),
-            received_bytes: Count::new(),
-            receive_failures: Count::new(),
+impl Default for PeerMetrics {
+    fn default() -> PeerMetrics {
+        PeerMetrics {
+            connections: Gauge::default(),
+            losses: Counter::new(),
+            sent_bytes: Counter::new(),
+            send_failures: Counter::new(),
+            received_bytes: Counter::new(),
+            receive_failures: Counter::new(),
             round_trips: Histogram::new(ROUND_TRIPS),
             snapshots_sent: Transfers::default(),
             snapshots_received: Transfers::default(),
@@ -107,44 +107,44 @@ impl Default for PeerFigures {
 impl Default for Transfers {
     fn default() -> Transfers {
         Transfers {
-            under_way: Level::default(),
-            succeeded: Count::new(),
-            failed: Count::new(),
+            under_way: Gauge::default(),
+            succeeded: Counter::new(),
+            failed: Counter::new(),
             times: Histogram::new(SNAPSHOTS),
         }
     }
 }
 
-impl Figures {
+impl Metrics {
     /// The metrics of another member. They are created if necessary.
-    pub(crate) fn peer(&self, member: MemberId) -> Arc<PeerFigures> {
+    pub(crate) fn peer(&self, member: MemberId) -> Arc<PeerMetrics> {
         let mut peers = self.peers.lock();
-        if let Some(figures) = peers.get(&member) {
-            return figures.clone();
+        if let Some(metrics) = peers.get(&member) {
+            return metrics.clone();
         }
-        let figures = Arc::<PeerFigures>::default();
+        let metrics = Arc::<PeerMetrics>::default();
         if peers.len() < PEERS {
-            peers.insert(member, figures.clone());
+            peers.insert(member, metrics.clone());
         }
-        figures
+        metrics
     }
 
     /// The metrics of all other members that this one has had connections with.
-    pub fn peers(&self) -> Vec<(MemberId, Arc<PeerFigures>)> {
+    pub fn peers(&self) -> Vec<(MemberId, Arc<PeerMetrics>)> {
         let peers = self.peers.lock();
-        peers.iter().map(|(member, figures)| (*member, figures.clone())).collect()
+        peers.iter().map(|(member, metrics)| (*member, metrics.clone())).collect()
     }
 }
 
-impl PeerFigures {
+impl PeerMetrics {
     pub(crate) fn connected(&self) {
         self.connections.add(1);
     }
 
     pub(crate) fn disconnected(&self) {
-        self.connections.take(1);
+        self.connections.sub(1);
         if self.connections.get() == 0 {
-            self.losses.raise();
+            self.losses.increment();
         }
     }
 }
@@ -156,14 +156,14 @@ impl Transfers {
         work: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
         let _under_way = self.under_way.hold();
-        let begun = etcd_figures::Lap::begin();
+        let started = etcd_figures::Stopwatch::start();
         let result = work.await;
         match &result {
             Ok(_) => {
-                self.succeeded.raise();
-                self.times.note_time(begun.so_far());
+                self.succeeded.increment();
+                self.times.record_duration(started.elapsed());
             }
-            Err(_) => self.failed.raise(),
+            Err(_) => self.failed.increment(),
         }
         result
     }
@@ -175,15 +175,15 @@ mod tests {
 
     #[test]
     fn a_member_is_lost_with_its_last_connection() {
-        let figures = Figures::default();
-        let peer = figures.peer(MemberId(7));
+        let metrics = Metrics::default();
+        let peer = metrics.peer(MemberId(7));
         peer.connected();
-        figures.peer(MemberId(7)).connected();
+        metrics.peer(MemberId(7)).connected();
         peer.disconnected();
         assert_eq!((peer.connections.get(), peer.losses.get()), (1, 0));
         peer.disconnected();
         assert_eq!((peer.connections.get(), peer.losses.get()), (0, 1));
-        assert_eq!(figures.peers().len(), 1);
+        assert_eq!(metrics.peers().len(), 1);
     }
 
     #[tokio::test]

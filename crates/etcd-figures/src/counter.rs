@@ -4,24 +4,24 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// A counter, which only increases.
 #[derive(Debug, Default)]
-pub struct Count(AtomicU64);
+pub struct Counter(AtomicU64);
 
 /// A gauge, which goes up and down.
 #[derive(Debug, Default)]
-pub struct Level(AtomicU64);
+pub struct Gauge(AtomicU64);
 
 /// A guard that decrements a gauge when it is dropped.
 #[derive(Debug)]
-pub struct Held<'l>(&'l Level);
+pub struct GaugeGuard<'l>(&'l Gauge);
 
-impl Count {
+impl Counter {
     /// Creates a counter at zero.
-    pub const fn new() -> Count {
-        Count(AtomicU64::new(0))
+    pub const fn new() -> Counter {
+        Counter(AtomicU64::new(0))
     }
 
     /// Increments the counter.
-    pub fn raise(&self) {
+    pub fn increment(&self) {
         self.add(1);
     }
 
@@ -36,21 +36,21 @@ impl Count {
     }
 }
 
-impl Level {
+impl Gauge {
     /// Adds `amount` to the gauge.
     pub fn add(&self, amount: u64) {
         self.0.fetch_add(amount, Ordering::Relaxed);
     }
 
     /// Subtracts `amount` from the gauge.
-    pub fn take(&self, amount: u64) {
+    pub fn sub(&self, amount: u64) {
         self.0.fetch_sub(amount, Ordering::Relaxed);
     }
 
     /// Increments the gauge until the returned guard is dropped.
-    pub fn hold(&self) -> Held<'_> {
+    pub fn hold(&self) -> GaugeGuard<'_> {
         self.add(1);
-        Held(self)
+        GaugeGuard(self)
     }
 
     /// The current value. A subtraction on one thread may be visible before the matching addition
@@ -61,9 +61,9 @@ impl Level {
     }
 }
 
-impl Drop for Held<'_> {
+impl Drop for GaugeGuard<'_> {
     fn drop(&mut self) {
-        self.0.take(1);
+        self.0.sub(1);
     }
 }
 
@@ -73,24 +73,24 @@ mod tests {
 
     #[test]
     fn a_counter_increases() {
-        let count = Count::new();
-        count.raise();
-        count.add(3);
-        assert_eq!(count.get(), 4);
+        let counter = Counter::new();
+        counter.increment();
+        counter.add(3);
+        assert_eq!(counter.get(), 4);
     }
 
     #[test]
     fn a_gauge_goes_up_and_down_and_is_never_negative() {
-        let level = Level::default();
-        let held = level.hold();
-        level.add(2);
-        assert_eq!(level.get(), 3);
-        drop(held);
-        level.take(2);
-        assert_eq!(level.get(), 0);
-        level.take(1);
-        assert_eq!(level.get(), 0, "a negative value reads as 0");
-        level.add(1);
-        assert_eq!(level.get(), 0);
+        let gauge = Gauge::default();
+        let guard = gauge.hold();
+        gauge.add(2);
+        assert_eq!(gauge.get(), 3);
+        drop(guard);
+        gauge.sub(2);
+        assert_eq!(gauge.get(), 0);
+        gauge.sub(1);
+        assert_eq!(gauge.get(), 0, "a negative value reads as 0");
+        gauge.add(1);
+        assert_eq!(gauge.get(), 0);
     }
 }

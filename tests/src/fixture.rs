@@ -1,22 +1,22 @@
 //! A fixture for tests that configure their members themselves.
 
-use crate::{Member, Turn};
+use crate::{Member, ServerLock};
 use std::path::Path;
 use tempfile::TempDir;
 
 /// A temporary directory, and the lock on running servers.
-pub struct Scene {
+pub struct Fixture {
     home: TempDir,
-    _turn: Turn,
+    _server_lock: ServerLock,
 }
 
-impl Scene {
+impl Fixture {
     /// Waits for the lock and creates an empty directory.
-    #[expect(clippy::new_without_default, reason = "it waits for its turn")]
-    pub fn new() -> Scene {
-        let turn = Turn::take();
+    #[expect(clippy::new_without_default, reason = "it waits for the lock")]
+    pub fn new() -> Fixture {
+        let server_lock = ServerLock::take();
         let home = TempDir::with_prefix("etcd-test-").expect("a temporary directory");
-        Scene { home, _turn: turn }
+        Fixture { home, _server_lock: server_lock }
     }
 
     /// The directory, which is deleted on drop.
@@ -26,7 +26,7 @@ impl Scene {
 
     /// Configures a single-member cluster with these flags.
     pub fn member(&self, flags: &[&str]) -> Member {
-        let mut member = Member::alone(self.home());
+        let mut member = Member::standalone(self.home());
         member.arguments.extend(flags.iter().map(|flag| (*flag).to_owned()));
         member
     }

@@ -17,17 +17,17 @@ const PING_INTERVAL: Duration = Duration::from_secs(6);
 
 /// The recorded events. Clones share them.
 #[derive(Clone, Default)]
-pub struct Witness {
-    events: Arc<Mutex<Vec<Seen>>>,
+pub struct WatchRecorder {
+    events: Arc<Mutex<Vec<RecordedEvent>>>,
 }
 
 /// One event.
 #[derive(Debug, Clone)]
-pub struct Seen {
+pub struct RecordedEvent {
     /// The key.
     pub key: String,
     /// Whether the event is a delete.
-    pub is_end: bool,
+    pub is_delete: bool,
     /// The lease of a put, or zero.
     pub lease: i64,
     /// The revision of the event.
@@ -36,7 +36,7 @@ pub struct Seen {
     pub at: Instant,
 }
 
-impl Witness {
+impl WatchRecorder {
     /// Watches a prefix, cycling through the members. Runs until its runtime stops or a server
     /// cancels the watch, in which case it returns the reason.
     pub async fn watch(self, urls: Vec<String>, prefix: &'static str) -> String {
@@ -50,7 +50,7 @@ impl Witness {
     }
 
     /// All events so far.
-    pub fn events(&self) -> Vec<Seen> {
+    pub fn events(&self) -> Vec<RecordedEvent> {
         self.lock().clone()
     }
 
@@ -60,11 +60,11 @@ impl Witness {
     }
 
     /// The number of delete events.
-    pub fn ends(&self) -> usize {
-        self.lock().iter().filter(|event| event.is_end).count()
+    pub fn deletes(&self) -> usize {
+        self.lock().iter().filter(|event| event.is_delete).count()
     }
 
-    fn lock(&self) -> MutexGuard<'_, Vec<Seen>> {
+    fn lock(&self) -> MutexGuard<'_, Vec<RecordedEvent>> {
         self.events.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -98,10 +98,16 @@ impl Witness {
         let at = Instant::now();
         let mut seen = self.lock();
         for event in events {
-            let is_end = event.r#type() == EventType::Delete;
+            let is_delete = event.r#type() == EventType::Delete;
             let kv = event.kv.unwrap_or_default();
             let key = String::from_utf8_lossy(&kv.key).into_owned();
-            seen.push(Seen { key, is_end, lease: kv.lease, revision: kv.mod_revision, at });
+            seen.push(RecordedEvent {
+                key,
+                is_delete,
+                lease: kv.lease,
+                revision: kv.mod_revision,
+                at,
+            });
         }
     }
 }

@@ -2,26 +2,26 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use etcd_figures::{Count, Histogram, Scale};
+use etcd_figures::{Buckets, Counter, Histogram};
 
 /// Metrics of one store since it was opened.
 #[derive(Debug)]
-pub struct Figures {
+pub struct Metrics {
     /// Puts, including those in transactions.
-    pub puts: Count,
+    pub puts: Counter,
     /// Delete requests, however many keys each deletes.
-    pub deletes: Count,
+    pub deletes: Counter,
     /// Range reads, including those in transactions. As in etcd, comparisons and previous values
     /// count as ranges.
-    pub ranges: Count,
+    pub ranges: Counter,
     /// Transactions of more than one of these operations.
-    pub txns: Count,
+    pub txns: Counter,
     /// Bytes of the keys and values that were put.
-    pub put_bytes: Count,
+    pub put_bytes: Counter,
     /// Durations of hashing all records up to a revision.
     pub hashes: Histogram,
     /// Records that compactions removed.
-    pub compacted: Count,
+    pub compacted: Counter,
     /// Durations of compactions.
     pub compactions: Histogram,
     /// Durations of the steps of a compaction that delete records.
@@ -46,25 +46,25 @@ pub struct Operations {
     pub txns: u64,
 }
 
-impl Default for Figures {
-    fn default() -> Figures {
-        Figures {
-            puts: Count::new(),
-            deletes: Count::new(),
-            ranges: Count::new(),
-            txns: Count::new(),
-            put_bytes: Count::new(),
-            hashes: Histogram::new(Scale::seconds(0.01, 15)),
-            compacted: Count::new(),
-            compactions: Histogram::new(Scale::milliseconds(100.0, 14)),
-            removals: Histogram::new(Scale::milliseconds(1.0, 13)),
-            index_steps: Histogram::new(Scale::milliseconds(0.5, 14)),
+impl Default for Metrics {
+    fn default() -> Metrics {
+        Metrics {
+            puts: Counter::new(),
+            deletes: Counter::new(),
+            ranges: Counter::new(),
+            txns: Counter::new(),
+            put_bytes: Counter::new(),
+            hashes: Histogram::new(Buckets::seconds(0.01, 15)),
+            compacted: Counter::new(),
+            compactions: Histogram::new(Buckets::milliseconds(100.0, 14)),
+            removals: Histogram::new(Buckets::milliseconds(1.0, 13)),
+            index_steps: Histogram::new(Buckets::milliseconds(0.5, 14)),
             last_compaction: AtomicU64::new(0),
         }
     }
 }
 
-impl Figures {
+impl Metrics {
     /// Adds operations to the counters.
     pub fn count(&self, done: Operations) {
         let Operations { puts, deletes, ranges, put_bytes, txns } = done;
@@ -126,12 +126,12 @@ mod tests {
         assert_eq!(one.as_txn().txns, 0);
         let two = Operations { deletes: 1, ..one };
         assert_eq!(two.as_txn().txns, 1);
-        let figures = Figures::default();
-        figures.count(one.as_txn());
-        figures.count(two.as_txn());
-        figures.count(Operations::of_ranges(3));
-        let seen = [&figures.puts, &figures.deletes, &figures.ranges, &figures.txns];
-        assert_eq!(seen.map(Count::get), [2, 1, 3, 2]);
-        assert_eq!(figures.put_bytes.get(), 14);
+        let metrics = Metrics::default();
+        metrics.count(one.as_txn());
+        metrics.count(two.as_txn());
+        metrics.count(Operations::of_ranges(3));
+        let seen = [&metrics.puts, &metrics.deletes, &metrics.ranges, &metrics.txns];
+        assert_eq!(seen.map(Counter::get), [2, 1, 3, 2]);
+        assert_eq!(metrics.put_bytes.get(), 14);
     }
 }

@@ -13,7 +13,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An HTTP response.
 #[derive(Debug)]
-pub struct Answer {
+pub struct Response {
     /// The status code.
     pub status: u16,
     /// The response headers.
@@ -22,7 +22,7 @@ pub struct Answer {
     pub body: String,
 }
 
-impl Answer {
+impl Response {
     /// A header's value; empty when it is not there.
     pub fn header(&self, name: &str) -> &str {
         self.headers.get(name).map_or("", |value| value.to_str().expect("text"))
@@ -34,7 +34,7 @@ impl Answer {
 /// # Panics
 ///
 /// As [`send`].
-pub fn ask(method: &str, url: &str, headers: &[(&str, &str)]) -> Option<Answer> {
+pub fn request(method: &str, url: &str, headers: &[(&str, &str)]) -> Option<Response> {
     send(method, url, headers, b"")
 }
 
@@ -43,7 +43,7 @@ pub fn ask(method: &str, url: &str, headers: &[(&str, &str)]) -> Option<Answer> 
 /// # Panics
 ///
 /// When the request times out, or the body is not UTF-8.
-pub fn send(method: &str, url: &str, headers: &[(&str, &str)], body: &[u8]) -> Option<Answer> {
+pub fn send(method: &str, url: &str, headers: &[(&str, &str)], body: &[u8]) -> Option<Response> {
     let mut request = Request::builder().method(method).uri(url);
     for (name, value) in headers {
         request = request.header(*name, *value);
@@ -59,6 +59,6 @@ pub fn send(method: &str, url: &str, headers: &[(&str, &str)], body: &[u8]) -> O
         let (head, body) = response.ok()?.into_parts();
         let body = body.collect().await.ok()?.to_bytes();
         let body = String::from_utf8(body.to_vec()).expect("text");
-        Some(Answer { status: head.status.as_u16(), headers: head.headers, body })
+        Some(Response { status: head.status.as_u16(), headers: head.headers, body })
     })
 }
