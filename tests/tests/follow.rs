@@ -134,7 +134,7 @@ fn a_restored_source_is_copied_again() {
     source.wait_until_ready();
     let client = source.client();
     assert_eq!(client.put("other", "3").expect("a put"), lost, "the revision is reused");
-    follow.wait_for_line("copying anew", TIMEOUT);
+    follow.wait_for_line("restarting the copy", TIMEOUT);
     follow.signal(Signal::TERM);
     assert!(follow.wait_for_exit(TIMEOUT).success(), "it has cut over");
     target.start();

@@ -62,7 +62,9 @@ fn finish(
 ) {
     match sent {
         Ok(bytes) => tracing::info!(bytes, "sent a snapshot to a client"),
-        Err(_) if sender.is_closed() => tracing::info!("a client left before its snapshot's end"),
+        Err(_) if sender.is_closed() => {
+            tracing::info!("a client disconnected during a snapshot transfer")
+        }
         Err(error) => {
             // The client may have gone.
             let _ = sender.blocking_send(Err(Error::from(error).into()));

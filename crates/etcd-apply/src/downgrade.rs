@@ -22,7 +22,7 @@ impl Downgrade {
         };
         let damaged = || Error::Damaged {
             table: "cluster",
-            reason: format!("a downgrade that cannot be read: {}", record.escape_ascii()),
+            reason: format!("unreadable downgrade info: {}", record.escape_ascii()),
         };
         let record = std::str::from_utf8(&record).map_err(|_| damaged())?;
         if record == Downgrade::default().record() {

@@ -26,7 +26,7 @@ pub(crate) fn load_revision(storage: &Storage) -> Result<Option<u64>, Error> {
     let Some(bytes) = storage.get(Table::Auth, REVISION)? else { return Ok(None) };
     match <[u8; 8]>::try_from(&bytes[..]) {
         Ok(bytes) => Ok(Some(u64::from_be_bytes(bytes))),
-        Err(_) => Err(damaged("auth", "authRevision has another size than eight bytes")),
+        Err(_) => Err(damaged("auth", "authRevision is not eight bytes long")),
     }
 }
 

@@ -86,7 +86,7 @@ impl Entries<'_> {
     fn descend(&mut self, id: u64) -> Result<(), Error> {
         let (page, page_count) = self.reader.page(id)?;
         let left = self.budget.checked_sub(page_count);
-        self.budget = left.ok_or_else(|| Error::damaged(id, "it is in its tree twice"))?;
+        self.budget = left.ok_or_else(|| Error::damaged(id, "it is referenced twice"))?;
         self.path.push((page, 0));
         Ok(())
     }
@@ -111,11 +111,11 @@ fn element(at: usize) -> usize {
 
 fn branch_child(page: &Page, at: usize) -> Result<u64, Error> {
     let child = read_u64(&page.bytes, element(at) + 8);
-    child.ok_or_else(|| Error::damaged(page.id, "an element is cut off"))
+    child.ok_or_else(|| Error::damaged(page.id, "an element is truncated"))
 }
 
 fn leaf_entry(page: &Page, at: usize) -> Result<Entry, Error> {
-    let truncated = || Error::damaged(page.id, "an element is cut off");
+    let truncated = || Error::damaged(page.id, "an element is truncated");
     let start = element(at);
     let field = |index: usize| read_u32(&page.bytes, start + index * 4).ok_or_else(truncated);
     let flags = field(0)?;

@@ -21,7 +21,7 @@ pub enum Error {
     #[error("a key is empty, or not greater than the one before it")]
     Unordered,
     /// The caller wrote a pair before the first bucket.
-    #[error("a pair without a bucket")]
+    #[error("a key-value pair is outside any bucket")]
     NoBucket,
     /// A key and its value exceed the size limit of the format.
     #[error("a pair of {bytes} bytes is too large")]

@@ -45,22 +45,22 @@ impl Meta {
     pub(crate) fn decode(page: &[u8]) -> Result<Meta, &'static str> {
         let header = Header::decode(page).ok_or("it is too short")?;
         if header.kind != Some(Kind::Meta) {
-            return Err("it has no meta page where one belongs");
+            return Err("missing meta page");
         }
         let meta = page.get(HEADER_BYTES..HEADER_BYTES + META_BYTES).ok_or("it is too short")?;
         let truncated = "it is too short";
         if read_u32(meta, 0) != Some(MAGIC) {
-            return Err("its magic number is another");
+            return Err("invalid magic number");
         }
         if read_u32(meta, 4) != Some(VERSION) {
-            return Err("its version is another");
+            return Err("unsupported version");
         }
         if read_u64(meta, CHECKED_BYTES) != Some(fnv_1a(&meta[..CHECKED_BYTES])) {
             return Err("the checksum of its meta page is wrong");
         }
         let page_size = read_u32(meta, 8).ok_or(truncated)?;
         if !page_size.is_power_of_two() || !PAGE_SIZES.contains(&page_size) {
-            return Err("its page size is none");
+            return Err("invalid page size");
         }
         Ok(Meta {
             page_size,

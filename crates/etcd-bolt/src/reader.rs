@@ -66,7 +66,7 @@ impl BoltReader {
         let meta = newest_meta(&file)?;
         let length = file.metadata()?.len();
         if meta.pages.checked_mul(u64::from(meta.page_size)).is_none_or(|end| end > length) {
-            let reason = format!("it promises {} pages, the file ends before", meta.pages);
+            let reason = format!("the file is shorter than the {} pages declared", meta.pages);
             return Err(Error::damaged(meta.transaction % 2, reason));
         }
         Ok(BoltReader { file, meta })
@@ -99,7 +99,7 @@ impl BoltReader {
         self.file.read_exact_at(&mut header, offset)?;
         let header = Header::decode(&header).expect("the bytes are a header's");
         if header.id != id {
-            return Err(Error::damaged(id, format!("it says that it is page {}", header.id)));
+            return Err(Error::damaged(id, format!("its header has the page id {}", header.id)));
         }
         let page_count = 1 + u64::from(header.overflow);
         if id + page_count > self.meta.pages {
@@ -116,7 +116,7 @@ impl BoltReader {
 impl Page {
     fn of(id: u64, bytes: Bytes) -> Result<Page, Error> {
         let header = Header::decode(&bytes);
-        let header = header.ok_or_else(|| Error::damaged(id, "a page in it is cut off"))?;
+        let header = header.ok_or_else(|| Error::damaged(id, "a page header is truncated"))?;
         let kind = match header.kind {
             Some(kind @ (Kind::Branch | Kind::Leaf)) => kind,
             Some(Kind::Meta) | None => {
@@ -132,7 +132,7 @@ impl Page {
         match page.kind {
             Kind::Leaf => Ok(page),
             Kind::Branch | Kind::Meta => {
-                Err(Error::damaged(parent_page, "a page in it is no leaf"))
+                Err(Error::damaged(parent_page, "an inline bucket's page is not a leaf"))
             }
         }
     }
@@ -141,7 +141,7 @@ impl Page {
 impl Bucket {
     /// Decodes the value of a bucket in a leaf page.
     pub(crate) fn decode(value: &Bytes, page: u64) -> Result<Bucket, Error> {
-        let truncated = || Error::damaged(page, "a bucket in it is cut off");
+        let truncated = || Error::damaged(page, "a bucket header is truncated");
         let root = read_u64(value, 0).ok_or_else(truncated)?;
         if value.len() < BUCKET_BYTES {
             return Err(truncated());

@@ -66,7 +66,8 @@ pub(crate) fn derive(
     let member = &mut config.member;
     if member.data_dir.as_os_str().is_empty() {
         member.data_dir = PathBuf::from(format!("{}.etcd", member.name));
-        let warning = Warning::warn("no data directory was given; using one named by the member");
+        let warning =
+            Warning::warn("no data directory was given; using a default based on the member name");
         warnings.push(warning.with("data-dir", member.data_dir.display()));
     }
     limits(member);

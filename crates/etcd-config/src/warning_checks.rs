@@ -132,7 +132,7 @@ fn features(config: &Config, warnings: &mut Vec<Warning>) {
     );
     if gates.lease_checkpoint && !gates.lease_checkpoint_persist {
         let message = "feature gate LeaseCheckpoint without LeaseCheckpointPersist: remaining \
-                       times are stored all the same";
+                       TTLs are persisted anyway";
         warnings.push(Warning::warn(message));
     }
     if !["basic", "extensive"].contains(&config.monitoring.metrics.as_str()) {

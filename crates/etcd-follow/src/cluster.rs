@@ -65,7 +65,7 @@ impl NewCluster {
         let local_members = names.into_iter().map(|name| {
             let is_valid_name = !name.contains('/') && !matches!(name, "" | "." | ".." | "member");
             if !is_alone && !is_valid_name {
-                let reason = format!("no folder can be called {name:?}: give --name");
+                let reason = format!("{name:?} is not a valid directory name: give --name");
                 return Err(Error::Options(reason));
             }
             let member = members.iter().find(|member| member.name == name);

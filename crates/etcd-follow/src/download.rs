@@ -47,7 +47,8 @@ pub(crate) async fn download(
                 file.write_all(&chunk.blob).map_err(Error::io(path))?;
                 bytes += chunk.blob.len();
                 let (mib, left_mib) = (bytes >> 20, chunk.remaining_bytes >> 20);
-                progress.show(format!("snapshot of {endpoint}: {mib} MiB, {left_mib} MiB to come"));
+                progress
+                    .show(format!("snapshot of {endpoint}: {mib} MiB, {left_mib} MiB remaining"));
             }
             Ok(None) => break,
             Err(status) => {
@@ -60,7 +61,7 @@ pub(crate) async fn download(
     drop(file);
     if SnapshotDigest::check(path)? != SnapshotDigest::Valid {
         source.fail_over(&connection);
-        let reason = "the snapshot came damaged or cut off";
+        let reason = "the snapshot is damaged or truncated";
         return Err(Error::Unreachable(format!("{endpoint}: {reason}")));
     }
     Ok(())

@@ -43,7 +43,7 @@ pub enum Error {
     /// The data directories were created, but a client wrote to the source after the cut-over.
     #[error(
         "the data are ready at revision {revision}, but the source was written to since, up to revision \
-         {source_revision}: to have these changes, too, stop all writers and begin anew"
+         {source_revision}: to include these changes, stop all writers and start again"
     )]
     Incomplete {
         /// The last revision in the data directories.
@@ -52,7 +52,7 @@ pub enum Error {
         source_revision: i64,
     },
     /// A second signal arrived before the cut-over was complete.
-    #[error("given up at the second signal")]
+    #[error("aborted by a second signal")]
     Aborted,
     /// A file operation failed.
     #[error("{path}: {source}")]

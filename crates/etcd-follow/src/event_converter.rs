@@ -76,7 +76,8 @@ impl EventConverter {
                     || main <= self.replica.compact_revision
                     || Replica::contains(storage, kind, kv)?;
                 if !is_known {
-                    let reason = format!("the source has another revision {main} than before");
+                    let reason =
+                        format!("revision {main} of the source differs from the copied one");
                     return Err(Error::Outdated(reason));
                 }
                 continue;
@@ -85,7 +86,7 @@ impl EventConverter {
             // versions of etcd omit a deletion that a compaction has just removed.
             if main > self.replica.last.main + 1 {
                 let last = self.replica.last.main;
-                let reason = format!("the source tells no changes between {last} and {main}");
+                let reason = format!("the source sent no events between {last} and {main}");
                 return Err(Error::Outdated(reason));
             }
             self.replica.add(batch, revision, kind, kv);

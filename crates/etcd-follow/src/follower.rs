@@ -65,7 +65,8 @@ pub fn follow(options: &Options) -> Result<CutOver, Error> {
     let plan = options.cluster.plan(&options.data_dir)?;
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
-    let runtime = runtime.map_err(|error| Error::Options(format!("no thread: {error}")))?;
+    let runtime =
+        runtime.map_err(|error| Error::Options(format!("cannot start a thread: {error}")))?;
     let outcome = runtime.block_on(async {
         let source = Source::new(&options.source)?;
         // Check that the source is reachable before the directory is created.
@@ -84,7 +85,7 @@ pub fn follow(options: &Options) -> Result<CutOver, Error> {
         let aborted = async {
             signals.reached(1).await;
             progress
-                .print("cutting over once nothing writes to the source; a second signal gives up");
+                .print("cutting over once nothing writes to the source; a second signal aborts");
             signals.reached(2).await;
         };
         let outcome = tokio::select! {
@@ -121,7 +122,7 @@ impl Follower<'_> {
             };
             match outcome {
                 Err(Error::Outdated(reason)) => {
-                    self.progress.print(&format!("{reason}: copying anew"));
+                    self.progress.print(&format!("{reason}: restarting the copy"));
                 }
                 Err(Error::Unreachable(reason)) => self.report_unreachable(&reason),
                 outcome => return outcome,
@@ -140,7 +141,7 @@ impl Follower<'_> {
         let directory = self.output_dir.unfinished();
         let file = self.output_dir.prepare_snapshot_path()?;
         download(self.source, &file, self.progress).await?;
-        self.progress.show("making a state of the snapshot".to_owned());
+        self.progress.show("importing the snapshot".to_owned());
         let create = move || {
             let copy = LocalCopy::create(&directory, &file)?;
             std::fs::remove_file(&file).map_err(Error::io(&file))?;
@@ -211,7 +212,7 @@ impl Follower<'_> {
     async fn poll_source(&self, copy: &mut LocalCopy) -> Result<i64, Error> {
         let revision = self.source.revision().await?;
         if revision < copy.revision() {
-            let reason = "the source has lost changes that it had told";
+            let reason = "the source has lost changes that it had already sent";
             return Err(Error::Outdated(reason.to_owned()));
         }
         let auth_revision = self.source.auth_revision().await?;

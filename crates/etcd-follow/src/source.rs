@@ -100,7 +100,7 @@ impl Connection {
         let request = RangeRequest { key: ANY_KEY.into(), count_only: true, ..Default::default() };
         let response = KvClient::new(self.channel.clone()).range(self.request(request)).await?;
         let header = response.into_inner().header;
-        let header = header.ok_or_else(|| Status::internal("an answer without a header"))?;
+        let header = header.ok_or_else(|| Status::internal("the response has no header"))?;
         Ok(header.revision)
     }
 }
@@ -207,7 +207,7 @@ impl Source {
             Ok(response) => {
                 let token = response.into_inner().token.parse();
                 connection.token =
-                    Some(token.map_err(|_| Status::internal("a token of strange letters"))?);
+                    Some(token.map_err(|_| Status::internal("the token has invalid characters"))?);
             }
             // Authentication is not enabled.
             Err(status) if status.code() == Code::FailedPrecondition => return Ok(()),

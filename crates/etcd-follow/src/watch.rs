@@ -77,7 +77,7 @@ impl<'s> Watch<'s> {
                     return Err(Error::Rejected { endpoint, reason: response.cancel_reason });
                 }
                 Ok(Some(response)) => response.cancel_reason,
-                Ok(None) => "it ended the watch".to_owned(),
+                Ok(None) => "the source closed the watch".to_owned(),
                 Err(status) => Dialer::reason(&status),
             };
             self.fail_over(&reason);
@@ -87,7 +87,7 @@ impl<'s> Watch<'s> {
     /// Moves the watch to another endpoint if this one has been silent for too long.
     pub(crate) fn fail_over_if_silent(&mut self) {
         if self.last_response.elapsed() > SILENCE_TIMEOUT {
-            self.fail_over("it tells no changes");
+            self.fail_over("timed out waiting for a watch response");
         }
     }
 
@@ -117,7 +117,7 @@ impl<'s> Watch<'s> {
     /// Prints why the watch is reopened, unless the reason is the same as last time.
     fn report_error(&mut self, reason: String) {
         if self.last_error.as_ref() != Some(&reason) {
-            self.progress.print(&format!("watching anew: {reason}"));
+            self.progress.print(&format!("restarting the watch: {reason}"));
             self.last_error = Some(reason);
         }
     }

@@ -115,8 +115,8 @@ fn host(request: &Request) -> &str {
 
 fn host_error(host: &str) -> String {
     format!(
-        "This member does not answer over plain HTTP to the host name {host:?}, lest a web page \
-         make a browser speak to it under a name of the page's own (DNS rebinding, \
+        "This member does not answer over plain HTTP to the host name {host:?}, because a web \
+         page could make a browser reach it under a name that the page controls (DNS rebinding, \
          CVE-2018-5702).\n\nEither let it serve HTTPS, where every name is allowed, or add the \
          name: --host-whitelist={host}\n"
     )

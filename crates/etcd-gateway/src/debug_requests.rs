@@ -70,7 +70,8 @@ fn write_bucket(
         true => ("", "short"),
         false => ("&amp;exp=1", "expanded"),
     };
-    let times = link(PATH, &family.name, RequestList::FINISHED.len() as i64, "how long all took");
+    let times =
+        link(PATH, &family.name, RequestList::FINISHED.len() as i64, "latency distribution");
     page.add(format_args!(
         "<p><a href=\"{PATH}?fam={name}&amp;b={number}{other}\">{link_text}</a>, {times}</p>\n\
          <table>\n<tr><th>when</th><th>seconds</th><th>request</th></tr>\n"
@@ -116,7 +117,7 @@ pub(crate) fn write_events(page: &mut Page, notes: &[TraceEvent]) {
 fn write_latencies(page: &mut Page, family: &FamilySummary) {
     let times = &family.times;
     page.add(format_args!(
-        "<h2>{}: how long all took</h2>\n<p>{} requests, {:.6} seconds together</p>\n\
+        "<h2>{}: latency distribution</h2>\n<p>{} requests, {:.6} seconds in total</p>\n\
          <table>\n<tr><th>up to seconds</th><th>requests</th></tr>\n",
         Escaped(&family.name),
         times.count,

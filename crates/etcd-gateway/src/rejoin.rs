@@ -19,7 +19,7 @@ pub(crate) async fn rejoin(State(state): State<AppState>, Path(id): Path<String>
     let rejoined = state.raft.rejoin(member, Instant::now() + state.request_timeout).await;
     match rejoined {
         Ok(()) => {
-            tracing::warn!(%member, "a member has lost its data and begins anew with its id");
+            tracing::warn!(%member, "a member has lost its data and rejoins with the same id");
             text(StatusCode::OK, format!("{member}\n"))
         }
         Err(ChangeError::Refused(error)) => text(StatusCode::CONFLICT, format!("{error}\n")),

@@ -88,7 +88,7 @@ impl Database {
         for entry in reader.entries(&reader.root()) {
             let entry = entry.map_err(Error::bolt(path))?;
             let Content::Bucket(bucket) = entry.content else {
-                return Err(Error::data(path, "a key stands in no bucket"));
+                return Err(Error::data(path, "a key is outside any bucket"));
             };
             buckets.insert(entry.key, bucket);
         }
@@ -115,7 +115,7 @@ impl Database {
             let entry = entry.map_err(Error::bolt(&self.path))?;
             match entry.content {
                 Content::Value(value) => Ok((entry.key, value)),
-                Content::Bucket(_) => Err(Error::data(&self.path, "a bucket stands in another")),
+                Content::Bucket(_) => Err(Error::data(&self.path, "unexpected nested bucket")),
             }
         })
     }
@@ -158,7 +158,7 @@ impl Database {
         let Some(bytes) = self.get(Table::Meta, key)? else { return Ok(None) };
         let number = (*bytes).try_into().map(u64::from_be_bytes);
         let name = key.escape_ascii();
-        number.map(Some).map_err(|_| Error::data(&self.path, format!("{name} is no number")))
+        number.map(Some).map_err(|_| Error::data(&self.path, format!("{name} is not a number")))
     }
 }
 

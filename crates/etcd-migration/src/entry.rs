@@ -77,7 +77,7 @@ impl ClusterRequest {
 }
 
 fn request(data: &Bytes, index: u64) -> Result<EtcdEntry, String> {
-    let unreadable = |error: prost::DecodeError| format!("it is no request: {error}");
+    let unreadable = |error: prost::DecodeError| format!("invalid request: {error}");
     if !MaybeV2::decode(data.clone()).map_err(unreadable)?.method.is_empty() {
         return v2_request(&Request::decode(data.clone()).map_err(unreadable)?);
     }
@@ -114,7 +114,8 @@ fn hashed(password: &str, user: &str, index: u64) -> Result<String, String> {
 }
 
 fn change(data: &Bytes) -> Result<EtcdEntry, String> {
-    let unreadable = |error: &dyn std::fmt::Display| format!("it is no change of members: {error}");
+    let unreadable =
+        |error: &dyn std::fmt::Display| format!("invalid configuration change: {error}");
     let change = ConfChange::decode(data.clone()).map_err(|error| unreadable(&error))?;
     let id = MemberId(change.node_id);
     let member = || {

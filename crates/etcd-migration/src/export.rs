@@ -42,7 +42,7 @@ pub struct Exported {
 pub fn export(paths: &DataPaths, target: &Path, member: Option<&str>) -> Result<Exported, Error> {
     ensure_empty(target)?;
     if !paths.state().exists() {
-        return Err(Error::data(&paths.state(), "there is no data of this server's"));
+        return Err(Error::data(&paths.state(), "it holds no data of this server"));
     }
     let log = Log::open(&paths.log(), &LogOptions::default())?;
     let Some(own) = Identity::load(&log)? else {

@@ -37,9 +37,9 @@ impl Change {
     pub(crate) fn decode(key: &Bytes, value: &Bytes) -> Result<Change, String> {
         let damaged = |reason: &str| format!("{reason}: the key {}", key.escape_ascii());
         let (revision, is_deletion) =
-            decode_revision(key).ok_or_else(|| damaged("no revision where one should be"))?;
+            decode_revision(key).ok_or_else(|| damaged("invalid revision"))?;
         let record = KeyValue::decode(value.clone());
-        let record = record.map_err(|_| damaged("no key-value at a revision"))?;
+        let record = record.map_err(|_| damaged("invalid key-value record"))?;
         Ok(Change { revision, is_deletion, key: record.key, row: (key.clone(), value.clone()) })
     }
 }
@@ -64,7 +64,9 @@ fn compaction(database: &Database, name: &'static [u8]) -> Result<Option<i64>, E
     let Some(value) = database.get(Table::Meta, name)? else { return Ok(None) };
     let revision = decode_revision(&value).map(|((main, _), _)| main);
     let name = name.escape_ascii();
-    revision.map(Some).ok_or_else(|| Error::data(database.path(), format!("{name} is no revision")))
+    revision
+        .map(Some)
+        .ok_or_else(|| Error::data(database.path(), format!("{name} is not a revision")))
 }
 
 /// A main revision as it is stored.

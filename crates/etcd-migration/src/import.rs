@@ -157,7 +157,7 @@ impl EtcdDirectory {
         if let Some(torn) = self.wal.torn_tail() {
             tracing::warn!(
                 file = %torn.file.display(), offset = torn.offset,
-                "the log ends with a record that was not written completely: it is passed over");
+                "the log ends with a record that was not written completely: it is ignored");
         }
         let staging = Staging::begin(&paths)?;
         let mut position = Applied::default();
@@ -172,7 +172,7 @@ impl EtcdDirectory {
         tracing::info!(
             snap = %paths.etcd_snap().display(), wal = %paths.etcd_wal().display(),
             "the data of the etcd are imported; its own files are kept with the suffix \
-             {BACKUP_SUFFIX}: remove them when you need no way back");
+             {BACKUP_SUFFIX}: remove them when no rollback is needed");
         Ok(())
     }
 
@@ -220,7 +220,7 @@ impl ReplayStart {
         let snapshots = wal.snapshots();
         let Some(newest) = snapshots.last() else {
             let reason =
-                "the log says nowhere where it begins: restore this member from a snapshot";
+                "the log has no usable snapshot record: restore this member from a snapshot";
             return Err(Error::data(&paths.etcd_wal(), reason));
         };
         let version = database.storage_version()?;
@@ -232,7 +232,7 @@ impl ReplayStart {
             let file = match SnapshotFile::read(&path) {
                 Ok(file) => file,
                 Err(error) => {
-                    tracing::warn!(%error, "passing over a snapshot file");
+                    tracing::warn!(%error, "skipping a snapshot file");
                     damage = damage.or(Some(error));
                     continue;
                 }
@@ -304,7 +304,7 @@ fn database_covering(
     }
     let reason = format!(
         "it ends at entry {applied}, but the log begins only after entry {index}: restore this member \
-         from a snapshot, or remove it from its cluster and add it anew"
+         from a snapshot, or remove it from its cluster and add it again"
     );
     Err(Error::data(database.path(), reason))
 }

@@ -61,7 +61,7 @@ impl Hasher {
     /// Adds the next row, which must not be newer than the hash's revision.
     pub(crate) fn add_row(&mut self, index: &Index, key: &[u8], value: &[u8]) -> Result<(), Error> {
         let damaged = |reason| Error::damaged(key, reason);
-        let row = RecordKey::decode(key).ok_or_else(|| damaged("its key is no revision"))?;
+        let row = RecordKey::decode(key).ok_or_else(|| damaged("its key is not a revision"))?;
         let main = row.revision.main;
         if main <= self.compacted {
             let record = Record::parse(value).map_err(damaged)?;

@@ -94,8 +94,8 @@ impl Page<'_> {
     /// Adds a row. If the page is full, returns the main revision at which the next one starts
     /// instead.
     fn add_row(&mut self, key: &[u8], value: &[u8]) -> Result<Option<i64>, Error> {
-        let RecordKey { revision, kind } =
-            RecordKey::decode(key).ok_or_else(|| Error::damaged(key, "its key is no revision"))?;
+        let RecordKey { revision, kind } = RecordKey::decode(key)
+            .ok_or_else(|| Error::damaged(key, "its key is not a revision"))?;
         if revision.main != self.main {
             if self.is_full() {
                 return Ok(Some(revision.main));

@@ -69,7 +69,7 @@ fn read_parts(storage: &Storage, count: i64) -> Result<(Index, i64), Error> {
     let mut index = Index::default();
     let Some((last, _)) = storage.last(Table::Key)? else { return Ok((index, 0)) };
     let last = RecordKey::decode(&last)
-        .ok_or_else(|| Error::damaged(&last, "its key is no revision"))?
+        .ok_or_else(|| Error::damaged(&last, "its key is not a revision"))?
         .revision
         .main;
     let parts = &parts(last, count)[..];
@@ -153,7 +153,7 @@ struct Row {
 impl Run {
     fn push(&mut self, key: &[u8], value: &[u8]) -> Result<(), &'static str> {
         let RecordKey { revision, kind } =
-            RecordKey::decode(key).ok_or("its key is no revision")?;
+            RecordKey::decode(key).ok_or("its key is not a revision")?;
         if u32::try_from(revision.sub).is_err() {
             return Err("its sub revision is out of range");
         }

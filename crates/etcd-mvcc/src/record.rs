@@ -32,7 +32,7 @@ impl<'a> Record<'a> {
     pub(crate) fn parse(mut bytes: &'a [u8]) -> Result<Record<'a>, &'static str> {
         let mut record = Record::default();
         while bytes.has_remaining() {
-            let tag = decode_varint(&mut bytes).map_err(|_| "a field's tag is cut off")?;
+            let tag = decode_varint(&mut bytes).map_err(|_| "a field's tag is truncated")?;
             match (tag >> 3, tag & 7) {
                 (1, 2) => record.key = take(&mut bytes)?,
                 (2, 0) => record.create_revision = number(&mut bytes)?,
@@ -52,20 +52,20 @@ impl<'a> Record<'a> {
 }
 
 fn number(bytes: &mut &[u8]) -> Result<i64, &'static str> {
-    let number = decode_varint(bytes).map_err(|_| "a number is cut off")?;
+    let number = decode_varint(bytes).map_err(|_| "a number is truncated")?;
     Ok(number.cast_signed())
 }
 
 fn take<'a>(bytes: &mut &'a [u8]) -> Result<&'a [u8], &'static str> {
-    let len = decode_varint(bytes).map_err(|_| "a length is cut off")?;
+    let len = decode_varint(bytes).map_err(|_| "a length is truncated")?;
     let len = usize::try_from(len).map_err(|_| "a length is out of range")?;
-    let (field, rest) = bytes.split_at_checked(len).ok_or("a field is cut off")?;
+    let (field, rest) = bytes.split_at_checked(len).ok_or("a field is truncated")?;
     *bytes = rest;
     Ok(field)
 }
 
 fn skip(bytes: &mut &[u8], len: usize) -> Result<(), &'static str> {
-    *bytes = bytes.get(len..).ok_or("a field is cut off")?;
+    *bytes = bytes.get(len..).ok_or("a field is truncated")?;
     Ok(())
 }
 

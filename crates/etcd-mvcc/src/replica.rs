@@ -31,7 +31,7 @@ impl Replica {
             None => Revision::first_of(1),
             Some((key, _)) => {
                 let row = RecordKey::decode(&key);
-                row.ok_or_else(|| Error::damaged(&key, "its key is no revision"))?.revision
+                row.ok_or_else(|| Error::damaged(&key, "its key is not a revision"))?.revision
             }
         };
         let last = last.max(Revision::first_of(compact_revision));

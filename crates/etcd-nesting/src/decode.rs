@@ -32,7 +32,7 @@ pub enum Malformed {
     #[error("messages are nested too deep")]
     TooDeep,
     /// A message is shorter than its declared length.
-    #[error("a message is cut off")]
+    #[error("a message is truncated")]
     Truncated,
     /// The bytes break the rules of protobuf in another way.
     #[error(transparent)]

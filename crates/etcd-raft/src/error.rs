@@ -22,11 +22,11 @@ pub enum ProposeError {
     NotAccepted,
     /// The leader lacks disk space (see [`Raft::lacks_disk_space`](crate::Raft::lacks_disk_space)), or too many
     /// proposals wait for a leader: it has no effect.
-    #[error("the leader takes no proposals")]
+    #[error("the leader is not accepting proposals")]
     Dropped,
     /// It was sent or appended, but not applied here before the deadline: it may still take effect. Or it was applied
     /// with a snapshot, which has no replies.
-    #[error("it is unknown what became of the proposal")]
+    #[error("the outcome of the proposal is unknown")]
     Unknown,
     /// This member is stopping.
     #[error("the member is stopping")]

@@ -317,7 +317,7 @@ impl<M: StateMachine> Reconfiguration<M> {
         let (mut voters, nodes) = voters_and_nodes(&current);
         voters.insert(id);
         if let Attempt::Applied(_) = self.append_membership(voters, nodes, &current).await {
-            tracing::info!(member = %MemberId(id), "a member has caught up and votes");
+            tracing::info!(member = %MemberId(id), "a member has caught up and is now a voter");
         }
     }
 }

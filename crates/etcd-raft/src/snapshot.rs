@@ -195,7 +195,7 @@ pub(crate) async fn receive(
         Ok::<_, crate::Error>((Applied::load_checkpoint(&scratch.0)?, scratch))
     });
     let (applied, scratch) = checked.await.map_err(|error| {
-        Status::data_loss(format!("the snapshot arrived as it was sent, and is unusable: {error}"))
+        Status::data_loss(format!("the snapshot arrived intact, but is unusable: {error}"))
     })?;
     Ok((header, applied, SnapshotFiles::Received(scratch)))
 }
@@ -220,7 +220,8 @@ impl<'d> Writer<'d> {
             Part::Header(_) => Err(invalid("a second header")),
             Part::File(file) => self.start(&file),
             Part::Data(data) => {
-                let (file, left) = self.file.as_mut().ok_or_else(|| invalid("data of no file"))?;
+                let (file, left) =
+                    self.file.as_mut().ok_or_else(|| invalid("data outside any file"))?;
                 *left = left
                     .checked_sub(data.len() as u64)
                     .ok_or_else(|| invalid("a file longer than announced"))?;

@@ -105,7 +105,7 @@ async fn ensure_not_bootstrapped(
             return Err(Error::Configuration(format!(
                 "member {} has already been bootstrapped: its data directory is gone or another \
                  one was given; if its data are lost, start it with \
-                 --initial-cluster-state=existing, and the other members give it theirs",
+                 --initial-cluster-state=existing, and it gets them from the other members",
                 identity.member
             )));
         }

@@ -44,7 +44,7 @@ pub(crate) fn check_version(version: Option<Version>) -> Result<(), Error> {
     match version {
         Some(version) if version > own => Err(Error::Data(format!(
             "invalid downgrade; server version is lower than determined cluster version: this \
-             server speaks up to {own}, and the cluster that the data is of speaks {version}: \
+             server supports up to {own}, and the cluster version of the data is {version}: \
              start it with the newer server, and enable the downgrade there"
         ))),
         _ => Ok(()),

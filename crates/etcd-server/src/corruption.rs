@@ -123,7 +123,7 @@ impl CorruptionChecker {
         }
         Err(Error::Data(format!(
             "{} found data inconsistency with peers: its keys at revision {} are not those of {}: \
-             find out which are right, then start whoever is wrong with an empty data directory",
+             find out which are right, then start the wrong member with an empty data directory",
             self.member,
             own.hash_revision,
             differing.join(", ")

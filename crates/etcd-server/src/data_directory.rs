@@ -68,7 +68,7 @@ impl DataDirectory {
             return Err(Error::Data(format!(
                 "{} holds a member's state, but {} holds no raft log of a member: if --wal-dir was \
                  given before, give the same again; if the log is lost, remove this member from its \
-                 cluster and add it anew with an empty --data-dir",
+                 cluster and add it again with an empty --data-dir",
                 state.display(),
                 log_path.display()
             )));
@@ -122,7 +122,7 @@ fn ensure_not_damaged(member: &Path) -> Result<(), Error> {
     match fs::read_to_string(member.join(DAMAGE_MARKER)) {
         Ok(reason) => Err(etcd_storage::Error::Damaged {
             path: member.display().to_string(),
-            reason: format!("the member found this when it ran: {}", reason.trim_end()),
+            reason: format!("detected in an earlier run: {}", reason.trim_end()),
         }
         .into()),
         Err(_) => Ok(()),
@@ -143,7 +143,7 @@ pub(crate) fn has_damaged_copy(paths: &DataPaths) -> bool {
 pub(crate) fn ensure_no_damaged_copy(paths: &DataPaths) -> Result<(), Error> {
     match has_damaged_copy(paths) {
         true => Err(Error::Data(format!(
-            "{} holds data that were found damaged before: look at the disk, and move them away",
+            "{} holds data that were found damaged before: check the disk, and move them away",
             damaged_copy(paths).display()
         ))),
         false => Ok(()),
@@ -182,7 +182,7 @@ fn encode_initial_members(initial_members: &Membership) -> Bytes {
 
 fn read_initial_members(log: &Log) -> Result<Option<Membership>, Error> {
     let Some(bytes) = log.mark(INITIAL_MEMBERS_MARK) else { return Ok(None) };
-    let damaged = || Error::Data(format!("{}: unreadable founders", log.path().display()));
+    let damaged = || Error::Data(format!("{}: unreadable initial members", log.path().display()));
     let records: Vec<&RawValue> = serde_json::from_slice(&bytes).map_err(|_| damaged())?;
     let members = records.into_iter().map(|record| {
         let member = Member::decode(record.get().as_bytes()).map_err(|_| damaged())?;

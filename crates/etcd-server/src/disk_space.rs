@@ -76,7 +76,9 @@ fn log(space: DiskSpace, disk: Disk, path: &Path) {
     let path = path.display();
     let (free, size) = (disk.free >> 20, disk.size >> 20);
     match space {
-        DiskSpace::Enough => tracing::info!(%path, free_mib = free, "the disk has room again"),
+        DiskSpace::Enough => {
+            tracing::info!(%path, free_mib = free, "the disk has free space again")
+        }
         DiskSpace::Low => tracing::warn!(
             %path, free_mib = free, size_mib = size,
             "the disk is nearly full: while this member leads, clients can read and delete, but put \

@@ -77,7 +77,7 @@ pub(crate) async fn request_rejoin(
         if Instant::now() + PAUSE >= deadline {
             return Err(Error::Configuration(format!(
                 "member {id} has already been bootstrapped, and without its data the other members do \
-                 not take it back: {reason}"
+                 not let it rejoin: {reason}"
             )));
         }
         tokio::time::sleep(PAUSE).await;

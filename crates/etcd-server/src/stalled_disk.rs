@@ -28,7 +28,7 @@ pub(crate) async fn monitor(raft: Raft<Reply>) {
         }
         tracing::warn!(
             ?took, transferee = %successor,
-            "this leader's disk hangs: a write to the raft log has not returned; handing over"
+            "this leader's disk hangs: a write to the raft log has not returned; transferring leadership"
         );
         last_transfer = Some(Instant::now());
         // The result is unknown until the disk works again.

@@ -35,7 +35,10 @@ impl Generations {
         match fs::read_to_string(&pointer) {
             Ok(text) => {
                 let number = text.trim().parse().map_err(|_| {
-                    Error::damaged(&pointer, format!("{:?} is no generation number", text.trim()))
+                    Error::damaged(
+                        &pointer,
+                        format!("{:?} is not a generation number", text.trim()),
+                    )
                 })?;
                 if !self.path(number).is_dir() {
                     let reason = format!("it names generation {number}, which is missing");

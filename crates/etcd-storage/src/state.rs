@@ -273,7 +273,7 @@ impl Storage {
         let generation = self.writable()?;
         if let Some(len) = batch.invalid_key_len {
             let path = generation.path.display().to_string();
-            let reason = format!("a revision's key has {len} bytes, which are too many");
+            let reason = format!("a revision's key is too long: {len} bytes");
             return Err(Error::Io { path, reason });
         }
         match generation.commit(batch)? {

@@ -195,7 +195,7 @@ pub(crate) enum Protocol {
 
 fn server_name(target: &Address) -> Result<ServerName<'static>, Error> {
     ServerName::try_from(target.server_name().to_owned())
-        .map_err(|_| Error::Url(format!("host is no DNS name or IP address: {}", target.url)))
+        .map_err(|_| Error::Url(format!("host is not a DNS name or IP address: {}", target.url)))
 }
 
 fn failed(target: &Address, reason: String) -> Error {

@@ -57,7 +57,7 @@ impl HandshakePermit {
     pub(crate) async fn evicted(&self) -> String {
         self.eviction.notified().await;
         let limit = self.limiter.limit;
-        format!("more than {limit} handshakes under way; the oldest of them is broken off")
+        format!("more than {limit} handshakes in progress; aborting the oldest")
     }
 }
 
@@ -83,7 +83,7 @@ mod tests {
         assert_eq!(second.evicted().now_or_never(), None, "the first one had ended");
         let fourth = limiter.start();
         let reason = second.evicted().now_or_never().expect("evicted");
-        assert!(reason.starts_with("more than 2 handshakes under way"), "{reason}");
+        assert!(reason.starts_with("more than 2 handshakes in progress"), "{reason}");
         assert_eq!(third.evicted().now_or_never(), None);
         assert_eq!(fourth.evicted().now_or_never(), None);
         drop((second, third, fourth));

@@ -78,7 +78,7 @@ impl<C: Send + Sync + 'static> ReloadingConfig<C> {
             Outcome::Failed(error) => tracing::warn!(
                 files = %self.paths,
                 error,
-                "TLS files have changed and cannot be used; still using what they held before"
+                "TLS files have changed and cannot be used; keeping their previous contents"
             ),
         }
         config

@@ -38,7 +38,7 @@ pub(crate) struct TrustStore {
 enum Refusal {
     #[error("{whose} {subject} is valid only from {from} to {to}")]
     OutOfDate { whose: &'static str, subject: String, from: String, to: String },
-    #[error("{whose} {subject} does not serve to authenticate a {role}")]
+    #[error("{whose} {subject} is not valid for authenticating a {role}")]
     WrongRole { whose: &'static str, subject: String, role: &'static str },
     #[error("authority {0} allows fewer intermediate authorities")]
     TooManyIntermediates(String),

@@ -46,7 +46,7 @@ pub enum Error {
         term: u64,
     },
     /// Entries between two others, or between the snapshot and the first one, are missing.
-    #[error("{}: entry {found} follows where entry {expected} should", file.display())]
+    #[error("{}: expected entry {expected}, found entry {found}", file.display())]
     Gap {
         /// The segment that the later entry is in.
         file: PathBuf,

@@ -224,7 +224,7 @@ fn a_segment_of_another_member_is_damage() {
         let record = Record { kind: kind::METADATA, crc, data: &data };
         std::fs::write(directory.path().join(name), record.encode()).expect("the write succeeds");
     }
-    let expected = (names[1].to_owned(), "the segments before are of another member".to_owned());
+    let expected = (names[1].to_owned(), "earlier segments belong to another member".to_owned());
     assert_eq!(damage(directory.path()), expected);
 }
 

@@ -91,7 +91,7 @@ impl RecordIndex {
     fn add_metadata(&mut self, data: &[u8]) -> Result<(), &'static str> {
         let metadata = Metadata::decode(data).map_err(|_| "not the log's metadata")?;
         match self.metadata.replace(metadata) {
-            Some(before) if before != metadata => Err("the segments before are of another member"),
+            Some(before) if before != metadata => Err("earlier segments belong to another member"),
             _ => Ok(()),
         }
     }

@@ -84,7 +84,7 @@ impl Wal {
             return Err(Error::NoLog { directory: directory.to_owned() });
         };
         let metadata = record_index.metadata.ok_or_else(|| {
-            Error::damaged(&last.path, end.offset, "the log ends before it says whose it is")
+            Error::damaged(&last.path, end.offset, "the log ends before its metadata record")
         })?;
         record_index.drop_uncommitted_snapshots();
         let torn_tail = end.torn.then(|| TornTail { file: last.path.clone(), offset: end.offset });

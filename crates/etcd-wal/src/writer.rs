@@ -80,7 +80,10 @@ impl WalWriter {
     /// `Unusable` without a conf state, which etcd requires from index 1 on; `Io`.
     pub fn snapshot(&mut self, snapshot: &Snapshot) -> Result<(), Error> {
         if snapshot.index > 0 && snapshot.conf_state.is_none() {
-            return Err(unusable(format!("snapshot {} does not say who votes", snapshot.index)));
+            return Err(unusable(format!(
+                "snapshot {} has no voter configuration",
+                snapshot.index
+            )));
         }
         self.append(kind::SNAPSHOT, &snapshot.encode_to_vec())?;
         self.snapshot = self.snapshot.max(Some(snapshot.index));

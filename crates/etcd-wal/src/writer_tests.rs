@@ -172,7 +172,7 @@ fn a_log_that_etcd_would_not_start_from_is_rejected() {
     rejected(|mut writer| writer.entry(&entry(1, 1)), "no snapshot comes before the entries");
     rejected(
         |mut writer| writer.snapshot(&Snapshot { index: 1, term: 1, conf_state: None }),
-        "snapshot 1 does not say who votes",
+        "snapshot 1 has no voter configuration",
     );
     rejected(
         |mut writer| {

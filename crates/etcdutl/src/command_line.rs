@@ -209,7 +209,7 @@ impl ParsedArgs {
     pub(crate) fn int(&self, name: &str) -> i64 {
         match self.value(name) {
             Value::Int(number) => number,
-            value => unreachable!("the flag {name} is no number but {value:?}"),
+            value => unreachable!("the flag {name} is not a number but {value:?}"),
         }
     }
 

@@ -46,7 +46,7 @@ fn main() -> ExitCode {
     let args = std::env::args_os().skip(1).map(std::ffi::OsString::into_string);
     let outcome = match args.collect::<Result<Vec<_>, _>>() {
         Ok(args) => run(&args),
-        Err(arg) => Err(Failure::error(format!("{arg:?} is no UTF-8"))),
+        Err(arg) => Err(Failure::error(format!("{arg:?} is not UTF-8"))),
     };
     let outcome = outcome.and_then(|text| {
         let written = std::io::stdout().write_all(text.as_bytes());

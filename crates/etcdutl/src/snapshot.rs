@@ -164,7 +164,7 @@ fn check_digest(snapshot: &Path) -> Result<(), Failure> {
             Err(Failure::error("snapshot missing hash but --skip-hash-check=false"))
         }
         SnapshotDigest::Mismatch { expected, found } => Err(Failure::error(format!(
-            "expected sha256 [{}], got [{}]: {} is damaged or cut off, take another snapshot",
+            "expected sha256 [{}], got [{}]: {} is damaged or truncated, take another snapshot",
             list(&expected),
             list(&found),
             snapshot.display(),

@@ -120,7 +120,7 @@ fn a_broken_file_is_logged_once_and_changes_nothing() {
         server.client().get(server.port, "/version").expect("as before");
     }
     let process = server.member.process();
-    let kept = "cannot be used; still using what they held before";
+    let kept = "cannot be used; keeping their previous contents";
     let line = process.wait_for_line(kept, Duration::from_secs(5));
     assert!(line.contains("holds no private key"), "{line}");
     let count = process.lines().iter().filter(|line| line.contains(kept)).count();

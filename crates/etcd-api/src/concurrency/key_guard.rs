@@ -81,7 +81,7 @@ impl Api {
             match self.propose_as_root(&command, deadline).await {
                 Ok(_) | Err(Error::Stopped) => return,
                 Err(error) => {
-                    tracing::debug!(%error, "failed to delete the key of a caller that has gone");
+                    tracing::debug!(%error, "failed to delete the key of a disconnected caller");
                 }
             }
             tokio::time::sleep(pause).await;

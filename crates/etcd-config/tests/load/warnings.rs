@@ -16,7 +16,7 @@ fn check(args: &[&str], environment: &[(&str, &str)], expect: Expect) {
 #[test]
 fn the_defaults_warn_about_name_directory_and_shared_listeners() {
     expect![[r#"
-        Warn: no data directory was given; using one named by the member data-dir=default.etcd
+        Warn: no data directory was given; using a default based on the member name data-dir=default.etcd
         Warn: the member is named "default"; give each member a name of its own
         Warn: gRPC and HTTP share the client listeners
     "#]]
@@ -97,7 +97,7 @@ fn large_limits_and_unusual_values_cause_warnings() {
             Warn: --max-request-bytes is larger than recommended max-request-bytes=10485761 recommended-bytes=10485760
             Warn: --quota-backend-bytes is larger than recommended quota-backend-bytes=8589934593 recommended-bytes=8589934592
             Warn: feature gates were set that have no effect here TxnModeWriteWithSharedBuffer=a txn reads what is committed, and never a buffer
-            Warn: feature gate LeaseCheckpoint without LeaseCheckpointPersist: remaining times are stored all the same
+            Warn: feature gate LeaseCheckpoint without LeaseCheckpointPersist: remaining TTLs are persisted anyway
             Warn: --metrics is neither basic nor extensive and acts as basic metrics=all
         "#]],
     );
@@ -115,7 +115,7 @@ fn the_detected_host_is_reported() {
     let args = ["--listen-peer-urls=http://0.0.0.0:2380".into()];
     expect![[r#"
         Warn: no default route found; the default advertise URLs name localhost, where no other machine reaches this member
-        Warn: no data directory was given; using one named by the member data-dir=default.etcd
+        Warn: no data directory was given; using a default based on the member name data-dir=default.etcd
         Warn: the member is named "default"; give each member a name of its own
         Warn: gRPC and HTTP share the client listeners
     "#]].assert_eq(&warnings(etcd_config::Config::load(args, [], || None)));

@@ -116,9 +116,9 @@ impl DataLoader<'_> {
     }
 
     async fn replace_damaged(&self, damage: Error) -> Result<LoadedData, Error> {
-        tracing::warn!(%damage, "the data of this member are damaged; asking the others for theirs");
+        tracing::warn!(%damage, "the data of this member are damaged; recovering from the other members");
         let refused = |reason: String| {
-            Error::Data(format!("{damage}; the others do not replace it: {reason}"))
+            Error::Data(format!("{damage}; cannot recover from the other members: {reason}"))
         };
         ensure_no_damaged_copy(&self.location.paths).map_err(|error| refused(error.to_string()))?;
         let rejoined = self.rejoin().await.map_err(|error| refused(error.to_string()))?;
@@ -129,7 +129,7 @@ impl DataLoader<'_> {
         let kept = kept.map_err(|error| refused(error.to_string()))?;
         tracing::warn!(
             kept = %kept.display(),
-            "beginning anew with the data of the others; remove the damaged ones when nobody needs them"
+            "rejoining with the data of the other members; remove the damaged data when no longer needed"
         );
         self.open_directory().await?.set_identity(&bootstrapped).await?;
         self.load_own().await

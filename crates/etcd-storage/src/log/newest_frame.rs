@@ -45,7 +45,7 @@ impl NewestFrame {
             // A power failure may leave the file empty or filled with zeros.
             Ok(bytes) if bytes.iter().all(|byte| *byte == 0) => FrameId::default(),
             Ok(bytes) => FrameId::parse(&bytes).ok_or_else(|| {
-                Error::damaged(&path, "it names no frame; if the log is whole, remove this file")
+                Error::damaged(&path, "invalid frame id; if the log is intact, remove this file")
             })?,
             Err(error) if error.kind() == ErrorKind::NotFound => FrameId::default(),
             Err(error) => return Err(Error::from_io(&path, &error)),
@@ -68,7 +68,7 @@ impl NewestFrame {
             Err(error) if !self.has_failed => {
                 self.has_failed = true;
                 let path = self.path.display();
-                tracing::warn!(%path, %error, "could not write which frame of the log is the newest");
+                tracing::warn!(%path, %error, "could not record the newest frame of the log");
             }
             Err(_) => {}
         }

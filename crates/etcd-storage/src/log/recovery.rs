@@ -82,7 +82,7 @@ pub(super) fn recover(directory: &Directory) -> Result<Recovered, Error> {
         let next = (segment_index > 0 || valid.offset > 0).then_some(valid.frame + 1);
         let is_missing = valid.offset == 0 && has_synced_frames;
         if !valid.is_full && (!is_last || is_missing || was_synced(rest, *number, next)) {
-            let reason = format!("what was written at byte {} is unreadable", valid.offset);
+            let reason = format!("the record at byte {} is unreadable", valid.offset);
             return Err(damaged(reason));
         }
         if valid.offset == 0 {

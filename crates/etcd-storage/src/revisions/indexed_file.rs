@@ -42,7 +42,7 @@ impl IndexedFile {
         let damaged = |reason: String| Error::damaged(&file.path, reason);
         let len = file.len()?;
         if len < u64::from(bytes) {
-            return Err(damaged(format!("it had {bytes} bytes and has {len}")));
+            return Err(damaged(format!("expected {bytes} bytes, found {len}")));
         }
         let mut blocks: Vec<BlockHandle> = Vec::new();
         let (mut offset, mut first_row) = (0, 0_u32);
@@ -50,14 +50,14 @@ impl IndexedFile {
             let start = read_block_start(&file, offset, bytes)?;
             let ascends = |key: &RowKey| blocks.last().is_none_or(|last| last.first_key < *key);
             let Some((header, first_key)) = start.filter(|(_, key)| ascends(key)) else {
-                return Err(damaged(format!("byte {offset} begins no block of rows")));
+                return Err(damaged(format!("invalid block at byte {offset}")));
             };
             blocks.push(BlockHandle { first_key, offset, first_row });
             first_row = first_row.saturating_add(header.rows);
             offset += header.len + HEADER_LEN as u32;
         }
         if first_row != rows {
-            return Err(damaged(format!("it had {rows} rows and has {first_row}")));
+            return Err(damaged(format!("expected {rows} rows, found {first_row}")));
         }
         let (file, blocks, deleted) = (file.into(), blocks.into(), deleted.into());
         Ok(IndexedFile { file, blocks, deleted, bytes, rows })

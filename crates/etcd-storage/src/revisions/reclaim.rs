@@ -60,7 +60,7 @@ impl Revisions {
             if copy.rows == live {
                 return Ok(Some(copy));
             }
-            let reason = format!("of its rows {live} should be left, and there are {}", copy.rows);
+            let reason = format!("expected {live} live rows, found {}", copy.rows);
             Err(Error::damaged(&files[0].file.path, reason))
         });
         // The new file is not part of the contents yet.

@@ -31,13 +31,13 @@ pub(super) fn recover(
 ) -> Result<Recovered, Error> {
     let manifest = Manifest::read(db, family).map_err(|error| match error {
         Some(error) => Error::from_rocksdb(directory, &error),
-        None => Error::damaged(directory, "the list of its files of revisions is unreadable"),
+        None => Error::damaged(directory, "the manifest of its revision files is unreadable"),
     })?;
     if manifest.changes != manifest.flushed_changes {
         let Manifest { changes, flushed_changes, .. } = manifest;
         let reason = format!(
-            "its tables are those after {changes} changes of revisions, and its files of revisions \
-             those after {flushed_changes}"
+            "its tables reflect {changes} changes of revisions, but its revision files \
+             reflect {flushed_changes}"
         );
         return Err(Error::damaged(directory, reason));
     }
@@ -51,7 +51,7 @@ pub(super) fn recover(
     // the files after it.
     files.sort_by_key(|file| file.blocks.first().map(|block| block.first_key));
     if let Some(pair) = files.windows(2).find(|pair| !is_before(&pair[0], &pair[1])) {
-        return Err(Error::damaged(&pair[1].file.path, "it holds what another file holds"));
+        return Err(Error::damaged(&pair[1].file.path, "its rows overlap those of another file"));
     }
     let greatest = files.iter().map(|file| file.file.number).max();
     let next_file = greatest.map_or(1, |greatest| greatest + 1);

@@ -54,7 +54,7 @@ impl RowFile {
     pub(super) fn read(&self, bytes: &mut [u8], offset: u32) -> Result<(), Error> {
         let read = self.file.read_exact_at(bytes, u64::from(offset));
         read.map_err(|error| match error.kind() {
-            ErrorKind::UnexpectedEof => Error::damaged(&self.path, "its end is missing"),
+            ErrorKind::UnexpectedEof => Error::damaged(&self.path, "the file is truncated"),
             _ => Error::from_io(&self.path, &error),
         })
     }
@@ -114,7 +114,7 @@ impl RowFile {
     /// Verifies a block that was read at `offset`, and returns its rows.
     pub(super) fn verify_block<'b>(&self, block: &'b [u8], offset: u32) -> Result<&'b [u8], Error> {
         block::verify(block, self.number, offset).ok_or_else(|| {
-            Error::damaged(&self.path, format!("what was written at byte {offset} is unreadable"))
+            Error::damaged(&self.path, format!("the record at byte {offset} is unreadable"))
         })
     }
 }

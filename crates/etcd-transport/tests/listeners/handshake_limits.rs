@@ -98,7 +98,7 @@ async fn stalled_handshakes_are_evicted_for_new_clients() {
         wait_for_close(stream).await;
     }
     assert!(start.elapsed() < TIMEOUT, "evicted before the timeout of 10 s");
-    log.line_with(&[REJECTED, "127.0.0.1:", "more than 10 handshakes under way"]).await;
+    log.line_with(&[REJECTED, "127.0.0.1:", "more than 10 handshakes in progress"]).await;
     member.stop().await;
 }
 

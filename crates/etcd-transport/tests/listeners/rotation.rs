@@ -40,7 +40,7 @@ async fn files_that_cannot_be_used_change_nothing_and_are_logged_once() {
     let member = Member::secure(presenting(&presented));
     let (client, url) = (trust(&pki.trusted), member.url("https"));
     let next = pki.trusted.issue("next", &["127.0.0.1"]);
-    let kept = "still using what they held before";
+    let kept = "keeping their previous contents";
 
     fs::copy(&next.key, &presented.key).expect("copied");
     for _ in 0..5 {

@@ -15,7 +15,7 @@ fn a_damaged_snapshot_is_not_restored_and_leaves_nothing() {
         );
         assert!(!directory.path().join("new").exists(), "{args}");
     };
-    check("changed.db", "changed.db is damaged or cut off");
+    check("changed.db", "changed.db is damaged or truncated");
     check("cut.db", "snapshot missing hash but --skip-hash-check=false");
     check("cut.db --skip-hash-check", "cut.db: ");
     check("text.db --skip-hash-check", "text.db: not a bbolt file");
