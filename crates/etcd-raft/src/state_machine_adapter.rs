@@ -37,6 +37,8 @@ pub(crate) struct StateMachineAdapter<M: StateMachine> {
     /// panicked.
     applier: Option<Box<Applier<M>>>,
     tasks: Tasks,
+    /// Whether openraft has asked for the current snapshot before.
+    was_snapshot_requested: bool,
 }
 
 /// The state machine with what it takes to apply entries. It moves to other threads as a whole.
@@ -72,7 +74,11 @@ impl PublishedState {
 
 impl<M: StateMachine> StateMachineAdapter<M> {
     pub(crate) fn new(applier: Applier<M>, tasks: Tasks) -> StateMachineAdapter<M> {
-        StateMachineAdapter { applier: Some(Box::new(applier)), tasks }
+        StateMachineAdapter {
+            applier: Some(Box::new(applier)),
+            tasks,
+            was_snapshot_requested: false,
+        }
     }
 
     fn applier(&mut self) -> &mut Applier<M> {
@@ -298,7 +304,10 @@ impl<M: StateMachine> RaftStateMachine<TypeConfig> for StateMachineAdapter<M> {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        if self.applier().applied.position.index == 0 {
+        // At a start openraft first looks for a snapshot that is newer than the state. There is none,
+        // and a flush would delay the start by several syncs.
+        let is_first = !std::mem::replace(&mut self.was_snapshot_requested, true);
+        if is_first || self.applier().applied.position.index == 0 {
             return Ok(None);
         }
         // Openraft may purge the log up to this snapshot, so the state must be flushed first: after a start it has
