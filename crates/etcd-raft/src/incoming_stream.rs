@@ -116,7 +116,7 @@ impl<M: StateMachine> IncomingStream<M> {
                     last_sent = Instant::now();
                 }
                 call = next_call(&mut self.reverse) => self.call(call).await?,
-                () = self.handler.disk_spaces.wait_for_space(), if self.held.is_some() => {
+                () = self.handler.peers.disk_spaces().wait_for_space(), if self.held.is_some() => {
                     let held = self.held.take();
                     held.into_iter().for_each(|batch| self.handle(batch));
                 }
@@ -142,7 +142,7 @@ impl<M: StateMachine> IncomingStream<M> {
         if let Some(reverse) = &self.reverse {
             reverse.record_received();
         }
-        match self.handler.disk_spaces.own() == DiskSpace::Full && has_entries(&batch) {
+        match self.handler.peers.disk_spaces().own() == DiskSpace::Full && has_entries(&batch) {
             true => self.held = Some(batch),
             false => self.handle(batch),
         }

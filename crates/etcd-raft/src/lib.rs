@@ -57,6 +57,7 @@ mod unreachable_leader;
 mod proposal_queue;
 mod state_proposal;
 mod proposer;
+mod leader_confirmation;
 mod read_index;
 mod member_change_codec;
 mod reconfiguration;

@@ -12,12 +12,12 @@ use tokio::sync::{oneshot, watch};
 use tonic::Status;
 
 use crate::channels::Channels;
-use crate::disk_space::DiskSpaces;
+use crate::leader_confirmation::confirm_leader;
 use crate::leader_liveness::LeaderLiveness;
+use crate::network::Peers;
 use crate::openraft_types::{AppendEntriesRequest, LogId, RaftState, StreamAppendResult, Vote};
 use crate::peer_route::removed_status;
 use crate::proposer::{ForwardResult, NO_DISK_SPACE, Submission};
-use crate::read_index::read_index;
 use crate::state_machine_adapter::OpenRaft;
 use crate::tasks::Tasks;
 use crate::{Position, StateMachine, codec, reconfiguration};
@@ -30,7 +30,7 @@ pub(crate) struct MessageHandler<M: StateMachine> {
     /// The members as applied here.
     pub(crate) members: watch::Receiver<Arc<Members>>,
     pub(crate) liveness: LeaderLiveness,
-    pub(crate) disk_spaces: DiskSpaces,
+    pub(crate) peers: Peers,
     pub(crate) heartbeat_interval: Duration,
     /// Whether the log had entries when this member started.
     pub(crate) had_log: bool,
@@ -135,7 +135,7 @@ impl<M: StateMachine> MessageHandler<M> {
             self.check_lost_entries(previous.min(committed)).await?;
         }
         let response = codec::append_result_to_wire(MessageType::MsgHeartbeatResp, &result);
-        Ok(Message { context: self.disk_spaces.to_wire(), ..response })
+        Ok(Message { context: self.peers.disk_spaces().to_wire(), ..response })
     }
 
     /// Fails this member if its log ends before `acknowledged`: a committed entry that it has acknowledged to this
@@ -184,8 +184,8 @@ impl<M: StateMachine> MessageHandler<M> {
 
     async fn read_index(&self) -> Message {
         let kind = MessageType::MsgReadIndexResp.into();
-        match read_index(&self.raft).await {
-            Some(index) => Message { r#type: kind, index, ..Message::default() },
+        match confirm_leader(&self.raft, &self.peers).await {
+            Some(Position { index, .. }) => Message { r#type: kind, index, ..Message::default() },
             None => Message { r#type: kind, reject: true, ..Message::default() },
         }
     }

@@ -87,6 +87,8 @@ struct Shared {
     /// Handles requests of other members on streams of this one. Set when this member has started.
     handler: Arc<OnceLock<RequestHandler>>,
     known: Mutex<KnownPeers>,
+    /// The round trip of the latest heartbeat to any member.
+    round_trip: Mutex<Duration>,
     /// Cancelled when another member reports that this one was removed from the cluster.
     removed: CancellationToken,
 }
@@ -123,6 +125,7 @@ impl Peers {
             reverse: ReverseCalls::new(heartbeat_interval * REVERSE_IDLE_INTERVALS),
             handler: Arc::default(),
             known: Mutex::default(),
+            round_trip: Mutex::default(),
             removed: CancellationToken::new(),
         };
         Peers { shared: Arc::new(shared) }
@@ -225,6 +228,11 @@ impl Peers {
         })
     }
 
+    /// The round trip of the latest heartbeat to any member.
+    pub(crate) fn round_trip(&self) -> Duration {
+        *self.shared.round_trip.lock()
+    }
+
     /// The free disk space of the members.
     pub(crate) fn disk_spaces(&self) -> &DiskSpaces {
         &self.shared.disk_spaces
@@ -302,7 +310,7 @@ impl NetworkFactory {
             last_heartbeat: None,
             late_heartbeat: self.peers.shared.heartbeat_interval * 2,
             metrics: self.peers.shared.metrics.clone(),
-            disk_spaces: self.peers.shared.disk_spaces.clone(),
+            peers: self.peers.clone(),
             acknowledged: self.peers.acknowledged(target),
             peer: self.peers.shared.metrics.peer(MemberId(target)),
             _guard: self.peers.shared.tasks.guard(),
@@ -323,7 +331,7 @@ pub(crate) struct Network {
     /// A heartbeat is late if the previous one was sent longer ago than this.
     late_heartbeat: Duration,
     metrics: Arc<Metrics>,
-    disk_spaces: DiskSpaces,
+    peers: Peers,
     acknowledged: AcknowledgedLog,
     peer: Arc<PeerMetrics>,
     _guard: TaskGuard,
@@ -394,8 +402,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
         let _ = option;
         let connection = self.entries.clone();
         let (kind, acknowledged) = (self.kind, self.acknowledged.clone());
-        let (disk_spaces, member) = (self.disk_spaces.clone(), self.route.to.0);
-        let timed = (kind == MessageType::MsgHeartbeat).then(|| (self.peer.clone(), disk_spaces));
+        let (peers, member) = (self.peers.clone(), self.route.to.0);
+        let timed = (kind == MessageType::MsgHeartbeat).then(|| (self.peer.clone(), peers));
         if timed.is_some() {
             self.record_heartbeat();
         }
@@ -406,9 +414,11 @@ impl RaftNetworkV2<TypeConfig> for Network {
             let (vote, before) = (request.vote, acknowledged.last());
             async move {
                 let response = response.await.map_err(rpc_error)?;
-                if let Some(((peer, disk_spaces), started)) = timed {
-                    peer.round_trips.record_duration(started.elapsed());
-                    disk_spaces.record(member, &response.context);
+                if let Some(((peer, peers), started)) = timed {
+                    let round_trip = started.elapsed();
+                    peer.round_trips.record_duration(round_trip);
+                    *peers.shared.round_trip.lock() = round_trip;
+                    peers.disk_spaces().record(member, &response.context);
                 }
                 Ok::<_, RPCError<TypeConfig>>((
                     vote,

@@ -33,6 +33,10 @@ const BATCH_COMMANDS: usize = 512;
 const BATCH_BYTES: usize = 512 << 10;
 /// Batches in flight: one is written while the one before is applied.
 const BATCHES_IN_FLIGHT: usize = 2;
+/// If they take long, as between regions, more batches follow at intervals, up to this many.
+const MAX_BATCHES_IN_FLIGHT: usize = 48;
+/// That interval, for each batch in flight. It grows, so that the batches span a round trip of seconds.
+const BATCH_INTERVAL: Duration = Duration::from_millis(2);
 /// Submissions that wait to be batched. More callers wait for room in the queue.
 const QUEUE: usize = 16 << 10;
 /// The pause before refused commands are proposed again, unless a new leader is known earlier.
@@ -83,6 +87,7 @@ pub(crate) struct Proposer<M: StateMachine> {
     /// The commands of a [`StateProposal`] are in flight. No other command may follow before they are applied.
     is_state_proposal_in_flight: bool,
     in_flight: FuturesUnordered<Pin<Box<dyn Future<Output = Finished> + Send>>>,
+    last_batch_at: Instant,
     retry_at: Option<Instant>,
 }
 
@@ -127,6 +132,7 @@ impl<M: StateMachine> Proposer<M> {
             state_proposals: VecDeque::new(),
             is_state_proposal_in_flight: false,
             in_flight: FuturesUnordered::new(),
+            last_batch_at: Instant::now(),
             retry_at: None,
         };
         tasks.spawn(proposer.run());
@@ -139,6 +145,7 @@ impl<M: StateMachine> Proposer<M> {
             let leader = self.dispatch();
             let waiting = self.local.len() + self.forwarded.len();
             let retry_at = self.retry_at;
+            let wake_at = retry_at.or_else(|| self.next_batch_at().filter(|_| waiting > 0));
             tokio::select! {
                 count = self.submissions.recv_many(&mut received, BATCH_COMMANDS),
                     if waiting < BATCH_COMMANDS * 2 || retry_at.is_some() => {
@@ -158,7 +165,7 @@ impl<M: StateMachine> Proposer<M> {
                     }
                     self.retry_at = None;
                 }
-                () = sleep_until(retry_at), if retry_at.is_some() => self.retry_at = None,
+                () = sleep_until(wake_at), if wake_at.is_some() => self.retry_at = None,
             }
         }
     }
@@ -181,7 +188,8 @@ impl<M: StateMachine> Proposer<M> {
     /// leader.
     fn dispatch(&mut self) -> Leader {
         let leader = self.leader.current();
-        while self.in_flight.len() < BATCHES_IN_FLIGHT
+        while (self.in_flight.len() < BATCHES_IN_FLIGHT
+            || self.next_batch_at().is_some_and(|at| at <= Instant::now()))
             && !self.is_state_proposal_in_flight
             && self.retry_at.is_none()
             && !(self.local.is_empty()
@@ -207,8 +215,18 @@ impl<M: StateMachine> Proposer<M> {
                 Leader::This => break,
                 Leader::Other { member, urls } => self.forward(&leader, *member, urls),
             }
+            self.last_batch_at = Instant::now();
         }
         leader
+    }
+
+    /// When another batch may follow although the usual number is in flight. `None` if fewer are, or
+    /// if one must finish first.
+    fn next_batch_at(&self) -> Option<Instant> {
+        let count = self.in_flight.len();
+        let may_follow = (BATCHES_IN_FLIGHT..MAX_BATCHES_IN_FLIGHT).contains(&count)
+            && self.state_proposals.is_empty();
+        may_follow.then(|| self.last_batch_at + BATCH_INTERVAL * count as u32)
     }
 
     /// Appends a batch to this member's log.

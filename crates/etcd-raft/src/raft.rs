@@ -20,6 +20,7 @@ use tonic::service::Routes;
 use crate::channels::Channels;
 use crate::first_error::FirstError;
 use crate::leader::{Leader, LeaderWatch};
+use crate::leader_confirmation::confirm_leader;
 use crate::leader_loss::LeaderLoss;
 use crate::log_store::LogView;
 use crate::network::{NetworkFactory, Peers};
@@ -27,7 +28,6 @@ use crate::openraft_types::TypeConfig;
 use crate::peer_route::Connect;
 use crate::peer_service::PeerService;
 use crate::proposer::Submission;
-use crate::read_index::confirm_leader;
 use crate::reconfiguration::Context;
 use crate::retention::purge_log;
 use crate::state_machine_adapter::{Applier, OpenRaft, PublishedState, StateMachineAdapter};
@@ -114,7 +114,7 @@ trait Core: Send + Sync {
         election_timeout: Duration,
         tasks: &'c Tasks,
     ) -> BoxFuture<'c, Result<(), TransferError>>;
-    fn confirm_leader(&self) -> BoxFuture<'_, Option<Position>>;
+    fn confirm_leader<'c>(&'c self, peers: &'c Peers) -> BoxFuture<'c, Option<Position>>;
     fn shutdown(&self) -> BoxFuture<'_, ()>;
 }
 
@@ -134,8 +134,8 @@ impl<M: StateMachine> Core for CoreOf<M> {
         Box::pin(transfer_leader(&self.raft, leader, target, election_timeout, tasks))
     }
 
-    fn confirm_leader(&self) -> BoxFuture<'_, Option<Position>> {
-        Box::pin(confirm_leader(&self.raft))
+    fn confirm_leader<'c>(&'c self, peers: &'c Peers) -> BoxFuture<'c, Option<Position>> {
+        Box::pin(confirm_leader(&self.raft, peers))
     }
 
     fn shutdown(&self) -> BoxFuture<'_, ()> {
@@ -316,7 +316,7 @@ impl<R: Send + 'static> Raft<R> {
     ///
     /// Each call sends messages. Concurrent callers should share one.
     pub async fn confirm_leader(&self) -> Option<Position> {
-        self.shared.core.confirm_leader().await
+        self.shared.core.confirm_leader(&self.shared.peers).await
     }
 
     /// When this member sent the latest message by which a quorum confirmed it as the leader; now if it is the only

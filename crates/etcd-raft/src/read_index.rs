@@ -6,10 +6,10 @@ use std::time::Duration;
 use etcd_proto::raftpb::{Message, MessageType};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use openraft::ReadPolicy;
 use tokio::sync::{mpsc, watch};
 
 use crate::leader::{Leader, LeaderWatch};
+use crate::leader_confirmation::confirm_leader;
 use crate::network::{Peers, Purpose};
 use crate::pending_reads::{ReadRequest, respond};
 use crate::state_machine_adapter::OpenRaft;
@@ -122,7 +122,7 @@ impl<M: StateMachine> ReadIndexLoop<M> {
     async fn request(&self, leader: Leader) -> Option<u64> {
         match leader {
             Leader::Unknown => None,
-            Leader::This => read_index(&self.raft).await,
+            Leader::This => Some(confirm_leader(&self.raft, &self.peers).await?.index),
             Leader::Other { member, urls } => {
                 let connection = self.peers.connection(member, &urls, Purpose::Control);
                 let kind = MessageType::MsgReadIndex.into();
@@ -142,19 +142,4 @@ impl<M: StateMachine> ReadIndexLoop<M> {
         }
         self.tasks.spawn_on_callers(async move { respond(ready, &Ok(())) });
     }
-}
-
-/// The read index of this member, if a quorum confirms that it leads. `None` if it does not lead, or the quorum
-/// is silent for long.
-pub(crate) async fn read_index<M: StateMachine>(raft: &OpenRaft<M>) -> Option<u64> {
-    Some(confirm_leader(raft).await?.index)
-}
-
-/// As [`read_index`], with the term in which this member leads.
-pub(crate) async fn confirm_leader<M: StateMachine>(raft: &OpenRaft<M>) -> Option<Position> {
-    let confirmed = raft.get_read_linearizer(ReadPolicy::ReadIndex);
-    let limit = RETRY_INTERVAL * MAX_ATTEMPTS as u32;
-    let linearizer = tokio::time::timeout(limit, confirmed).await.ok()?.ok()?;
-    // A leader has committed an entry of its own term, or waits until it has.
-    Some(Position::of(Some(*linearizer.read_log_id().log_id())))
 }

@@ -107,7 +107,7 @@ pub(super) fn peer_service<M: StateMachine>(
         channels: started.channels.clone(),
         members,
         liveness: started.liveness.clone(),
-        disk_spaces: peers.disk_spaces().clone(),
+        peers: peers.clone(),
         heartbeat_interval: timing.heartbeat_interval,
         had_log,
         tasks: tasks.clone(),

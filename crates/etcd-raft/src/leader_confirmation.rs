@@ -1,0 +1,69 @@
+//! Has a quorum confirm that this member still leads (Raft thesis, section 6.4).
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use etcd_proto::raftpb::MessageType;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use openraft::ReadPolicy;
+
+use crate::network::{Peers, Purpose};
+use crate::openraft_types::{AppendEntriesRequest, RaftState};
+use crate::state_machine_adapter::OpenRaft;
+use crate::{Position, StateMachine, codec};
+
+/// How long a quorum may be silent.
+const TIMEOUT: Duration = Duration::from_secs(4);
+/// Openraft has one heartbeat in flight to each member, so a confirmation first waits for the
+/// previous one. From this round trip on, that wait costs more than additional heartbeats do.
+const LONG_ROUND_TRIP: Duration = Duration::from_millis(20);
+
+/// The read index and the term of this member, if a quorum confirms after this call that it leads.
+pub(crate) async fn confirm_leader<M: StateMachine>(
+    raft: &OpenRaft<M>,
+    peers: &Peers,
+) -> Option<Position> {
+    let has_distant_members = peers.round_trip() >= LONG_ROUND_TRIP;
+    tokio::select! {
+        biased;
+        confirmed = read_index(raft, ReadPolicy::ReadIndex) => confirmed,
+        Some(confirmed) = confirm_directly(raft, peers), if has_distant_members => Some(confirmed),
+        () = tokio::time::sleep(TIMEOUT) => None,
+    }
+}
+
+/// The last committed entry, or the first one of this leader's term if that is later.
+async fn read_index<M: StateMachine>(raft: &OpenRaft<M>, policy: ReadPolicy) -> Option<Position> {
+    let linearizer = raft.get_read_linearizer(policy).await.ok()?;
+    Some(Position::of(Some(*linearizer.read_log_id().log_id())))
+}
+
+/// Takes the read index, and then sends heartbeats of its own. The result does not depend on the
+/// leader's lease: that policy only makes openraft return the index at once.
+async fn confirm_directly<M: StateMachine>(raft: &OpenRaft<M>, peers: &Peers) -> Option<Position> {
+    let position = read_index(raft, ReadPolicy::LeaseRead).await?;
+    let state = |state: &RaftState| (*state.vote_ref(), state.membership_state.effective().clone());
+    let (vote, membership) = raft.with_raft_state(state).await.ok()?;
+    if vote.leader_id.term != position.term {
+        return None;
+    }
+    let own = vote.leader_id.voted_for;
+    let heartbeat =
+        AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
+    let mut responses = FuturesUnordered::new();
+    for voter in membership.voter_ids().filter(|voter| *voter != own) {
+        let urls = &membership.get_node(&voter)?.peer_urls;
+        let request = codec::append_to_wire(MessageType::MsgHeartbeat, &heartbeat);
+        let response = peers.connection(voter, urls, Purpose::Control).call(request);
+        responses.push(async move {
+            codec::append_result_from_wire(&response.await.ok()?).is_ok().then_some(voter)
+        });
+    }
+    let mut confirmed = BTreeSet::from([own]);
+    let configs = membership.membership().get_joint_config();
+    while configs.iter().any(|voters| voters.intersection(&confirmed).count() <= voters.len() / 2) {
+        confirmed.extend(responses.next().await?);
+    }
+    Some(position)
+}
