@@ -1,7 +1,7 @@
 //! Large requests do not occupy the threads that serve other clients.
 //!
-//! The member has one worker thread. The tests compare its processor time with that of the other
-//! threads, which does not depend on the speed or the load of the machine.
+//! The member has one worker thread. The tests compare its counters with those of the other threads,
+//! which does not depend on the speed or the load of the machine.
 
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::process::server_is_ours;
@@ -10,28 +10,30 @@ use pb::request_op::Request;
 use std::collections::BTreeMap;
 use std::fs;
 
+/// A counter of a thread: its file in `/proc`, and the index of its word there.
+type Counter = (&'static str, usize);
+const PROCESSOR_TIME: Counter = ("schedstat", 0);
+const BYTES_READ: Counter = ("io", 1);
+
 #[test]
 fn a_delete_of_many_keys_leaves_the_worker_free() {
-    check(40, 500, 0, |client| assert_eq!(client.delete_prefix("k").expect("a delete"), 20_000));
-}
-
-/// The response has no values, so that only the read takes time, and sending it does not.
-#[test]
-fn a_range_that_reads_many_large_values_leaves_the_worker_free() {
-    check(100, 3, 100 << 10, |client| {
-        let request = pb::RangeRequest {
-            key: "k".into(),
-            range_end: "l".into(),
-            sort_target: pb::range_request::SortTarget::Value.into(),
-            keys_only: true,
-            limit: 1,
-            ..Default::default()
-        };
-        assert_eq!(client.range(request).expect("a range").count, 300);
+    check([40, 500, 0], PROCESSOR_TIME, |client| {
+        assert_eq!(client.delete_prefix("k").expect("a delete"), 20_000);
     });
 }
 
-fn check(txns: usize, keys_per_txn: usize, value_bytes: usize, request: impl Fn(&Client)) {
+#[test]
+fn a_range_of_many_large_values_leaves_the_worker_free() {
+    check([100, 3, 100 << 10], BYTES_READ, |client| {
+        assert_eq!(client.get_prefix("k").expect("a range").len(), 300);
+    });
+}
+
+fn check(
+    [txns, keys_per_txn, value_bytes]: [usize; 3],
+    counter: Counter,
+    request: impl Fn(&Client),
+) {
     if !server_is_ours() {
         // Go preempts its goroutines, and has no such thread.
         return;
@@ -40,7 +42,7 @@ fn check(txns: usize, keys_per_txn: usize, value_bytes: usize, request: impl Fn(
     let mut member = fixture.member(&["--max-txn-ops=500"]);
     member.environment.push(("TOKIO_WORKER_THREADS".to_owned(), "1".to_owned()));
     let client = member.start_serving();
-    let (worker, _) = busiest_thread(&member, || {
+    let (worker, _) = busiest_thread(&member, PROCESSOR_TIME, || {
         (0..500).for_each(|_| drop(client.members().expect("a list")));
     });
     for txn in 0..txns {
@@ -54,28 +56,32 @@ fn check(txns: usize, keys_per_txn: usize, value_bytes: usize, request: impl Fn(
         let success = (0..keys_per_txn).map(put).collect();
         client.txn(pb::TxnRequest { success, ..Default::default() }).expect("a txn");
     }
-    let (busiest, times) = busiest_thread(&member, || request(&client));
-    assert_ne!(busiest, worker, "nanoseconds by thread: {times:?}");
+    let (busiest, counts) = busiest_thread(&member, counter, || request(&client));
+    assert!(busiest != worker && counts[&busiest] > 0, "the worker is {worker}: {counts:?}");
 }
 
-/// The thread that takes the most processor time during `work`, and the times of all threads.
-fn busiest_thread(member: &Member, work: impl FnOnce()) -> (String, BTreeMap<String, u64>) {
-    let before = processor_times(member);
+/// The thread whose counter grows most during `work`, and the growth for all threads.
+fn busiest_thread(
+    member: &Member,
+    counter: Counter,
+    work: impl FnOnce(),
+) -> (String, BTreeMap<String, u64>) {
+    let before = read_counters(member, counter);
     work();
-    let mut times = processor_times(member);
-    times.iter_mut().for_each(|(id, time)| *time -= before.get(id).unwrap_or(&0));
-    let (busiest, _) = times.iter().max_by_key(|(_, time)| **time).expect("a thread");
-    (busiest.clone(), times)
+    let mut counts = read_counters(member, counter);
+    counts.iter_mut().for_each(|(id, count)| *count -= before.get(id).unwrap_or(&0));
+    let (busiest, _) = counts.iter().max_by_key(|(_, count)| **count).expect("a thread");
+    (busiest.clone(), counts)
 }
 
-/// Nanoseconds by thread id.
-fn processor_times(member: &Member) -> BTreeMap<String, u64> {
+/// The counter by thread id.
+fn read_counters(member: &Member, (file, word): Counter) -> BTreeMap<String, u64> {
     let threads = fs::read_dir(format!("/proc/{}/task", member.process().id()));
-    let time = |thread: fs::DirEntry| {
+    let read = |thread: fs::DirEntry| {
         // The thread may have ended.
-        let statistics = fs::read_to_string(thread.path().join("schedstat")).ok()?;
-        let time = statistics.split(' ').next()?.parse().ok()?;
-        Some((thread.file_name().into_string().ok()?, time))
+        let text = fs::read_to_string(thread.path().join(file)).ok()?;
+        let count = text.split_whitespace().nth(word)?.parse().ok()?;
+        Some((thread.file_name().into_string().ok()?, count))
     };
-    threads.expect("the member runs").flatten().filter_map(time).collect()
+    threads.expect("the member runs").flatten().filter_map(read).collect()
 }
