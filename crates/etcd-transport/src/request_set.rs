@@ -5,11 +5,17 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// A request that is polled more often is a stream, and is spawned on a task of its own.
-const MAX_POLLS: u8 = 16;
+/// One in this many polls of a request is timed. Only streams are polled that often.
+const SAMPLE_INTERVAL: u8 = 15;
+/// A stream whose polls take longer delays the other requests of its connection.
+const SLOW_POLL: Duration = Duration::from_micros(100);
+/// After this many slow samples in a row, a stream gets a task of its own. One says little, since
+/// the thread may have been preempted. Other streams stay, so that their responses share a write.
+const SLOW_SAMPLES: u8 = 2;
 /// How many requests are polled before the connection is polled again.
 const MAX_READY: usize = 64;
 /// A set with more slots frees them when it is empty.
@@ -29,7 +35,9 @@ pub(crate) struct RequestSet {
 
 struct Slot {
     request: Option<Request>,
+    /// Polls since the last sample.
     polls: u8,
+    slow_samples: u8,
     waker: Waker,
     slot_waker: Arc<SlotWaker>,
 }
@@ -61,6 +69,7 @@ impl RequestSet {
         let slot = self.free.pop().unwrap_or_else(|| self.add_slot());
         self.slots[slot].request = Some(request);
         self.slots[slot].polls = 0;
+        self.slots[slot].slow_samples = 0;
         self.poll(slot);
     }
 
@@ -91,19 +100,24 @@ impl RequestSet {
         let ready = self.ready.clone();
         let slot_waker = Arc::new(SlotWaker { slot, is_queued: AtomicBool::new(false), ready });
         let waker = Waker::from(slot_waker.clone());
-        self.slots.push(Slot { request: None, polls: 0, waker, slot_waker });
+        self.slots.push(Slot { request: None, polls: 0, slow_samples: 0, waker, slot_waker });
         slot
     }
 
     fn poll(&mut self, at: usize) {
         let slot = &mut self.slots[at];
         let Some(request) = &mut slot.request else { return };
-        if slot.polls < MAX_POLLS {
-            slot.polls += 1;
+        if slot.slow_samples < SLOW_SAMPLES {
+            slot.polls = (slot.polls + 1) % SAMPLE_INTERVAL;
+            let sample = (slot.polls == 0).then(Instant::now);
             let cx = &mut Context::from_waker(&slot.waker);
             // A panic ends this request alone, as it would on a task of its own.
             let polled = catch_unwind(AssertUnwindSafe(|| request.as_mut().poll(cx)));
             if let Ok(Poll::Pending) = polled {
+                if let Some(start) = sample {
+                    let is_slow = start.elapsed() > SLOW_POLL;
+                    slot.slow_samples = if is_slow { slot.slow_samples + 1 } else { 0 };
+                }
                 return;
             }
             slot.request = None;
@@ -200,20 +214,21 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_request_that_is_polled_often_gets_a_task_of_its_own() {
+    async fn a_stream_with_slow_polls_gets_a_task_of_its_own() {
         let (mut set, _) = empty_set();
         let (end, ended) = oneshot::channel();
         let (mut end, mut polls) = (Some(end), 0);
         set.insert(Box::pin(poll_fn(move |cx| {
             polls += 1;
-            if polls == 2 * MAX_POLLS {
+            std::thread::sleep(SLOW_POLL * 2);
+            if polls == 2 * SAMPLE_INTERVAL * SLOW_SAMPLES {
                 end.take().map(|end| end.send(()));
                 return Poll::Ready(());
             }
             cx.waker().wake_by_ref();
             Poll::Pending
         })));
-        for _ in 0..=MAX_POLLS {
+        for _ in 0..=SAMPLE_INTERVAL * SLOW_SAMPLES {
             set.poll_ready();
         }
         assert_eq!(set.free.len(), 1, "it has left the set");
