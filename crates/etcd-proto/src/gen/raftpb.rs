@@ -71,7 +71,7 @@ pub struct Entry {
     #[prost(bytes = "bytes", tag = "4")]
     pub data: ::prost::bytes::Bytes,
 }
-/// Member ids by their part in decisions. Not packed, as etcd's files have them.
+/// The ids of voters and learners. Not packed, as etcd's files have them.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ConfState {
     #[prost(uint64, repeated, packed = "false", tag = "1")]
@@ -143,7 +143,7 @@ pub struct Message {
     /// only one of two members can connect to the other, on streams with the metadata `x-raft-reverse`.
     #[prost(uint64, tag = "20")]
     pub sequence: u64,
-    /// The vote that the sender stands by: its term, whom it is for, and whether a quorum has
+    /// The sender's vote: its term, its candidate, and whether a quorum has
     /// granted it.
     #[prost(uint64, tag = "21")]
     pub vote_term: u64,
@@ -171,10 +171,10 @@ pub struct MemberRecord {
     pub id: u64,
     #[prost(string, repeated, tag = "2")]
     pub peer_urls: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Gets the log, but has no part in its decisions.
+    /// It gets the log, but has no vote.
     #[prost(bool, tag = "3")]
     pub is_learner: bool,
-    /// Shall have a part in decisions, but has none before it has caught up with the log.
+    /// It gets a vote when it has caught up with the log.
     #[prost(bool, tag = "4")]
     pub awaits_vote: bool,
 }
@@ -194,7 +194,7 @@ pub struct MembershipRecord {
 pub struct MemberChange {
     #[prost(enumeration = "member_change::Kind", tag = "1")]
     pub kind: i32,
-    /// Whom it is about. What the kind has no use for is empty.
+    /// The member to change. Fields that the kind does not use are empty.
     #[prost(message, optional, tag = "2")]
     pub member: ::core::option::Option<MemberRecord>,
 }
@@ -217,7 +217,7 @@ pub mod member_change {
         Remove = 1,
         UpdatePeerUrls = 2,
         Promote = 3,
-        /// The member has lost its data and begins anew with its id.
+        /// The member has lost its data and starts again with its id.
         Rejoin = 4,
     }
     impl Kind {
@@ -307,14 +307,14 @@ pub struct SnapshotEnd {
     #[prost(uint64, tag = "2")]
     pub bytes: u64,
 }
-/// What a message is about. The numbers below 64 are those of etcd's raft; this server sends only
+/// The type of a message. The numbers below 64 are those of etcd's raft; this server sends only
 /// those that it needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum MessageType {
     MsgHup = 0,
     MsgBeat = 1,
-    /// A ProposalBatch for the leader, in `context`.
+    /// A ProposalBatch for the leader, in `entries`.
     MsgProp = 2,
     MsgApp = 3,
     MsgAppResp = 4,
@@ -328,7 +328,7 @@ pub enum MessageType {
     MsgSnapStatus = 11,
     MsgCheckQuorum = 12,
     MsgTransferLeader = 13,
-    /// The receiver shall stand for election at once: the leader hands over to it.
+    /// The receiver must campaign at once: the leader transfers leadership to it.
     MsgTimeoutNow = 14,
     /// Asks the leader for the commit position that a linearizable read must wait for.
     MsgReadIndex = 15,
@@ -340,15 +340,16 @@ pub enum MessageType {
     MsgStorageApply = 21,
     MsgStorageApplyResp = 22,
     MsgForgetLeader = 23,
-    /// What became of a MsgProp.
+    /// The result of a MsgProp.
     MsgPropResp = 64,
-    /// What became of a snapshot.
+    /// The result of a snapshot.
     MsgSnapResp = 65,
     /// A MemberChange for the leader, in `context`.
     MsgMemberChange = 66,
-    /// What became of a MsgMemberChange: done at `index`, or refused; `context` says why.
+    /// The result of a MsgMemberChange: done at `index`, or refused; `context` says why.
     MsgMemberChangeResp = 67,
-    /// Nothing but a sign of life, answered with another.
+    /// A ping, or the response to one. `index` is the number of messages sent before it on its stream.
+    /// `reject` reports to the leader that the sender cannot connect to it.
     MsgGreeting = 68,
 }
 impl MessageType {
@@ -539,9 +540,8 @@ pub mod peer_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Carries messages to a member, and its answers back. One call for each direction and pair of
-        /// members lasts as long as the connection: a member opens it, sends what it has to say, and
-        /// gets only answers on it.
+        /// Carries messages to a member, and its responses back. A call lasts as long as
+        /// its connection.
         pub async fn messages(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::MessageBatch>,
@@ -604,9 +604,8 @@ pub mod peer_server {
             >
             + std::marker::Send
             + 'static;
-        /// Carries messages to a member, and its answers back. One call for each direction and pair of
-        /// members lasts as long as the connection: a member opens it, sends what it has to say, and
-        /// gets only answers on it.
+        /// Carries messages to a member, and its responses back. A call lasts as long as
+        /// its connection.
         async fn messages(
             &self,
             request: tonic::Request<tonic::Streaming<super::MessageBatch>>,
