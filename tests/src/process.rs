@@ -29,14 +29,17 @@ pub fn server_program() -> PathBuf {
 }
 
 /// Returns the path of a program of this project, `target/PROFILE/NAME`. The calling program must
-/// be in `target/PROFILE` or its `deps` directory.
+/// be in `target/PROFILE` or in its `deps` or `examples` directory.
 ///
 /// # Panics
 ///
 /// When the file does not exist.
 pub fn built_program(name: &str) -> PathBuf {
     let own = std::env::current_exe().expect("a running program has a path");
-    let mut directories = own.ancestors().skip(1).filter(|directory| !directory.ends_with("deps"));
+    let mut directories = own
+        .ancestors()
+        .skip(1)
+        .filter(|directory| !directory.ends_with("deps") && !directory.ends_with("examples"));
     let program = directories.next().expect("programs are in a directory").join(name);
     assert!(program.is_file(), "{} is not there: `cargo build -p {name}`", program.display());
     program

@@ -19,7 +19,6 @@ const KILL_WINDOW: Duration = Duration::from_millis(120);
 fn a_large_transaction_is_applied_completely_or_not_at_all() {
     let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let mut random = random::rng();
-    let (mut applied, mut lost) = (0, 0);
     for round in 0..ROUNDS {
         let raw = RawClient::connect(&cluster.members[round % 3].client_url);
         let prefix = format!("round{round}/");
@@ -43,11 +42,9 @@ fn a_large_transaction_is_applied_completely_or_not_at_all() {
             if matches!(outcome, Outcome::Ok(_)) {
                 assert!(is_complete, "it was acknowledged, and {} has nothing of it", member.name);
             }
-            if is_complete { applied += 1 } else { lost += 1 }
         }
         check_equal(&cluster);
     }
-    assert_eq!(applied + lost, ROUNDS * 3);
 }
 
 /// Encodes a transaction close to the limits on bytes and operations.
