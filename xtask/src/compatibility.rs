@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 
 use crate::cargo;
 use crate::checkout::Checkout;
@@ -18,6 +18,8 @@ const RELEASE: &str = "77cd4f6f04cc5ae7fc3d07285102178e5eae1a73";
 /// The folders of a crate with programs that use it from outside.
 const PROGRAMS: [&str; 2] = ["examples", "tests"];
 const SEMVER_CHECKS: &str = "cargo-semver-checks";
+const RUSTDOC_FLAGS: &str = "-Zunstable-options --output-format=json --document-private-items \
+                             --document-hidden-items --cap-lints=allow";
 
 /// Options of `compatibility`.
 #[derive(clap::Args)]
@@ -31,11 +33,11 @@ pub(crate) struct Options {
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     let release = git(&checkout.root, &["rev-parse", "--verify", &format!("{RELEASE}^{{commit}}")]);
     release.context("the history of this clone is too short: run `git fetch --unshallow`")?;
-    let copy = Copy::new(checkout)?;
-    rocksdb::provide(&copy.checkout)?;
-    copy.take_programs()?;
+    let worktree = Worktree::new(checkout)?;
+    rocksdb::provide(&worktree.checkout)?;
+    worktree.take_programs()?;
     say!("Compiling the release's examples and tests");
-    cargo::run(&copy.checkout.root, &["check", "--workspace", "--examples", "--tests"])?;
+    worktree.cargo(&["check", "--workspace", "--examples", "--tests", "--keep-going"], &[])?;
     if options.programs {
         return Ok(());
     }
@@ -43,24 +45,40 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
         cargo::run(&checkout.root, &["install", "--locked", SEMVER_CHECKS])?;
     }
     say!("Comparing the public items");
-    // The version does not say yet what may change, so that every break counts.
-    let words =
-        ["semver-checks", "--workspace", "--release-type", "minor", "--baseline-rev", RELEASE];
-    cargo::run(&checkout.root, &words)
+    let (current, baseline) = (worktree.document("HEAD")?, worktree.document(RELEASE)?);
+    let mut broken = Vec::new();
+    for package in
+        git(&checkout.root, &["ls-tree", "-d", "--name-only", &format!("{RELEASE}:crates")])?
+            .lines()
+    {
+        let file = format!("{}.json", package.replace('-', "_"));
+        let mut command = cargo::command(&checkout.root);
+        // With the version 0.1 the tool would allow every break.
+        command.args(["semver-checks", "--release-type", "minor"]);
+        command.arg("--baseline-rustdoc").arg(baseline.join(&file));
+        command.arg("--current-rustdoc").arg(current.join(&file));
+        say!("{package}");
+        if !command.status().context("running cargo")?.success() {
+            broken.push(package.to_owned());
+        }
+    }
+    ensure!(broken.is_empty(), "the interfaces of {} have changed", broken.join(", "));
+    Ok(())
 }
 
-/// The last commit in a folder of its own, which goes in the end.
-struct Copy<'c> {
+/// A git worktree with the last commit. It is removed when it is dropped.
+struct Worktree<'c> {
     original: &'c Path,
     checkout: Checkout,
 }
 
-impl Copy<'_> {
-    fn new(checkout: &Checkout) -> Result<Copy<'_>> {
+impl Worktree<'_> {
+    fn new(checkout: &Checkout) -> Result<Worktree<'_>> {
         let root = checkout.target.join("compatibility");
-        let copy =
-            Checkout { root, target: checkout.target.clone(), cache: checkout.cache.clone() };
-        let copy = Copy { original: &checkout.root, checkout: copy };
+        // Cargo would mistake artifacts of other commits for those of the checkout.
+        let target = checkout.target.join("compatibility-target");
+        let copy = Checkout { root, target, cache: checkout.cache.clone() };
+        let copy = Worktree { original: &checkout.root, checkout: copy };
         copy.remove()?;
         let folder =
             copy.checkout.root.to_str().context("the target folder's path is not UTF-8")?;
@@ -68,7 +86,40 @@ impl Copy<'_> {
         Ok(copy)
     }
 
-    /// Puts the release's programs in the place of today's.
+    fn cargo(&self, arguments: &[&str], variables: &[(&str, &str)]) -> Result<()> {
+        let variables = variables.iter().map(|(name, value)| (*name, value.into()));
+        let target = ("CARGO_TARGET_DIR", self.checkout.target.clone().into_os_string());
+        cargo::run_with(&self.checkout.root, arguments, &variables.chain([target]).collect())
+    }
+
+    /// Writes rustdoc's JSON for all libraries of a commit, and returns its directory. Left to itself,
+    /// cargo-semver-checks would compile all dependencies again for each crate.
+    fn document(&self, commit: &str) -> Result<PathBuf> {
+        git(&self.checkout.root, &["checkout", "--quiet", "--force", commit])?;
+        // The format is unstable, and the tool enables it in the same way.
+        let variables = [("RUSTC_BOOTSTRAP", "1"), ("RUSTDOCFLAGS", RUSTDOC_FLAGS)];
+        self.cargo(
+            &[
+                "doc",
+                "--no-deps",
+                "--lib",
+                "--workspace",
+                "--exclude=etcd-tests",
+                "--exclude=xtask*",
+                "--exclude=*fuzz",
+            ],
+            &variables,
+        )?;
+        let directory = self.checkout.target.join(format!("doc-{commit}"));
+        if directory.exists() {
+            fs::remove_dir_all(&directory).context("removing earlier documentation")?;
+        }
+        fs::rename(self.checkout.target.join("doc"), &directory)
+            .context("moving the documentation")?;
+        Ok(directory)
+    }
+
+    /// Replaces today's examples and tests with those of the release.
     fn take_programs(&self) -> Result<()> {
         let root = &self.checkout.root;
         let names = git(root, &["ls-tree", "-r", "--name-only", RELEASE, "crates"])?;
@@ -96,7 +147,7 @@ impl Copy<'_> {
     }
 }
 
-impl Drop for Copy<'_> {
+impl Drop for Worktree<'_> {
     fn drop(&mut self) {
         if let Err(error) = self.remove() {
             say!("{error:#}");
