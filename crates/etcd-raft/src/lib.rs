@@ -56,6 +56,7 @@ mod transfer;
 mod unreachable_leader;
 mod proposal_queue;
 mod state_proposal;
+mod batch_window;
 mod proposer;
 mod leader_confirmation;
 mod read_index;

@@ -15,6 +15,7 @@ use prost::Message as _;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use crate::batch_window::BatchWindow;
 use crate::disk_space::{DiskSpace, DiskSpaces};
 use crate::leader::{Leader, LeaderWatch};
 use crate::network::{Peers, Purpose};
@@ -31,12 +32,6 @@ use crate::{ProposeError, StateMachine};
 const BATCH_COMMANDS: usize = 512;
 /// The most bytes of a log entry's commands, unless a single one is larger.
 const BATCH_BYTES: usize = 512 << 10;
-/// Batches in flight: one is written while the one before is applied.
-const BATCHES_IN_FLIGHT: usize = 2;
-/// If they take long, as between regions, more batches follow at intervals, up to this many.
-const MAX_BATCHES_IN_FLIGHT: usize = 48;
-/// That interval, for each batch in flight. It grows, so that the batches span a round trip of seconds.
-const BATCH_INTERVAL: Duration = Duration::from_millis(2);
 /// Submissions that wait to be batched. More callers wait for room in the queue.
 const QUEUE: usize = 16 << 10;
 /// The pause before refused commands are proposed again, unless a new leader is known earlier.
@@ -87,7 +82,8 @@ pub(crate) struct Proposer<M: StateMachine> {
     /// The commands of a [`StateProposal`] are in flight. No other command may follow before they are applied.
     is_state_proposal_in_flight: bool,
     in_flight: FuturesUnordered<Pin<Box<dyn Future<Output = Finished> + Send>>>,
-    last_batch_at: Instant,
+    /// Invariant: it has the batches of `in_flight`.
+    window: BatchWindow,
     retry_at: Option<Instant>,
 }
 
@@ -132,7 +128,7 @@ impl<M: StateMachine> Proposer<M> {
             state_proposals: VecDeque::new(),
             is_state_proposal_in_flight: false,
             in_flight: FuturesUnordered::new(),
-            last_batch_at: Instant::now(),
+            window: BatchWindow::default(),
             retry_at: None,
         };
         tasks.spawn(proposer.run());
@@ -145,7 +141,8 @@ impl<M: StateMachine> Proposer<M> {
             let leader = self.dispatch();
             let waiting = self.local.len() + self.forwarded.len();
             let retry_at = self.retry_at;
-            let wake_at = retry_at.or_else(|| self.next_batch_at().filter(|_| waiting > 0));
+            let wants_window = waiting > 0 && self.state_proposals.is_empty();
+            let wake_at = retry_at.or_else(|| wants_window.then(|| self.window.opens_at())?);
             tokio::select! {
                 count = self.submissions.recv_many(&mut received, BATCH_COMMANDS),
                     if waiting < BATCH_COMMANDS * 2 || retry_at.is_some() => {
@@ -184,12 +181,11 @@ impl<M: StateMachine> Proposer<M> {
         }
     }
 
-    /// Proposes batches while there are commands, a leader, and fewer than the most batches in flight. Returns the
+    /// Proposes batches while there are commands, a leader, and room in the window. Returns the
     /// leader.
     fn dispatch(&mut self) -> Leader {
         let leader = self.leader.current();
-        while (self.in_flight.len() < BATCHES_IN_FLIGHT
-            || self.next_batch_at().is_some_and(|at| at <= Instant::now()))
+        while self.window.is_open()
             && !self.is_state_proposal_in_flight
             && self.retry_at.is_none()
             && !(self.local.is_empty()
@@ -215,18 +211,8 @@ impl<M: StateMachine> Proposer<M> {
                 Leader::This => break,
                 Leader::Other { member, urls } => self.forward(&leader, *member, urls),
             }
-            self.last_batch_at = Instant::now();
         }
         leader
-    }
-
-    /// When another batch may follow although the usual number is in flight. `None` if fewer are, or
-    /// if one must finish first.
-    fn next_batch_at(&self) -> Option<Instant> {
-        let count = self.in_flight.len();
-        let may_follow = (BATCHES_IN_FLIGHT..MAX_BATCHES_IN_FLIGHT).contains(&count)
-            && self.state_proposals.is_empty();
-        may_follow.then(|| self.last_batch_at + BATCH_INTERVAL * count as u32)
     }
 
     /// Appends a batch to this member's log.
@@ -248,6 +234,7 @@ impl<M: StateMachine> Proposer<M> {
         }
         let commands = encode(batch);
         let raft = self.raft.clone();
+        self.window.send();
         self.in_flight.push(Box::pin(async move {
             let outcome = match raft.client_write(Commands(commands)).await {
                 Ok(written) => {
@@ -274,6 +261,7 @@ impl<M: StateMachine> Proposer<M> {
         let commands = commands.into_iter().map(|command| Proposal { id: NO_CALLER, command });
         let (raft, commands) = (self.raft.clone(), encode(commands.collect()));
         self.is_state_proposal_in_flight = true;
+        self.window.send();
         self.in_flight.push(Box::pin(async move {
             if raft.client_write(Commands(commands)).await.is_ok() {
                 // The caller may be gone.
@@ -330,6 +318,7 @@ impl<M: StateMachine> Proposer<M> {
         let response = connection.call(message);
         let mut watch = self.leader.clone();
         let leader = leader.clone();
+        self.window.send();
         self.in_flight.push(Box::pin(async move {
             let outcome = tokio::select! {
                 response = response => match response {
@@ -363,6 +352,10 @@ impl<M: StateMachine> Proposer<M> {
     fn finish(&mut self, finished: Finished) {
         // The commands of a state proposal are alone in flight.
         self.is_state_proposal_in_flight = false;
+        match finished.outcome {
+            Outcome::Appended(_) => self.window.commit(),
+            _ => self.window.discard(),
+        }
         let result = match finished.outcome {
             Outcome::Appended(index) => Some(ForwardResult::Appended(index)),
             Outcome::Refused => Some(ForwardResult::Refused),

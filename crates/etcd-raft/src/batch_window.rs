@@ -1,0 +1,84 @@
+//! Decides when the proposer may send another batch.
+//!
+//! Two batches in flight keep nearby members busy, and make batches large. Between regions a command
+//! would wait a round trip for its turn, so more batches follow at intervals. None follows an overdue
+//! one: the leader may have failed, and commands that were not sent can go to the next leader.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// One batch is written while the one before is applied.
+const MIN_IN_FLIGHT: usize = 2;
+const MAX_IN_FLIGHT: usize = 48;
+/// The pause before a further batch, for each batch in flight.
+const INTERVAL: Duration = Duration::from_millis(2);
+
+/// The batches in flight.
+#[derive(Default)]
+pub(crate) struct BatchWindow {
+    /// When they were sent, the oldest first.
+    sent: VecDeque<Instant>,
+    /// How long the last committed batch took.
+    latency: Duration,
+}
+
+impl BatchWindow {
+    pub(crate) fn send(&mut self) {
+        self.sent.push_back(Instant::now());
+    }
+
+    /// Removes the oldest batch, which was committed.
+    pub(crate) fn commit(&mut self) {
+        self.latency = self.sent.pop_front().map_or(Duration::ZERO, |sent| sent.elapsed());
+    }
+
+    /// Removes the oldest batch without measuring it.
+    pub(crate) fn discard(&mut self) {
+        self.sent.pop_front();
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.sent.len() < MIN_IN_FLIGHT || self.opens_at().is_some_and(|at| at <= Instant::now())
+    }
+
+    /// When a batch beyond the first two may be sent. `None` if that is not a matter of time.
+    pub(crate) fn opens_at(&self) -> Option<Instant> {
+        if !(MIN_IN_FLIGHT..MAX_IN_FLIGHT).contains(&self.sent.len()) {
+            return None;
+        }
+        let at = *self.sent.back()? + INTERVAL * self.sent.len() as u32;
+        let overdue = *self.sent.front()? + self.latency;
+        (at < overdue && Instant::now() < overdue).then_some(at)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    /// How many batches are sent to a silent leader after one that took `latency_ms`.
+    async fn batches_after(latency_ms: u64) -> usize {
+        let mut window = BatchWindow::default();
+        window.send();
+        advance(Duration::from_millis(latency_ms)).await;
+        window.commit();
+        for _ in 0..3000 {
+            while window.is_open() {
+                window.send();
+            }
+            advance(Duration::from_millis(1)).await;
+        }
+        window.sent.len()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_window_spans_one_usual_latency() {
+        assert_eq!(batches_after(1).await, MIN_IN_FLIGHT);
+        assert_eq!(batches_after(120).await, 11);
+        assert_eq!(batches_after(60_000).await, MAX_IN_FLIGHT);
+    }
+}
