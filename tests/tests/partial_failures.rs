@@ -53,11 +53,21 @@ fn a_killed_leader_is_replaced_before_the_election_timeout() {
 
 #[test]
 fn a_leader_that_nobody_can_connect_to_is_replaced_and_leases_stay() {
-    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    check_unreachable_leader(3);
+}
+
+/// Its only follower is no majority.
+#[test]
+fn an_unreachable_leader_of_two_members_is_replaced() {
+    check_unreachable_leader(2);
+}
+
+fn check_unreachable_leader(size: usize) {
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(size));
     let proxies = PeerProxies::start(&mut cluster);
     cluster.start_all();
     let leader = cluster.leader();
-    let follower = cluster.members[(leader + 1) % 3].client();
+    let follower = cluster.members[(leader + 1) % size].client();
     let lease = follower.grant(0, 60).expect("a lease");
     proxies.set(leader, Traffic::Held);
     let ttl = eventually(LIMIT * 2, "a renewal", || follower.keep_alive(lease).ok());

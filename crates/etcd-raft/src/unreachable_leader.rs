@@ -2,7 +2,8 @@
 //!
 //! Proposals and read indexes reach such a leader on the streams that it has opened. Calls outside
 //! of raft do not, so it would expire leases that their clients try to renew. Followers report that
-//! they cannot connect, and the leader transfers leadership once a quorum has done so.
+//! they cannot connect, and the leader transfers leadership unless a quorum still can. Members of
+//! the first release report nothing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -65,7 +66,7 @@ async fn ping_leader(peers: Peers, leader: LeaderWatch, election_timeout: Durati
     }
 }
 
-/// Transfers leadership whenever a quorum has recently reported that it cannot connect.
+/// Transfers leadership whenever the voters that are up and have not reported are no quorum.
 async fn step_down<M: StateMachine>(
     mut reports: mpsc::Receiver<u64>,
     raft: OpenRaft<M>,
@@ -82,14 +83,18 @@ async fn step_down<M: StateMachine>(
             .with(|metrics| (metrics.id, metrics.membership_config.voter_ids().collect()));
         let lifetime = election_timeout * REPORT_LIFETIME;
         reported.retain(|id, at| voters.contains(id) && at.elapsed() < lifetime);
-        if reported.len() <= voters.len() / 2 {
+        let can_connect = |id: &&u64| {
+            **id == own
+                || !reported.contains_key(*id) && peers.is_connected_since(**id, Instant::now())
+        };
+        if voters.iter().filter(can_connect).count() > voters.len() / 2 {
             continue;
         }
         let may_lead = |id| reported.contains_key(&id) && peers.disk_spaces().may_lead(id);
         let Some(successor) = leader.successor_among(MemberId(own), may_lead) else { continue };
         tracing::warn!(
             transferee = %successor,
-            "a quorum cannot connect to this leader's peer URLs; transferring leadership"
+            "no quorum can connect to this leader's peer URLs; transferring leadership"
         );
         // If it fails, the followers report again.
         let _ = transfer_leader(&raft, &leader, successor, election_timeout, &tasks).await;
