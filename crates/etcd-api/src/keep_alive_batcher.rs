@@ -6,8 +6,8 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-/// The most renewals in a batch.
-const BATCH_SIZE: usize = 1024;
+/// The most renewals in a batch. It limits the renewals of a round trip, which may take 100 ms.
+const BATCH_SIZE: usize = 8192;
 /// The most batches in flight, so that a single renewal need not wait for the response to another one.
 const MAX_SENDERS: usize = 4;
 
@@ -122,9 +122,9 @@ mod tests {
     #[test]
     fn a_batch_has_a_bounded_size() {
         let batcher = KeepAliveBatcher::default();
-        let pending: Vec<_> = (0..1500).map(|id| batcher.push(id, Instant::now())).collect();
-        assert!(ids(&batcher.take()).into_iter().eq(0..1024));
-        assert!(ids(&batcher.take()).into_iter().eq(1024..1500));
-        assert_eq!(pending.len(), 1500);
+        let pending: Vec<_> = (0..9000).map(|id| batcher.push(id, Instant::now())).collect();
+        assert!(ids(&batcher.take()).into_iter().eq(0..8192));
+        assert!(ids(&batcher.take()).into_iter().eq(8192..9000));
+        assert_eq!(pending.len(), 9000);
     }
 }
