@@ -13,7 +13,9 @@ use parking_lot::Mutex;
 const SAMPLE_INTERVAL: u8 = 15;
 /// A stream whose polls take longer delays the other requests of its connection.
 const SLOW_POLL: Duration = Duration::from_micros(100);
-/// After this many slow samples in a row, a stream gets a task of its own. One says little, since
+/// A slow sample adds this to the score of a stream, and a fast one takes one off.
+const SLOW_SCORE: u8 = 4;
+/// At the score of this many slow samples, a stream gets a task of its own. One says little, since
 /// the thread may have been preempted. Other streams stay, so that their responses share a write.
 const SLOW_SAMPLES: u8 = 2;
 /// How many requests are polled before the connection is polled again.
@@ -37,7 +39,7 @@ struct Slot {
     request: Option<Request>,
     /// Polls since the last sample.
     polls: u8,
-    slow_samples: u8,
+    score: u8,
     waker: Waker,
     slot_waker: Arc<SlotWaker>,
 }
@@ -69,7 +71,7 @@ impl RequestSet {
         let slot = self.free.pop().unwrap_or_else(|| self.add_slot());
         self.slots[slot].request = Some(request);
         self.slots[slot].polls = 0;
-        self.slots[slot].slow_samples = 0;
+        self.slots[slot].score = 0;
         self.poll(slot);
     }
 
@@ -100,14 +102,14 @@ impl RequestSet {
         let ready = self.ready.clone();
         let slot_waker = Arc::new(SlotWaker { slot, is_queued: AtomicBool::new(false), ready });
         let waker = Waker::from(slot_waker.clone());
-        self.slots.push(Slot { request: None, polls: 0, slow_samples: 0, waker, slot_waker });
+        self.slots.push(Slot { request: None, polls: 0, score: 0, waker, slot_waker });
         slot
     }
 
     fn poll(&mut self, at: usize) {
         let slot = &mut self.slots[at];
         let Some(request) = &mut slot.request else { return };
-        if slot.slow_samples < SLOW_SAMPLES {
+        if slot.score < SLOW_SAMPLES * SLOW_SCORE {
             slot.polls = (slot.polls + 1) % SAMPLE_INTERVAL;
             let sample = (slot.polls == 0).then(Instant::now);
             let cx = &mut Context::from_waker(&slot.waker);
@@ -116,7 +118,11 @@ impl RequestSet {
             if let Ok(Poll::Pending) = polled {
                 if let Some(start) = sample {
                     let is_slow = start.elapsed() > SLOW_POLL;
-                    slot.slow_samples = if is_slow { slot.slow_samples + 1 } else { 0 };
+                    slot.score = if is_slow {
+                        slot.score + SLOW_SCORE
+                    } else {
+                        slot.score.saturating_sub(1)
+                    };
                 }
                 return;
             }
