@@ -83,7 +83,7 @@ impl KeepAliveStream {
             }
             let has_room = self.pending.len() < MAX_PENDING;
             tokio::select! {
-                // What is ready most often comes first, so the others are polled only when the stream has to wait.
+                // The busiest branch comes first, so the others are polled only when the stream has to wait.
                 biased;
                 Some(response) = self.renewals.next() => return response.map(Some),
                 received = received(&mut self.requests), if has_room && self.requests.is_some() => {

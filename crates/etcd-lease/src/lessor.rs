@@ -125,7 +125,7 @@ impl Lessor {
 
     /// Must be called when a quorum has confirmed that this member is the leader of the term; `ago`
     /// is how long ago it was asked. If there was no quorum for longer than the extension, clients
-    /// could not renew their leases. Then all expiries start anew, as after a promotion.
+    /// could not renew their leases. Then all expiries restart, as after a promotion.
     pub fn confirm(&self, term: u64, ago: Duration) {
         let now = self.shared.clock.now();
         let mut state = self.shared.state.lock();

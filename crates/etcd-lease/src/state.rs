@@ -80,8 +80,8 @@ pub(crate) struct State {
     leader: Option<LeaderState>,
     /// The term of the last applied entry.
     term: u64,
-    /// Incremented whenever all expiries become invalid: in a new term, and when the leader starts
-    /// them anew.
+    /// Incremented whenever all expiries become invalid: in a new term, and when the leader restarts
+    /// them.
     epoch: u32,
     /// The expiry queue: times and ids of leases.
     ///
@@ -135,7 +135,7 @@ impl State {
         self.epoch
     }
 
-    /// Promotes this member, or starts all expiries anew. Keeps the expiries of leases that were
+    /// Promotes this member, or restarts all expiries. Keeps the expiries of leases that were
     /// granted in this term before the promotion.
     pub(crate) fn promote(&mut self, leader: LeaderState) -> OldQueues {
         let old_queues = self.demote();
@@ -166,7 +166,7 @@ impl State {
 
     /// Records when a quorum confirmed that this member is the leader. If there was no quorum for
     /// longer than the extension, clients could not renew their leases: then returns the new state
-    /// with which the expiries have to start anew.
+    /// with which the expiries have to restart.
     #[must_use]
     pub(crate) fn confirm(&mut self, at: Timestamp, now: Timestamp) -> Option<LeaderState> {
         self.leader()?;

@@ -77,7 +77,7 @@ pub(crate) fn levels<T: Nested>(message: &T) -> usize {
     deepest
 }
 
-/// Drops what is nested in `message`, level by level.
+/// Drops the messages nested in `message`, level by level.
 pub(crate) fn drop_nested<T: Nested>(message: &mut T) {
     let mut open: Vec<T::Inner> = message.inner_mut().map(std::mem::take).collect();
     while let Some(mut message) = open.pop() {

@@ -9,7 +9,7 @@ use tonic_prost::{ProstCodec, ProstDecoder, ProstEncoder};
 
 /// What a buffer has room for before its message is known. Most messages are smaller; for others it
 /// grows. tonic's own 8 KiB for every message would cost more than all else that is done with it,
-/// and what is decoded keeps the whole buffer as long as it lives.
+/// and a decoded message keeps the whole buffer as long as it lives.
 const ROOM: usize = 512;
 /// When the messages of a stream that wait together go out, in bytes; tonic's own value.
 const ENOUGH: usize = 32 << 10;

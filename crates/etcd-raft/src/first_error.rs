@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-/// Keeps the text of the first error. Openraft wraps errors into its own, and whoever has to free a disk needs
+/// Keeps the text of the first error. Openraft wraps errors into its own, and an operator with a full disk needs
 /// the cause. Cheap to clone.
 #[derive(Clone, Default)]
 pub(crate) struct FirstError {

@@ -27,7 +27,7 @@ struct LastHeartbeat {
     leader: u64,
     term: u64,
     at: Instant,
-    /// Starts anew with each leader, with each term, and after each silence.
+    /// A new epoch starts with each leader, with each term, and after each silence.
     epoch: u64,
     /// When a connection to this leader was last found broken.
     disconnected_at: Option<Instant>,

@@ -210,7 +210,7 @@ impl<M: StateMachine> MessageHandler<M> {
                 let context = Bytes::from_static(NO_DISK_SPACE);
                 Ok(Message { r#type: kind, reject: true, context, ..Message::default() })
             }
-            // The result is unknown. The other member may propose again only what is in no log.
+            // The result is unknown. The other member may retry only commands that are in no log.
             Err(_) => Ok(Message { r#type: kind, ..Message::default() }),
             Ok(ForwardResult::Appended(index)) => {
                 Ok(Message { r#type: kind, index, ..Message::default() })

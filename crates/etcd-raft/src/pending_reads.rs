@@ -24,7 +24,7 @@ impl PendingReads {
         applied: impl FnOnce() -> u64,
     ) -> Vec<ReadRequest> {
         let mut pending = self.requests.lock();
-        // Read under the lock: whatever is applied later completes what is inserted now.
+        // Read under the lock: any later apply then sees the reads that are inserted now.
         if applied() >= index {
             return requests;
         }

@@ -203,7 +203,7 @@ impl<M: StateMachine> Proposer<M> {
             match &leader {
                 Leader::Unknown => {
                     self.remove_abandoned();
-                    // No event tells that a quorum has confirmed this member again.
+                    // No event signals that a quorum has confirmed this member again.
                     self.retry_at = Some(Instant::now() + RETRY_PAUSE);
                 }
                 Leader::This if self.state_proposals.is_empty() => self.append(),

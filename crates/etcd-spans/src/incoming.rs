@@ -7,7 +7,7 @@ use opentelemetry_sdk::propagation::TraceContextPropagator;
 
 use crate::Attribute;
 
-/// What is known of a call before its message is read.
+/// The metadata of a call, known before its message is read.
 #[derive(Debug, Clone, Copy)]
 pub struct Incoming<'c> {
     /// The method, such as `/etcdserverpb.KV/Put`.

@@ -67,7 +67,7 @@ impl InUse {
         in_use
     }
 
-    /// Estimates anew from the properties of the SST files. After a full compaction that is exact.
+    /// Re-estimates from the properties of the SST files. After a full compaction that is exact.
     pub(crate) fn reset(&self, db: &DB) {
         let files = SstTotals::of(db);
         let puts = files.entries.saturating_sub(files.deletions);

@@ -31,7 +31,7 @@ pub(crate) struct RequestSet {
     slots: Vec<Slot>,
     free: Vec<usize>,
     ready: Arc<ReadyQueue>,
-    /// Swapped with the queue's vector, so that neither is allocated anew.
+    /// Swapped with the queue's vector, so that neither is reallocated.
     polling: Vec<usize>,
 }
 

@@ -6,7 +6,7 @@ use prost::Message as _;
 
 use crate::record::{EntryPosition, Record, kind};
 
-/// What is kept in memory of a log's records.
+/// The in-memory index of a log's records.
 #[derive(Debug, Default)]
 pub(crate) struct RecordIndex {
     pub(crate) metadata: Option<Metadata>,

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-/// The text in double quotes, with escapes for what is not printable.
+/// The text in double quotes, with escapes for unprintable characters.
 pub(crate) fn quote(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len() + 2);
     quoted.push('"');

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 /// The name of the reference and of its directory.
 const REFERENCE: &str = "reference";
 
-/// What is compared with the reference.
+/// The server that is compared with the reference.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Subject {
     /// A cluster of the server under test, with this many members.

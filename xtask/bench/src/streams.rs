@@ -36,7 +36,7 @@ pub(crate) enum Awaited {
 /// The state of one connection. Callers' operations are here; `incoming_frames` handles the
 /// server's frames.
 pub(crate) struct Streams {
-    /// What is to be written to the socket.
+    /// The bytes to be written to the socket.
     pub(crate) out: Vec<u8>,
     pub(crate) calls: HashMap<u32, Call>,
     next_id: u32,

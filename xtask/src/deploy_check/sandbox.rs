@@ -27,7 +27,7 @@ pub(crate) enum Role {
     Service,
 }
 
-/// What is run, and where.
+/// The program to run, and where.
 pub(crate) struct LaunchSpec<'a> {
     pub(crate) role: Role,
     /// The network namespace.

@@ -153,7 +153,7 @@ impl PackedKeys {
         }
     }
 
-    /// Sets the length of the common prefix, and computes all heads anew.
+    /// Sets the length of the common prefix, and recomputes all heads.
     fn compute_heads(&mut self, prefix_len: usize) {
         self.prefix_len = offset(prefix_len);
         let mut start = 0;

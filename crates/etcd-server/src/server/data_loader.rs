@@ -15,7 +15,7 @@ use crate::import::import_etcd;
 use crate::initial_cluster::initial_cluster;
 use crate::{Error, bootstrap, file_permissions, rejoin};
 
-/// What is needed to load the data of a member.
+/// The inputs needed to load the data of a member.
 pub(super) struct DataLoader<'c> {
     pub(super) location: DataLocation,
     pub(super) member: &'c Member,
