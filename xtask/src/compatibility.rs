@@ -3,7 +3,8 @@
 //! The release's own examples and integration tests are such programs. They take the place of today's in a
 //! copy of the last commit. Then cargo-semver-checks compares all public items.
 
-use std::fs;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -18,8 +19,11 @@ const RELEASE: &str = "77cd4f6f04cc5ae7fc3d07285102178e5eae1a73";
 /// The folders of a crate with programs that use it from outside.
 const PROGRAMS: [&str; 2] = ["examples", "tests"];
 const SEMVER_CHECKS: &str = "cargo-semver-checks";
-const RUSTDOC_FLAGS: &str = "-Zunstable-options --output-format=json --document-private-items \
-                             --document-hidden-items --cap-lints=allow";
+/// The JSON format is unstable. A wrapper enables it for rustdoc alone, since build scripts that saw
+/// the variable would have everything compiled again.
+const RUSTDOC_JSON: &str = r#"#!/bin/sh
+RUSTC_BOOTSTRAP=1 exec rustdoc -Zunstable-options --output-format=json --document-hidden-items "$@"
+"#;
 
 /// Options of `compatibility`.
 #[derive(clap::Args)]
@@ -86,7 +90,7 @@ impl Worktree<'_> {
         Ok(copy)
     }
 
-    fn cargo(&self, arguments: &[&str], variables: &[(&str, &str)]) -> Result<()> {
+    fn cargo(&self, arguments: &[&str], variables: &[(&str, &Path)]) -> Result<()> {
         let variables = variables.iter().map(|(name, value)| (*name, value.into()));
         let target = ("CARGO_TARGET_DIR", self.checkout.target.clone().into_os_string());
         cargo::run_with(&self.checkout.root, arguments, &variables.chain([target]).collect())
@@ -96,20 +100,12 @@ impl Worktree<'_> {
     /// cargo-semver-checks would compile all dependencies again for each crate.
     fn document(&self, commit: &str) -> Result<PathBuf> {
         git(&self.checkout.root, &["checkout", "--quiet", "--force", commit])?;
-        // The format is unstable, and the tool enables it in the same way.
-        let variables = [("RUSTC_BOOTSTRAP", "1"), ("RUSTDOCFLAGS", RUSTDOC_FLAGS)];
-        self.cargo(
-            &[
-                "doc",
-                "--no-deps",
-                "--lib",
-                "--workspace",
-                "--exclude=etcd-tests",
-                "--exclude=xtask*",
-                "--exclude=*fuzz",
-            ],
-            &variables,
-        )?;
+        let rustdoc = self.checkout.target.join("rustdoc-json");
+        fs::write(&rustdoc, RUSTDOC_JSON).context("writing the rustdoc wrapper")?;
+        fs::set_permissions(&rustdoc, Permissions::from_mode(0o755))?;
+        // With examples, dependencies have the features that they were checked with.
+        let arguments = ["doc", "--workspace", "--no-deps", "--lib", "--examples"];
+        self.cargo(&arguments, &[("RUSTDOC", &rustdoc)])?;
         let directory = self.checkout.target.join(format!("doc-{commit}"));
         if directory.exists() {
             fs::remove_dir_all(&directory).context("removing earlier documentation")?;
