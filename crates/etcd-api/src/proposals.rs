@@ -97,7 +97,7 @@ impl Api {
         } else {
             let command = command.into_bytes();
             let reply = match traced {
-                None => self.raft.propose_as(command, deadline.at, drop).await,
+                None => self.raft.propose_with_id(command, deadline.at, drop).await,
                 Some(request) => Box::pin(self.propose_traced(request, command, deadline.at)).await,
             };
             reply.map_err(|error| self.propose_error(error, deadline))
@@ -148,7 +148,7 @@ impl Api {
         let sent = SystemTime::now();
         let mut expected = None;
         let expect = |id| expected = Some(request.expect(id));
-        let reply = self.raft.propose_as(command, deadline, expect).await?;
+        let reply = self.raft.propose_with_id(command, deadline, expect).await?;
         if let Some((started, ended)) = expected.and_then(|expected| expected.applied()) {
             request.past_step(COMMIT, sent, started);
             request.past_step(APPLY, started, ended);

@@ -86,21 +86,8 @@ impl Applier {
         Ok((applier, views))
     }
 
-    fn apply_entries(&mut self, entries: &[Entry], applied: &Applied) -> Result<Vec<Reply>, Error> {
-        let mut stopwatch = Stopwatch::start();
-        let replies = self.commit(entries, applied, &mut stopwatch)?;
-        self.publish_keys();
-        self.publish_all(applied.position);
-        // The time since the last command was spent on committing and publishing the batch.
-        let took = stopwatch.lap();
-        if took > self.views.figures.slow_threshold() {
-            self.log_slow(took, entries.iter().flat_map(slow::commands));
-        }
-        Ok(replies)
-    }
-
     /// Executes all commands and commits their changes, which are not visible to readers yet.
-    pub(crate) fn commit(
+    pub(crate) fn execute_and_commit(
         &mut self,
         entries: &[Entry],
         applied: &Applied,
@@ -145,7 +132,7 @@ impl Applier {
     }
 
     /// Makes all other changes visible, and publishes the events to watchers.
-    pub(crate) fn publish_all(&mut self, applied: Position) {
+    pub(crate) fn publish_rest(&mut self, applied: Position) {
         self.views.auth.publish(&self.auth);
         self.views.advance(&self.cluster, applied);
         // The keys are visible already, so a client can read what it gets an event for. Callers get their
@@ -353,7 +340,16 @@ impl StateMachine for Applier {
         entries: &[Entry],
         applied: &Applied,
     ) -> Result<Vec<Reply>, StateMachineError> {
-        Ok(self.apply_entries(entries, applied)?)
+        let mut stopwatch = Stopwatch::start();
+        let replies = self.execute_and_commit(entries, applied, &mut stopwatch)?;
+        self.publish_keys();
+        self.publish_rest(applied.position);
+        // The time since the last command was spent on committing and publishing the batch.
+        let took = stopwatch.lap();
+        if took > self.views.figures.slow_threshold() {
+            self.log_slow(took, entries.iter().flat_map(slow::commands));
+        }
+        Ok(replies)
     }
 
     /// Only puts are brief, as each changes one key. Fields are encoded in the order of their

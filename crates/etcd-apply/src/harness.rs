@@ -110,11 +110,12 @@ impl Harness {
         });
         let payload = Payload::Commands(proposals.collect());
         let entries = [Entry { position: self.applied.position, payload }];
-        let committed = self.applier.commit(&entries, &self.applied, &mut Stopwatch::start());
+        let committed =
+            self.applier.execute_and_commit(&entries, &self.applied, &mut Stopwatch::start());
         let replies = committed.expect("the storage works");
         self.applier.publish_keys();
         inspect(&self.views);
-        self.applier.publish_all(self.applied.position);
+        self.applier.publish_rest(self.applied.position);
         replies
     }
 

@@ -4,7 +4,7 @@ use std::io::Write;
 
 use crate::meta::Meta;
 use crate::page::PAGE_SIZE;
-use crate::tree::Pages;
+use crate::tree_builder::Pages;
 use crate::{BoltWriter, Error};
 
 /// The first page after the two metas.

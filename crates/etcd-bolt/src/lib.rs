@@ -15,7 +15,7 @@ mod error;
 mod page;
 mod meta;
 mod node;
-mod tree;
+mod tree_builder;
 mod writer;
 mod layout;
 mod reader;

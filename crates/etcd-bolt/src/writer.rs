@@ -2,7 +2,7 @@
 
 use crate::Error;
 use crate::page::BUCKET_FLAG;
-use crate::tree::{Pages, Tree};
+use crate::tree_builder::{Pages, Tree};
 
 /// Takes the contents of a file in order. [`Layout`](crate::Layout) makes one.
 ///

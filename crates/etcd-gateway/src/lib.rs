@@ -41,7 +41,7 @@ mod metadata;
 mod grpc_call;
 mod gateway;
 mod websocket;
-mod gateway_routes;
+mod v3_routes;
 mod cpu_profile;
 mod heap_profile;
 mod html;

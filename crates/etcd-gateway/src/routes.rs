@@ -11,7 +11,6 @@ use http::HeaderValue;
 use tonic::Status;
 
 use crate::downgrade::downgrade_enabled;
-use crate::gateway_routes::gateway_routes;
 use crate::hash_kv::hash_kv;
 use crate::health::health;
 use crate::http_methods::{get, not_found, post};
@@ -20,6 +19,7 @@ use crate::metrics::metrics;
 use crate::probes::{livez, livez_check, readyz, readyz_check};
 use crate::promote::{self, Promote};
 use crate::rejoin::rejoin;
+use crate::v3_routes::v3_routes;
 use crate::version::version;
 use crate::{Access, AppState, Gateway};
 use crate::{access, debug, redirects};
@@ -30,7 +30,7 @@ pub fn client_routes(state: AppState, access: Access, gateway: Option<Gateway>) 
         .route("/version", get(version))
         .merge(debug::routes(state.profiling))
         .merge(state.recent.clone().map(debug::trace_routes).unwrap_or_default())
-        .merge(gateway.map(gateway_routes).unwrap_or_default())
+        .merge(gateway.map(v3_routes).unwrap_or_default())
         .fallback(not_found)
         .layer(middleware::from_fn(redirects::redirect_to_clean))
         .layer(middleware::from_fn_with_state(access, access::check))

@@ -9,7 +9,7 @@ use axum::routing::any;
 use crate::{Gateway, redirects, websocket};
 
 /// All paths below `/v3/`, and below its earlier name `/v3beta/`.
-pub(crate) fn gateway_routes<S: Clone + Send + Sync + 'static>(gateway: Gateway) -> Router<S> {
+pub(crate) fn v3_routes<S: Clone + Send + Sync + 'static>(gateway: Gateway) -> Router<S> {
     Router::new()
         .route("/v3", any(redirects::add_trailing_slash))
         .route("/v3/", any(serve))

@@ -1,10 +1,11 @@
 //! Earlier names of public items.
 
+use bytes::Bytes;
 use etcd_membership::MemberId;
 use etcd_storage::{Log, Storage};
 use tokio::time::Instant;
 
-use crate::{Error, LogStats, Metrics, Raft, ReadError};
+use crate::{Error, LogStats, Metrics, ProposeError, Raft, ReadError};
 
 /// The earlier name of [`Metrics`].
 #[deprecated(note = "renamed to `Metrics`")]
@@ -35,6 +36,20 @@ impl<R: Send + 'static> Raft<R> {
     #[deprecated(note = "renamed to `wait_for_read_index`")]
     pub async fn read_barrier(&self, deadline: Instant) -> Result<(), ReadError> {
         self.wait_for_read_index(deadline).await
+    }
+
+    /// The earlier name of [`Raft::propose_with_id`].
+    ///
+    /// # Errors
+    /// As there.
+    #[deprecated(note = "renamed to `propose_with_id`")]
+    pub async fn propose_as(
+        &self,
+        command: Bytes,
+        deadline: Instant,
+        on_id: impl FnOnce(u64),
+    ) -> Result<R, ProposeError> {
+        self.propose_with_id(command, deadline, on_id).await
     }
 
     /// The earlier name of [`Raft::log_stats`].

@@ -229,14 +229,14 @@ impl<R: Send + 'static> Raft<R> {
         command: Bytes,
         deadline: Instant,
     ) -> impl Future<Output = Result<R, ProposeError>> + Send {
-        self.propose_as(command, deadline, |_| ())
+        self.propose_with_id(command, deadline, |_| ())
     }
 
     /// As [`Raft::propose`]. Passes the command's [`crate::Proposal::id`] to `on_id` before it is proposed.
     ///
     /// # Errors
     /// As [`Raft::propose`].
-    pub async fn propose_as(
+    pub async fn propose_with_id(
         &self,
         command: Bytes,
         deadline: Instant,

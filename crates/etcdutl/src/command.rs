@@ -1,7 +1,7 @@
 //! The commands with their flags, named and described as in etcd.
 
 use crate::flag::{Candidates, Flag};
-use crate::value::Kind;
+use crate::flag_value::Kind;
 
 /// A command, which has either a task or subcommands.
 #[derive(Debug)]

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::command::{Arguments, Command, GLOBAL_FLAGS, ROOT};
 use crate::flag::Flag;
-use crate::value::{Kind, Value};
+use crate::flag_value::{Kind, Value};
 
 /// The `--help` flag, which every command accepts.
 pub(crate) const HELP: &Flag = &Flag::new("help", Kind::Bool, "false", "help for ").shorthand('h');

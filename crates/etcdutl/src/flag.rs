@@ -1,7 +1,7 @@
 //! The definition of a flag: its name, type, default and help text.
 
+use crate::flag_value::{Kind, Value};
 use crate::quote::quote;
-use crate::value::{Kind, Value};
 
 /// A flag of a command.
 #[derive(Debug)]

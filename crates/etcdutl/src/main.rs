@@ -3,7 +3,7 @@
 //! It has the same arguments and output as etcd's own program.
 
 mod quote;
-mod value;
+mod flag_value;
 mod flag;
 mod command;
 mod command_line;

@@ -7,7 +7,7 @@
 //! whichever is later, plus the extension and the time that the leader needs to revoke it.
 
 mod history;
-mod leaderships;
+mod leader_tracker;
 mod keep_alive;
 mod reader;
 mod checker;
@@ -17,7 +17,7 @@ use etcd_tests::cluster::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Member, Signal, WatchRecorder, random};
 use history::History;
 use keep_alive::{KeepAliveClient, LeaseSpec};
-use leaderships::Leaderships;
+use leader_tracker::Leaderships;
 use rand::RngExt;
 use rand::rngs::StdRng;
 use reader::Reader;
