@@ -9,8 +9,10 @@ use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use pb::watch_client::WatchClient;
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::time::Duration;
 use tokio::runtime::Runtime;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio_stream::StreamExt as _;
 use tonic::transport::Channel;
@@ -91,11 +93,14 @@ async fn work(channel: Channel, prefix: &str, first_lease: i64) {
     let mut kv = KvClient::new(channel.clone());
     let leases = first_lease..first_lease + LEASES;
     let mut lessor = LeaseClient::new(channel.clone());
+    // Renewals start at once: on a slow disk all grants together outlast the first lease.
+    let granted = watch::Sender::new(first_lease..first_lease);
+    let renewing = tokio::spawn(renew(lessor.clone(), granted.subscribe()));
     for id in leases.clone() {
         let grant = pb::LeaseGrantRequest { ttl: TTL_SECONDS, id };
         lessor.lease_grant(grant).await.expect("a lease");
+        granted.send_replace(first_lease..id + 1);
     }
-    let renewing = tokio::spawn(renew(lessor.clone(), leases.clone()));
 
     let mut revisions = Vec::new();
     for put in 0..PUTS {
@@ -137,12 +142,12 @@ async fn work(channel: Channel, prefix: &str, first_lease: i64) {
 }
 
 /// Renews all leases over and over, each within a third of its time.
-async fn renew(mut lessor: LeaseClient<Channel>, leases: std::ops::Range<i64>) {
+async fn renew(mut lessor: LeaseClient<Channel>, granted: watch::Receiver<Range<i64>>) {
     let mut rounds = tokio::time::interval(Duration::from_secs(TTL_SECONDS.unsigned_abs()) / 3);
     loop {
         rounds.tick().await;
-        let renewals =
-            tokio_stream::iter(leases.clone().map(|id| pb::LeaseKeepAliveRequest { id }));
+        let leases = granted.borrow().clone();
+        let renewals = tokio_stream::iter(leases.map(|id| pb::LeaseKeepAliveRequest { id }));
         let mut responses = lessor.lease_keep_alive(renewals).await.expect("a stream").into_inner();
         while let Some(response) = responses.next().await {
             assert!(response.expect("no error").ttl > 0, "a lease that is renewed lives");
