@@ -103,8 +103,8 @@ impl Worktree<'_> {
         let rustdoc = self.checkout.target.join("rustdoc-json");
         fs::write(&rustdoc, RUSTDOC_JSON).context("writing the rustdoc wrapper")?;
         fs::set_permissions(&rustdoc, Permissions::from_mode(0o755))?;
-        // With examples, dependencies have the features that they were checked with.
-        let arguments = ["doc", "--workspace", "--no-deps", "--lib", "--examples"];
+        // With any example, dependencies have the features that they were checked with.
+        let arguments = ["doc", "--workspace", "--no-deps", "--lib", "--example=ids"];
         self.cargo(&arguments, &[("RUSTDOC", &rustdoc)])?;
         let directory = self.checkout.target.join(format!("doc-{commit}"));
         if directory.exists() {
