@@ -19,6 +19,9 @@ const RELEASE: &str = "77cd4f6f04cc5ae7fc3d07285102178e5eae1a73";
 /// The folders of a crate with programs that use it from outside.
 const PROGRAMS: [&str; 2] = ["examples", "tests"];
 const SEMVER_CHECKS: &str = "cargo-semver-checks";
+/// Items that are re-exported from another crate. The tool reads one crate at a time, and reports
+/// them as missing.
+const RE_EXPORTS: [&str; 1] = ["enum etcd_config::Scheme, previously"];
 /// The JSON format is unstable. A wrapper enables it for rustdoc alone, since build scripts that saw
 /// the variable would have everything compiled again.
 const RUSTDOC_JSON: &str = r#"#!/bin/sh
@@ -62,12 +65,24 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
         command.arg("--baseline-rustdoc").arg(baseline.join(&file));
         command.arg("--current-rustdoc").arg(current.join(&file));
         say!("{package}");
-        if !command.status().context("running cargo")?.success() {
+        let output = command.arg("--color=never").output().context("running cargo")?;
+        let report = String::from_utf8_lossy(&output.stdout);
+        if !output.status.success() && !has_only_re_exports(&report) {
+            say!("{report}{}", String::from_utf8_lossy(&output.stderr));
             broken.push(package.to_owned());
         }
     }
     ensure!(broken.is_empty(), "the interfaces of {} have changed", broken.join(", "));
     Ok(())
+}
+
+/// Whether a report has findings, and all of them are in [`RE_EXPORTS`].
+fn has_only_re_exports(report: &str) -> bool {
+    let sections = report.split("Failed in:\n").skip(1);
+    let mut findings =
+        sections.flat_map(|text| text.lines().take_while(|line| !line.is_empty())).peekable();
+    findings.peek().is_some()
+        && findings.all(|line| RE_EXPORTS.iter().any(|item| line.trim_start().starts_with(item)))
 }
 
 /// A git worktree with the last commit. It is removed when it is dropped.
@@ -178,6 +193,15 @@ fn git(folder: &Path, arguments: &[&str]) -> Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_re_export_excuses_no_other_finding() {
+        let re_export = "Failed in:\n  enum etcd_config::Scheme, previously in file a\n";
+        assert!(has_only_re_exports(re_export));
+        assert!(!has_only_re_exports(&format!("{re_export}  enum etcd_config::Address\n")));
+        assert!(!has_only_re_exports(&format!("{re_export}\nFailed in:\n  variant A:B\n")));
+        assert!(!has_only_re_exports("the tool has crashed"));
+    }
 
     #[test]
     fn programs_are_found_by_their_folders() {

@@ -25,6 +25,9 @@ pub(crate) enum ChangeResult {
     NotLeader,
 }
 
+/// The kind of a rejoin, which [`Kind`] reserves.
+const REJOIN: i32 = 4;
+
 /// The result is unknown: the change may be made.
 const UNKNOWN: u8 = 0;
 /// The member does not lead.
@@ -44,14 +47,12 @@ const ERRORS: [(u8, Error); 7] = [
 pub(crate) fn request_to_wire(request: &ChangeRequest) -> Bytes {
     let (kind, record) = match request {
         ChangeRequest::Change(change) => change_record(change),
-        ChangeRequest::Rejoin(id) => {
-            (Kind::Rejoin, MemberRecord { id: id.0, ..MemberRecord::default() })
-        }
+        ChangeRequest::Rejoin(id) => (REJOIN, MemberRecord { id: id.0, ..MemberRecord::default() }),
     };
-    MemberChange { kind: kind.into(), member: Some(record) }.encode_to_vec().into()
+    MemberChange { kind, member: Some(record) }.encode_to_vec().into()
 }
 
-fn change_record(change: &Change) -> (Kind, MemberRecord) {
+fn change_record(change: &Change) -> (i32, MemberRecord) {
     let mut record = MemberRecord { id: change.member().0, ..MemberRecord::default() };
     let kind = match change {
         Change::Add(member) => {
@@ -66,7 +67,7 @@ fn change_record(change: &Change) -> (Kind, MemberRecord) {
         }
         Change::Promote(_) => Kind::Promote,
     };
-    (kind, record)
+    (kind.into(), record)
 }
 
 /// The reverse of [`request_to_wire`].
@@ -74,12 +75,14 @@ pub(crate) fn request_from_wire(context: &[u8]) -> Option<ChangeRequest> {
     let MemberChange { kind, member } = MemberChange::decode(context).ok()?;
     let MemberRecord { id, peer_urls, is_learner, .. } = member?;
     let id = MemberId(id);
+    if kind == REJOIN {
+        return Some(ChangeRequest::Rejoin(id));
+    }
     Some(ChangeRequest::Change(match Kind::try_from(kind).ok()? {
         Kind::Add => Change::Add(Member { is_learner, ..Member::unstarted(id, peer_urls) }),
         Kind::Remove => Change::Remove(id),
         Kind::UpdatePeerUrls => Change::UpdatePeerUrls(id, peer_urls),
         Kind::Promote => Change::Promote(id),
-        Kind::Rejoin => return Some(ChangeRequest::Rejoin(id)),
     }))
 }
 

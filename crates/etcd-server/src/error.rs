@@ -24,9 +24,6 @@ pub enum Error {
     /// An error of the state or the raft log on disk.
     #[error(transparent)]
     Storage(#[from] etcd_storage::Error),
-    /// The data of an etcd cannot be imported.
-    #[error(transparent)]
-    Migration(#[from] etcd_migration::Error),
     /// An error of the state machine.
     #[error(transparent)]
     Apply(#[from] etcd_apply::Error),
@@ -36,6 +33,13 @@ pub enum Error {
     /// An error of raft.
     #[error(transparent)]
     Raft(#[from] etcd_raft::Error),
+}
+
+// It has no variant of its own, which would break programs that match on the enum.
+impl From<etcd_migration::Error> for Error {
+    fn from(error: etcd_migration::Error) -> Error {
+        Error::Data(error.to_string())
+    }
 }
 
 impl Error {

@@ -217,8 +217,6 @@ pub mod member_change {
         Remove = 1,
         UpdatePeerUrls = 2,
         Promote = 3,
-        /// The member has lost its data and starts again with its id.
-        Rejoin = 4,
     }
     impl Kind {
         /// String value of the enum field names used in the ProtoBuf definition.
@@ -231,7 +229,6 @@ pub mod member_change {
                 Self::Remove => "REMOVE",
                 Self::UpdatePeerUrls => "UPDATE_PEER_URLS",
                 Self::Promote => "PROMOTE",
-                Self::Rejoin => "REJOIN",
             }
         }
         /// Creates an enum from field names used in the ProtoBuf definition.
@@ -241,7 +238,6 @@ pub mod member_change {
                 "REMOVE" => Some(Self::Remove),
                 "UPDATE_PEER_URLS" => Some(Self::UpdatePeerUrls),
                 "PROMOTE" => Some(Self::Promote),
-                "REJOIN" => Some(Self::Rejoin),
                 _ => None,
             }
         }
