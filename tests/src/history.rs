@@ -37,8 +37,6 @@ pub struct Record {
     pub tried: BTreeMap<String, Option<i64>>,
     /// How many puts were acknowledged.
     pub acknowledged: usize,
-    /// While set, acknowledgements are not recorded: see [`History::ignore_acks_during`].
-    ignores_acks: bool,
     /// Every failure, and how long the put took to fail.
     pub failures: Vec<(Failure, Duration)>,
 }
@@ -97,13 +95,6 @@ impl History {
         }
     }
 
-    /// Runs `act` and ignores acknowledgements meanwhile, because `act` may undo those puts.
-    pub fn ignore_acks_during(&self, act: impl FnOnce()) {
-        self.shared.lock().ignores_acks = true;
-        act();
-        self.shared.lock().ignores_acks = false;
-    }
-
     /// Stops the writers and returns their record.
     ///
     /// # Panics
@@ -143,9 +134,6 @@ impl Shared {
             match clients[member_index % clients.len()].put(&key, &value_of(&key)) {
                 Ok(revision) => {
                     let mut record = self.lock();
-                    if record.ignores_acks {
-                        continue;
-                    }
                     record.tried.insert(key, Some(revision));
                     record.acknowledged += 1;
                     drop(record);

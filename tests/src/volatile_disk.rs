@@ -65,7 +65,9 @@ impl VolatileDisk {
         disk
     }
 
-    /// Cuts the power: every later write or sync fails.
+    /// Cuts the power: every later write or sync fails. The member must be dead or paused: ext4 may
+    /// report success for a sync that it discards in this moment, and the member would acknowledge
+    /// entries that it then lacks.
     ///
     /// # Panics
     ///

@@ -143,13 +143,13 @@ fn acknowledged_puts_survive_power_failures_during_snapshot_catch_up() {
     let mut snapshots = 0;
     for _ in 0..random::rounds(POWER_CUTS) {
         let lagging = (cluster.leader() + 1) % 3;
-        lose_power(&mut cluster, &disks, &[lagging], &history);
+        lose_power(&mut cluster, &disks, &[lagging]);
         history.wait_for_more(300, Duration::from_secs(60));
         cluster.members[lagging].start();
         history.wait_for_more(random.random_range(1..400), Duration::from_secs(60));
         let process = cluster.members[lagging].process();
         snapshots += usize::from(process.find_line("applied snapshot", NO_WAIT).is_some());
-        lose_power(&mut cluster, &disks, &[lagging], &history);
+        lose_power(&mut cluster, &disks, &[lagging]);
         cluster.start_all();
     }
     assert!(snapshots > 0, "no member caught up by snapshot");
@@ -167,13 +167,10 @@ fn with_volatile_disks(config: &ClusterConfig) -> (Cluster, Vec<VolatileDisk>) {
     (cluster, disks)
 }
 
-/// Cuts the power of the victims' disks, kills the victims, and restores the power.
-fn lose_power(cluster: &mut Cluster, disks: &[VolatileDisk], victims: &[usize], history: &History) {
-    // The kernel may report success for a sync that races with the power cut.
-    history.ignore_acks_during(|| {
-        victims.iter().for_each(|&at| disks[at].cut_power());
-        kill(cluster, victims, Signal::KILL);
-    });
+/// Kills the victims, and discards what they have not synced.
+fn lose_power(cluster: &mut Cluster, disks: &[VolatileDisk], victims: &[usize]) {
+    kill(cluster, victims, Signal::KILL);
+    victims.iter().for_each(|&at| disks[at].cut_power());
     victims.iter().for_each(|&at| disks[at].restore_power());
 }
 
@@ -192,7 +189,7 @@ fn cut_power_repeatedly(size: usize) {
             0 => (0..size).collect(),
             _ => vec![random.random_range(0..size)],
         };
-        lose_power(&mut cluster, &disks, &victims, &history);
+        lose_power(&mut cluster, &disks, &victims);
         cluster.start_all();
     }
     history.wait_for_more(PROGRESS, Duration::from_secs(20));
