@@ -10,6 +10,7 @@ mod index;
 mod newest_frame;
 mod directory;
 mod recovery;
+mod zero_fill;
 mod writer;
 
 use std::ops::Range;

@@ -11,11 +11,8 @@ use super::frame::{END_BYTES, FrameHeader, FrameWriter};
 use super::index::{LogIndex, Segment};
 use super::queue::{LogOperation, LogQueue};
 use super::recovery::{LogEnd, recover};
+use super::zero_fill::{PAGE_BYTES, ZeroFill};
 use crate::{Error, LogMetrics};
-
-/// How far a new segment is filled with zeros ahead of the log's end. The first write to a
-/// preallocated block changes metadata, which each sync would have to write too.
-const ZEROED_AHEAD_BYTES: u64 = 128 << 10;
 
 /// Bytes of operations after which a group takes no more submissions, so that the first one need
 /// not wait for a write of any length.
@@ -29,8 +26,7 @@ pub(super) struct Writer {
     end: LogEnd,
     /// The number of the last frame that is known to be synced; zero if there is none.
     synced: u64,
-    /// The offset in the last segment up to which all blocks were written before.
-    zeroed: u64,
+    zero_fill: ZeroFill,
     group: FrameWriter,
     /// Invariant: nothing is written after a failed write, because the log could get a gap.
     failure: Option<Error>,
@@ -59,7 +55,7 @@ impl Writer {
             sync,
             end,
             synced,
-            zeroed: SEGMENT_BYTES,
+            zero_fill: ZeroFill::default(),
             group: FrameWriter::default(),
             failure: None,
             metrics,
@@ -170,7 +166,8 @@ impl Writer {
         }
         let number = self.end.segment_number + 1;
         let (segment, is_recycled) = self.directory.create_segment(number)?;
-        self.zeroed = if is_recycled { SEGMENT_BYTES } else { 0 };
+        self.zero_fill =
+            if self.sync && !is_recycled { ZeroFill::new_segment() } else { ZeroFill::default() };
         (self.end.segment_number, self.end.offset) = (segment.number, 0);
         self.end.segment = Some(segment.clone());
         self.group.clear();
@@ -192,18 +189,11 @@ impl Writer {
         let len = bytes.len() as u64;
         written.map_err(|error| self.error(segment, &error))?;
         (self.end.frame, self.end.offset) = (number, offset + len);
-        self.zero_ahead(segment)?;
+        for page in self.zero_fill.pages_after(offset..offset + len) {
+            self.directory.zero(segment, page, PAGE_BYTES as usize)?;
+        }
         self.index.write().apply(segment.number, offset, self.group.changes());
         Ok(())
-    }
-
-    fn zero_ahead(&mut self, segment: &Segment) -> Result<(), Error> {
-        let end = self.end.offset;
-        if end <= self.zeroed || !self.sync {
-            return Ok(());
-        }
-        self.zeroed = (end + ZEROED_AHEAD_BYTES).min(SEGMENT_BYTES).max(end);
-        self.directory.zero(segment, end, (self.zeroed - end) as usize)
     }
 
     fn sync_segment(&mut self, segment: &Segment) -> Result<(), Error> {
