@@ -15,6 +15,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Status, Streaming};
 
 use crate::PeerMetrics;
+use crate::backoff::pause_after;
 use crate::message_counts::MessageCounts;
 use crate::peer_call::{CallError, PeerCall, ping_request};
 use crate::peer_route::{Connect, Route, client, header, with_metadata};
@@ -27,8 +28,6 @@ const BATCH_BYTES: usize = 1 << 20;
 const BATCH_REQUESTS: usize = 256;
 /// gRPC messages in the queue of the stream.
 const BATCHES_IN_FLIGHT: usize = 4;
-/// The pause after a failed attempt to connect. Calls fail at once meanwhile.
-pub(crate) const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 /// The slowest network on which a stream does not time out, in bytes a second.
 const MIN_BANDWIDTH: u64 = 200_000;
 /// Different errors that are logged while a member is disconnected. Some texts differ each time, and a member may
@@ -83,10 +82,17 @@ pub(crate) struct ConnectionDriver {
     pending: PendingCalls,
     /// Requests of the other member that are handled.
     reverse: FuturesUnordered<BoxFuture<'static, Option<Message>>>,
-    /// Calls fail with this error until then, after an attempt to connect has failed.
-    refused: Option<(Instant, CallError)>,
+    failed_attempts: Option<FailedAttempts>,
     /// The errors since it was last connected. Each is logged once.
     logged_errors: Vec<String>,
+}
+
+/// The attempts to connect that have failed in a row.
+struct FailedAttempts {
+    first: Instant,
+    last: Instant,
+    /// Calls fail with it at once until the next attempt.
+    error: CallError,
 }
 
 /// An open stream.
@@ -111,7 +117,7 @@ impl ConnectionDriver {
             state,
             pending: PendingCalls::new(1),
             reverse: FuturesUnordered::new(),
-            refused: None,
+            failed_attempts: None,
             logged_errors: Vec::new(),
         }
     }
@@ -125,14 +131,13 @@ impl ConnectionDriver {
                 },
                 () = self.open.notified() => PeerCall::new(ping_request()).0,
             };
-            if let Some((until, error)) = &self.refused
-                && Instant::now() < *until
-            {
-                first.fail(error.clone());
+            if let Some(error) = self.error_during_backoff() {
+                first.fail(error);
                 continue;
             }
             match self.connect().await {
                 Ok(stream) => {
+                    self.failed_attempts = None;
                     self.state.send_replace(ConnectionState::now(true));
                     self.options.metrics.connected();
                     let error = self.exchange(first, stream).await;
@@ -145,6 +150,17 @@ impl ConnectionDriver {
                 Err(status) => self.refuse(first, &status),
             }
         }
+    }
+
+    /// The last error, if it is too early for another attempt. The back-off starts anew when the
+    /// other member opens a stream, as it does at its start.
+    fn error_during_backoff(&mut self) -> Option<CallError> {
+        let failed = self.failed_attempts.as_mut()?;
+        if let Some(opened) = self.options.reverse.opened_at(self.options.route.to.0) {
+            failed.first = failed.first.max(opened);
+        }
+        let pause = pause_after(failed.last.saturating_duration_since(failed.first));
+        (failed.last.elapsed() < pause).then(|| failed.error.clone())
     }
 
     /// Fails the waiting calls after an attempt to connect has failed.
@@ -160,7 +176,9 @@ impl ConnectionDriver {
         while let Ok(next) = self.calls.try_recv() {
             next.fail(error.clone());
         }
-        self.refused = Some((Instant::now() + RECONNECT_PAUSE, error));
+        let last = Instant::now();
+        let first = self.failed_attempts.as_ref().map_or(last, |failed| failed.first);
+        self.failed_attempts = Some(FailedAttempts { first, last, error });
     }
 
     async fn connect(&mut self) -> Result<OpenStream, Status> {
@@ -294,5 +312,62 @@ impl ConnectionDriver {
             tracing::warn!(peer = %to, %urls, error, "lost stream to peer");
             self.logged_errors.push(error.to_owned());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use etcd_membership::{ClusterId, MemberId};
+
+    use super::*;
+    use crate::Metrics;
+    use crate::peer_route::PeerUrls;
+
+    const HEARTBEAT: Duration = Duration::from_millis(100);
+
+    #[tokio::test(start_paused = true)]
+    async fn a_dead_member_is_dialed_rarely_until_it_opens_a_stream() {
+        let attempts = Arc::<AtomicUsize>::default();
+        let (counter, reverse) = (attempts.clone(), ReverseCalls::new(HEARTBEAT));
+        let options = ConnectionOptions {
+            route: Route {
+                cluster: ClusterId(1),
+                from: MemberId(1),
+                to: MemberId(2),
+                urls: PeerUrls::new(&[]),
+                version: "",
+                removed: Default::default(),
+            },
+            connect: Arc::new(move |_| {
+                counter.fetch_add(1, Ordering::Relaxed);
+                Err("down".to_owned())
+            }),
+            response_timeout: HEARTBEAT,
+            keep_alive_timeout: HEARTBEAT,
+            ping_interval: None,
+            reverse: reverse.clone(),
+            reverse_after: HEARTBEAT,
+            handler: None,
+            metrics: Metrics::default().peer(MemberId(2)),
+        };
+        let (calls, queue) = mpsc::unbounded_channel();
+        let state = watch::Sender::new(ConnectionState::now(false));
+        tokio::spawn(ConnectionDriver::new(options, queue, Arc::default(), state).run());
+        let attempts_in = async |heartbeats| {
+            for _ in 0..heartbeats {
+                let (call, result) = PeerCall::new(ping_request());
+                assert!(calls.send(call).is_ok());
+                assert!(matches!(result.await, Ok(Err(_))));
+                tokio::time::advance(HEARTBEAT).await;
+            }
+            attempts.swap(0, Ordering::Relaxed)
+        };
+        assert_eq!(attempts_in(40).await, 40);
+        attempts_in(1200).await;
+        assert_eq!(attempts_in(40).await, 2);
+        let _stream = reverse.register(2);
+        assert_eq!(attempts_in(40).await, 40);
     }
 }

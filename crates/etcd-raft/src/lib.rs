@@ -38,6 +38,7 @@ mod peer_call;
 mod pending_calls;
 mod message_counts;
 mod reverse_calls;
+mod backoff;
 mod connection_driver;
 mod peer_connection;
 mod snapshot;

@@ -24,8 +24,9 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::acknowledged_log::AcknowledgedLog;
+use crate::backoff::pause_after;
 use crate::codec;
-use crate::connection_driver::{ConnectionOptions, RECONNECT_PAUSE, RequestHandler};
+use crate::connection_driver::{ConnectionOptions, RequestHandler};
 use crate::disk_space::DiskSpaces;
 use crate::openraft_types::{Node, StreamAppendResult, TypeConfig, Vote};
 use crate::peer_call::CallError;
@@ -502,9 +503,10 @@ impl RaftNetworkV2<TypeConfig> for Network {
         }
     }
 
-    /// As often as the connection is tried, so a member that comes back gets entries at once.
+    /// As often as the connection is tried.
     fn backoff(&self) -> Option<Backoff> {
-        Some(Backoff::new(std::iter::repeat(RECONNECT_PAUSE)))
+        let control = self.control.clone();
+        Some(Backoff::new(std::iter::repeat_with(move || pause_after(control.disconnected_for()))))
     }
 
     async fn transfer_leader(

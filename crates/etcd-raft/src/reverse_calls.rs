@@ -80,6 +80,11 @@ impl ReverseCalls {
         stream.is_some_and(|stream| stream.opened_at < moment)
     }
 
+    /// When the member opened its stream, if it has one.
+    pub(crate) fn opened_at(&self, member: u64) -> Option<Instant> {
+        self.shared.streams.lock().get(&member).map(|stream| stream.opened_at)
+    }
+
     fn is_alive(&self, stream: &ReverseStream) -> bool {
         stream.last_received.lock().elapsed() <= self.shared.idle_timeout
     }
