@@ -81,7 +81,10 @@ impl<M: StateMachine> Elections<M> {
             if vote != voted {
                 // It has voted for a candidate or follows a new leader, which gets a whole timeout.
                 voted = vote;
-                timer = self.timer();
+                timer = match servers.with(turn).filter(|_| self.timing.pre_vote) {
+                    Some(turn) => Timer::new(turn.timeout(self.timing)),
+                    None => self.timer(),
+                };
             }
             let done = match role {
                 Role::None => servers.changed().await,
@@ -134,6 +137,33 @@ impl<M: StateMachine> Elections<M> {
     }
 }
 
+/// The place of a follower in the order in which the followers of a silent leader campaign. The
+/// first is earlier than random timeouts would be, and the distance to the next avoids split votes.
+struct Turn {
+    place: u32,
+    followers: u32,
+}
+
+impl Turn {
+    /// Just over one election timeout for the first, and under two for the last.
+    fn timeout(&self, timing: Timing) -> Range<Duration> {
+        let Timing { heartbeat_interval, election_timeout, .. } = timing;
+        let margin = heartbeat_interval.min(election_timeout / 4) / 2;
+        let start = election_timeout + margin + election_timeout * self.place / self.followers;
+        start..start + margin / self.followers
+    }
+}
+
+/// The turn of this member, if it follows a leader. The order rotates with the term, so that no
+/// member is always the first.
+fn turn(metrics: &RaftServerMetrics<TypeConfig>) -> Option<Turn> {
+    let leader = metrics.vote.committed.then_some(metrics.vote.leader_id)?;
+    let followers = || metrics.membership_config.voter_ids().filter(|id| *id != leader.voted_for);
+    let (index, count) = (followers().position(|id| id == metrics.id)?, followers().count());
+    let place = (index as u64).wrapping_add(leader.term) % count as u64;
+    Some(Turn { place: place as u32, followers: count as u32 })
+}
+
 /// A random timeout, so that members campaign one after the other.
 #[derive(Debug, Clone, Copy)]
 struct Timer {
@@ -160,5 +190,26 @@ fn role(metrics: &RaftServerMetrics<TypeConfig>) -> Role {
         Role::OnlyVoter
     } else {
         Role::Voter
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn turns_do_not_overlap_and_lie_between_one_and_two_election_timeouts() {
+        let election_timeout = Duration::from_secs(1);
+        let timing =
+            Timing { heartbeat_interval: election_timeout / 5, election_timeout, pre_vote: true };
+        for followers in 1..=8 {
+            let mut end = election_timeout;
+            for place in 0..followers {
+                let timeout = Turn { place, followers }.timeout(timing);
+                assert!(end < timeout.start, "{place} of {followers}: {timeout:?}");
+                end = timeout.end;
+            }
+            assert!(end <= election_timeout * 2, "{followers}: {end:?}");
+        }
     }
 }
