@@ -10,7 +10,7 @@ use etcd_proto::etcdserverpb::{
 };
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::{Instant, sleep_until};
 
 use crate::deadline::{Deadline, SetBy};
 use crate::encoded_command::EncodedCommand;
@@ -19,9 +19,9 @@ use crate::{Api, Error};
 
 /// How often a leader revokes expired leases (etcd: 500 ms).
 const REVOKE_INTERVAL: Duration = Duration::from_millis(500);
-/// How often a member checks whether it leads. A lease that is granted between its election and
-/// this check lives longer, like those of earlier terms.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// How often a member checks during an election whether it leads. A lease that is granted between
+/// its election and this check lives longer, like those of earlier terms.
+const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The maximum number of leases that are revoked at once. Other commands wait for them.
 const REVOKE_BATCH: usize = 500;
 /// The maximum number of checkpoints in a command (etcd: 1000).
@@ -31,19 +31,32 @@ const CHECKPOINT_BATCHES_IN_ROUND: usize = 500;
 
 /// Revokes leases when they expire, whenever this member leads. Runs until it is dropped.
 pub async fn expire_leases(api: Api) {
-    let mut polls = interval(POLL_INTERVAL);
-    polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    // The lessor must hear of the quorum several times in each election timeout.
+    let polls_in_round = (REVOKE_INTERVAL * 4).div_duration_f64(api.leases.election_timeout());
+    let steady_interval = REVOKE_INTERVAL.div_f64(polls_in_round.ceil().clamp(1.0, 10.0));
     let mut next = Instant::now();
     let mut round = FuturesUnordered::new();
     loop {
-        tokio::select! {
-            now = polls.tick() => {
-                if api.poll_primary().is_some() && now >= next && round.is_empty() {
-                    next = now + REVOKE_INTERVAL;
-                    round.push(api.lease_round());
-                }
+        let (now, changes) = (Instant::now(), api.raft.leader_changes());
+        let pause = if api.poll_primary().is_some() {
+            if now >= next && round.is_empty() {
+                next = now + REVOKE_INTERVAL;
+                round.push(api.lease_round());
             }
-            Some(()) = round.next(), if !round.is_empty() => {}
+            steady_interval
+        } else if api.raft.leader().is_some_and(|leader| leader != api.member_id) {
+            api.leases.election_timeout()
+        } else {
+            ELECTION_POLL_INTERVAL
+        };
+        let work = async {
+            round.next().await;
+            std::future::pending().await
+        };
+        tokio::select! {
+            () = sleep_until(now + pause) => {}
+            () = api.raft.leader_changed_since(changes) => {}
+            () = work => {}
         }
     }
 }

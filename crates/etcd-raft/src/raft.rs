@@ -345,6 +345,13 @@ impl<R: Send + 'static> Raft<R> {
         self.shared.leader.changes()
     }
 
+    /// Completes when [`Raft::leader_changes`] exceeds `changes`. Never completes once the member stops.
+    pub async fn leader_changed_since(&self, changes: u64) {
+        if self.shared.leader.clone().changed_since(changes).await.is_err() {
+            std::future::pending().await
+        }
+    }
+
     /// The number of proposals on this member without a reply.
     pub fn proposals_pending(&self) -> usize {
         self.shared.waiters.len()
