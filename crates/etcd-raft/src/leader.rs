@@ -148,7 +148,8 @@ impl LeaderWatch {
         self.liveness.disconnected(member);
     }
 
-    /// The voter other than `member`, the leader, that has the longest log.
+    /// The voter other than `member`, the leader, that has the longest log. Among equals it is the one that
+    /// responded last: in an idle cluster the log of a dead member is complete, too.
     pub(crate) fn successor(&self, member: MemberId) -> Option<MemberId> {
         self.successor_among(member, |_| true)
     }
@@ -163,8 +164,10 @@ impl LeaderWatch {
             let replication = metrics.replication.as_ref()?;
             let voters = metrics.membership_config.voter_ids();
             let others = voters.filter(|id| *id != member.0 && is_eligible(*id));
-            let reached = others.map(|id| (replication.get(&id).copied().flatten(), id));
-            reached.max().map(|(_, id)| MemberId(id))
+            let responded = |id| Some(**metrics.heartbeat.as_ref()?.get(&id)?.as_ref()?);
+            others
+                .max_by_key(|id| (replication.get(id).copied().flatten(), responded(*id)))
+                .map(MemberId)
         })
     }
 

@@ -39,7 +39,7 @@ async fn transfer<M: StateMachine>(
     target: MemberId,
     election_timeout: Duration,
 ) -> Result<(), TransferError> {
-    wait_until_ready(leader, target, election_timeout).await?;
+    wait_until_ready(raft, leader, target, election_timeout).await?;
     let stopped = |_| TransferError::Stopped;
     raft.trigger().transfer_leader(target.0).await.map_err(stopped)?;
     let mut watch = leader.clone();
@@ -58,12 +58,14 @@ async fn transfer<M: StateMachine>(
 }
 
 /// Waits until a member has acknowledged this leader since now, and has the entries committed by now.
-async fn wait_until_ready(
+async fn wait_until_ready<M: StateMachine>(
+    raft: &OpenRaft<M>,
     leader: &LeaderWatch,
     target: MemberId,
     election_timeout: Duration,
 ) -> Result<(), TransferError> {
     let start = Instant::now();
+    raft.trigger().heartbeat().await.map_err(|_| TransferError::Stopped)?;
     let mut metrics = leader.metrics.clone();
     let committed = metrics.with(|metrics| metrics.local_committed);
     let ready = metrics.wait_for(|metrics| {

@@ -313,6 +313,25 @@ async fn a_leader_remains_when_the_target_of_a_transfer_does_not_respond() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_dead_member_with_a_complete_log_is_no_successor() {
+    let cluster = Cluster::of(3).await;
+    let mut members = cluster.start_all().await;
+    for member in &members {
+        member.catch_up().await;
+    }
+    let first = members.remove(leader(&members).await);
+    members.sort_by_key(|member| member.id);
+    members.pop().expect("two followers").stop().await;
+    members.push(first);
+    let at = leader(&members).await;
+    let deadline = default_deadline();
+    while members[at].raft.successor() != Some(members[1 - at].id) {
+        members[at].raft.wait_for_read_index(deadline).await.expect("a live successor in time");
+        assert!(Instant::now() < deadline, "the dead member remains the successor");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_member_of_another_cluster_is_refused() {
     let cluster = Cluster::of(3).await;
     let one = cluster.start(0).await;

@@ -251,8 +251,9 @@ impl Cluster {
     }
 }
 
+/// Ends a test that hangs. A flush takes seconds on a busy disk.
 pub(crate) fn default_deadline() -> Instant {
-    Instant::now() + Duration::from_secs(10)
+    Instant::now() + Duration::from_secs(60)
 }
 
 /// The index of the leader in `members`.
