@@ -22,5 +22,5 @@ mod run;
 
 pub use defect::Defect;
 pub use fault::Fault;
-pub use run::{Gaps, Options, Report, run};
+pub use run::{Options, Report, run};
 pub use violation::{Property, Violation};

@@ -5,7 +5,7 @@
 use std::process::ExitCode;
 
 use clap::Parser as _;
-use etcd_tests::torture::{self, Gaps, Options, Report, Violation};
+use etcd_tests::torture::{self, Options, Report, Violation};
 
 fn main() -> ExitCode {
     let mut options = Options::parse();
@@ -13,11 +13,8 @@ fn main() -> ExitCode {
         options.faults.extend(options.defect.map(torture::Defect::revealing_fault));
     }
     println!("seed {}", options.seed);
-    match torture::run(&options, |fault| println!("{fault}")) {
-        Ok(Report { operations, unanswered, leases, locks, gaps }) => {
-            for (fault, Gaps { writes, reads }) in gaps {
-                println!("{fault:?}: without a write {writes}; without a read {reads}");
-            }
+    match torture::run(&options, |line| println!("{line}")) {
+        Ok(Report { operations, unanswered, leases, locks }) => {
             println!(
                 "no violation in {operations} operations ({unanswered} unanswered), {leases} \
                  leases and {locks} locks"

@@ -57,11 +57,11 @@ pub struct Options {
 
 /// For each time that a fault happened, the longest time without a success through any member.
 #[derive(Debug, Default)]
-pub struct Gaps {
+struct Gaps {
     /// Without a write.
-    pub writes: Latencies,
+    writes: Latencies,
     /// Without a linearizable read.
-    pub reads: Latencies,
+    reads: Latencies,
 }
 
 /// What a run without a violation has checked.
@@ -75,11 +75,10 @@ pub struct Report {
     pub leases: usize,
     /// Locks that were granted.
     pub locks: usize,
-    /// The gaps by kind of fault.
-    pub gaps: BTreeMap<Fault, Gaps>,
 }
 
-/// Runs a cluster through the faults. `on_fault` gets a description of each one before it happens.
+/// Runs a cluster through the faults. `print` gets a description of each one before it happens,
+/// and the gaps before the checkers run.
 ///
 /// # Errors
 ///
@@ -88,7 +87,7 @@ pub struct Report {
 /// # Panics
 ///
 /// Without root's rights.
-pub fn run(options: &Options, on_fault: impl Fn(String)) -> Result<Report, Violation> {
+pub fn run(options: &Options, print: impl Fn(String)) -> Result<Report, Violation> {
     let mut random = StdRng::seed_from_u64(options.seed);
     let all = <Fault as clap::ValueEnum>::value_variants();
     let mut plan =
@@ -97,7 +96,7 @@ pub fn run(options: &Options, on_fault: impl Fn(String)) -> Result<Report, Viola
     let mut nemesis = Nemesis::new(&plan, options.defect);
     nemesis.cluster.members[0].program.clone_from(&options.first_member);
     nemesis.cluster.start_all();
-    run_plan(&mut nemesis, &plan, options, &mut random, on_fault).map_err(|mut violation| {
+    run_plan(&mut nemesis, &plan, options, &mut random, print).map_err(|mut violation| {
         if options.defect.is_none() {
             nemesis.cluster.home.disable_cleanup(true);
             let (seed, home) = (options.seed, nemesis.cluster.home.path().display());
@@ -112,7 +111,7 @@ fn run_plan(
     plan: &[Fault],
     options: &Options,
     random: &mut StdRng,
-    on_fault: impl Fn(String),
+    print: impl Fn(String),
 ) -> Result<Report, Violation> {
     // Its thread inherits the network namespace from which clients reach all members.
     let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
@@ -128,14 +127,13 @@ fn run_plan(
         let duration =
             Duration::from_millis(options.fault_ms.unwrap_or(random.random_range(0..3000)));
         let role = if hits_leader { "leader" } else { "follower" };
-        on_fault(format!(
-            "{number}/{}: {fault:?}, {role} m{}, {duration:?}",
-            plan.len(),
-            target + 1
-        ));
+        print(format!("{number}/{}: {fault:?}, {role} m{}, {duration:?}", plan.len(), target + 1));
         let (start, first) = (Instant::now(), nemesis.history.lock().operations.len());
         nemesis.inject(fault, target, duration, random)?;
         gaps.entry(fault).or_default().add(start, &nemesis.history.lock().operations[first..]);
+    }
+    for (fault, Gaps { writes, reads }) in gaps {
+        print(format!("{fault:?}: without a write {writes}; without a read {reads}"));
     }
     nemesis.history.lock().is_closed = true;
     drop(compactor);
@@ -152,7 +150,6 @@ fn run_plan(
         unanswered: history.operations.iter().filter(|it| it.response.is_none()).count(),
         leases: history.leases.len(),
         locks: history.locks,
-        gaps,
     };
     drop(history);
     agreement?;
