@@ -5,7 +5,6 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 
-use crate::cargo::Profile;
 use crate::checkout::Checkout;
 use crate::timings::Timings;
 use crate::{cargo, codegen, deploy_check, host, rocksdb, tidy};
@@ -54,8 +53,9 @@ fn parts(checkout: &Checkout, options: &Options, timings: &mut Timings) -> Resul
         });
     }
     let server = timings.part("programs", || {
-        cargo::run(&checkout.root, &["build", "--package", "etcdutl"])?;
-        cargo::build_server(&checkout.root, Profile::Dev)
+        // With these targets cargo resolves the features of `cargo test`, so nothing compiles twice.
+        cargo::run(&checkout.root, &["build", "--workspace", "--bins", "--tests", "--examples"])?;
+        Ok(cargo::target_directory(&checkout.root)?.join("debug/etcd-server"))
     })?;
     timings.part("tests", || test(checkout, server.clone()))?;
     timings.part("deploy", || {
