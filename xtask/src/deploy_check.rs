@@ -23,6 +23,10 @@ mod notify_socket;
 mod stateful_set;
 mod static_pod;
 mod systemd_service;
+mod kubernetes_programs;
+mod chart;
+mod command_blocks;
+mod scenarios;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -51,14 +55,29 @@ pub(crate) struct Options {
     /// Render with a kustomize built from source, even if kubectl is available.
     #[arg(long)]
     pub(crate) without_kubectl: bool,
+    /// Instead of the usual checks, run the commands of deploy/*.md, with a real Kubernetes control
+    /// plane.
+    #[arg(long)]
+    pub(crate) control_plane: bool,
+    /// Run only these scenarios.
+    #[arg(long, requires = "control_plane", value_parser = scenarios::NAMES)]
+    pub(crate) scenario: Vec<String>,
+    /// Only write the manifests in deploy/kubernetes from the Helm chart.
+    #[arg(long, conflicts_with = "control_plane")]
+    pub(crate) render: bool,
+    /// A directory with prebuilt programs: helm, kubectl, kubeadm and those of the control plane.
+    /// Missing ones are built from source.
+    #[arg(long)]
+    pub(crate) programs: Option<PathBuf>,
 }
 
 /// All kustomizations that users can apply, relative to `deploy/`.
-const KUSTOMIZATIONS: [&str; 4] = [
+const KUSTOMIZATIONS: [&str; 5] = [
     "kubernetes/base",
     "kubernetes/overlays/tls-cert-manager",
     "kubernetes/overlays/tls-secret",
     "kubernetes/overlays/monitoring",
+    "kubernetes/snapshots",
 ];
 
 /// The directories, tools and image that all checks share.
@@ -73,6 +92,10 @@ struct RunContext {
 
 /// Runs all checks and prints how long each took.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
+    if options.render {
+        let [helm] = kubernetes_programs::provide(checkout, options, [kubernetes_programs::HELM])?;
+        return chart::write_manifests(&checkout.root.join("deploy"), &helm);
+    }
     Timings::run_and_report(|timings| parts(checkout, options, timings))
 }
 
@@ -91,8 +114,12 @@ fn parts(checkout: &Checkout, options: &Options, timings: &mut Timings) -> Resul
     let server = timings.part("server", || server(checkout, options))?;
     let image = timings.part("image", || Image::provide(checkout, &scratch, &server, options))?;
     let context = RunContext { deploy, scratch, tools, image };
+    if options.control_plane {
+        scenarios::run(checkout, &context, options, timings)?;
+        return clear(&context.scratch);
+    }
     let rendered = timings.part("manifests", || manifests(&context))?;
-    let [base, with_tls, with_secrets, _] = &rendered;
+    let [base, with_tls, with_secrets, ..] = &rendered;
     let required = timings.part("rules and dashboard", || metrics::read(&context.deploy))?;
     timings.part("unit", || systemd_service::run(&context))?;
     timings.part("static pod", || static_pod::run(&context))?;
@@ -125,6 +152,7 @@ fn server(checkout: &Checkout, options: &Options) -> Result<PathBuf> {
 
 /// Renders each kustomization and checks it and the other manifests against their schemas.
 fn manifests(context: &RunContext) -> Result<[Documents; KUSTOMIZATIONS.len()]> {
+    chart::check_checksums(&context.deploy)?;
     let mut schemas = schemas::Schemas::read(&context.tools)?;
     let mut rendered = KUSTOMIZATIONS.map(|_| Documents::default());
     for (documents, name) in rendered.iter_mut().zip(KUSTOMIZATIONS) {

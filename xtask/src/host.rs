@@ -107,6 +107,21 @@ pub(crate) const DEPLOY: &[Prerequisite] = &[
     },
 ];
 
+/// Also needed by `deploy-check --control-plane`.
+pub(crate) const CONTROL_PLANE: &[Prerequisite] = &[
+    Prerequisite { kind: Kind::Program("jq"), package: "jq", purpose: "to read resources" },
+    Prerequisite {
+        kind: Kind::Program("openssl"),
+        package: "openssl",
+        purpose: "to issue certificates",
+    },
+    Prerequisite {
+        kind: Kind::Program("systemd-sysusers"),
+        package: "systemd",
+        purpose: "to create the unit's user",
+    },
+];
+
 /// Needed by `profile`.
 pub(crate) const PROFILE: &[Prerequisite] = &[Prerequisite {
     kind: Kind::Program("perf"),

@@ -47,7 +47,7 @@ pub(crate) type RequiredMetrics = BTreeMap<String, BTreeSet<String>>;
 
 /// Validates the rules and the dashboard, and returns the metrics that they query.
 pub(crate) fn read(deploy: &Path) -> Result<RequiredMetrics> {
-    let directory = deploy.join("monitoring");
+    let directory = deploy.join("helm/monitoring");
     let text = |name: &str| {
         fs::read_to_string(directory.join(name)).with_context(|| format!("reading {name}"))
     };
@@ -55,11 +55,10 @@ pub(crate) fn read(deploy: &Path) -> Result<RequiredMetrics> {
     let rules: Rules =
         yaml_serde::from_str(&text("etcd-rules.yaml")?).context("etcd-rules.yaml")?;
     check_rules(&rules, &mut required)?;
-    let resource =
-        Documents::parse(&text("prometheusrule.yaml")?).context("prometheusrule.yaml")?;
+    let resource = Documents::read(&deploy.join("kubernetes/overlays/monitoring/etcd.yaml"))?;
     let same: Rules = serde_json::from_value(resource.only("PrometheusRule")?["spec"].clone())?;
     if rules != same {
-        bail!("etcd-rules.yaml and prometheusrule.yaml differ");
+        bail!("etcd-rules.yaml and the PrometheusRule differ");
     }
     let dashboard = serde_json::from_str(&text("etcd-dashboard.json")?);
     check_dashboard(&dashboard.context("etcd-dashboard.json")?, &mut required)?;

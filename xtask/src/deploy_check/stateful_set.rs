@@ -1,7 +1,7 @@
 //! Tests the StatefulSet: runs its pods as rendered, with the DNS names that its service gives
 //! them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -81,6 +81,7 @@ pub(crate) fn run(context: &RunContext, documents: &Documents) -> Result<BTreeSe
 /// The pods with their network and file systems.
 struct Cluster<'a> {
     context: &'a RunContext,
+    documents: &'a Documents,
     pods: Vec<Pod<'a>>,
     addresses: Vec<Ipv4Addr>,
     roots: Vec<RootFs>,
@@ -93,6 +94,10 @@ struct Cluster<'a> {
 impl<'a> Cluster<'a> {
     fn prepare(context: &'a RunContext, documents: &'a Documents) -> Result<Cluster<'a>> {
         let set = documents.only("StatefulSet")?;
+        ensure!(
+            set["spec"]["updateStrategy"]["type"] == "OnDelete",
+            "a changed template could stop a member while another is down"
+        );
         let count = set["spec"]["replicas"].as_u64().context("replicas are not a number")?;
         let namespace =
             set["metadata"]["namespace"].as_str().context("the set has no namespace")?;
@@ -131,7 +136,17 @@ impl<'a> Cluster<'a> {
             mount(&root, documents, pod, &authority)?;
             roots.push(root);
         }
-        Ok(Cluster { context, pods, addresses, roots, network, hosts_file, identity, directory })
+        Ok(Cluster {
+            context,
+            documents,
+            pods,
+            addresses,
+            roots,
+            network,
+            hosts_file,
+            identity,
+            directory,
+        })
     }
 
     fn client(&self) -> Client<'_> {
@@ -152,7 +167,7 @@ impl<'a> Cluster<'a> {
             directory: &image.directory,
             user: pod.user(image)?,
             command: &pod.command(image)?,
-            environment: &pod.environment()?,
+            environment: &environment(self.documents, pod)?,
         };
         SandboxedProcess::start(&launch, &self.directory.join(format!("{}.log", pod.name)))
     }
@@ -179,6 +194,20 @@ impl<'a> Cluster<'a> {
         }
         Ok(())
     }
+}
+
+/// Returns the pod's variables, including those from ConfigMaps.
+fn environment(documents: &Documents, pod: &Pod<'_>) -> Result<BTreeMap<String, String>> {
+    let mut environment = BTreeMap::new();
+    for source in pod.container()?["envFrom"].as_array().into_iter().flatten() {
+        let wanted = &source["configMapRef"];
+        match documents.of_kind("ConfigMap").find(|map| wanted["name"] == name(map)) {
+            Some(map) => environment.append(&mut serde_json::from_value(map["data"].clone())?),
+            None => ensure!(wanted["optional"] == true, "there is no ConfigMap {}", wanted["name"]),
+        }
+    }
+    environment.extend(pod.environment()?);
+    Ok(environment)
 }
 
 /// Returns the pods' DNS domain. Checks that the service also publishes pods that are not ready.

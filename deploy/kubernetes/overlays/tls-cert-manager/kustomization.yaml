@@ -1,7 +1,6 @@
+# Adds certificates that cert-manager issues and renews.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-namespace: etcd
 resources:
-  - ../../base
-components:
-  - ../../components/cert-manager
+  - ../tls-secret
+  - etcd.yaml

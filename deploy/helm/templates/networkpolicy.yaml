@@ -1,32 +1,33 @@
-# Members can reach each other. Clients must be pods of this namespace with the etcd-client label.
+{{- if .Values.networkPolicy.enabled -}}
+{{- $name := include "etcd.name" . -}}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-metadata:
-  name: etcd
+{{ include "etcd.metadata" (list . "") }}
 spec:
   podSelector:
     matchLabels:
-      app.kubernetes.io/name: etcd
+      app.kubernetes.io/name: {{ $name }}
   policyTypes: [Ingress, Egress]
   ingress:
     - from:
         - podSelector:
             matchLabels:
-              app.kubernetes.io/name: etcd
+              app.kubernetes.io/name: {{ $name }}
       ports:
         - port: peer
         - port: client
     - from:
         - podSelector:
             matchLabels:
-              etcd-client: "true"
+              {{ $name }}-client: "true"
+        {{- with .Values.networkPolicy.extraClients }}{{ toYaml . | nindent 8 }}{{ end }}
       ports:
         - port: client
     # The kubelet's probes need no rule: a node always reaches its own pods.
     - from:
         - namespaceSelector:
             matchLabels:
-              kubernetes.io/metadata.name: monitoring
+              kubernetes.io/metadata.name: {{ quote .Values.networkPolicy.prometheusNamespace }}
           podSelector:
             matchLabels:
               app.kubernetes.io/name: prometheus
@@ -36,17 +37,14 @@ spec:
     - to:
         - podSelector:
             matchLabels:
-              app.kubernetes.io/name: etcd
+              app.kubernetes.io/name: {{ $name }}
       ports:
         - port: peer
         - port: client
-    - to:
-        - namespaceSelector: {}
-          podSelector:
-            matchLabels:
-              k8s-app: kube-dns
-      ports:
+    # DNS at any address: a node-local cache runs in the node's network, where no selector matches.
+    - ports:
         - port: 53
           protocol: UDP
         - port: 53
           protocol: TCP
+{{- end }}

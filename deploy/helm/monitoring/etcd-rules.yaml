@@ -1,5 +1,4 @@
-# Alerts, as a file for Prometheus' rule_files. prometheusrule.yaml has the same for its operator;
-# `cargo xtask deploy-check` fails when they differ.
+# Alerts, as a file for Prometheus' rule_files. The chart makes its PrometheusRule from it.
 groups:
   - name: etcd availability
     rules:

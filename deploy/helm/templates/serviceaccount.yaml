@@ -1,6 +1,5 @@
 # The members never call the Kubernetes API, so no token is mounted.
 apiVersion: v1
 kind: ServiceAccount
-metadata:
-  name: etcd
+{{ include "etcd.metadata" (list . "") }}
 automountServiceAccountToken: false

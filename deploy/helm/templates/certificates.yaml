@@ -1,0 +1,79 @@
+{{- if .Values.tls.certManager.enabled }}
+{{- if not .Values.tls.enabled }}{{ fail "tls.certManager.enabled needs tls.enabled" }}{{ end }}
+{{- $name := include "etcd.name" . }}
+{{- $domain := print .Release.Namespace ".svc" }}
+{{- if not .Values.tls.certManager.issuerRef }}
+---
+# A dedicated CA. Any certificate that it issues grants full read and write access, so use it for
+# nothing else.
+apiVersion: cert-manager.io/v1
+kind: Issuer
+{{ include "etcd.metadata" (list . "-self-signed") }}
+spec:
+  selfSigned: {}
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+{{ include "etcd.metadata" (list . "-ca") }}
+spec:
+  isCA: true
+  commonName: {{ $name }}-ca
+  secretName: {{ $name }}-ca
+  duration: 87600h
+  renewBefore: 8760h
+  privateKey:
+    algorithm: ECDSA
+    size: 256
+  issuerRef:
+    name: {{ $name }}-self-signed
+    kind: Issuer
+---
+apiVersion: cert-manager.io/v1
+kind: Issuer
+{{ include "etcd.metadata" (list . "") }}
+spec:
+  ca:
+    secretName: {{ $name }}-ca
+{{- end }}
+{{- range $role := list "server" "peer" "client" }}
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+{{ include "etcd.metadata" (list $ (print "-" $role)) }}
+spec:
+  secretName: {{ include "etcd.tlsSecret" (list $ $role) }}
+  {{- if eq $role "client" }}
+  # With authentication enabled, this is the user name.
+  commonName: root
+  usages: [digital signature, key encipherment, client auth]
+  {{- else }}
+  commonName: {{ $name }}-{{ $role }}
+  usages: [digital signature, key encipherment, server auth, client auth]
+  dnsNames:
+    - "*.{{ $name }}-peers.{{ $domain }}"
+    - "*.{{ $name }}-peers.{{ $domain }}.{{ $.Values.clusterDomain }}"
+  {{- end }}
+  {{- if eq $role "peer" }}
+    # A member checks a peer's address against these names. A wildcard needs a reverse lookup, which
+    # not every DNS server supports, so all members that the cluster may grow to are listed.
+    {{- range until 7 }}
+    - {{ $name }}-{{ . }}.{{ $name }}-peers.{{ $domain }}
+    {{- end }}
+  {{- else if eq $role "server" }}
+    - localhost
+    - {{ $name }}
+    - {{ $name }}.{{ $.Release.Namespace }}
+    - {{ $name }}.{{ $domain }}
+    - {{ $name }}.{{ $domain }}.{{ $.Values.clusterDomain }}
+    {{- with $.Values.tls.certManager.extraDnsNames }}{{ toYaml . | nindent 4 }}{{ end }}
+  ipAddresses: [127.0.0.1, "::1"]
+  {{- end }}
+  duration: 2160h
+  renewBefore: 720h
+  privateKey:
+    algorithm: ECDSA
+    size: 256
+    rotationPolicy: Always
+  issuerRef: {{- $.Values.tls.certManager.issuerRef | default (dict "name" $name "kind" "Issuer") | toYaml | nindent 4 }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,37 @@
+{{- $name := include "etcd.name" . }}
+{{- if .Values.metrics.serviceMonitor.enabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+{{ include "etcd.metadata" (list . "") }}
+    {{- with .Values.metrics.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+spec:
+  # The label's value becomes the series' job, by which the rules and the dashboard find them.
+  jobLabel: app.kubernetes.io/name
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: {{ $name }}
+  endpoints:
+    # Only the headless Service has this port, so each member is scraped once.
+    - port: metrics
+      path: /metrics
+      interval: {{ .Values.metrics.serviceMonitor.interval }}
+{{- end }}
+{{- if .Values.metrics.prometheusRule.enabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+{{ include "etcd.metadata" (list . "") }}
+    {{- with .Values.metrics.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+spec: {{- .Files.Get "monitoring/etcd-rules.yaml" | replace "job=\"etcd\"" (printf "job=%q" $name) | fromYaml | toYaml | nindent 2 }}
+{{- end }}
+{{- if .Values.metrics.dashboard.enabled }}
+---
+apiVersion: v1
+kind: ConfigMap
+{{ include "etcd.metadata" (list . "-dashboard") }}
+    grafana_dashboard: "1"
+data:
+  etcd-dashboard.json: |
+    {{ .Files.Get "monitoring/etcd-dashboard.json" | fromJson | toJson }}
+{{- end }}

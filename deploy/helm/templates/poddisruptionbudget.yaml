@@ -1,0 +1,11 @@
+{{- $name := include "etcd.name" . -}}
+# Allows one eviction at a time. An unready member does not count and may always be evicted.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+{{ include "etcd.metadata" (list . "") }}
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: {{ $name }}

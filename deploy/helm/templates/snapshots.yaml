@@ -1,0 +1,104 @@
+{{- if .Values.snapshots.enabled }}
+{{- $name := include "etcd.name" . }}
+{{- $claim := .Values.snapshots.existingClaim | default (print $name "-snapshots") }}
+{{- if not .Values.snapshots.existingClaim }}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+{{ include "etcd.metadata" (list . "-snapshots") }}
+  annotations:
+    helm.sh/resource-policy: keep
+spec: {{- include "etcd.claim" .Values.snapshots | nindent 2 }}
+{{- end }}
+{{- range $file, $schedule := .Values.snapshots.schedules }}
+{{- if $schedule }}
+---
+apiVersion: batch/v1
+kind: CronJob
+{{ include "etcd.metadata" (list $ (print "-snapshot-" $file)) }}
+    app.kubernetes.io/component: snapshot
+spec:
+  schedule: {{ quote $schedule }}
+  concurrencyPolicy: Forbid
+  startingDeadlineSeconds: 600
+  jobTemplate:
+    spec:
+      backoffLimit: 3
+      # A job that hangs would block all later ones.
+      activeDeadlineSeconds: 1500
+      template:
+        metadata:
+          labels:
+            {{ $name }}-client: "true"
+        spec:
+          {{- include "etcd.pod" $ | nindent 10 }}
+          restartPolicy: Never
+          containers:
+            - name: snapshot
+              # etcdctl replaces the file only when the new snapshot is complete.
+              command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/{{ $file }}.db]
+              {{- include "etcd.client" $ | nindent 14 }}
+              volumeMounts:
+                - {name: snapshots, mountPath: /snapshots}
+                {{- if $.Values.tls.enabled }}
+                - {name: client-tls, mountPath: /etc/etcd/client, readOnly: true}
+                {{- end }}
+          volumes:
+            - name: snapshots
+              persistentVolumeClaim:
+                claimName: {{ $claim }}
+            {{- if $.Values.tls.enabled }}{{ include "etcd.tlsVolume" (list $ "client") | nindent 12 }}{{ end }}
+{{- end }}
+{{- end }}
+{{- if .Values.persistence.enabled }}
+{{- $url := printf "%s://%s-0.%s-peers.%s.svc:2380" (include "etcd.scheme" .) $name $name .Release.Namespace }}
+---
+# Never scheduled: the template of the job that restores the file $(SNAPSHOT) to the first member's
+# volume. It fails if the volume has data.
+apiVersion: batch/v1
+kind: CronJob
+{{ include "etcd.metadata" (list . "-restore") }}
+spec:
+  suspend: true
+  schedule: "@yearly"
+  jobTemplate:
+    spec:
+      backoffLimit: 0
+      template:
+        spec:
+          {{- include "etcd.pod" . | nindent 10 }}
+          restartPolicy: Never
+          containers:
+            - name: restore
+              command:
+                - /usr/local/bin/etcdutl
+                - snapshot
+                - restore
+                - /snapshots/$(SNAPSHOT)
+                - --data-dir=/var/lib/etcd/data
+                - --name={{ $name }}-0
+                - --initial-cluster={{ $name }}-0={{ $url }}
+                - --initial-advertise-peer-urls={{ $url }}
+                # A new cluster id keeps out members with old data.
+                - --initial-cluster-token=$(POD_NAME)
+                - --bump-revision=1000000000
+                - --mark-compacted
+              {{- include "etcd.container" . | nindent 14 }}
+              resources: {{- toYaml .Values.jobResources | nindent 16 }}
+              env:
+                - name: POD_NAME
+                  valueFrom:
+                    fieldRef:
+                      fieldPath: metadata.name
+              volumeMounts:
+                - {name: snapshots, mountPath: /snapshots, readOnly: true}
+                - {name: data, mountPath: /var/lib/etcd}
+          volumes:
+            - name: snapshots
+              persistentVolumeClaim:
+                claimName: {{ $claim }}
+            - name: data
+              persistentVolumeClaim:
+                claimName: data-{{ $name }}-0
+{{- end }}
+{{- end }}

@@ -1,0 +1,129 @@
+# The name of the StatefulSet and prefix of all other names. By default it is the release's name,
+# followed by -etcd unless it contains that word.
+fullnameOverride: ""
+clusterDomain: cluster.local
+
+image:
+  repository: etcd-rust
+  # By default the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  # Names of secrets.
+  pullSecrets: []
+
+# The number of members, 1 to 7. To change it later, see deploy/KUBERNETES.md.
+replicaCount: 3
+
+# How much history is kept. Set the retention to "0" for a Kubernetes API server, which compacts by
+# itself.
+autoCompactionMode: periodic
+autoCompactionRetention: 1h
+quotaBackendBytes: 2147483648
+logLevel: info
+# Any other setting, such as {name: ETCD_MAX_TXN_OPS, value: "256"}.
+extraEnvVars: []
+
+persistence:
+  # If false, a member loses its data with its pod.
+  enabled: true
+  # By default the cluster's default class.
+  storageClass: ""
+  # Five times the quota: files are rewritten, and the Raft log and a checkpoint need space too.
+  size: 10Gi
+
+# TLS with client certificates, for clients and peers.
+tls:
+  enabled: false
+  # The secrets, each with tls.crt, tls.key and ca.crt. They must exist unless cert-manager creates
+  # them. By default NAME-server-tls, NAME-peer-tls and, for the jobs, NAME-client-tls.
+  serverSecret: ""
+  peerSecret: ""
+  clientSecret: ""
+  certManager:
+    enabled: false
+    # An issuer that fills ca.crt, such as {name: vault, kind: ClusterIssuer}. Members trust all that
+    # it issues. By default the chart creates a CA.
+    issuerRef: {}
+    # Further names of the server certificate.
+    extraDnsNames: []
+
+# etcdctl in the members and the jobs logs in as root.
+auth:
+  enabled: false
+  # At installation a job creates that user and enables authentication. Turn it off if the volumes
+  # have the user already. Later changes, of the password too, need etcdctl.
+  setupJob: true
+  # Give either the password or a secret that holds it.
+  rootPassword: ""
+  existingSecret: ""
+  existingSecretPasswordKey: password
+
+# No CPU limit: a throttled member misses heartbeats.
+resources:
+  requests:
+    cpu: 500m
+    memory: 512Mi
+  limits:
+    memory: 4Gi
+
+# With hard, two members never share a node. With soft, they do if there are too few nodes.
+podAntiAffinityPreset: hard
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+
+# The Service for clients.
+service:
+  type: ClusterIP
+  annotations: {}
+
+networkPolicy:
+  enabled: true
+  # Pods of this namespace with the label NAME-client: "true" may connect. These are further entries
+  # of the rule's `from`.
+  extraClients: []
+  prometheusNamespace: monitoring
+
+metrics:
+  # For the ServiceMonitor and the PrometheusRule. kube-prometheus-stack selects them by the name of
+  # its own release.
+  labels:
+    release: kube-prometheus-stack
+  serviceMonitor:
+    enabled: false
+    interval: 15s
+  prometheusRule:
+    enabled: false
+  # A ConfigMap for Grafana's sidecar.
+  dashboard:
+    enabled: false
+
+snapshots:
+  enabled: false
+  # Each schedule replaces its own file, such as hourly.db, so their number is bounded. An empty
+  # string turns one off.
+  schedules:
+    hourly: "0 * * * *"
+    odd-days: "30 0 1-31/2 * *"
+    even-days: "30 0 2-30/2 * *"
+  # By default the chart creates a claim, and keeps it when the release is uninstalled.
+  existingClaim: ""
+  storageClass: ""
+  # The quota once for each schedule, and once more for the file that is being written.
+  size: 10Gi
+
+# For the jobs that save and restore snapshots and enable authentication.
+jobResources:
+  requests:
+    cpu: 100m
+    memory: 128Mi

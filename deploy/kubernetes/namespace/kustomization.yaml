@@ -1,0 +1,5 @@
+# The namespace of all other kustomizations.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources:
+  - namespace.yaml

@@ -1,0 +1,336 @@
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: a7b157f71cd46088
+---
+# Source: etcd/templates/networkpolicy.yaml
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: etcd
+  namespace: "etcd"
+  labels:
+    app.kubernetes.io/name: etcd
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: etcd
+  policyTypes: [Ingress, Egress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: etcd
+      ports:
+        - port: peer
+        - port: client
+    - from:
+        - podSelector:
+            matchLabels:
+              etcd-client: "true"
+      ports:
+        - port: client
+    # The kubelet's probes need no rule: a node always reaches its own pods.
+    - from:
+        - namespaceSelector:
+            matchLabels:
+              kubernetes.io/metadata.name: "monitoring"
+          podSelector:
+            matchLabels:
+              app.kubernetes.io/name: prometheus
+      ports:
+        - port: metrics
+  egress:
+    - to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: etcd
+      ports:
+        - port: peer
+        - port: client
+    # DNS at any address: a node-local cache runs in the node's network, where no selector matches.
+    - ports:
+        - port: 53
+          protocol: UDP
+        - port: 53
+          protocol: TCP
+---
+# Source: etcd/templates/poddisruptionbudget.yaml
+# Allows one eviction at a time. An unready member does not count and may always be evicted.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: etcd
+  namespace: "etcd"
+  labels:
+    app.kubernetes.io/name: etcd
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: etcd
+---
+# Source: etcd/templates/serviceaccount.yaml
+# The members never call the Kubernetes API, so no token is mounted.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: etcd
+  namespace: "etcd"
+  labels:
+    app.kubernetes.io/name: etcd
+automountServiceAccountToken: false
+---
+# Source: etcd/templates/configmap.yaml
+# The members of a new cluster. The ConfigMap etcd-members overrides it once it exists.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: etcd-bootstrap
+  namespace: "etcd"
+  labels:
+    app.kubernetes.io/name: etcd
+data:
+  ETCD_INITIAL_CLUSTER: etcd-0=https://etcd-0.etcd-peers.etcd.svc:2380,etcd-1=https://etcd-1.etcd-peers.etcd.svc:2380,etcd-2=https://etcd-2.etcd-peers.etcd.svc:2380
+  ETCD_INITIAL_CLUSTER_STATE: new
+---
+# Source: etcd/templates/services.yaml
+# Gives each member a DNS name: etcd-0.etcd-peers and so on. The names must resolve before the
+# members are ready, because they need them to form the first quorum.
+apiVersion: v1
+kind: Service
+metadata:
+  name: etcd-peers
+  namespace: "etcd"
+  labels:
+    app.kubernetes.io/name: etcd
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: etcd
+  ports:
+    - name: peer
+      port: 2380
+      targetPort: peer
+    - name: client
+      port: 2379
+      targetPort: client
+    - name: metrics
+      port: 2381
+      targetPort: metrics
+---
+# Source: etcd/templates/services.yaml
+# The client Service, which routes to any ready member.
+apiVersion: v1
+kind: Service
+metadata:
+  name: etcd
+  namespace: "etcd"
+  labels:
+    app.kubernetes.io/name: etcd
+spec:
+  type: ClusterIP
+  selector:
+    app.kubernetes.io/name: etcd
+  ports:
+    - name: client
+      port: 2379
+      targetPort: client
+---
+# Source: etcd/templates/statefulset.yaml
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: etcd
+  namespace: "etcd"
+  labels:
+    app.kubernetes.io/name: etcd
+spec:
+  serviceName: etcd-peers
+  replicas: 3
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: etcd
+  # A single member has no quorum and never becomes ready, so all must start in parallel.
+  podManagementPolicy: Parallel
+  # With parallel pods, a rolling update may stop a member while another is down.
+  updateStrategy:
+    type: OnDelete
+  # Keep the volumes when the StatefulSet is deleted or scaled down.
+  persistentVolumeClaimRetentionPolicy:
+    whenDeleted: Retain
+    whenScaled: Retain
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: etcd
+      annotations:
+        kubectl.kubernetes.io/default-container: etcd
+    spec:
+      serviceAccountName: etcd
+      automountServiceAccountToken: false
+      # A Service called etcd would add variables such as ETCD_PORT, which look like misspelt settings.
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      # On shutdown a member transfers leadership and closes its connections in a second or two, so
+      # it needs no preStop hook. The remaining time lets a slow disk flush. If the member is killed
+      # after that, it only has more log to replay.
+      terminationGracePeriodSeconds: 30
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: etcd
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: etcd
+      containers:
+        - name: etcd
+          command: [/usr/local/bin/etcd]
+          image: etcd-rust:3.7.4-0.1.0
+          imagePullPolicy: IfNotPresent
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          # The list of members is not in the pod template, so scaling outdates no pod.
+          envFrom:
+            - configMapRef:
+                name: etcd-bootstrap
+            - configMapRef:
+                name: etcd-members
+                optional: true
+          # Settings are environment variables, so that an overlay can patch one by name. As in
+          # etcd, also passing the same setting as a flag is an error.
+          env:
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            - name: ETCD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: ETCD_DATA_DIR
+              value: /var/lib/etcd/data
+            - name: ETCD_LISTEN_PEER_URLS
+              value: https://0.0.0.0:2380
+            - name: ETCD_LISTEN_CLIENT_URLS
+              value: https://0.0.0.0:2379
+            # For the probes and Prometheus. Plain HTTP even if the other listeners use TLS.
+            - name: ETCD_LISTEN_METRICS_URLS
+              value: http://0.0.0.0:2381
+            - name: ETCD_INITIAL_ADVERTISE_PEER_URLS
+              value: https://$(ETCD_NAME).etcd-peers.$(POD_NAMESPACE).svc:2380
+            - name: ETCD_ADVERTISE_CLIENT_URLS
+              value: https://$(ETCD_NAME).etcd-peers.$(POD_NAMESPACE).svc:2379
+            - name: ETCD_INITIAL_CLUSTER_TOKEN
+              value: etcd
+            - name: ETCD_QUOTA_BACKEND_BYTES
+              value: "2147483648"
+            - name: ETCD_AUTO_COMPACTION_MODE
+              value: periodic
+            - name: ETCD_AUTO_COMPACTION_RETENTION
+              value: "1h"
+            - name: ETCD_LOG_LEVEL
+              value: info
+            - name: ETCD_CERT_FILE
+              value: /etc/etcd/server/tls.crt
+            - name: ETCD_KEY_FILE
+              value: /etc/etcd/server/tls.key
+            - name: ETCD_TRUSTED_CA_FILE
+              value: /etc/etcd/server/ca.crt
+            - name: ETCD_CLIENT_CERT_AUTH
+              value: "true"
+            - name: ETCD_PEER_CERT_FILE
+              value: /etc/etcd/peer/tls.crt
+            - name: ETCD_PEER_KEY_FILE
+              value: /etc/etcd/peer/tls.key
+            - name: ETCD_PEER_TRUSTED_CA_FILE
+              value: /etc/etcd/peer/ca.crt
+            - name: ETCD_PEER_CLIENT_CERT_AUTH
+              value: "true"
+            # For `kubectl exec POD -- etcdctl`.
+            - name: ETCDCTL_ENDPOINTS
+              value: $(ETCD_ADVERTISE_CLIENT_URLS)
+            - name: ETCDCTL_CACERT
+              value: /etc/etcd/server/ca.crt
+            - name: ETCDCTL_CERT
+              value: /etc/etcd/server/tls.crt
+            - name: ETCDCTL_KEY
+              value: /etc/etcd/server/tls.key
+          ports:
+            - name: client
+              containerPort: 2379
+            - name: peer
+              containerPort: 2380
+            - name: metrics
+              containerPort: 2381
+          # Allows five minutes to replay a long log or to wait for the peers' DNS names.
+          startupProbe:
+            httpGet:
+              path: /livez
+              port: metrics
+            periodSeconds: 5
+            timeoutSeconds: 5
+            failureThreshold: 60
+          # Checks that this member can read its own data. Quorum loss must not restart it.
+          livenessProbe:
+            httpGet:
+              path: /livez
+              port: metrics
+            periodSeconds: 10
+            timeoutSeconds: 15
+            failureThreshold: 6
+          # Checks that the cluster serves requests through this member.
+          readinessProbe:
+            httpGet:
+              path: /readyz
+              port: metrics
+            periodSeconds: 5
+            timeoutSeconds: 10
+            failureThreshold: 3
+          resources:
+            limits:
+              memory: 4Gi
+            requests:
+              cpu: 500m
+              memory: 512Mi
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/etcd}
+            - {name: server-tls, mountPath: /etc/etcd/server, readOnly: true}
+            - {name: peer-tls, mountPath: /etc/etcd/peer, readOnly: true}
+      volumes:
+        - name: server-tls
+          secret:
+            secretName: etcd-server-tls
+            # 0440, for the pod's group.
+            defaultMode: 288
+        - name: peer-tls
+          secret:
+            secretName: etcd-peer-tls
+            # 0440, for the pod's group.
+            defaultMode: 288
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+        labels:
+          app.kubernetes.io/name: etcd
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests:
+            storage: 10Gi

@@ -1,0 +1,152 @@
+# The steps of the procedures in deploy/KUBERNETES.md. Source this file in bash. The functions use
+# kubectl's current namespace, and stop at the first command that fails.
+
+# The StatefulSet.
+STATEFULSET=${STATEFULSET:-etcd}
+# The member in which etcdctl runs.
+VIA=$STATEFULSET-0
+# How long one step may take.
+WAIT_SECONDS=${WAIT_SECONDS:-600}
+
+ctl() { kubectl exec "$VIA" -- etcdctl "$@"; }
+replicas() { kubectl get statefulset "$STATEFULSET" --output jsonpath='{.spec.replicas}'; }
+scale() { kubectl scale statefulset "$STATEFULSET" --replicas "$1"; }
+
+# Repeats a command until it succeeds, and prints each new error.
+retry() {
+  local deadline=$((SECONDS + WAIT_SECONDS)) output last=
+  until output=$("$@" 2>&1); do
+    [ "${output##*$'\n'}" = "$last" ] || echo "waiting for $*: ${output##*$'\n'}" >&2
+    last=${output##*$'\n'}
+    ((SECONDS < deadline)) || { echo "gave up after $WAIT_SECONDS s" >&2; return 1; }
+    sleep 2
+  done
+}
+
+# Succeeds if every member serves a linearizable read. Unlike `endpoint health` it ignores alarms,
+# so that an update can raise the quota.
+all_serve() {
+  local count n
+  count=$(replicas) || return
+  for ((n = 0; n < count; n++)); do
+    kubectl exec "$STATEFULSET-$n" -- etcdctl get health || return
+  done
+}
+
+# Replaces the pods from the last to the first, each only while all members serve.
+restart_members() {
+  local n
+  n=$(replicas) || return
+  while ((n-- > 0)); do
+    retry all_serve && kubectl delete pod "$STATEFULSET-$n" || return
+  done
+  retry all_serve
+}
+
+stop_members() {
+  scale 0 && kubectl wait --for delete pod --selector "app.kubernetes.io/name=$STATEFULSET" --timeout "${WAIT_SECONDS}s"
+}
+
+# peer_url POD
+peer_url() {
+  local urls
+  urls=$(kubectl get configmap "$STATEFULSET-bootstrap" --output jsonpath='{.data.ETCD_INITIAL_CLUSTER}') &&
+    sed "s/,.*//; s/.*=//; s|//[^.]*|//$1|" <<<"$urls"
+}
+
+# set_members INITIAL_CLUSTER [VARIABLE=VALUE]: what a member reads at its next start.
+set_members() {
+  kubectl create configmap "$STATEFULSET-members" --from-literal ETCD_INITIAL_CLUSTER_STATE=existing \
+    --from-literal "ETCD_INITIAL_CLUSTER=$1" ${2:+--from-literal "$2"} --dry-run=client --output yaml |
+    kubectl apply --filename -
+}
+
+# Writes the current members to the ConfigMap, so that a member without data joins them.
+record_members() {
+  local list
+  list=$(ctl member list) &&
+    set_members "$(sed -E 's|.* (https?://([^.]+)[^,]+:2380).*|\2=\1|' <<<"$list" | paste -s -d , -)"
+}
+
+# change_member add|promote|remove POD: does nothing if the change has been made already.
+change_member() {
+  local line url
+  url=$(peer_url "$2") && line=$(ctl member list) || return
+  line=$(sed -n "\|$url|p" <<<"$line")
+  case $1 in
+    add) [ -n "$line" ] || ctl member add "$2" --learner --peer-urls "$url" ;;
+    promote) [ "${line##* }" = false ] || ctl member promote "${line%%,*}" ;;
+    remove) [ -z "$line" ] || ctl member remove "${line%%,*}" ;;
+  esac
+}
+
+# add_member POD: the pod joins as a learner, and votes once it has caught up.
+add_member() {
+  local count n=${1##*-}
+  count=$(replicas) && retry change_member add "$1" && retry record_members &&
+    scale $((count > n ? count : n + 1)) && retry change_member promote "$1"
+}
+
+# Removes the member with the highest number, and deletes its volume.
+remove_last_member() {
+  local n
+  n=$(replicas) && ((--n > 0)) && retry change_member remove "$STATEFULSET-$n" && retry record_members &&
+    kubectl delete pvc "data-$STATEFULSET-$n" --ignore-not-found --wait=false && scale "$n" &&
+    kubectl wait --for delete "pod/$STATEFULSET-$n" --timeout "${WAIT_SECONDS}s"
+}
+
+# scale_members COUNT: adds or removes one member at a time, each only while all members serve.
+scale_members() {
+  local count VIA=$STATEFULSET-0
+  [[ ${1-} = [1-7] ]] || { echo "the number of members must be 1 to 7" >&2; return 1; }
+  while retry all_serve && count=$(replicas); do
+    if ((count < $1)); then
+      add_member "$STATEFULSET-$count" || return
+    elif ((count > $1)); then
+      remove_last_member || return
+    else
+      return 0
+    fi
+  done
+  return 1
+}
+
+# suspend_snapshots true|false
+suspend_snapshots() {
+  kubectl get cronjob --selector "app.kubernetes.io/name=$STATEFULSET,app.kubernetes.io/component=snapshot" --output name |
+    xargs kubectl patch --patch "{\"spec\": {\"suspend\": $1}}"
+}
+
+# Runs the job NAME that is on standard input. It is kept only if it fails.
+run_job() {
+  kubectl delete job "$1" --ignore-not-found --cascade=foreground && kubectl create --filename - &&
+    kubectl wait --for jsonpath='{.status.conditions[0].type}' "job/$1" --timeout "${WAIT_SECONDS}s" || return
+  [ "$(kubectl get job "$1" --output jsonpath='{.status.succeeded}')" = 1 ] ||
+    { echo "the job failed: see kubectl logs job/$1" >&2; return 1; }
+  kubectl delete job "$1" --cascade=foreground
+}
+
+# Prints the job that restores FILE.
+restore_job() {
+  kubectl create job "$STATEFULSET-restore" --from "cronjob/$STATEFULSET-restore" --dry-run=client --output yaml |
+    kubectl set env --local --filename - "SNAPSHOT=$1" --output yaml
+}
+
+# check_snapshot FILE: restores it into a temporary directory.
+check_snapshot() {
+  restore_job "$1" | kubectl patch --local --filename - --output yaml --patch \
+    '{"spec": {"template": {"spec": {"volumes": [{"name": "data", "persistentVolumeClaim": null, "emptyDir": {}}]}}}}' |
+    run_job "$STATEFULSET-restore"
+}
+
+# restore_snapshot FILE: deletes all members' volumes, and starts the first member from the file.
+restore_snapshot() {
+  VIA=$STATEFULSET-0
+  check_snapshot "$1" && stop_members &&
+    kubectl delete pvc "data-$STATEFULSET-"{0..6} --ignore-not-found &&
+    kubectl get statefulset "$STATEFULSET" --output jsonpath='{.spec.volumeClaimTemplates[0]}' |
+    kubectl patch --local --filename - --patch "{\"metadata\": {\"name\": \"data-$VIA\"}}" --output yaml |
+    kubectl create --filename - &&
+    restore_job "$1" | run_job "$STATEFULSET-restore" &&
+    scale 1 && retry record_members
+}

@@ -1,0 +1,99 @@
+//! Runs the scenarios of `tests/deploy`, which execute the commands of `deploy/*.md` as they are
+//! written. They are shell scripts because those commands share one shell's variables and jobs.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use anyhow::{Context, Result, ensure};
+
+use super::subprocess::run_checked;
+use super::{Options, RunContext, chart, command_blocks, kubernetes_programs};
+use crate::checkout::Checkout;
+use crate::host;
+use crate::timings::Timings;
+
+/// The files of `tests/deploy/scenarios`.
+pub(crate) const NAMES: [&str; 4] = ["hosts", "helm", "manifests", "scaling"];
+/// Ends a scenario in which a documented loop never does.
+const TIMEOUT: &str = "30m";
+
+/// Runs the selected scenarios. If that is all of them, they must cover every block of commands.
+pub(crate) fn run(
+    checkout: &Checkout,
+    context: &RunContext,
+    options: &Options,
+    timings: &mut Timings,
+) -> Result<()> {
+    let programs = timings.part("Kubernetes and Helm", || {
+        host::provide(host::CONTROL_PLANE)?;
+        kubernetes_programs::provide(checkout, options, kubernetes_programs::ALL)
+    })?;
+    timings.part("chart", || chart::check_output(&context.deploy, &programs[0]))?;
+    let directory = context.scratch.join("scenarios");
+    lay_out(checkout, context, &programs, &directory)?;
+    let mut blocks = write_blocks(&context.deploy, &directory.join("blocks"))?;
+    for name in NAMES {
+        if options.scenario.is_empty() || options.scenario.iter().any(|one| one == name) {
+            timings.part(name, || run_scenario(&directory, name))?;
+        }
+    }
+    if options.scenario.is_empty() {
+        for covered in fs::read_to_string(directory.join("covered"))?.lines() {
+            blocks.remove(covered);
+        }
+        ensure!(blocks.is_empty(), "no scenario in tests/deploy covers the commands {blocks:?}");
+    }
+    Ok(())
+}
+
+/// Gathers all that the scenarios need. Their mounts may hide the originals.
+fn lay_out(
+    checkout: &Checkout,
+    context: &RunContext,
+    programs: &[PathBuf],
+    directory: &Path,
+) -> Result<()> {
+    context.image.root(&directory.join("image"))?;
+    fs::create_dir(directory.join("bin"))?;
+    fs::create_dir(directory.join("definitions"))?;
+    let copy = |from: &Path, to: &str| {
+        let mut copy = Command::new("cp");
+        run_checked(copy.args(["--recursive", "--dereference"]).arg(from).arg(directory.join(to)))
+    };
+    programs.iter().try_for_each(|program| copy(program, "bin"))?;
+    context.tools.definitions.iter().try_for_each(|crds| copy(crds, "definitions"))?;
+    copy(&context.tools.etcd, "bin/go-etcd")?;
+    copy(&context.deploy, "deploy")?;
+    copy(&checkout.root.join("tests/deploy"), "scripts")
+}
+
+/// Writes each block to a file `PAGE/HEADING-N`, and returns these names.
+fn write_blocks(deploy: &Path, directory: &Path) -> Result<BTreeSet<String>> {
+    let mut names = BTreeSet::new();
+    for entry in fs::read_dir(deploy)? {
+        let file = entry?.file_name();
+        let Some(page) = file.to_str().and_then(|name| name.strip_suffix(".md")) else { continue };
+        fs::create_dir_all(directory.join(page))?;
+        for (block, commands) in command_blocks::extract(&fs::read_to_string(deploy.join(&file))?) {
+            let name = format!("{page}/{block}");
+            fs::write(directory.join(&name), commands)?;
+            names.insert(name);
+        }
+    }
+    Ok(names)
+}
+
+fn run_scenario(directory: &Path, name: &str) -> Result<()> {
+    let mut command = Command::new("setpriv");
+    command.env_clear().env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
+    // Each program dies with its parent, and the namespaces with the last of them.
+    command.args(["--pdeathsig=KILL", "timeout", "--foreground", "--signal=KILL", TIMEOUT]);
+    command.args(["setpriv", "--pdeathsig=KILL"]);
+    command.args(["unshare", "--net", "--pid", "--mount-proc", "--kill-child"]);
+    command.args(["bash", "scripts/machine.sh", name]).current_dir(directory);
+    let status = command.stdin(Stdio::null()).status().context("running setpriv")?;
+    ensure!(status.success(), "{status}; the logs are in {}", directory.join(name).display());
+    Ok(())
+}
