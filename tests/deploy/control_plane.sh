@@ -1,0 +1,105 @@
+# Starts a Kubernetes control plane on this server, with stand-ins for its nodes, and defines what
+# the Kubernetes scenarios share.
+
+ip link add pods address 02:00:00:00:00:01 type bridge
+ip address add 10.244.0.1/16 dev pods
+ip link set pods up
+issue admin /O=system:masters/CN=admin IP:10.244.0.1
+export KUBECONFIG=$PWD/kubeconfig
+kubectl config set-cluster check --server https://10.244.0.1:6443 --certificate-authority ca.crt
+kubectl config set-credentials admin --client-certificate admin/tls.crt --client-key admin/tls.key
+kubectl config set-context check --cluster check --user admin
+kubectl config use-context check
+
+etcd --data-dir control-plane.etcd &> etcd.log &
+eventually etcdctl endpoint health
+# No controller would lift the taints of new nodes: the stand-in sends no heartbeats.
+kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 10.244.0.1 \
+  --tls-cert-file admin/tls.crt --tls-private-key-file admin/tls.key --client-ca-file ca.crt \
+  --service-account-issuer check --service-account-key-file admin/tls.crt \
+  --service-account-signing-key-file admin/tls.key --service-cluster-ip-range 10.96.0.0/24 \
+  --disable-admission-plugins TaintNodesByCondition &> kube-apiserver.log &
+eventually kubectl get --raw /readyz
+kubectl create $(printf -- '--filename %s ' \
+  $CHECK/definitions/*/*_{certificates,issuers,servicemonitors,prometheusrules}.yaml)
+kubectl wait --for condition=Established crd --all --timeout 5m
+options=(--kubeconfig kubeconfig --leader-elect=false --secure-port 0)
+kube-controller-manager "${options[@]}" --controllers '*,-node-lifecycle-controller' \
+  --pvclaimbinder-sync-period 1s &> kube-controller-manager.log &
+kube-scheduler "${options[@]}" &> kube-scheduler.log &
+kubelet-stand-in --kubeconfig kubeconfig --image $CHECK/image --directory "$PWD/nodes" --bridge pods \
+  --certificate admin &> kubelet.log &
+say "Kubernetes $(kubectl get --raw /version | jq --raw-output .gitVersion) runs on this server"
+
+WAIT_SECONDS=300
+documented KUBERNETES/running-in-kubernetes-1
+
+# Stands in for cert-manager: creates the secret of the Certificate $1.
+certify() {
+  local secret name names
+  eventually kubectl get certificate "$1"
+  read -r secret name names < <(kubectl get certificate "$1" --output json | jq --raw-output \
+    '.spec | [.secretName, .commonName, (["DNS:" + .dnsNames[]?, "IP:" + .ipAddresses[]?] | join(","))] | @tsv')
+  issue "$secret" "/CN=$name" "$names"
+  kubectl create secret generic "$secret" --from-file "$secret"
+}
+
+uids() { kubectl get "$@" --output jsonpath='{..metadata.uid}'; }
+voters() { ctl member list | grep --count 'started.*false$'; }
+
+# intact COUNT: there are that many voters, and each has the keys of this and all earlier calls.
+keys=()
+intact() {
+  local n
+  keys+=($((100 + ${#keys[@]})))
+  eventually ctl put "key/${keys[-1]}" "${keys[-1]}"
+  prints "$1" replicas
+  eventually prints "$1" voters
+  for ((n = 0; n < $1; n++)); do
+    VIA=$STATEFULSET-$n eventually prints "$(printf '%s\n' "${keys[@]}")" ctl get key/ --prefix --print-value-only
+  done
+}
+
+# Prints the number of pods that have the current template.
+updated() { kubectl get statefulset "$STATEFULSET" --output json | jq '.status.updatedReplicas // 0'; }
+
+# Kills the members of these pods, and empties their volumes.
+lose_data() {
+  local pod volume process found
+  for pod; do
+    volume=nodes/volumes/$(uids pvc "data-$pod") found=
+    for process in /proc/[0-9]*; do
+      if [ "$process/root/var/lib/etcd" -ef "$volume" ]; then found=${process##*/}; fi
+    done
+    kill -STOP "$found"
+    rm --recursive "$volume/data"
+    kill -KILL "$found"
+  done
+}
+
+# Runs the procedures for a lost volume, a lost quorum and snapshots on three members.
+check_recovery() {
+  local members volume
+  members=$(ctl member list) volume=$(uids pvc data-etcd-1)
+  documented KUBERNETES/a-lost-volume-1
+  [ "$(uids pvc data-etcd-1)" != "$volume" ]
+  intact 3
+  prints "$members" ctl member list
+
+  lose_data etcd-0 etcd-1
+  VIA=etcd-2 refuses Error ctl put no quorum
+  documented KUBERNETES/a-lost-quorum-1
+  say "the survivor restarts without forcing another cluster"
+  kubectl delete pod etcd-2
+  intact 3
+
+  documented KUBERNETES/snapshots-1
+  ctl put later "than the snapshot"
+  say "a wrong file name deletes nothing"
+  refuses "the job failed" restore_snapshot missing.db
+  prints "than the snapshot" ctl get later --print-value-only
+  documented KUBERNETES/restoring-1
+  intact 3
+  prints "" ctl get later
+  refuses compacted ctl get later --rev 1000000000
+}

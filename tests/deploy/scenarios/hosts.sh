@@ -1,0 +1,157 @@
+# The commands of the pages other than KUBERNETES.md. This machine has all addresses that they name.
+for address in 10.0.0.{1,2,3} 10.0.52.{13,14,6} 192.0.2.10; do ip address add $address/32 dev lo; done
+mkdir target
+ln --symbolic $CHECK/image/usr/local/bin target/release
+
+stop_servers() { kill $(jobs -pr); wait; }
+put() { eventually etcdctl put greeting "$@"; }
+has() { eventually prints "$1" etcdctl get greeting --print-value-only "${@:2}"; }
+
+# set_flags NAME PEER_URL CLIENT_URL: for a member of $cluster.
+set_flags() {
+  usual_flags=(--name "$1" --initial-cluster "$cluster" --{listen,initial-advertise}-peer-urls="$2"
+    --{listen,advertise}-client-urls="$3")
+}
+
+skipped README/the-image-1 "the usual check builds the image, or lays out its files"
+skipped UPGRADE/the-test-1 "it is a check of its own"
+for block in packages-1 debian-1 the-image-1 cargo-{1,2}; do
+  skipped PACKAGES/$block "it builds or installs a release; see dist-check"
+done
+
+# kubeadm
+
+# Runs only the phases of `kubeadm init` that concern etcd. With a version, kubeadm looks none up.
+kubeadm() {
+  local phase
+  cat >> deploy/kubeadm/cluster-configuration.yaml <<END
+kubernetesVersion: $(command kubeadm version --output short)
+---
+apiVersion: kubeadm.k8s.io/v1beta4
+kind: InitConfiguration
+localAPIEndpoint: {advertiseAddress: 192.0.2.10}
+nodeRegistration: {name: control-plane-1}
+END
+  for phase in "certs all" "etcd local"; do command kubeadm "$1" phase $phase "${@:2}"; done
+}
+
+# static_pod [PROGRAM]: runs the manifest's command until the manifest is gone.
+static_pod() {
+  local manifest=/etc/kubernetes/manifests/etcd.yaml words
+  mapfile -t words < <(kubectl label --local --filename $manifest a=b --output json |
+    jq --raw-output '.spec.containers[0].command[]')
+  (exec -a "${words[0]}" "${1:-${words[0]}}" "${words[@]:1}") &>> static-pod.log &
+  while [ -e $manifest ]; do sleep 0.1; done
+  kill $!
+  wait
+}
+
+pki=/etc/kubernetes/pki
+client=(--endpoints https://127.0.0.1:2379 --cacert $pki/etcd/ca.crt
+  --cert $pki/apiserver-etcd-client.crt --key $pki/apiserver-etcd-client.key)
+documented README/kubeadm-1
+static_pod &
+put new "${client[@]}"
+mv /etc/kubernetes/manifests/etcd.yaml .
+wait
+rm --recursive /var/lib/etcd
+mv etcd.yaml /etc/kubernetes/manifests
+static_pod go-etcd &
+put "from etcd" "${client[@]}"
+documented README/kubeadm-2
+static_pod &
+has "from etcd" "${client[@]}"
+[ -d /var/lib/etcd/member/wal.etcd ]
+put "for etcd" "${client[@]}"
+rm /etc/kubernetes/manifests/etcd.yaml
+wait
+
+documented README/back-to-etcd-1
+go-etcd --data-dir /var/lib/etcd.back &> back.log &
+has "for etcd"
+stop_servers
+rm --recursive /var/lib/etcd
+
+# systemd
+
+setting() { sed -n "s/^$1=//p" /etc/systemd/system/etcd.service; }
+systemctl() {
+  [ "$*" != daemon-reload ] || return 0
+  [ "$*" = "enable --now etcd" ]
+  install --directory --owner "$(setting User)" "/var/lib/$(setting StateDirectory)"
+  env $(grep ^ETCD_ "$(setting EnvironmentFile)" | xargs) setpriv --reuid "$(setting User)" \
+    --regid "$(setting Group)" --clear-groups $(setting ExecStart) &> service.log &
+}
+
+issue tls /CN=etcd "$(printf IP:%s, 10.0.0.{1,2,3} 10.0.52.{13,14})IP:10.0.52.6"
+tls=(--{,peer-}{cert-file=tls/tls.crt,key-file=tls/tls.key,trusted-ca-file=ca.crt})
+mkdir --parents /opt/etcd/ssl
+cp ca.crt /opt/etcd/ssl/ca.pem
+cp tls/tls.crt /opt/etcd/ssl/server.pem
+cp tls/tls.key /opt/etcd/ssl/server-key.pem
+documented README/systemd-1
+cluster=$(source deploy/systemd/etcd.conf && echo "$ETCD_INITIAL_CLUSTER")
+set_flags etcd02 https://10.0.52.14:{2380,2379}
+etcd "${usual_flags[@]}" "${tls[@]}" &> etcd02.log &
+put service
+etcdctl snapshot save backup.db
+stop_servers
+rm --recursive /var/lib/etcd
+
+# Restoring and following
+
+cp tls/tls.crt client.crt
+cp tls/tls.key client.key
+client=(--endpoints https://10.0.0.1:2379 --cacert ca.crt --cert client.crt --key client.key)
+cluster=m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380
+documented README/disaster-recovery-1
+source <(sed 's|etcd --name m1|etcd2 --name m2|; s|urls https://10.0.0.1|urls https://10.0.0.2|' \
+  $CHECK/blocks/README/disaster-recovery-1)
+for program in etcd go-etcd; do
+  for n in 1 2; do
+    cp --archive /var/lib/etcd${n#1} restored-$program-$n
+    set_flags m$n https://10.0.0.$n:{2380,2379}
+    $program "${usual_flags[@]}" "${tls[@]}" --data-dir restored-$program-$n &>> restored.log &
+  done
+  has service "${client[@]}"
+  [ $program = go-etcd ] || stop_servers
+done
+documented README/moving-from-etcd-1 &> follow.log &
+eventually grep --ignore-case "caught up" follow.log
+put followed "${client[@]}"
+kill "$(pidof etcdutl)"
+wait $!
+etcd --data-dir /var/lib/etcd.new &> followed.log &
+has followed
+stop_servers
+
+# Three members on loopback
+
+cluster=m1=http://127.0.0.1:2380,m2=http://127.0.0.1:2390,m3=http://127.0.0.1:2400
+for n in 1 2 3; do
+  set_flags m$n http://127.0.0.1:$((2370 + 10 * n)) http://127.0.0.1:$((2369 + 10 * n))
+  etcd "${usual_flags[@]}" &> m$n.log &
+done
+put hello --endpoints 127.0.0.1:2399
+kill $!
+wait $! || [ $? = 143 ]
+rm --recursive m3.etcd
+# exec makes the job the server itself.
+(etcd-server() { exec etcd-server "$@"; } && documented README/disks-1) &>> m3.log &
+has hello --endpoints 127.0.0.1:2399
+
+documented UPGRADE/upgrade-1
+etcdutl snapshot status before-upgrade.db
+
+storage_version() { etcdctl endpoint status --write-out json | jq --raw-output '.[0].Status.storageVersion'; }
+eventually prints 3.7.0 storage_version
+documented DOWNGRADE/downgrading-1
+eventually prints 3.6.0 storage_version
+documented DOWNGRADE/downgrading-2
+eventually prints 3.7.0 storage_version
+
+names() { etcdctl member list | awk -F ', ' '$6 == "false" {print $3}' | sort | xargs; }
+documented README/replacing-a-member-1
+eventually prints "m1 m2 m4" names
+has hello --endpoints 127.0.0.1:2409
+stop_servers
