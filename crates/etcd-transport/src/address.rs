@@ -18,7 +18,7 @@ pub(crate) enum Security {
 /// Where the URL points.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Endpoint {
-    /// `host` is without brackets, also for IPv6.
+    /// `host` is without brackets, also for IPv6. A zone is decoded: `fe80::1%eth0`.
     Tcp {
         host: String,
         port: u16,
@@ -66,7 +66,7 @@ impl Address {
             let host_and_port = url.host_and_port().filter(|_| !url.authority.contains('@'));
             let (host, port) = host_and_port.ok_or_else(no_host_and_port)?;
             let port = port.parse().map_err(|_| no_host_and_port())?;
-            Endpoint::Tcp { host: host.to_owned(), port }
+            Endpoint::Tcp { host: host.replacen("%25", "%", 1), port }
         };
         Ok(Address { url: text.into(), security, endpoint })
     }
@@ -90,16 +90,26 @@ impl Address {
     /// The value of a request's `Host` or `:authority` for this URL.
     pub(crate) fn authority(&self) -> String {
         match &self.endpoint {
-            Endpoint::Tcp { host, port } if host.contains(':') => format!("[{host}]:{port}"),
+            Endpoint::Tcp { host, port } if host.contains(':') => {
+                format!("[{}]:{port}", self.server_name())
+            }
             Endpoint::Tcp { host, port } => format!("{host}:{port}"),
             Endpoint::Unix(_) => "localhost".to_owned(),
         }
     }
 
+    /// The name of a socket file, without its directory and without a `:port`.
+    pub(crate) fn socket_name(&self) -> Option<&str> {
+        let Endpoint::Unix(file) = &self.endpoint else { return None };
+        file.file_name()?.to_str()?.split(':').next()
+    }
+
     /// The name a server's certificate must be valid for.
     pub(crate) fn server_name(&self) -> &str {
         match &self.endpoint {
-            Endpoint::Tcp { host, .. } => host,
+            Endpoint::Tcp { host, .. } => {
+                host.split_once('%').map_or(host, |(address, _zone)| address)
+            }
             Endpoint::Unix(_) => "localhost",
         }
     }
@@ -150,6 +160,14 @@ mod tests {
             bind("http://example.com:7").expect_err("a name").to_string(),
             "expected IP in URL for binding (http://example.com:7)"
         );
+    }
+
+    #[test]
+    fn a_zone_is_decoded_and_used_only_to_connect() {
+        let url = "https://[fe80::1%25eth0]:2";
+        assert_eq!(endpoint(url), r#"Tls Tcp { host: "fe80::1%eth0", port: 2 }"#);
+        let address = Address::parse(url).expect("a good URL");
+        assert_eq!((&*address.authority(), address.server_name()), ("[fe80::1]:2", "fe80::1"));
     }
 
     #[test]

@@ -5,11 +5,14 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::error::handshake_reason;
 use crate::socket::Socket;
+use crate::tls_failure;
 
 /// A dialled stream.
 ///
@@ -17,12 +20,14 @@ use crate::socket::Socket;
 /// the rejection arrives with the first read. Read errors therefore include the reason and the URL.
 pub(crate) struct Stream {
     inner: Inner,
-    url: Arc<str>,
+    pub(crate) url: Arc<str>,
 }
 
 enum Inner {
     Plain(Socket),
     Tls(Box<TlsStream<Socket>>),
+    /// TLS inside the TLS connection to a proxy.
+    NestedTls(Box<TlsStream<Stream>>),
 }
 
 impl Stream {
@@ -30,8 +35,18 @@ impl Stream {
         Stream { inner: Inner::Plain(socket), url }
     }
 
-    pub(crate) fn tls(stream: TlsStream<Socket>, url: Arc<str>) -> Stream {
-        Stream { inner: Inner::Tls(Box::new(stream)), url }
+    /// Runs a TLS handshake on this stream.
+    pub(crate) async fn secure(
+        self,
+        config: Arc<ClientConfig>,
+        name: ServerName<'static>,
+    ) -> io::Result<Stream> {
+        let (connector, url) = (TlsConnector::from(config), Arc::clone(&self.url));
+        let inner = match self.inner {
+            Inner::Plain(socket) => Inner::Tls(Box::new(connector.connect(name, socket).await?)),
+            _ => Inner::NestedTls(Box::new(connector.connect(name, self).await?)),
+        };
+        Ok(Stream { inner, url })
     }
 }
 
@@ -45,9 +60,10 @@ impl AsyncRead for Stream {
         let read = match &mut this.inner {
             Inner::Plain(stream) => Pin::new(stream).poll_read(cx, buffer),
             Inner::Tls(stream) => Pin::new(stream).poll_read(cx, buffer),
+            Inner::NestedTls(stream) => Pin::new(stream).poll_read(cx, buffer),
         };
         read.map_err(|error| {
-            io::Error::new(error.kind(), format!("{}: {}", this.url, handshake_reason(&error)))
+            io::Error::new(error.kind(), format!("{}: {}", this.url, tls_failure::reason(&error)))
         })
     }
 }
@@ -61,6 +77,7 @@ impl AsyncWrite for Stream {
         match &mut self.get_mut().inner {
             Inner::Plain(stream) => Pin::new(stream).poll_write(cx, bytes),
             Inner::Tls(stream) => Pin::new(stream).poll_write(cx, bytes),
+            Inner::NestedTls(stream) => Pin::new(stream).poll_write(cx, bytes),
         }
     }
 
@@ -72,6 +89,7 @@ impl AsyncWrite for Stream {
         match &mut self.get_mut().inner {
             Inner::Plain(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
             Inner::Tls(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
+            Inner::NestedTls(stream) => Pin::new(stream).poll_write_vectored(cx, slices),
         }
     }
 
@@ -79,6 +97,7 @@ impl AsyncWrite for Stream {
         match &self.inner {
             Inner::Plain(stream) => stream.is_write_vectored(),
             Inner::Tls(stream) => stream.is_write_vectored(),
+            Inner::NestedTls(stream) => stream.is_write_vectored(),
         }
     }
 
@@ -86,6 +105,7 @@ impl AsyncWrite for Stream {
         match &mut self.get_mut().inner {
             Inner::Plain(stream) => Pin::new(stream).poll_flush(cx),
             Inner::Tls(stream) => Pin::new(stream).poll_flush(cx),
+            Inner::NestedTls(stream) => Pin::new(stream).poll_flush(cx),
         }
     }
 
@@ -93,6 +113,7 @@ impl AsyncWrite for Stream {
         match &mut self.get_mut().inner {
             Inner::Plain(stream) => Pin::new(stream).poll_shutdown(cx),
             Inner::Tls(stream) => Pin::new(stream).poll_shutdown(cx),
+            Inner::NestedTls(stream) => Pin::new(stream).poll_shutdown(cx),
         }
     }
 }

@@ -13,17 +13,17 @@ use http::Uri;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
 use tonic::Status;
 use tonic::transport::{Channel, Endpoint};
 use tower::Service;
 
 use crate::address::{Address, Security};
 use crate::client_stream::Stream;
-use crate::error::{REFUSED, handshake_reason, reason, with_sources};
+use crate::error::{REFUSED, reason, with_sources};
+use crate::proxies::{Proxies, Proxy};
 use crate::serve::{CONNECTION_WINDOW, STREAM_WINDOW};
 use crate::socket::Socket;
-use crate::{ClientTls, Error};
+use crate::{ClientTls, Error, tls_failure, tunnel};
 
 /// The options of a [`Dialer`].
 #[derive(Clone)]
@@ -59,12 +59,46 @@ impl Default for DialOptions {
 #[derive(Clone)]
 pub struct Dialer {
     options: Arc<DialOptions>,
+    proxies: Arc<Proxies>,
+    expected_name: ExpectedName,
+}
+
+/// The name that a server's certificate must have.
+#[derive(Clone)]
+enum ExpectedName {
+    /// The host of the URL, or `localhost` for a socket file.
+    Host,
+    HostOrSocketName,
+    Fixed(Arc<str>),
 }
 
 impl Dialer {
     /// A dialer with these options.
     pub fn new(options: DialOptions) -> Dialer {
-        Dialer { options: Arc::new(options) }
+        Dialer {
+            options: Arc::new(options),
+            proxies: Arc::default(),
+            expected_name: ExpectedName::Host,
+        }
+    }
+
+    /// Connects through these proxies. A new dialer uses none.
+    #[must_use]
+    pub fn with_proxies(self, proxies: Proxies) -> Dialer {
+        Dialer { proxies: Arc::new(proxies), ..self }
+    }
+
+    /// Verifies the certificates of all servers against `name` instead of their hosts.
+    #[must_use]
+    pub fn with_server_name(self, name: &str) -> Dialer {
+        Dialer { expected_name: ExpectedName::Fixed(name.into()), ..self }
+    }
+
+    /// Verifies the certificate behind a socket file against the name of that file instead of
+    /// `localhost`, as etcd's client library does.
+    #[must_use]
+    pub fn with_socket_names(self) -> Dialer {
+        Dialer { expected_name: ExpectedName::HostOrSocketName, ..self }
     }
 
     /// A gRPC channel to one member, which has several URLs.
@@ -144,7 +178,7 @@ impl Dialer {
                     "{url} needs TLS, but no TLS files are given"
                 )));
             }
-            server_name(&address)?;
+            server_name(self.expected_name(&address), &address)?;
         }
         Ok(address)
     }
@@ -156,7 +190,8 @@ impl Dialer {
         protocol: Protocol,
     ) -> Result<Stream, Error> {
         let limit = self.options.connect_timeout;
-        let connected = timeout(limit, self.connect_without_timeout(target, protocol)).await;
+        let connected =
+            timeout(limit, Box::pin(self.connect_without_timeout(target, protocol))).await;
         connected.unwrap_or_else(|_| Err(failed(target, format!("no connection within {limit:?}"))))
     }
 
@@ -165,24 +200,65 @@ impl Dialer {
         target: &Address,
         protocol: Protocol,
     ) -> Result<Stream, Error> {
-        let socket = Socket::connect(&target.endpoint, self.options.local_address).await;
-        let socket = socket.map_err(|error| match error.kind() {
-            io::ErrorKind::ConnectionRefused => failed(target, REFUSED.to_owned()),
-            _ => failed(target, reason(&error)),
-        })?;
-        let (Security::Tls, Some(tls)) = (target.security, &self.options.tls) else {
-            return Ok(Stream::plain(socket, Arc::clone(&target.url)));
+        let stream = match self.proxies.choose(target) {
+            // The prefix also keeps a dead proxy from counting as a member that refuses connections.
+            Some(proxy) => self
+                .open_tunnel(proxy, target)
+                .await
+                .map_err(|reason| format!("proxyconnect tcp: {}: {reason}", proxy.address.url)),
+            None => self.open(target).await,
         };
-        let configs = tls.current().await;
+        let stream = stream.map_err(|reason| failed(target, reason))?;
+        let secured = self.secure(stream, target, self.expected_name(target), protocol).await;
+        secured.map_err(|reason| failed(target, reason))
+    }
+
+    async fn open_tunnel(&self, proxy: &Proxy, target: &Address) -> Result<Stream, String> {
+        let address = &proxy.address;
+        let stream = self.open(address).await?;
+        let stream = self.secure(stream, address, address.server_name(), Protocol::Http1).await?;
+        let tunnel = tunnel::open(stream, proxy, &target.authority()).await;
+        let mut tunnel = tunnel.map_err(|error| reason(&error))?;
+        tunnel.url = Arc::clone(&target.url);
+        Ok(tunnel)
+    }
+
+    async fn open(&self, address: &Address) -> Result<Stream, String> {
+        match Socket::connect(&address.endpoint, self.options.local_address).await {
+            Ok(socket) => Ok(Stream::plain(socket, Arc::clone(&address.url))),
+            Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                Err(REFUSED.to_owned())
+            }
+            Err(error) => Err(reason(&error)),
+        }
+    }
+
+    /// Runs a TLS handshake if the address needs one.
+    async fn secure(
+        &self,
+        stream: Stream,
+        address: &Address,
+        name: &str,
+        protocol: Protocol,
+    ) -> Result<Stream, String> {
+        if address.security == Security::Plain {
+            return Ok(stream);
+        }
+        let name = server_name(name, address).map_err(|error| error.to_string())?;
+        let configs = self.options.tls.as_ref().ok_or("no TLS files are given")?.current().await;
         let config = match protocol {
             Protocol::Http1 => &configs.http1,
             Protocol::Http2 => &configs.http2,
         };
-        let stream = TlsConnector::from(Arc::clone(config))
-            .connect(server_name(target)?, socket)
-            .await
-            .map_err(|error| failed(target, handshake_reason(&error)))?;
-        Ok(Stream::tls(stream, Arc::clone(&target.url)))
+        tls_failure::explained(stream.secure(Arc::clone(config), name)).await
+    }
+
+    fn expected_name<'a>(&'a self, target: &'a Address) -> &'a str {
+        match &self.expected_name {
+            ExpectedName::Host => target.server_name(),
+            ExpectedName::HostOrSocketName => target.socket_name().unwrap_or(target.server_name()),
+            ExpectedName::Fixed(name) => name,
+        }
     }
 }
 
@@ -193,8 +269,8 @@ pub(crate) enum Protocol {
     Http2,
 }
 
-fn server_name(target: &Address) -> Result<ServerName<'static>, Error> {
-    ServerName::try_from(target.server_name().to_owned())
+fn server_name(name: &str, target: &Address) -> Result<ServerName<'static>, Error> {
+    ServerName::try_from(name.to_owned())
         .map_err(|_| Error::Url(format!("host is not a DNS name or IP address: {}", target.url)))
 }
 
@@ -242,5 +318,62 @@ impl Service<Uri> for Connector {
     fn call(&mut self, _: Uri) -> Self::Future {
         let connector = self.clone();
         Box::pin(async move { connector.connect().await.map(TokioIo::new) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::{TcpListener, TcpSocket};
+
+    use super::*;
+
+    /// Returns the first byte that the member `m` sends through the proxy.
+    async fn dial_through(proxy: String) -> Result<u8, Error> {
+        let proxies = Proxies::from_variables(|name| (name == "HTTP_PROXY").then(|| proxy.clone()));
+        let options =
+            DialOptions { connect_timeout: Duration::from_secs(60), ..DialOptions::default() };
+        let dialer = Dialer::new(options).with_proxies(proxies);
+        let mut stream = dialer.connect(&dialer.target("http://m:1")?, Protocol::Http2).await?;
+        stream.write_u8(b'?').await.expect("the tunnel is open");
+        Ok(stream.read_u8().await.expect("the tunnel is open"))
+    }
+
+    /// Dials through a proxy that expects each request and sends its response.
+    async fn check(scheme: &str, dialog: &[(&str, &str)]) -> String {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let url = format!("{scheme}://{}", listener.local_addr().expect("an address"));
+        let proxy = async {
+            let (mut client, _) = listener.accept().await.expect("a client");
+            for (expected, response) in dialog {
+                let mut request = vec![0; expected.len()];
+                client.read_exact(&mut request).await.expect("a request");
+                assert_eq!(request, expected.as_bytes());
+                client.write_all(response.as_bytes()).await.expect("sent");
+            }
+        };
+        let (dialed, ()) = tokio::join!(dial_through(url), proxy);
+        dialed.map_or_else(|error| error.to_string(), |byte| char::from(byte).to_string())
+    }
+
+    #[tokio::test]
+    async fn a_proxy_opens_a_tunnel_or_says_why_not() {
+        let connect = "CONNECT m:1 HTTP/1.1\r\nHost: m:1\r\n\r\n";
+        assert_eq!(check("http", &[(connect, "HTTP/1.1 200 OK\r\n\r\n!"), ("?", "")]).await, "!");
+        let denied = check("http", &[(connect, "HTTP/1.1 403 Forbidden\r\n\r\n")]).await;
+        assert!(denied.contains("403 Forbidden"), "{denied}");
+        let endless = check("http", &[(connect, &"x".repeat(9000))]).await;
+        assert!(endless.ends_with("too long"), "{endless}");
+        let request = ("\x05\x01\0\x03\x01m\0\x01", "\x05\0\0\x01\0\0\0\0\0\0");
+        assert_eq!(check("socks5", &[("\x05\x01\0", "\x05\0"), request, ("?", "!")]).await, "!");
+    }
+
+    #[tokio::test]
+    async fn a_dead_proxy_does_not_count_as_a_dead_member() {
+        let closed = TcpSocket::new_v4().expect("a socket");
+        closed.bind(([127, 0, 0, 1], 0).into()).expect("a port");
+        let dialed = dial_through(closed.local_addr().expect("an address").to_string()).await;
+        let error = dialed.expect_err("nothing listens");
+        assert!(error.to_string().ends_with(REFUSED) && !error.is_refused(), "{error}");
     }
 }

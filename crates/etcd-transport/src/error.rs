@@ -3,8 +3,6 @@
 use std::io;
 use std::path::PathBuf;
 
-use rustls::CertificateError;
-
 /// Why a listener or a connection to a member failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -125,40 +123,6 @@ pub(crate) fn with_sources(error: &(dyn std::error::Error + 'static)) -> String 
 
 /// The reason of a rejection if the client disconnected during the handshake.
 pub(crate) const EOF: &str = "EOF";
-
-/// Why a TLS handshake failed. The most common errors have the messages of Go's TLS library.
-///
-/// Certificate errors from this crate's checks and from webpki are unwrapped, as rustls prints them
-/// only in their `Debug` form.
-pub(crate) fn handshake_reason(error: &io::Error) -> String {
-    use rustls::Error::{
-        InvalidCertificate, InvalidMessage, NoCertificatesPresented, PeerIncompatible,
-    };
-    use rustls::PeerIncompatible::{
-        NoCipherSuitesInCommon, SupportedVersionsExtensionRequired, Tls12NotOffered,
-        Tls12NotOfferedOrEnabled,
-    };
-    if error.kind() == io::ErrorKind::UnexpectedEof {
-        return EOF.to_owned();
-    }
-    match error.get_ref().and_then(|inner| inner.downcast_ref()) {
-        Some(InvalidCertificate(CertificateError::Other(why))) => {
-            format!("invalid peer certificate: {why}")
-        }
-        Some(NoCertificatesPresented) => "tls: client didn't provide a certificate".to_owned(),
-        Some(InvalidMessage(rustls::InvalidMessage::InvalidContentType)) => {
-            "tls: first record does not look like a TLS handshake".to_owned()
-        }
-        Some(PeerIncompatible(NoCipherSuitesInCommon)) => {
-            "tls: no cipher suite supported by both client and server".to_owned()
-        }
-        Some(PeerIncompatible(
-            Tls12NotOffered | Tls12NotOfferedOrEnabled | SupportedVersionsExtensionRequired,
-        )) => "tls: client offered only unsupported versions".to_owned(),
-        Some(_) => with_sources(error),
-        None => reason(error),
-    }
-}
 
 fn joined(errors: &[Error]) -> String {
     errors.iter().map(Error::to_string).collect::<Vec<_>>().join("; ")

@@ -9,9 +9,9 @@ use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 
 use crate::connection::{Connection, Remote, TlsInfo};
-use crate::error::{EOF, handshake_reason};
+use crate::error::EOF;
 use crate::socket::Socket;
-use crate::{ServerTls, certificate, san_check};
+use crate::{ServerTls, certificate, san_check, tls_failure};
 
 /// The first byte of a TLS connection: a handshake record (RFC 8446, 5.1). No HTTP request starts
 /// with it.
@@ -117,13 +117,14 @@ async fn accept_tls(
     // No file is read for a client that has sent nothing.
     let start = LazyConfigAcceptor::new(Acceptor::default(), socket)
         .await
-        .map_err(|error| Rejection::new(handshake_reason(&error)))?;
+        .map_err(|error| Rejection::new(tls_failure::reason(&error)))?;
     let server_name = start.client_hello().server_name().unwrap_or_default().to_owned();
     let reject =
         |reason, certificate| Rejection { reason, server_name: server_name.clone(), certificate };
     let config = tls.current().await;
-    let stream =
-        start.into_stream(config).await.map_err(|error| reject(handshake_reason(&error), None))?;
+    let stream = tls_failure::explained(Box::pin(start.into_stream(config)))
+        .await
+        .map_err(|reason| reject(reason, None))?;
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let identity = match chain.first() {
         Some(leaf) => certificate::identity(leaf).map_err(|reason| reject(reason, None))?,

@@ -7,7 +7,8 @@
 //!   requests share one task, and responses that are ready together leave in one write.
 //! - [`Connection`] is an extension of every request: the remote address, the listen URL, and the
 //!   names in the client's certificate.
-//! - [`Dialer`] makes a lazy gRPC channel to one member's URLs, and single HTTP requests.
+//! - [`Dialer`] makes a lazy gRPC channel to one member's URLs, and single HTTP requests,
+//!   directly or through [`Proxies`].
 //!
 //! Never in this crate: a service, a route, anything about raft or the key-value store, the parsing
 //! of flags.
@@ -18,7 +19,7 @@ mod connection;
 mod certificate;
 mod pem;
 mod file_version;
-mod x509_v1;
+mod tls_failure;
 mod trust_store;
 mod tls_files;
 mod revocation;
@@ -29,6 +30,7 @@ mod rustls_config;
 mod reloading;
 mod tls;
 mod self_signed;
+mod happy_eyeballs;
 mod socket;
 mod bind;
 mod mux;
@@ -52,6 +54,8 @@ mod rejected_connections;
 mod serve;
 mod listener;
 mod client_stream;
+mod proxies;
+mod tunnel;
 mod dial;
 mod http_client;
 mod deprecated;
@@ -65,6 +69,7 @@ pub use handshake::SanCheck;
 pub use listener::{ClientListener, PeerListener};
 pub use mux::{RequestHandler, ResponseFuture};
 pub use options::ListenOptions;
+pub use proxies::Proxies;
 pub use tls::{ClientTls, ServerTls};
 pub use tls_settings::{ServerVerification, Tls, TlsVersion};
 pub use verify::AnyServer;

@@ -84,8 +84,7 @@ fn client_verifier(
     provider: &CryptoProvider,
 ) -> Result<Arc<dyn ClientCertVerifier>, Error> {
     let trusted = paths.trusted(contents)?;
-    // System roots are not sent as hints, as their names would only make the handshake large.
-    let hints = if paths.authorities.is_some() { trusted.subjects() } else { Vec::new() };
+    let hints = trusted.hints();
     Ok(Arc::new(Verifier {
         allowed_names: settings.allowed_names()?,
         trusted,

@@ -11,6 +11,7 @@ use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::{TcpSocket, TcpStream, UnixStream};
 
 use crate::address::Endpoint;
+use crate::happy_eyeballs;
 
 /// How often the kernel probes an idle TCP connection, as in etcd.
 const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
@@ -49,14 +50,9 @@ impl Socket {
 
     /// Connects to an endpoint, from the source address `from` if it is given.
     pub(crate) async fn connect(endpoint: &Endpoint, from: Option<IpAddr>) -> io::Result<Socket> {
-        match (endpoint, from) {
-            (Endpoint::Tcp { host, port }, None) => {
-                Socket::tcp(TcpStream::connect((host.as_str(), *port)).await?)
-            }
-            (Endpoint::Tcp { host, port }, Some(from)) => {
-                Socket::tcp(connect_from(from, host, *port).await?)
-            }
-            (Endpoint::Unix(file), _) => Ok(Socket::Unix(UnixStream::connect(file).await?)),
+        match endpoint {
+            Endpoint::Tcp { host, port } => Socket::tcp(connect_tcp(host, *port, from).await?),
+            Endpoint::Unix(file) => Ok(Socket::Unix(UnixStream::connect(file).await?)),
         }
     }
 
@@ -84,23 +80,21 @@ impl Drop for Socket {
     }
 }
 
-/// Tries each address of a host that has the address family of `from`.
-async fn connect_from(from: IpAddr, host: &str, port: u16) -> io::Result<TcpStream> {
-    let none = format!("{host} has no address that can be reached from {from}");
-    let mut failure = io::Error::new(io::ErrorKind::AddrNotAvailable, none);
-    for address in tokio::net::lookup_host((host, port)).await? {
-        let socket = match (address, from) {
-            (SocketAddr::V4(_), IpAddr::V4(_)) => TcpSocket::new_v4()?,
-            (SocketAddr::V6(_), IpAddr::V6(_)) => TcpSocket::new_v6()?,
-            _ => continue,
-        };
-        socket.bind(SocketAddr::new(from, 0))?;
-        match socket.connect(address).await {
-            Ok(stream) => return Ok(stream),
-            Err(error) => failure = error,
-        }
+/// Races the addresses of a host. With a source address, only those of its family take part.
+async fn connect_tcp(host: &str, port: u16, from: Option<IpAddr>) -> io::Result<TcpStream> {
+    let mut addresses: Vec<_> = tokio::net::lookup_host((host, port)).await?.collect();
+    let Some(from) = from else { return happy_eyeballs::race(addresses, TcpStream::connect).await };
+    addresses.retain(|address| address.is_ipv4() == from.is_ipv4());
+    if addresses.is_empty() {
+        let none = format!("{host} has no address that can be reached from {from}");
+        return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, none));
     }
-    Err(failure)
+    let connect = |address| async move {
+        let socket = if from.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        socket.bind(SocketAddr::new(from, 0))?;
+        socket.connect(address).await
+    };
+    happy_eyeballs::race(addresses, connect).await
 }
 
 /// Converts an IPv4-mapped IPv6 address to IPv4.

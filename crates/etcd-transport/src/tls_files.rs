@@ -4,28 +4,18 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use etcd_x509::Certificate;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 
 use crate::file_version::FileVersion;
 use crate::trust_store::TrustStore;
-use crate::{Error, certificate, error, pem};
+use crate::{Error, error, pem};
 
 const CERTIFICATE: &str = "certificate file";
 const KEY: &str = "private key file";
 const AUTHORITIES: &str = "trusted CA file";
-
-/// The CA bundles of Linux distributions, which Go's TLS library, and so etcd, searches.
-/// `SSL_CERT_FILE` takes precedence.
-const SYSTEM_AUTHORITIES: [&str; 6] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/pki/tls/cacert.pem",
-    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
 
 /// The paths of a listener's or a dialer's TLS files.
 #[derive(Clone, Debug)]
@@ -91,7 +81,7 @@ impl Paths {
         else {
             return Ok(None);
         };
-        let chain = certificates(CERTIFICATE, certificate_file, certificate)?;
+        let (chain, parsed) = certificates(CERTIFICATE, certificate_file, certificate)?;
         let key = private_key(key_file, key)?;
         let key = provider.key_provider.load_private_key(key).map_err(|error| Error::TlsFile {
             what: KEY,
@@ -100,16 +90,11 @@ impl Paths {
             remedy: "give an RSA (2048 bits or more), ECDSA (P-256, P-384, P-521) or Ed25519 key",
         })?;
         // If the public key cannot be derived, a mismatch only shows in the handshake.
-        if let (Some(leaf), Some(public_key)) = (chain.first(), key.public_key()) {
-            let certified = certificate::public_key(leaf).map_err(|error| {
-                unreadable_certificate(CERTIFICATE, certificate_file, 1, &error)
-            })?;
-            if public_key.as_ref() != certified {
-                return Err(Error::TlsKeyMismatch {
-                    certificate: certificate_file.clone(),
-                    key: key_file.clone(),
-                });
-            }
+        if key.public_key().is_some_and(|public| public.as_ref() != parsed[0].public_key()) {
+            return Err(Error::TlsKeyMismatch {
+                certificate: certificate_file.clone(),
+                key: key_file.clone(),
+            });
         }
         Ok(Some(Arc::new(CertifiedKey::new(chain, key))))
     }
@@ -118,15 +103,10 @@ impl Paths {
     /// otherwise the system roots.
     pub(crate) fn trusted(&self, contents: &FileContents) -> Result<TrustStore, Error> {
         let (Some(file), Some(text)) = (&self.authorities, &contents.authorities) else {
-            return system_trust();
+            return Ok(TrustStore::System);
         };
-        let mut trusted = TrustStore::default();
-        for (at, certificate) in certificates(AUTHORITIES, file, text)?.into_iter().enumerate() {
-            trusted
-                .add(certificate)
-                .map_err(|error| unreadable_certificate(AUTHORITIES, file, at + 1, &error))?;
-        }
-        Ok(trusted)
+        let (_, parsed) = certificates(AUTHORITIES, file, text)?;
+        Ok(TrustStore::File(parsed))
     }
 }
 
@@ -143,11 +123,12 @@ fn read_optional(what: &'static str, file: Option<&Path>) -> Result<Option<Vec<u
     file.map(|file| read(what, file)).transpose()
 }
 
+/// The certificates of a file, as DER and parsed. There is at least one.
 fn certificates(
     what: &'static str,
     file: &Path,
     text: &[u8],
-) -> Result<Vec<CertificateDer<'static>>, Error> {
+) -> Result<(Vec<CertificateDer<'static>>, Vec<Certificate>), Error> {
     let wrong = |problem: String| Error::TlsFile {
         what,
         file: file.to_owned(),
@@ -162,11 +143,11 @@ fn certificates(
     if certificates.is_empty() {
         return Err(wrong("holds no certificate".to_owned()));
     }
-    for (at, certificate) in certificates.iter().enumerate() {
-        certificate::check_syntax(certificate)
-            .map_err(|error| unreadable_certificate(what, file, at + 1, &error))?;
-    }
-    Ok(certificates)
+    let parsed = certificates.iter().zip(1..).map(|(der, number)| {
+        Certificate::parse(der).map_err(|error| unreadable_certificate(what, file, number, &error))
+    });
+    let parsed = parsed.collect::<Result<_, _>>()?;
+    Ok((certificates, parsed))
 }
 
 fn private_key(file: &Path, text: &[u8]) -> Result<PrivateKeyDer<'static>, Error> {
@@ -196,23 +177,4 @@ fn unreadable_certificate(
         problem: format!("certificate {number} in it is not a valid X.509 certificate ({error})"),
         remedy: "make the certificate again, or copy it again whole",
     }
-}
-
-fn system_trust() -> Result<TrustStore, Error> {
-    let named = std::env::var_os("SSL_CERT_FILE").map(PathBuf::from);
-    let known = SYSTEM_AUTHORITIES.iter().map(PathBuf::from);
-    let mut trusted = TrustStore::default();
-    let found = named.into_iter().chain(known).find_map(|file| std::fs::read(file).ok());
-    for certificate in found.and_then(|text| pem::certificates(&text).ok()).unwrap_or_default() {
-        // A system bundle may contain obsolete certificates that cannot be parsed.
-        let _ = trusted.add(certificate);
-    }
-    if trusted.is_empty() {
-        return Err(Error::TlsSettings(
-            "no trusted CA file is given and this machine has no system roots: give the CA file \
-             that signed the other side's certificates"
-                .to_owned(),
-        ));
-    }
-    Ok(trusted)
 }

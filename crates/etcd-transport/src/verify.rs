@@ -1,37 +1,25 @@
 //! Certificate verifiers for rustls. Beyond the chain, they check etcd's lists of allowed names.
 
-use std::fmt::Debug;
 use std::sync::Arc;
 
-use rustls::SignatureScheme;
+use etcd_x509::{Certificate, Role, verify_chain, verify_hostname};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_name;
 use rustls::crypto::{
-    CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
+    CryptoProvider, WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key,
 };
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
+use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError};
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, PeerMisbehaved,
+    SignatureScheme,
+};
+use webpki::RawPublicKeyEntity;
 
-use crate::trust_store::{Role, TrustStore};
-use crate::{certificate, x509_v1};
+use crate::tls_failure::refuse;
+use crate::trust_store::TrustStore;
 
-/// Why a certificate fails the check of allowed names.
-#[derive(Debug, thiserror::Error)]
-enum Refusal {
-    /// The message is etcd's, as operators search logs for it.
-    #[error("client certificate authentication failed")]
-    NotAllowed,
-    #[error("certificate cannot be read: {0}")]
-    Unreadable(String),
-}
-
-impl From<Refusal> for Error {
-    fn from(refusal: Refusal) -> Error {
-        Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(refusal))))
-    }
-}
+/// An error for which rustls sends the alert `bad_certificate`.
+const BAD_CERTIFICATE: CertificateError = CertificateError::BadEncoding;
 
 /// The allowed names. They apply to both client and server certificates.
 #[derive(Debug, Default)]
@@ -43,31 +31,15 @@ pub(crate) struct AllowedNames {
 }
 
 impl AllowedNames {
-    fn check(&self, end_entity: &CertificateDer<'_>) -> Result<(), Error> {
-        if !self.common_names.is_empty() {
-            let identity = certificate::identity(end_entity).map_err(Refusal::Unreadable)?;
-            if !identity.common_name.is_some_and(|name| self.common_names.contains(&name)) {
-                return Err(Refusal::NotAllowed.into());
-            }
+    fn check(&self, leaf: &Certificate) -> Result<(), Error> {
+        let AllowedNames { common_names, hostnames } = self;
+        let has_common_name = common_names.iter().any(|name| leaf.common_name() == Some(name));
+        let has_hostname = hostnames.iter().any(|name| verify_hostname(leaf, name).is_ok());
+        if (common_names.is_empty() || has_common_name) && (hostnames.is_empty() || has_hostname) {
+            return Ok(());
         }
-        if !self.hostnames.is_empty() {
-            let leaf = ParsedCertificate::try_from(end_entity)?;
-            let identity = certificate::identity(end_entity).map_err(Refusal::Unreadable)?;
-            if !self.hostnames.iter().any(|name| is_valid_for(&leaf, &identity.dns_names, name)) {
-                return Err(Refusal::NotAllowed.into());
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Whether a certificate is valid for an allowed name. A name that is neither a DNS name nor an IP
-/// address, such as `*.example.com`, must appear literally in the certificate.
-fn is_valid_for(leaf: &ParsedCertificate<'_>, dns_names: &[String], allowed: &str) -> bool {
-    let address = allowed.strip_prefix('[').and_then(|inner| inner.strip_suffix(']'));
-    match ServerName::try_from(address.unwrap_or(allowed)) {
-        Ok(name) => verify_server_name(leaf, &name).is_ok(),
-        Err(_) => dns_names.iter().any(|name| name.eq_ignore_ascii_case(allowed)),
+        // The message is etcd's, as operators search logs for it.
+        Err(refuse(BAD_CERTIFICATE, "client certificate authentication failed"))
     }
 }
 
@@ -81,6 +53,22 @@ pub(crate) struct Verifier {
     pub(crate) algorithms: WebPkiSupportedAlgorithms,
 }
 
+impl Verifier {
+    fn verify(
+        &self,
+        leaf: &Certificate,
+        intermediates: &[CertificateDer<'_>],
+        role: Role,
+        now: UnixTime,
+    ) -> Result<(), Error> {
+        let intermediates: Vec<_> = intermediates.iter().map(parse).collect::<Result<_, _>>()?;
+        let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
+        verify_chain(leaf, &intermediates, self.trusted.certificates(), role, now)
+            .map_err(|error| refusal(&error, role))?;
+        self.allowed_names.check(leaf)
+    }
+}
+
 impl ClientCertVerifier for Verifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &self.hints
@@ -92,8 +80,7 @@ impl ClientCertVerifier for Verifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.trusted.verify(end_entity, intermediates, Role::Client, now, &self.algorithms)?;
-        self.allowed_names.check(end_entity)?;
+        self.verify(&parse(end_entity)?, intermediates, Role::Client, now)?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -103,10 +90,6 @@ impl ClientCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        if x509_v1::is_version_1(certificate) {
-            let algorithms = &self.algorithms;
-            return x509_v1::check_tls12_signature(certificate, message, signature, algorithms);
-        }
         verify_tls12_signature(message, certificate, signature, &self.algorithms)
     }
 
@@ -116,10 +99,6 @@ impl ClientCertVerifier for Verifier {
         certificate: &CertificateDer<'_>,
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        if x509_v1::is_version_1(certificate) {
-            let algorithms = &self.algorithms;
-            return x509_v1::check_tls13_signature(certificate, message, signature, algorithms);
-        }
         verify_tls13_signature(message, certificate, signature, &self.algorithms)
     }
 
@@ -137,9 +116,10 @@ impl ServerCertVerifier for Verifier {
         _: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.trusted.verify(end_entity, intermediates, Role::Server, now, &self.algorithms)?;
-        verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
-        self.allowed_names.check(end_entity)?;
+        let leaf = parse(end_entity)?;
+        verify_hostname(&leaf, &server_name.to_str())
+            .map_err(|error| refusal(&error, Role::Server))?;
+        self.verify(&leaf, intermediates, Role::Server, now)?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -212,5 +192,97 @@ impl ServerCertVerifier for AnyServer {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.0.signature_verification_algorithms.supported_schemes()
+    }
+}
+
+fn parse(der: &CertificateDer<'_>) -> Result<Certificate, Error> {
+    Certificate::parse(der).map_err(|error| {
+        refuse(BAD_CERTIFICATE, &format!("tls: failed to parse certificate: {error}"))
+    })
+}
+
+/// Refuses a certificate with the alert that Go sends. Its clients send `bad_certificate` for all.
+fn refusal(error: &etcd_x509::Error, role: Role) -> Error {
+    let alert = match (role, error) {
+        (Role::Client, etcd_x509::Error::UnknownAuthority(_)) => CertificateError::UnknownIssuer,
+        (Role::Client, etcd_x509::Error::Expired(_)) => CertificateError::Expired,
+        _ => BAD_CERTIFICATE,
+    };
+    refuse(alert, &format!("tls: failed to verify certificate: {error}"))
+}
+
+/// Checks a handshake's signature by the bare key. rustls's function of this name would parse the
+/// certificate by webpki's rules.
+fn verify_tls12_signature(
+    message: &[u8],
+    certificate: &CertificateDer<'_>,
+    signature: &DigitallySignedStruct,
+    algorithms: &WebPkiSupportedAlgorithms,
+) -> Result<HandshakeSignatureValid, Error> {
+    let scheme = algorithms.mapping.iter().find(|(scheme, _)| *scheme == signature.scheme);
+    let (_, possible) = scheme.ok_or(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme)?;
+    let certificate = parse(certificate)?;
+    let key = SubjectPublicKeyInfoDer::from(certificate.public_key());
+    let key = RawPublicKeyEntity::try_from(&key).map_err(|_| bad_signature())?;
+    let is_valid = possible
+        .iter()
+        .any(|algorithm| key.verify_signature(*algorithm, message, signature.signature()).is_ok());
+    is_valid.then(HandshakeSignatureValid::assertion).ok_or_else(bad_signature)
+}
+
+fn verify_tls13_signature(
+    message: &[u8],
+    certificate: &CertificateDer<'_>,
+    signature: &DigitallySignedStruct,
+    algorithms: &WebPkiSupportedAlgorithms,
+) -> Result<HandshakeSignatureValid, Error> {
+    let certificate = parse(certificate)?;
+    let key = SubjectPublicKeyInfoDer::from(certificate.public_key());
+    verify_tls13_signature_with_raw_key(message, &key, signature, algorithms)
+        .map_err(|_| bad_signature())
+}
+
+fn bad_signature() -> Error {
+    let reason = "tls: invalid signature by the certificate (the other side has another key, or an \
+                  RSA key of fewer than 2048 bits)";
+    refuse(CertificateError::BadSignature, reason)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+    use std::time::Duration;
+
+    use etcd_visitors::{Authority, Flaw};
+    use rustls::crypto::aws_lc_rs;
+
+    use super::*;
+
+    fn certificate(file: &Path) -> CertificateDer<'static> {
+        let text = std::fs::read(file).expect("read");
+        crate::pem::certificates(&text).expect("PEM").remove(0)
+    }
+
+    #[test]
+    fn validity_is_checked_at_each_verification() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let authority = Authority::flawed(directory.path(), "ca", Flaw::Expired);
+        let client = authority.issue("client", &[]);
+        let signed = certificate(&client.certificate);
+        client.make_version_1(&authority);
+        let presented = [certificate(&authority.file()), signed, certificate(&client.certificate)];
+        let verifier = Verifier {
+            allowed_names: AllowedNames::default(),
+            trusted: TrustStore::File(vec![parse(&presented[0]).expect("a good certificate")]),
+            hints: Vec::new(),
+            algorithms: aws_lc_rs::default_provider().signature_verification_algorithms,
+        };
+        for (seconds, is_valid) in [(1_500_000_000, true), (1_600_000_000, false)] {
+            let now = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
+            for certificate in &presented {
+                let verified = verifier.verify_client_cert(certificate, &[], now);
+                assert_eq!(verified.is_ok(), is_valid, "{seconds}: {verified:?}");
+            }
+        }
     }
 }

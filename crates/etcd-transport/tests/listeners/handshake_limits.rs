@@ -13,8 +13,8 @@ use crate::log_capture::LogCapture;
 use crate::member::{Member, TIMEOUT, check_health, get_who, listen};
 
 const CONNECTIONS: usize = 5000;
-/// The maximum number of rejections that are logged in a second. One more line counts the rest.
-const LINES: usize = 100;
+/// The maximum number of rejections of one client that are logged at once. Other lines count the rest.
+const LINES: usize = 10;
 const REJECTED: &str = "rejected connection on client endpoint";
 
 /// Opens connections that never finish a handshake. Every second one starts it.
@@ -77,7 +77,7 @@ async fn thousands_of_stalled_handshakes_neither_block_clients_nor_flood_the_log
     }
     assert_eq!(written + suppressed, CONNECTIONS, "each rejection is reported once");
     let seconds = usize::try_from(start.elapsed().as_secs()).expect("few") + 1;
-    assert!(written <= LINES * seconds, "{written} lines in {seconds} s");
+    assert!(written <= LINES + seconds / 60, "{written} lines in {seconds} s");
     member.stop().await;
 }
 

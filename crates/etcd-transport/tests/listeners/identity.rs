@@ -72,7 +72,7 @@ async fn a_trusted_ca_file_alone_requires_client_certificates() {
     let member = Member::secure(pki.server());
     let bare = Tls { trusted_ca_file: Some(pki.trusted.file()), ..Tls::default() };
     let error = refused(&dialer(Some(bare)), &member.url("https")).await;
-    assert!(error.contains("CertificateRequired"), "{error}");
+    assert!(error.contains("remote error: tls: certificate required"), "{error}");
     let substrings = [
         "WARN",
         "rejected connection on client endpoint",
