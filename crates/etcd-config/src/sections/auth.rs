@@ -101,6 +101,7 @@ fn jwt(options: Vec<(String, String)>) -> Result<JwtOptions, String> {
     for (name, value) in options {
         match name.as_str() {
             "sign-method" => jwt.sign_method = value,
+            "pub-key" | "priv-key" | "ttl" if value.is_empty() => {}
             "pub-key" => jwt.public_key = Some(value.into()),
             "priv-key" => jwt.private_key = Some(value.into()),
             "ttl" => {
