@@ -138,7 +138,7 @@ impl Etcdctl {
             }
         };
         // A background job of a shell ignores SIGINT, and its children would inherit that.
-        command.arg("--default-signal=INT").arg(&self.program);
+        command.arg("--default-signal=INT").arg(&self.program).env("NO_PROXY", "*");
         command.args(arguments).envs(self.environment.iter().map(|(name, value)| (name, value)));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));

@@ -38,7 +38,7 @@ pub struct Member {
     pub program: Option<PathBuf>,
     /// The command line, without the program.
     pub arguments: Vec<String>,
-    /// Additional environment variables. No `ETCD_…` variable is inherited.
+    /// Additional environment variables. No `ETCD_…` or `…_PROXY` variable is inherited.
     pub environment: Vec<(String, String)>,
     namespace: NetworkNamespace,
     log_file: PathBuf,

@@ -277,11 +277,12 @@ fn contains(line: &str, part: &str) -> bool {
     line.to_ascii_lowercase().contains(&part.to_ascii_lowercase())
 }
 
-/// Creates a command that inherits no `ETCD_…` environment variable.
+/// Creates a command that inherits no `ETCD_…` environment variable and no proxy.
 pub fn command_without_etcd_env(program: impl AsRef<OsStr>) -> Command {
     let mut command = Command::new(program);
     for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("ETCD_") {
+        let text = name.to_string_lossy();
+        if text.starts_with("ETCD_") || text.to_ascii_uppercase().ends_with("_PROXY") {
             command.env_remove(name);
         }
     }

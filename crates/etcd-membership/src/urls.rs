@@ -91,6 +91,8 @@ pub(crate) fn check_same(
 fn resolve_url(text: &str, resolve: &mut Resolve<'_>) -> Result<String, String> {
     let url = Url::parse(text).map_err(|error| error.to_string())?;
     let host = url.host_and_port().filter(|_| !url.scheme.is_unix()).map(|(host, _)| host);
+    // An IPv6 address may have a zone.
+    let host = host.and_then(|host| host.split('%').next());
     if host.is_none_or(|host| host == "localhost" || host.parse::<IpAddr>().is_ok()) {
         return Ok(text.to_owned());
     }
@@ -117,6 +119,12 @@ mod tests {
             "a:1" => Ok("10.0.0.1:1".to_owned()),
             other => Err(format!("lookup {other}: no such host")),
         }
+    }
+
+    #[test]
+    fn an_address_with_a_zone_is_not_resolved() {
+        let url = "http://[fe80::1%25eth0]:1";
+        assert_eq!(resolve_url(url, &mut only_a).as_deref(), Ok(url));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{
     AuthenticateRequest, PutRequest, RangeRequest, RangeResponse, WatchCreateRequest, WatchRequest,
 };
-use etcd_transport::{DialOptions, Dialer, ServerVerification, Tls};
+use etcd_transport::{DialOptions, Dialer, Proxies, ServerVerification, Tls};
 use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
@@ -24,6 +24,11 @@ const REGISTRY: &str = "/_etcd/registry";
 /// The bounds of the exponential backoff between attempts.
 const MIN_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(32);
+/// The minimum time between pings, as in Go's gRPC. etcd disconnects clients that ping too often.
+const MIN_KEEPALIVE: Duration = Duration::from_secs(10);
+/// The time between pings if the flag turns them off.
+const NO_KEEPALIVE: Duration = Duration::from_secs(365 * 24 * 3600);
+const AUTH_NOT_ENABLED: &str = "etcdserver: authentication is not enabled";
 
 /// Registers a member and waits for the others. `own` is its part of the initial cluster, in the format
 /// `name=url,name=url`. Returns the whole initial cluster. Tries again while the service is unreachable.
@@ -89,27 +94,23 @@ struct Service {
 
 impl Service {
     fn new(discovery: &Discovery) -> Result<Service, Error> {
-        let scheme = if discovery.discovery_insecure_transport { "http" } else { "https" };
-        let url = |endpoint: &String| match endpoint.contains("://") {
-            true => endpoint.clone(),
-            false => format!("{scheme}://{endpoint}"),
-        };
-        let urls: Vec<String> = discovery.discovery_endpoints.iter().map(url).collect();
-        let is_secured = urls.iter().any(|url| url.starts_with("https:"));
         let dialer = Dialer::new(DialOptions {
-            tls: is_secured.then(|| tls(discovery).client()).transpose()?,
+            tls: Some(tls(discovery).client()?),
             connect_timeout: discovery.discovery_dial_timeout,
-            keepalive_interval: discovery.discovery_keepalive_time,
+            keepalive_interval: keepalive_interval(discovery.discovery_keepalive_time),
             keepalive_timeout: discovery.discovery_keepalive_timeout,
             ..DialOptions::default()
         });
-        let user = (!discovery.discovery_user.is_empty()).then(|| AuthenticateRequest {
+        let dialer = dialer.with_proxies(Proxies::from_env().for_grpc()).with_socket_names();
+        let has_user =
+            !discovery.discovery_user.is_empty() && !discovery.discovery_password.0.is_empty();
+        let user = has_user.then(|| AuthenticateRequest {
             name: discovery.discovery_user.clone(),
             password: discovery.discovery_password.0.clone(),
         });
         let cluster = format!("{REGISTRY}/{}", discovery.discovery_token);
         Ok(Service {
-            channel: dialer.channel(&urls)?,
+            channel: dialer.channel(&urls(discovery))?,
             request_timeout: discovery.discovery_request_timeout,
             user,
             size: format!("{cluster}/_config/size"),
@@ -208,18 +209,46 @@ impl Service {
         }
     }
 
-    /// Adds the token of the configured user, if there is one.
+    /// Adds the token of the configured user, if there is one and the service has authentication enabled.
     async fn with_token<T>(&self, message: T) -> Result<Request<T>, Status> {
         let mut request = Request::new(message);
         if let Some(user) = &self.user {
             let mut client = AuthClient::new(self.channel.clone());
-            let token = client.authenticate(user.clone()).await?.into_inner().token;
+            let token = match client.authenticate(user.clone()).await {
+                Err(status) if status.message() == AUTH_NOT_ENABLED => return Ok(request),
+                response => response?.into_inner().token,
+            };
             let token = AsciiMetadataValue::try_from(token);
             let token = token.map_err(|_| Status::internal("the token is not text"))?;
             request.metadata_mut().insert("token", token);
         }
         Ok(request)
     }
+}
+
+/// The endpoints as URLs. As in etcd, `host:port` and `unix:` use TLS if a TLS option is given or the first
+/// endpoint uses it.
+fn urls(discovery: &Discovery) -> Vec<String> {
+    let endpoints = &discovery.discovery_endpoints;
+    let files = [&discovery.discovery_cert, &discovery.discovery_key, &discovery.discovery_cacert];
+    let uses_tls = files.iter().any(|file| file.is_some())
+        || discovery.discovery_insecure_skip_tls_verify
+        || !discovery.discovery_insecure_transport
+        || endpoints
+            .first()
+            .is_some_and(|url| url.starts_with("https:") || url.starts_with("unixs:"));
+    let url = |endpoint: &String| match endpoint.split_once(':') {
+        Some(("unix", path)) if uses_tls => format!("unixs:{path}"),
+        Some(("unix" | "unixs", _)) => endpoint.clone(),
+        _ if endpoint.contains("://") => endpoint.clone(),
+        _ if uses_tls => format!("https://{endpoint}"),
+        _ => format!("http://{endpoint}"),
+    };
+    endpoints.iter().map(url).collect()
+}
+
+fn keepalive_interval(configured: Duration) -> Duration {
+    if configured.is_zero() { NO_KEEPALIVE } else { configured.max(MIN_KEEPALIVE) }
 }
 
 fn tls(discovery: &Discovery) -> Tls {
@@ -258,6 +287,12 @@ mod tests {
         let members: Vec<(String, String)> =
             members.iter().map(|key| ((*key).to_owned(), String::new())).collect();
         ensure_not_full(&members, "own", size).is_err()
+    }
+
+    #[test]
+    fn pings_are_at_least_ten_seconds_apart() {
+        let intervals = [2, 30, 0].map(Duration::from_secs).map(keepalive_interval);
+        assert_eq!(intervals, [Duration::from_secs(10), Duration::from_secs(30), NO_KEEPALIVE]);
     }
 
     #[test]

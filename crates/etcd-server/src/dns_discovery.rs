@@ -7,6 +7,7 @@ use std::ops::RangeFrom;
 use etcd_config::Url;
 use hickory_resolver::TokioResolver;
 use hickory_resolver::proto::rr::RData;
+use hickory_resolver::system_conf::read_system_conf;
 
 use crate::Error;
 
@@ -40,7 +41,7 @@ pub(crate) async fn initial_cluster(
             "" => (*service).to_owned(),
             suffix => format!("{service}-{suffix}"),
         };
-        match look_up(&format!("_{service}._tcp.{domain}.")).await {
+        match look_up(&format!("_{service}._tcp.{domain}")).await {
             Ok(targets) => {
                 let found = entries_of(scheme, name, &own, &targets, &mut numbers, &mut errors);
                 tracing::info!(
@@ -88,8 +89,15 @@ fn own_addresses(advertised: &[Url]) -> Result<BTreeMap<SocketAddr, String>, Err
     Ok(own)
 }
 
+/// Looks a name up through the search list of resolv.conf, unless it ends in a dot.
 async fn look_up(service: &str) -> Result<Vec<Target>, String> {
-    let resolver = TokioResolver::builder_tokio().map_err(|error| error.to_string())?;
+    let (mut config, options) = read_system_conf().map_err(|error| error.to_string())?;
+    // The resolver would try the domain of this machine's name before the list.
+    if !config.search.is_empty() {
+        config.domain = None;
+    }
+    let resolver =
+        TokioResolver::builder_with_config(config, Default::default()).with_options(options);
     let resolver = resolver.build().map_err(|error| error.to_string())?;
     let response = resolver.srv_lookup(service).await.map_err(|error| error.to_string())?;
     let mut records: Vec<_> = response

@@ -13,6 +13,7 @@ pub mod logging;
 mod limits;
 mod file_permissions;
 mod tls;
+mod systemd;
 mod authentication;
 mod peer_client;
 mod data_directory;

@@ -85,21 +85,22 @@ impl Server {
         let peer_options = settings::peer_options(&member, tls.peer);
         let peer_listener = PeerListener::bind(peer_options, tls.san_check)?;
         let mut client_listeners = ClientListeners::bind(&member, &monitoring, tls.client)?;
-        let dialer = Dialer::new(settings::dial_options(&member, &clustering, tls.dialer));
+        let dialer = settings::dialer(&member, &clustering, tls.dialer);
+        let bootstrap_dialer = tls::bootstrap_dialer(&dialer, &security, &discovery);
 
-        let location = settings::location(&member, &hazards);
-        let max_learners = tuning.max_learners;
         let loader = DataLoader {
-            location,
+            location: settings::location(&member, &hazards),
             member: &member,
             clustering: &clustering,
             discovery: &discovery,
             dialer: &dialer,
-            max_learners,
+            bootstrap_dialer: &bootstrap_dialer,
+            max_learners: tuning.max_learners,
             force_new_cluster: hazards.force_new_cluster,
         };
         let loaded = loader.load().await?;
         let LoadedData { log, applier, views, bootstrapped, is_restart, paths } = loaded;
+        let dialer = if is_restart { dialer } else { bootstrap_dialer };
         let identity = bootstrapped.identity;
         tracing::info!(
             local_member_id = %identity.member, cluster_id = %identity.cluster,
@@ -141,8 +142,7 @@ impl Server {
         server.start_version_updates(dialer, request_timeout, tuning.downgrade_check_time);
         let access = server.access(&security, &member);
         server.serve_clients(client_listeners, state, access, api, &member);
-        // Fails if the process was not started by systemd.
-        let _ = sd_notify::notify(&[sd_notify::NotifyState::Ready]);
+        crate::systemd::notify_ready();
         Ok(server)
     }
 

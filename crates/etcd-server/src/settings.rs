@@ -14,7 +14,7 @@ use etcd_config::{
 use etcd_gateway::Profiling;
 use etcd_migration::DataPaths;
 use etcd_raft::{Connect, Options};
-use etcd_transport::{ClientTls, DialOptions, Dialer, ListenOptions, ServerTls};
+use etcd_transport::{ClientTls, DialOptions, Dialer, ListenOptions, Proxies, ServerTls};
 
 use crate::Error;
 use crate::data_directory::{Bootstrapped, DataLocation};
@@ -47,17 +47,15 @@ pub(crate) fn peer_options(member: &Member, tls: Option<ServerTls>) -> ListenOpt
     }
 }
 
-pub(crate) fn dial_options(
-    member: &Member,
-    clustering: &Clustering,
-    tls: Option<ClientTls>,
-) -> DialOptions {
+pub(crate) fn dialer(member: &Member, clustering: &Clustering, tls: ClientTls) -> Dialer {
     let connect_timeout = BASE_DIAL_TIMEOUT + member.election_timeout;
     let local_address = match member.feature_gates.set_member_local_addr {
         true => local_address(&clustering.initial_advertise_peer_urls),
         false => None,
     };
-    DialOptions { tls, connect_timeout, local_address, ..DialOptions::default() }
+    let options =
+        DialOptions { tls: Some(tls), connect_timeout, local_address, ..DialOptions::default() };
+    Dialer::new(options).with_proxies(Proxies::from_env())
 }
 
 /// The source address for connections to peers: the first advertised address that other machines can reach.

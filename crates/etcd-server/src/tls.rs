@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use etcd_config::{Member, Security, TlsSettings, TlsVersion, Url};
-use etcd_transport::{ClientTls, SanCheck, ServerTls, Tls};
+use etcd_config::{Discovery, Member, Security, TlsSettings, TlsVersion, Url};
+use etcd_transport::{ClientTls, Dialer, SanCheck, ServerTls, Tls};
 
 use crate::Error;
 
@@ -15,7 +15,7 @@ const REQUIRED_SUITES: [&str; 2] =
 pub(crate) struct TlsConfigs {
     pub(crate) client: Option<ServerTls>,
     pub(crate) peer: Option<ServerTls>,
-    pub(crate) dialer: Option<ClientTls>,
+    pub(crate) dialer: ClientTls,
     pub(crate) san_check: SanCheck,
 }
 
@@ -32,12 +32,29 @@ pub(crate) fn open(security: &Security, member: &Member) -> Result<TlsConfigs, E
         true => SanCheck::Skip,
         false => SanCheck::Verify,
     };
+    // A member without a certificate of its own still dials peers that have one.
+    let anonymous =
+        Tls { trusted_ca_file: security.peer.trusted_ca_file.clone(), ..Tls::default() };
     Ok(TlsConfigs {
         client: client.map(Tls::server).transpose()?,
-        dialer: peer.clone().map(Tls::client).transpose()?,
+        dialer: peer.clone().unwrap_or(anonymous).client()?,
         peer: peer.map(Tls::server).transpose()?,
         san_check,
     })
+}
+
+/// The dialer of a member that starts without data. SRV records are not authenticated, and anyone gets a
+/// certificate for a host of their own from a public CA. So without a CA file, the peers' certificates must
+/// name the domain of the records, as in etcd.
+pub(crate) fn bootstrap_dialer(
+    dialer: &Dialer,
+    security: &Security,
+    discovery: &Discovery,
+) -> Dialer {
+    match discovery.discovery_srv.is_empty() || security.peer.trusted_ca_file.is_some() {
+        true => dialer.clone(),
+        false => dialer.clone().with_server_name(&discovery.discovery_srv),
+    }
 }
 
 /// Refuses cipher suites with which HTTP/2 does not work, as etcd does.

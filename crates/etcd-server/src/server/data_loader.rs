@@ -22,6 +22,8 @@ pub(super) struct DataLoader<'c> {
     pub(super) clustering: &'c Clustering,
     pub(super) discovery: &'c Discovery,
     pub(super) dialer: &'c Dialer,
+    /// The dialer for members that the configuration names, while the data name none.
+    pub(super) bootstrap_dialer: &'c Dialer,
     pub(super) max_learners: usize,
     pub(super) force_new_cluster: bool,
 }
@@ -93,7 +95,8 @@ impl DataLoader<'_> {
         let bootstrapped = match rejoined {
             Some(bootstrapped) => bootstrapped,
             None => {
-                let DataLoader { member, clustering, discovery, dialer, max_learners, .. } = *self;
+                let DataLoader { member, clustering, discovery, max_learners, .. } = *self;
+                let dialer = self.bootstrap_dialer;
                 bootstrap::bootstrap(&member.name, clustering, discovery, dialer, max_learners)
                     .await?
             }
@@ -103,8 +106,8 @@ impl DataLoader<'_> {
     }
 
     async fn rejoin(&self) -> Result<Option<Bootstrapped>, Error> {
-        let DataLoader { member, clustering, discovery, dialer, .. } = *self;
-        rejoin::rejoin(&member.name, clustering, discovery, dialer).await
+        let DataLoader { member, clustering, discovery, bootstrap_dialer, .. } = *self;
+        rejoin::rejoin(&member.name, clustering, discovery, bootstrap_dialer).await
     }
 
     async fn has_others(&self) -> bool {
