@@ -125,6 +125,32 @@ fn flags_without_effect_are_logged_in_one_line_with_reasons() {
     }
 }
 
+#[test]
+fn readiness_is_sent_to_an_abstract_socket() {
+    use std::os::linux::net::SocketAddrExt;
+    use std::os::unix::net::{SocketAddr, UnixDatagram};
+    let fixture = Fixture::new();
+    let name = fixture.home().file_name().expect("a unique name").display().to_string();
+    let address = SocketAddr::from_abstract_name(&name).expect("a short name");
+    let socket = UnixDatagram::bind_addr(&address).expect("the name is free");
+    socket.set_read_timeout(Some(TIMEOUT)).expect("a time limit");
+    let mut member = fixture.member(&[]);
+    member.environment.push(("NOTIFY_SOCKET".to_owned(), format!("@{name}")));
+    member.start_serving();
+    let mut message = [0; 7];
+    socket.recv(&mut message).expect("a notification");
+    assert_eq!(&message, b"READY=1");
+}
+
+#[test]
+fn empty_token_options_count_as_not_given() {
+    let fixture = Fixture::new();
+    let key = fixture.home().join("key");
+    std::fs::write(&key, "secret").expect("written");
+    let key = key.display();
+    fixture.start(&[&format!("--auth-token=jwt,sign-method=HS256,pub-key=,priv-key={key},ttl=")]);
+}
+
 /// Configures a member that finds its peers through the discovery `service`.
 fn discovery_member(fixture: &Fixture, name: &str, service: &Member) -> Member {
     let mut member = fixture.member(&[]);
@@ -188,7 +214,8 @@ fn members_find_each_other_at_a_discovery_service() {
 #[test]
 fn dns_discovery_fails_without_srv_records() {
     let fixture = Fixture::new();
-    let mut member = fixture.member(&["--discovery-srv=example.invalid", "--discovery-srv-name=x"]);
+    let mut member =
+        fixture.member(&["--discovery-srv=example.invalid.", "--discovery-srv-name=x"]);
     member.arguments.retain(|argument| !argument.starts_with("--initial-cluster="));
     member.start();
     let text = "error querying DNS SRV records for _etcd-server-ssl-x";

@@ -60,6 +60,11 @@ pub(crate) const TESTS: &[Prerequisite] = &[
         package: "e2fsprogs",
         purpose: "for small disks",
     },
+    Prerequisite {
+        kind: Kind::Program("openssl"),
+        package: "openssl",
+        purpose: "to make certificates",
+    },
     Prerequisite { kind: Kind::Program("go"), package: "golang-go", purpose: "to build etcd" },
 ];
 

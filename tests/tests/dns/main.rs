@@ -1,16 +1,20 @@
-//! DNS SRV discovery, and the source addresses of peer connections.
+//! DNS SRV discovery, and the routes and source addresses of peer connections.
 
 use etcd_tests::cluster::{ADDRESSES, eventually};
-use etcd_tests::{Cluster, ClusterConfig};
+use etcd_tests::{Cluster, ClusterConfig, Signal};
+use etcd_visitors::Authority;
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::Ipv4Addr;
-use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
 mod server;
+mod etc_override;
 
+mod peers;
+
+use etc_override::EtcOverride;
 use server::Server;
 
 /// Longer than a cluster takes to form.
@@ -18,27 +22,6 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The port on which members listen for each other.
 const PEER_PORT: u16 = 2380;
-
-/// A directory whose files override those of `/etc` in a network namespace.
-struct EtcOverride(PathBuf);
-
-impl EtcOverride {
-    /// Makes the processes of `namespace` resolve names through `server`.
-    fn resolving_at(namespace: &str, server: Ipv4Addr) -> EtcOverride {
-        let directory = Path::new("/etc/netns").join(namespace);
-        fs::create_dir_all(&directory).expect("root may write there");
-        let lines = format!("nameserver {server}\noptions timeout:1 attempts:2\n");
-        fs::write(directory.join("resolv.conf"), lines).expect("root may write there");
-        EtcOverride(directory)
-    }
-}
-
-impl Drop for EtcOverride {
-    fn drop(&mut self) {
-        // Leftover files are harmless once the namespace is gone.
-        let _ = fs::remove_dir_all(&self.0);
-    }
-}
 
 /// Starts members that know nothing but a domain, and waits until they are a cluster.
 fn check_srv_discovery(cluster: &mut Cluster, flags: &[&str]) {
@@ -79,6 +62,38 @@ fn the_srv_name_selects_one_cluster_of_a_domain() {
     let mut cluster = Cluster::prepare(&ClusterConfig::namespaces());
     let _server = Server::start(&["_etcd-server-blue._tcp"]);
     check_srv_discovery(&mut cluster, &["--discovery-srv-name=blue"]);
+}
+
+#[test]
+fn a_short_domain_goes_through_the_search_list() {
+    let mut cluster = Cluster::prepare(&ClusterConfig::namespaces());
+    let _server = Server::start(&["_etcd-server._tcp"]);
+    check_srv_discovery(&mut cluster, &["--discovery-srv=cluster"]);
+}
+
+#[test]
+fn without_a_ca_file_certificates_name_the_domain_at_first_and_the_hosts_after_a_restart() {
+    let mut cluster = Cluster::prepare(&ClusterConfig::namespaces().tls());
+    let _server = Server::start(&["_etcd-server-ssl._tcp"]);
+    let network = cluster.network.as_ref().expect("the plan has namespaces");
+    let _overrides =
+        [0, 1, 2].map(|at| EtcOverride::resolving_at(network.name(at), server::ADDRESS));
+    let authority = Authority::new(cluster.home.path(), "public");
+    for name in [server::DOMAIN.to_owned(), format!("*.{}", server::DOMAIN)] {
+        let identity = authority.issue("member", &[&name]);
+        for member in &mut cluster.members {
+            member.arguments.retain(|flag| {
+                !flag.starts_with("--initial-cluster=") && !flag.starts_with("--peer-")
+            });
+            member.set_flag("--discovery-srv", server::DOMAIN);
+            member.set_flag("--peer-cert-file", &identity.certificate.to_string_lossy());
+            member.set_flag("--peer-key-file", &identity.key.to_string_lossy());
+            member.environment =
+                vec![("SSL_CERT_FILE".to_owned(), authority.file().display().to_string())];
+        }
+        cluster.start_all();
+        cluster.members.iter_mut().for_each(|member| member.stop(Signal::KILL));
+    }
 }
 
 /// The local addresses of a member's connections to others, in its namespace.

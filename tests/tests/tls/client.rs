@@ -13,6 +13,7 @@ use rustls::client::Resumption;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{CipherSuite, ClientConfig, RootCertStore, SupportedProtocolVersion};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -158,7 +159,10 @@ impl TlsClient {
             Some(identity) => {
                 let chain = CertificateDer::from_pem_file(&identity.certificate).expect("PEM");
                 let key = PrivateKeyDer::from_pem_file(&identity.key).expect("PEM");
-                builder.with_client_auth_cert(vec![chain], key).expect("a pair")
+                // The key need not match the certificate.
+                let key = aws_lc_rs::sign::any_supported_type(&key).expect("a key");
+                let pair = SingleCertAndKey::from(CertifiedKey::new(vec![chain], key));
+                builder.with_client_cert_resolver(Arc::new(pair))
             }
         };
         config.alpn_protocols.clone_from(&self.alpn);

@@ -10,3 +10,7 @@ mod allowed_names;
 mod protocols;
 mod revocation;
 mod rotation;
+mod go_x509;
+mod tools;
+mod refusals;
+mod dialing;

@@ -1,0 +1,59 @@
+//! When a member uses TLS to reach its peers and a discovery service.
+
+use crate::server::Server;
+use etcd_tests::{Cluster, ClusterConfig, Member};
+
+#[test]
+fn a_member_without_a_certificate_dials_a_peer_with_one() {
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(2).client_tls());
+    let files = cluster.certificates.clone().expect("the cluster has certificates");
+    let secured = &mut cluster.members[0];
+    let url = secured.peer_url.replace("http:", "https:");
+    secured.set_flag("--listen-peer-urls", &url);
+    secured.set_flag("--initial-advertise-peer-urls", &url);
+    secured.set_flag("--peer-cert-file", &files.server.to_string_lossy());
+    secured.set_flag("--peer-key-file", &files.server_key.to_string_lossy());
+    secured.peer_url = url;
+    cluster.members[1].set_flag("--peer-trusted-ca-file", &files.ca.to_string_lossy());
+    // Only the member without a certificate can open a connection. etcd needs both directions.
+    if etcd_tests::process::server_is_ours() {
+        let elsewhere = format!("http://127.0.0.1:{}", etcd_tests::ports::free());
+        cluster.members[1].set_flag("--listen-peer-urls", &elsewhere);
+    }
+    let initial = cluster.initial_cluster();
+    cluster.members.iter_mut().for_each(|member| member.set_flag("--initial-cluster", &initial));
+    cluster.start_all();
+}
+
+#[test]
+fn discovery_uses_tls_with_any_tls_option_and_needs_no_token_without_authentication() {
+    let mut service = Server::prepare();
+    service.identity.replace_with(&service.trusted.issue("service", &["127.0.0.1", "etcd.sock"]));
+    let (plain, address) =
+        (service.member.client_url.clone(), format!("127.0.0.1:{}", service.port));
+    let socket = service.path("etcd.sock").display().to_string();
+    let urls = format!("{plain},https://{address},unixs://{socket}");
+    service.member.set_flag("--listen-client-urls", &urls);
+    service.serve();
+    let ca = format!("--discovery-cacert={}", service.trusted.file().display());
+    let cases = [
+        (address.clone(), ca.as_str()),
+        (address, "--discovery-insecure-skip-tls-verify"),
+        (format!("unixs://{socket}"), &ca),
+        (format!("unix:{socket}"), &ca),
+        (plain.clone(), &ca),
+        (plain.replace("http://", ""), "--discovery-user=somebody"),
+    ];
+    for (token, (endpoint, flag)) in cases.into_iter().enumerate() {
+        let size = format!("/_etcd/registry/{token}/_config/size");
+        service.member.client().put(&size, "1").expect("the service serves");
+        let home = tempfile::tempdir().expect("a directory");
+        let mut member = Member::standalone(home.path());
+        member.arguments.retain(|argument| !argument.starts_with("--initial-cluster="));
+        member.set_flag("--discovery-token", &token.to_string());
+        member.set_flag("--discovery-endpoints", &endpoint);
+        member.set_flag("--discovery-password", "secret");
+        member.arguments.push(flag.to_owned());
+        member.start_serving();
+    }
+}
