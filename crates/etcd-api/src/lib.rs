@@ -95,6 +95,7 @@ mod election;
 mod login;
 mod auth;
 mod routes;
+pub mod proxy;
 mod deprecated;
 #[cfg(test)]
 mod harness;

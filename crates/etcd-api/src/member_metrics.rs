@@ -5,6 +5,7 @@ mod keys;
 mod disk;
 mod consensus;
 mod process;
+mod without_member;
 
 use prometheus::Registry;
 

@@ -9,6 +9,8 @@
 //!   names in the client's certificate.
 //! - [`Dialer`] makes a lazy gRPC channel to one member's URLs, and single HTTP requests,
 //!   directly or through [`Proxies`].
+//! - [`Dialer`] makes a lazy gRPC channel to one member's URLs, and single HTTP requests.
+//! - [`RelayListener`] and [`SharedConnection`] are the connections of the gateway and the gRPC proxy.
 //!
 //! Never in this crate: a service, a route, anything about raft or the key-value store, the parsing
 //! of flags.
@@ -58,6 +60,8 @@ mod proxies;
 mod tunnel;
 mod dial;
 mod http_client;
+mod relay;
+mod shared_connection;
 mod deprecated;
 
 pub use connection::{Connection, Remote, TlsInfo};
@@ -70,6 +74,8 @@ pub use listener::{ClientListener, PeerListener};
 pub use mux::{RequestHandler, ResponseFuture};
 pub use options::ListenOptions;
 pub use proxies::Proxies;
+pub use relay::{Inbound, Outbound, RelayListener};
+pub use shared_connection::{Keepalive, SharedConnection};
 pub use tls::{ClientTls, ServerTls};
 pub use tls_settings::{ServerVerification, Tls, TlsVersion};
 pub use verify::AnyServer;
