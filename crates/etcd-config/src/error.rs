@@ -14,6 +14,12 @@ Usage:
   etcd --config-file FILE
     Start a member, configured by FILE alone: YAML, JSON, or lines ETCD_NAME=\"value\".
 
+  etcd gateway start [flags]
+    Forward TCP connections to the members of a cluster.
+
+  etcd grpc-proxy start [flags]
+    Serve the gRPC API in front of a cluster, with shared watches and cached reads.
+
   etcd --version
     Print the version.
 

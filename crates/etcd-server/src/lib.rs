@@ -2,7 +2,8 @@
 //!
 //! [`Server::start`] gives each component its part of the configuration and starts them in order.
 //! [`Server::stop`] stops them in order. [`run`] is the whole process: it loads the configuration, sets
-//! up logging, handles signals, and returns the exit status.
+//! up logging, handles signals, and returns the exit status. [`run_proxy`] does the same for the gateway and
+//! the gRPC proxy.
 //!
 //! Never in this crate: the handling of requests.
 
@@ -35,8 +36,10 @@ mod cluster_version;
 mod import;
 mod server;
 mod process;
+mod proxies;
 
 pub use error::Error;
 pub use process::run;
+pub use proxies::run_proxy;
 pub use server::Server;
 pub use version::{CLUSTER_VERSION, ETCD_VERSION, MIN_CLUSTER_VERSION};

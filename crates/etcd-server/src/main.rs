@@ -7,5 +7,5 @@ use std::process::ExitCode;
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
-    etcd_server::run()
+    etcd_server::run_proxy().unwrap_or_else(etcd_server::run)
 }

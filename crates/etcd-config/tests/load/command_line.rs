@@ -151,10 +151,10 @@ fn invalid_arguments_are_reported_together() {
 #[test]
 fn positional_arguments_are_rejected() {
     check(
-        &["gateway", "start"],
+        &["member", "start"],
         expect![[r#"
             exit 1
-            "gateway" is not a valid flag; flags begin with -- and a boolean flag takes its value after =
+            "member" is not a valid flag; flags begin with -- and a boolean flag takes its value after =
         "#]],
     );
     check(

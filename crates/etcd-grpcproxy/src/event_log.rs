@@ -1,0 +1,251 @@
+//! The events of one watch at a member, kept until its watchers have read them.
+
+use std::collections::{HashMap, VecDeque};
+use std::task::Waker;
+
+use etcd_proto::etcdserverpb::{ResponseHeader, WatchResponse};
+use etcd_proto::mvccpb::Event;
+use prost::Message as _;
+use tonic::Status;
+
+/// The bytes of events that are kept for slow readers, besides the newest response.
+const MAX_BYTES: usize = 4 << 20;
+/// How many revisions a watcher may be ahead of a watch that is not synced, and still wait for it.
+const MAX_LEAD: i64 = 1000;
+
+/// What the watch at the member is doing.
+#[derive(Debug, Clone)]
+pub(crate) enum Phase {
+    Connecting,
+    /// The member sends history.
+    Unsynced,
+    Synced,
+    /// It is closed, because even the fastest reader is too far behind.
+    Paused,
+    /// The member has canceled it with this response.
+    Canceled(WatchResponse),
+    /// It cannot be resumed. The calls of its watchers end with this status.
+    Failed(Status),
+}
+
+/// What a reader finds in the log.
+#[derive(Debug, PartialEq)]
+pub(crate) enum Read {
+    /// The events of whole revisions.
+    Events(ResponseHeader, Vec<Event>),
+    /// Events that it has not read were dropped.
+    Lagged,
+    Nothing,
+}
+
+/// Invariant: `batches` has every event of the revisions `first..next`, in order.
+pub(crate) struct EventLog {
+    batches: VecDeque<Batch>,
+    bytes: usize,
+    first: i64,
+    /// The revision from which the watch resumes.
+    pub(crate) next: i64,
+    /// `next` when the watch last lost its member. New readers get nothing older: the cluster may
+    /// have been restored from a snapshot, and use those revisions again.
+    resumed_at: i64,
+    readers: HashMap<u64, Reader>,
+    readers_added: u64,
+    pub(crate) phase: Phase,
+    /// The header of the newest progress notification.
+    pub(crate) progress: ResponseHeader,
+    /// How many progress notifications have arrived, and how many of them were periodic.
+    pub(crate) notifications: u64,
+    pub(crate) periodic_notifications: u64,
+}
+
+struct Batch {
+    header: ResponseHeader,
+    events: Vec<Event>,
+    last_revision: i64,
+    bytes: usize,
+}
+
+struct Reader {
+    /// The first revision that it has not read.
+    next: i64,
+    waker: Waker,
+}
+
+pub(crate) fn revision(event: &Event) -> i64 {
+    event.kv.as_ref().map_or(0, |kv| kv.mod_revision)
+}
+
+impl EventLog {
+    pub(crate) fn new(start: i64) -> EventLog {
+        EventLog {
+            batches: VecDeque::new(),
+            bytes: 0,
+            first: start,
+            next: start,
+            resumed_at: start,
+            readers: HashMap::new(),
+            readers_added: 0,
+            phase: Phase::Connecting,
+            progress: ResponseHeader::default(),
+            notifications: 0,
+            periodic_notifications: 0,
+        }
+    }
+
+    /// Whether a new reader would get all events from a revision on, without a long wait.
+    pub(crate) fn admits(&self, start: i64) -> bool {
+        start >= self.first.max(self.resumed_at)
+            && match self.phase {
+                Phase::Synced => true,
+                Phase::Connecting | Phase::Unsynced => start - self.next <= MAX_LEAD,
+                Phase::Paused | Phase::Canceled(_) | Phase::Failed(_) => false,
+            }
+    }
+
+    pub(crate) fn add_reader(&mut self, next: i64, waker: Waker) -> u64 {
+        self.readers_added += 1;
+        self.readers.insert(self.readers_added, Reader { next, waker });
+        self.readers_added
+    }
+
+    pub(crate) fn remove_reader(&mut self, reader: u64) {
+        self.readers.remove(&reader);
+    }
+
+    pub(crate) fn readers(&self) -> usize {
+        self.readers.len()
+    }
+
+    /// The first revision that a reader has not read.
+    pub(crate) fn position(&self, reader: u64) -> i64 {
+        self.readers[&reader].next
+    }
+
+    /// Reads the next events whose revisions are less than `end`.
+    pub(crate) fn read(&mut self, reader: u64, end: i64) -> Read {
+        let next = &mut self.readers.get_mut(&reader).expect("it was added").next;
+        if *next < self.first {
+            return Read::Lagged;
+        }
+        let index = self.batches.partition_point(|batch| batch.last_revision < *next);
+        if let Some(batch) = self.batches.get(index) {
+            let unread =
+                batch.events.iter().filter(|event| (*next..end).contains(&revision(event)));
+            let events: Vec<Event> = unread.cloned().collect();
+            if let Some(last) = events.last() {
+                *next = revision(last) + 1;
+                return Read::Events(batch.header, events);
+            }
+        }
+        *next = self.next.min(end).max(*next);
+        Read::Nothing
+    }
+
+    /// Appends the events that are new.
+    pub(crate) fn push(&mut self, header: ResponseHeader, mut events: Vec<Event>) {
+        events.retain(|event| revision(event) >= self.next);
+        let Some(last_revision) = events.last().map(revision) else { return };
+        let bytes = events.iter().map(|event| size_of::<Event>() + event.encoded_len()).sum();
+        self.batches.push_back(Batch { header, events, last_revision, bytes });
+        self.bytes += bytes;
+        self.next = last_revision + 1;
+        if last_revision >= header.revision {
+            self.phase = Phase::Synced;
+        }
+    }
+
+    /// Records that the member has sent all events up to the revision of a header.
+    pub(crate) fn push_progress(&mut self, header: ResponseHeader) {
+        self.next = self.next.max(header.revision + 1);
+        self.progress = header;
+        self.notifications += 1;
+        self.phase = Phase::Synced;
+    }
+
+    pub(crate) fn disconnect(&mut self) {
+        self.resumed_at = self.next;
+        self.phase = Phase::Connecting;
+    }
+
+    /// Drops the events that all have read and, while the log is full, those that anyone has read.
+    pub(crate) fn trim(&mut self) {
+        let positions = self.readers.values().map(|reader| reader.next);
+        let positions = positions.filter(|next| *next >= self.first);
+        let slowest = positions.clone().min().unwrap_or(self.first);
+        let fastest = positions.max().unwrap_or(self.first);
+        while let Some(batch) = self.batches.front()
+            && batch.last_revision < if self.is_full() { fastest } else { slowest }
+        {
+            self.first = batch.last_revision + 1;
+            self.bytes -= batch.bytes;
+            self.batches.pop_front();
+        }
+    }
+
+    pub(crate) fn is_full(&self) -> bool {
+        self.bytes - self.batches.back().map_or(0, |batch| batch.bytes) > MAX_BYTES
+    }
+
+    pub(crate) fn wake_readers(&self) {
+        self.readers.values().for_each(|reader| reader.waker.wake_by_ref());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_proto::mvccpb::KeyValue;
+
+    use super::*;
+
+    fn push(log: &mut EventLog, revisions: &[i64], bytes: usize) {
+        let event = |&mod_revision: &i64| {
+            let kv = KeyValue { mod_revision, value: vec![0; bytes].into(), ..KeyValue::default() };
+            Event { kv: Some(kv), ..Event::default() }
+        };
+        log.push(ResponseHeader::default(), revisions.iter().map(event).collect());
+        log.trim();
+    }
+
+    fn read(log: &mut EventLog, reader: u64, end: i64) -> Vec<i64> {
+        let mut revisions = Vec::new();
+        while let Read::Events(_, events) = log.read(reader, end) {
+            revisions.extend(events.iter().map(revision));
+        }
+        revisions
+    }
+
+    #[test]
+    fn each_reader_gets_each_event_from_its_start_once() {
+        let mut log = EventLog::new(3);
+        let [early, late] = [3, 5].map(|start| log.add_reader(start, Waker::noop().clone()));
+        push(&mut log, &[2, 3, 3, 5], 0);
+        push(&mut log, &[5, 8], 0);
+        assert_eq!(read(&mut log, early, 5), [3, 3]);
+        assert_eq!(read(&mut log, early, i64::MAX), [5, 8]);
+        assert_eq!(read(&mut log, late, i64::MAX), [5, 8]);
+        log.trim();
+        assert_eq!((log.bytes, log.admits(8), log.admits(9)), (0, false, true));
+    }
+
+    #[test]
+    fn a_full_log_waits_for_its_fastest_reader_only() {
+        let mut log = EventLog::new(1);
+        let [fast, stalled] = [1, 1].map(|start| log.add_reader(start, Waker::noop().clone()));
+        push(&mut log, &[1], MAX_BYTES);
+        push(&mut log, &[2], 0);
+        assert!(log.is_full());
+        assert_eq!(read(&mut log, fast, i64::MAX), [1, 2]);
+        log.trim();
+        assert!(!log.is_full());
+        assert_eq!((log.read(stalled, i64::MAX), log.position(stalled)), (Read::Lagged, 1));
+    }
+
+    #[test]
+    fn new_readers_get_nothing_from_before_a_disconnect() {
+        let mut log = EventLog::new(1);
+        log.push_progress(ResponseHeader { revision: 9, ..ResponseHeader::default() });
+        assert!(log.admits(5));
+        log.disconnect();
+        assert!(!log.admits(5) && log.admits(10));
+    }
+}

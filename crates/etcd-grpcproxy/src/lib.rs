@@ -1,0 +1,34 @@
+//! etcd's gRPC proxy: [`GrpcProxy`] serves the client API by calling the members of a cluster.
+//!
+//! It coalesces watches and lease renewals, caches serializable reads, and may prefix all keys.
+//! Whatever it shares, it shares only between calls with the same token.
+//!
+//! Never in this crate: stored state, a decision about who may do what.
+
+mod methods;
+mod codec;
+mod caller;
+mod metrics;
+mod connector;
+mod pool;
+mod upstream;
+mod key_range;
+mod namespace;
+mod cache;
+mod leasing;
+mod kv;
+mod shared_map;
+mod renewals;
+mod event_log;
+mod member_watch;
+mod watch_group;
+mod ready_set;
+mod watcher;
+mod watch_call;
+mod member_list;
+mod message_log;
+mod services;
+mod http_routes;
+mod grpc_proxy;
+
+pub use grpc_proxy::GrpcProxy;

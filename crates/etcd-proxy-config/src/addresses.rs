@@ -1,0 +1,141 @@
+//! Where a proxy listens, and where its members are.
+
+use std::net::{SocketAddr, ToSocketAddrs};
+
+use hickory_resolver::TokioResolver;
+use hickory_resolver::proto::rr::RData;
+
+use crate::Error;
+
+/// The flags that both proxies have.
+#[derive(Debug, clap::Args)]
+#[non_exhaustive]
+pub struct Addresses {
+    /// listen address
+    #[arg(long, default_value = "127.0.0.1:23790")]
+    pub listen_addr: String,
+    /// comma separated etcd cluster endpoints
+    #[arg(long, default_value = "127.0.0.1:2379", value_delimiter = ',')]
+    endpoints: Vec<String>,
+    /// domain name to query for SRV records describing cluster endpoints
+    #[arg(long, default_value = "")]
+    discovery_srv: String,
+    /// service name to query when using DNS discovery
+    #[arg(long, default_value = "")]
+    discovery_srv_name: String,
+    /// accept insecure SRV records
+    #[arg(long)]
+    pub insecure_discovery: bool,
+}
+
+/// The client address of a member.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Endpoint {
+    /// A URL, or only `host:port`.
+    pub url: String,
+    /// Endpoints with the lowest priority are used first (RFC 2782).
+    pub priority: u16,
+    /// The share of connections among the endpoints of one priority.
+    pub weight: u16,
+}
+
+impl Endpoint {
+    /// The endpoint without its scheme.
+    pub fn host_and_port(&self) -> &str {
+        self.url.split_once("://").map_or(&self.url, |(_, rest)| rest)
+    }
+}
+
+impl Addresses {
+    /// The acceptable endpoints in the SRV records of `--discovery-srv`; none without that flag.
+    ///
+    /// # Errors
+    /// [`Error::Discovery`] if neither service has records.
+    pub async fn discover(&self) -> Result<Vec<Endpoint>, Error> {
+        if self.discovery_srv.is_empty() {
+            return Ok(Vec::new());
+        }
+        let secure = self.look_up("https", "etcd-client-ssl").await;
+        let insecure = self.look_up("http", "etcd-client").await;
+        if let (Err(secure), Err(insecure)) = (&secure, &insecure) {
+            return Err(Error::Discovery(format!("{secure} and {insecure}")));
+        }
+        let mut endpoints = secure.unwrap_or_default();
+        for endpoint in insecure.unwrap_or_default() {
+            if self.insecure_discovery {
+                endpoints.push(endpoint);
+            } else {
+                let error = format!("{:?} is insecure", endpoint.url);
+                tracing::warn!(error, "failed to validate discovered endpoints");
+            }
+        }
+        let urls: Vec<&str> = endpoints.iter().map(|endpoint| &*endpoint.url).collect();
+        tracing::info!(endpoints = urls.join(","), "discovered cluster from SRV");
+        Ok(endpoints)
+    }
+
+    /// The endpoints to use: the discovered ones, or else those of `--endpoints`.
+    ///
+    /// # Errors
+    /// There is none, or one is the proxy itself.
+    pub fn endpoints(&self, discovered: Vec<Endpoint>) -> Result<Vec<Endpoint>, Error> {
+        let mut endpoints = discovered;
+        if endpoints.is_empty() {
+            let urls = self.endpoints.iter().map(|url| url.trim_end_matches('/').to_owned());
+            let urls = urls.filter(|url| !url.is_empty());
+            endpoints.extend(urls.map(|url| Endpoint { url, priority: 0, weight: 0 }));
+        }
+        if endpoints.is_empty() {
+            return Err(Error::Flags("no endpoints found".to_owned()));
+        }
+        let own = resolve_listen_address(&self.listen_addr)?;
+        for endpoint in endpoints.iter().map(Endpoint::host_and_port) {
+            // A name that does not resolve now may belong to a member that starts later.
+            let mut addresses = endpoint.to_socket_addrs().into_iter().flatten();
+            if let Some(address) = addresses.find(|address| reaches(*address, own)) {
+                return Err(Error::Flags(format!(
+                    "SRV or endpoint ({endpoint}->{address}) should not resolve to the gateway \
+                     listen addr ({})",
+                    self.listen_addr
+                )));
+            }
+        }
+        Ok(endpoints)
+    }
+
+    async fn look_up(&self, scheme: &str, service: &str) -> Result<Vec<Endpoint>, String> {
+        let domain = &self.discovery_srv;
+        let name = match &*self.discovery_srv_name {
+            "" => format!("_{service}._tcp.{domain}"),
+            suffix => format!("_{service}-{suffix}._tcp.{domain}"),
+        };
+        let resolver = TokioResolver::builder_tokio().map_err(|error| error.to_string())?;
+        let resolver = resolver.build().map_err(|error| error.to_string())?;
+        let response = resolver.srv_lookup(&*name).await;
+        let response = response.map_err(|error| format!("lookup {name}: {error}"))?;
+        let endpoints = response.answers().iter().filter_map(|record| {
+            let RData::SRV(srv) = &record.data else { return None };
+            let host = srv.target.to_ascii();
+            let url = format!("{scheme}://{}:{}", host.trim_end_matches('.'), srv.port);
+            Some(Endpoint { url, priority: srv.priority, weight: srv.weight })
+        });
+        Ok(endpoints.collect())
+    }
+}
+
+/// Resolves `host:port` as Go does for a listener: no host means all addresses, and IPv4 comes first.
+///
+/// # Errors
+/// The text is malformed, or the host has no address.
+pub fn resolve_listen_address(text: &str) -> Result<SocketAddr, Error> {
+    let host = if text.starts_with(':') { "0.0.0.0" } else { "" };
+    let addresses = format!("{host}{text}").to_socket_addrs().into_iter().flatten();
+    let address = addresses.min_by_key(SocketAddr::is_ipv6);
+    address.ok_or_else(|| Error::Flags(format!("failed to validate listen address: {text}")))
+}
+
+/// Whether a connection to `address` is certain to arrive at a listener.
+fn reaches(address: SocketAddr, listener: SocketAddr) -> bool {
+    let is_covered = listener.ip().is_unspecified() && address.ip().is_loopback();
+    address == listener || is_covered && address.port() == listener.port()
+}

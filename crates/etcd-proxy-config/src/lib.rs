@@ -1,0 +1,21 @@
+//! The command lines of the gateway and the gRPC proxy, and the endpoints that they name.
+//!
+//! [`Command::parse`] returns [`GatewayFlags`] or [`GrpcProxyFlags`]. Both have [`Addresses`], which
+//! resolves the listen address and finds each member's [`Endpoint`].
+//!
+//! Never in this crate: a connection to a member.
+
+mod error;
+mod values;
+mod addresses;
+mod gateway_flags;
+mod tls_flags;
+mod grpc_proxy_flags;
+mod command;
+
+pub use addresses::{Addresses, Endpoint, resolve_listen_address};
+pub use command::Command;
+pub use error::Error;
+pub use gateway_flags::GatewayFlags;
+pub use grpc_proxy_flags::GrpcProxyFlags;
+pub use tls_flags::{ListenerTlsFlags, MemberTlsFlags};

@@ -1,0 +1,8 @@
+//! etcd's gateway: [`TcpProxy`] forwards each TCP connection to a member that accepts it.
+//!
+//! Never in this crate: HTTP, gRPC.
+
+mod balancer;
+mod tcp_proxy;
+
+pub use tcp_proxy::TcpProxy;
