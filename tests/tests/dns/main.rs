@@ -11,6 +11,7 @@ use std::time::Duration;
 
 mod server;
 mod etc_override;
+mod gateway;
 
 mod peers;
 

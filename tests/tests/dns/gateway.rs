@@ -1,0 +1,35 @@
+//! The gateway finds members by SRV records.
+
+use crate::server::{self, Server};
+use crate::{EtcOverride, TIMEOUT};
+use etcd_tests::cluster::ADDRESSES;
+use etcd_tests::{Cluster, ClusterConfig, Member, NetworkNamespace, Signal, http_client};
+
+#[test]
+fn the_gateway_uses_only_records_that_it_may_trust() {
+    let cluster = Cluster::start(&ClusterConfig::namespaces().client_tls());
+    let _server = Server::start(&["_etcd-client._tcp", "_etcd-client-ssl-blue._tcp"]);
+    let namespace = cluster.network.as_ref().expect("the plan has namespaces").name(0);
+    let _override = EtcOverride::resolving_at(namespace, server::ADDRESS);
+    let inside = NetworkNamespace::Named(namespace.to_owned());
+    let mut gateway = Member::new("gateway", cluster.home.path(), inside);
+    let address = format!("{}:23790", ADDRESSES[0]);
+    let authority = &cluster.certificates.as_ref().expect("the plan has TLS").ca;
+    gateway.arguments = ["gateway", "start", "--endpoints="].map(str::to_owned).into();
+    gateway.set_flag("--listen-addr", &address);
+    gateway.set_flag("--discovery-srv", server::DOMAIN);
+    gateway.set_flag("--trusted-ca-file", &authority.to_string_lossy());
+    // All records name the peer ports, which have no TLS.
+    for name in ["blue", ""] {
+        gateway.set_flag("--discovery-srv-name", name);
+        gateway.start();
+        gateway.take_process().wait_for_line("no endpoints found", TIMEOUT);
+    }
+    gateway.set_flag("--insecure-discovery", "true");
+    gateway.start();
+    gateway.process().wait_for_line("ready to proxy client requests", TIMEOUT);
+    let version = http_client::request("GET", &format!("http://{address}/version"), &[]);
+    assert_eq!(version.expect("a response").status, 200);
+    gateway.process().signal(Signal::TERM);
+    assert!(gateway.take_process().wait_for_exit(TIMEOUT).success());
+}

@@ -1,0 +1,54 @@
+//! Renewals are joined, and only the cluster confirms them.
+
+use crate::setup::{TIMEOUT, grpc_proxy, single};
+use crate::watch_stream::WatchStream;
+use etcd_proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
+use etcd_tests::cluster::eventually;
+use etcd_tests::{Call, Cluster, ClusterConfig, Outcome, RawClient, Scrape, Signal};
+use prost::Message as _;
+use std::time::Duration;
+
+/// A call that renews these leases.
+pub(crate) fn renewals(ids: &[i64]) -> Call {
+    let call = Call::new("/etcdserverpb.Lease/LeaseKeepAlive");
+    ids.iter().fold(call, |call, &id| call.message(&LeaseKeepAliveRequest { id }.encode_to_vec()))
+}
+
+#[test]
+fn renewals_that_wait_together_are_one_and_each_gets_its_response() {
+    let cluster = single();
+    let (proxy, member) = (grpc_proxy(&cluster, &[]), &cluster.members[0]);
+    member.client().grant(1, 600).unwrap();
+    member.client().grant(2, 700).unwrap();
+    let outcome = RawClient::connect(&proxy.client_url).send(renewals(&[2, 3, 1].repeat(300)));
+    let Outcome::Ok(responses) = outcome else { panic!("{outcome}") };
+    let responses = responses.into_iter().map(|it| LeaseKeepAliveResponse::decode(it).unwrap());
+    let responses: Vec<_> = responses.map(|response| (response.id, response.ttl)).collect();
+    assert_eq!(responses, [(2, 700), (3, 0), (1, 600)].repeat(300));
+    let renewed = Scrape::of(&member.client_url).value("etcd_debugging_lease_renewed_total");
+    assert!((2.0..600.0).contains(&renewed), "{renewed}");
+    member.client().revoke(1).unwrap();
+    assert_eq!(proxy.client().keep_alive(1), Ok(0));
+}
+
+#[test]
+fn renewals_survive_a_member_that_hangs_but_not_the_loss_of_the_quorum() {
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let proxy = grpc_proxy(&cluster, &[]);
+    let lease = eventually(TIMEOUT, "a lease", || proxy.client().grant(0, 600).ok());
+    let leader = cluster.leader();
+    cluster.members[(leader + 1) % 3].process().signal(Signal::STOP);
+    // Of three renewals in a row, one goes to that member first.
+    let renew = |_| proxy.client().keep_alive(lease) == Ok(600);
+    eventually(TIMEOUT, "three renewals", || (0..3).all(renew).then_some(()));
+    cluster.members[(leader + 1) % 3].stop(Signal::KILL);
+    let mut stream = WatchStream::open(&proxy, &[("hasleader", "true")]);
+    stream.ask("k", 0);
+    // The watcher is created, unless an election is under way.
+    let created = stream.next();
+    cluster.members[(leader + 2) % 3].stop(Signal::KILL);
+    let renewal = proxy.client().with_deadline(Duration::from_secs(2)).keep_alive(lease);
+    assert!(renewal.is_err(), "{renewal:?}");
+    let end = created.and_then(|_| stream.next()).unwrap_err();
+    assert_eq!(end.code(), tonic::Code::Unavailable, "{end}");
+}

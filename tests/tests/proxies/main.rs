@@ -1,0 +1,12 @@
+//! `etcd gateway start` and `etcd grpc-proxy start` in front of real members.
+
+mod setup;
+mod watch_stream;
+mod flags;
+mod gateway;
+mod parity;
+mod watches;
+mod leases;
+mod reads;
+mod users;
+mod tls;

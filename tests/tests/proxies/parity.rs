@@ -1,0 +1,124 @@
+//! The gRPC proxy responds as a member does, and as etcd's proxy does.
+
+use crate::setup::{TIMEOUT, grpc_proxy, prepare, single, start};
+use etcd_tests::behaviour::{Script, Session};
+use etcd_tests::client::Consistency::Linearizable;
+use etcd_tests::cluster::eventually;
+use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Member, Release, Signal};
+
+/// Scripts that were recorded from a member of etcd. In most other scripts of watches, the batches
+/// or the revisions of headers depend on what the proxy has received by then.
+const SCRIPTS: &str = "compares delete nested-txns put-flags range-shapes range-stream txn-basics \
+    watch-compaction watch-create watch-filters watch-fragments";
+
+/// Commands of etcdctl. A number before one is how many lines to wait for.
+const COMMANDS: &str = "put a 1; put b 2; put a 3 --prev-kv; put c 4 --lease=7; put  x; get a; \
+    get a --consistency=s; put a 5; get a --consistency=s; get  --prefix; get b --from-key; \
+    get a c --order=DESCEND --limit=1; get a --rev=3; get a --rev=99; txn; \
+    13 watch a --rev=1 --prev-kv; 9 watch  --prefix --rev=6; del b --from-key --prev-kv; \
+    lease timetolive 7 --keys; lease keep-alive --once 7; lease keep-alive --once 8; lease list; \
+    lease revoke 7; lock l echo held; compaction 5; get a --rev=3; alarm list; \
+    user add root:pw; user grant-role root root; user add ann:pw; auth enable; get a; \
+    get a --user=root:pw; get a --user=ann:pw; get a --user=ann:no; \
+    3 watch a --rev=6 --user=root:pw; auth disable --user=root:pw; del  --prefix";
+const TXN: &str = "value(\"a\") = \"5\"\n\nput t 6 --lease=7\nget a z\n\nget b\n\n";
+
+fn go_proxy(cluster: &Cluster, flags: &[&str]) -> Member {
+    let mut proxy = prepare("grpc-proxy", cluster.home.path(), &cluster.client_urls(), flags);
+    proxy.program = Some(Release::V3_7.server());
+    start(proxy)
+}
+
+#[test]
+fn recorded_scripts_get_the_responses_of_a_member() {
+    let mut differences = Vec::new();
+    for name in SCRIPTS.split(' ') {
+        let file = format!("{}/scripts/grpc/{name}.txt", env!("CARGO_MANIFEST_DIR"));
+        let script = Script::parse(&std::fs::read_to_string(file).unwrap()).unwrap();
+        let config = script.flags.iter().fold(ClusterConfig::loopback(1), |it, flag| it.flag(flag));
+        let cluster = Cluster::start(&config);
+        let limit = script.flags.iter().find_map(|flag| flag.strip_prefix("--max-request-bytes="));
+        let proxy = grpc_proxy(&cluster, &["--max-send-bytes", limit.unwrap_or("1572864")]);
+        let mut session = Session::new(&proxy.client_url);
+        for block in &script.blocks {
+            session.begin_block();
+            let output: Result<String, _> =
+                block.steps.iter().map(|step| session.step(step)).collect();
+            let output = output.unwrap_or_else(|error| format!("{error:#}"));
+            if output != block.output {
+                differences
+                    .push(format!("{name}:\n{}{}but got:\n{output}", block.head, block.output));
+            }
+        }
+    }
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+}
+
+/// What etcdctl prints through a proxy with a namespace, and the keys that the member has then.
+fn transcript(start: fn(&Cluster, &[&str]) -> Member) -> Vec<String> {
+    let cluster = single();
+    let member = cluster.members[0].client();
+    member.grant(7, 9000).expect("a lease");
+    member.put_leased("outside", "0", 7).expect("a put");
+    let proxy = start(&cluster, &["--namespace=app/"]);
+    let etcdctl = Etcdctl::newest().with_endpoints(&[&proxy.client_url]);
+    let run = |command: &str| {
+        let mut words: Vec<&str> = command.split(' ').collect();
+        words.insert(2.min(words.len()), "--dial-timeout=60s");
+        let output = match words[0].parse() {
+            Ok(lines) => etcdctl.run_until(lines, &words[1..], ""),
+            Err(_) => etcdctl.run(&words, TXN),
+        };
+        let mut text = String::from_utf8_lossy(&output.stdout).into_owned();
+        if command.starts_with("lease timetolive") {
+            text.retain(|letter| !letter.is_ascii_digit());
+        }
+        let errors = String::from_utf8_lossy(&output.stderr);
+        let error = errors.lines().find(|line| line.starts_with("Error:"));
+        let keys = ["app/", "outside"].map(|prefix| member.get_prefix(prefix).ok());
+        format!("{command}: {text} {error:?} {} {keys:?}", output.status)
+    };
+    COMMANDS.split("; ").map(run).collect()
+}
+
+#[test]
+fn etcdctl_prints_the_same_as_through_etcds_proxy() {
+    let (expected, found) = (transcript(go_proxy), transcript(grpc_proxy));
+    assert!(found[0].contains("app/a"), "{}", found[0]);
+    let differences: Vec<_> =
+        expected.iter().zip(&found).filter(|(one, other)| one != other).collect();
+    assert!(differences.is_empty(), "{differences:#?}");
+}
+
+#[test]
+fn proxies_of_both_kinds_list_each_other_until_one_dies() {
+    let cluster = single();
+    let flags = ["--resolver-prefix=proxies", "--resolver-ttl=2", "--namespace=app/"];
+    let (mut ours, theirs) = (grpc_proxy(&cluster, &flags), go_proxy(&cluster, &flags));
+    let list = |proxy: &Member, count: usize| {
+        eventually(TIMEOUT, "registered proxies", || {
+            let mut members = proxy.client().members().ok()?.members;
+            members.sort_by_key(|member| member.client_urls.clone());
+            (members.len() == count).then_some(members)
+        })
+    };
+    assert_eq!(list(&ours, 2), list(&theirs, 2));
+    ours.stop(Signal::KILL);
+    list(&theirs, 1);
+}
+
+#[test]
+fn a_write_revokes_the_key_that_etcds_proxy_has_leased() {
+    let cluster = single();
+    let flags = ["--experimental-leasing-prefix=owners/", "--namespace=app/"];
+    let (ours, theirs) = (grpc_proxy(&cluster, &flags), go_proxy(&cluster, &flags));
+    let read = |key| theirs.client().get(key, Linearizable).unwrap().map(|kv| kv.value);
+    for key in ["a", "b"] {
+        ours.client().put(key, "old").unwrap();
+        assert_eq!(read(key).unwrap(), "old");
+    }
+    assert_eq!(cluster.members[0].client().get_prefix("app/owners/").unwrap().len(), 2);
+    ours.client().put("a", "new").unwrap();
+    ours.client().delete_prefix("b").unwrap();
+    assert_eq!((read("a"), read("b")), (Some("new".into()), None));
+}

@@ -1,0 +1,53 @@
+//! TLS on both sides of the gRPC proxy.
+
+use crate::setup::{TIMEOUT, grpc_proxy, prepare, single, start};
+use etcd_tests::cluster::client_tls_flags;
+use etcd_tests::{Certificates, Cluster, ClusterConfig, Etcdctl, Signal};
+use etcd_visitors::{Authority, Side};
+use std::net::Ipv4Addr;
+
+#[test]
+fn each_side_has_its_own_certificates_and_the_proxy_is_no_user() {
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(1).client_tls());
+    let home = cluster.home.path().to_owned();
+    let inner = cluster.certificates.clone().unwrap();
+    let outer = Certificates::new(&home.join("outer"), &[Ipv4Addr::LOCALHOST.into()]);
+    let authority = Authority::new(&home, "proxies");
+    let identity = authority.issue_to("proxy", "", Side::Client, &[]);
+    cluster.members[0].set_flag("--trusted-ca-file", &authority.file().to_string_lossy());
+    cluster.start_all();
+    let endpoints = [cluster.members[0].advertised_url.replace("https://", "")];
+    let trusting = |certificates: &Certificates| {
+        let mut proxy = prepare("grpc-proxy", &home, &endpoints, &[]);
+        proxy.arguments.extend(client_tls_flags(&outer).into_iter().skip(1));
+        proxy.set_flag("--cacert", &certificates.ca.to_string_lossy());
+        proxy.set_flag("--cert", &identity.certificate.to_string_lossy());
+        proxy.set_flag("--key", &identity.key.to_string_lossy());
+        proxy
+    };
+    let proxy = start(trusting(&inner));
+    let etcdctl = Etcdctl::newest().with_endpoints(&[proxy.client_url.replace("http", "https")]);
+    etcdctl.clone().with_certificate(&outer).succeed(&["put", "k", "v", "--dial-timeout=60s"]);
+    etcdctl.with_authority(&outer).fail(&["get", "k", "--dial-timeout=1s", "--command-timeout=1s"]);
+    assert!(proxy.client().status().is_err());
+    start(trusting(&outer)).process().wait_for_line("cannot connect to endpoint", TIMEOUT);
+
+    // A certificate with a name is refused at the start, and when it replaces the running one.
+    authority.issue_to("proxy", "root", Side::Client, &[]);
+    let mut named = trusting(&inner);
+    named.start();
+    named.process().wait_for_line("cert has non empty Common Name (root)", TIMEOUT);
+    assert_eq!(named.take_process().wait_for_exit(TIMEOUT).code(), Some(1));
+    cluster.members[0].stop(Signal::KILL);
+    proxy.process().wait_for_line("cert has non empty Common Name (root)", TIMEOUT);
+}
+
+#[test]
+fn auto_tls_generates_a_certificate_in_the_data_directory() {
+    let cluster = single();
+    let home = cluster.home.path().to_string_lossy();
+    let proxy = grpc_proxy(&cluster, &["--auto-tls", "--data-dir", &home]);
+    let etcdctl = Etcdctl::newest().with_endpoints(&[proxy.client_url.replace("http", "https")]);
+    let authority = format!("--cacert={home}/fixtures/proxy/cert.pem");
+    etcdctl.succeed(&["put", "k", "v", &authority, "--dial-timeout=60s"]);
+}

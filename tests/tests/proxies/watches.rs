@@ -1,0 +1,131 @@
+//! Watchers share watches, and each gets each event once.
+
+use crate::setup::{TIMEOUT, grpc_proxy, proxy_metric, single, wait_for_watchers};
+use crate::watch_stream::{WatchStream, revisions};
+use etcd_proto::etcdserverpb::watch_request::RequestUnion;
+use etcd_proto::etcdserverpb::{CompactionRequest, WatchProgressRequest};
+use etcd_tests::cluster::eventually;
+use etcd_tests::{Cluster, ClusterConfig, Signal};
+
+#[test]
+fn a_thousand_watchers_of_one_key_are_one_watch_at_the_member() {
+    let cluster = single();
+    let proxy = grpc_proxy(&cluster, &[]);
+    let mut streams = [(); 20].map(|()| WatchStream::open(&proxy, &[]));
+    for stream in &mut streams {
+        (0..50).for_each(|id| assert_eq!(stream.create("k", 0).watch_id, id));
+    }
+    wait_for_watchers(&cluster, 1);
+    assert_eq!(proxy_metric(&proxy, "watchers_coalescing"), 999.0);
+    let revision = proxy.client().put("k", "v").unwrap();
+    for stream in &mut streams {
+        let responses = (0..50).map(|_| stream.next().unwrap());
+        let mut seen: Vec<_> = responses.map(|it| (it.watch_id, revisions(&it))).collect();
+        seen.sort();
+        assert_eq!(seen, (0..50).map(|id| (id, vec![revision])).collect::<Vec<_>>());
+    }
+    assert_eq!(proxy_metric(&proxy, "events_coalescing"), 999.0);
+    drop(streams);
+    wait_for_watchers(&cluster, 0);
+    assert_eq!(proxy_metric(&proxy, "watchers_coalescing"), 0.0);
+}
+
+#[test]
+fn no_event_is_missed_or_repeated_when_members_die() {
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let proxy = grpc_proxy(&cluster, &[]);
+    let client = proxy.client();
+    let put = || eventually(TIMEOUT, "a put", || client.put("k", "v").ok());
+    let mut streams = Vec::new();
+    for signal in [Signal::KILL, Signal::TERM] {
+        let mut stream = WatchStream::open(&proxy, &[]);
+        let created_at = stream.create("k", 0).header.unwrap().revision;
+        streams.push((stream, created_at));
+        let watched = wait_for_watchers(&cluster, 1);
+        put();
+        std::thread::scope(|scope| {
+            scope.spawn(|| [(); 50].map(|()| put()));
+            cluster.members[watched].stop(signal);
+        });
+        cluster.members[watched].start_serving();
+    }
+    let mut late = WatchStream::open(&proxy, &[]);
+    late.create("k", 2);
+    streams.push((late, 1));
+    let last = put();
+    for (stream, created_at) in &mut streams {
+        assert_eq!(stream.revisions_until(last), Vec::from_iter(*created_at + 1..=last));
+    }
+    wait_for_watchers(&cluster, 1);
+}
+
+#[test]
+fn a_stalled_watcher_delays_no_other_and_later_gets_every_event_or_the_compaction() {
+    let cluster = single();
+    let proxy = grpc_proxy(&cluster, &[]);
+    let [mut fast, mut stalled, mut compacted] = [(); 3].map(|()| {
+        let mut stream = WatchStream::open(&proxy, &[]);
+        stream.create("k", 0);
+        stream
+    });
+    // Far more than the windows, the buffers and the proxy's log hold.
+    let (client, value) = (cluster.members[0].client(), "v".repeat(256 << 10));
+    for revision in 2..=100 {
+        client.put("k", &value).unwrap();
+        assert_eq!(fast.revisions_until(revision), [revision]);
+    }
+    assert_eq!(stalled.revisions_until(100), Vec::from_iter(2..=100));
+    wait_for_watchers(&cluster, 1);
+    client.compact(CompactionRequest { revision: 100, physical: true }).unwrap();
+    let mut seen = Vec::new();
+    let end = loop {
+        let response = compacted.next().unwrap();
+        seen.extend(revisions(&response));
+        if response.canceled {
+            break response;
+        }
+    };
+    assert_eq!((Vec::from_iter((2..).take(seen.len())), end.compact_revision), (seen, 100));
+    client.put("k", "v").unwrap();
+    assert_eq!([fast.revisions_until(101), stalled.revisions_until(101)], [[101], [101]]);
+}
+
+#[test]
+fn a_watch_that_nobody_reads_is_closed_and_resumed() {
+    let cluster = single();
+    let proxy = grpc_proxy(&cluster, &[]);
+    let mut stalled = WatchStream::open(&proxy, &[]);
+    stalled.create("k", 0);
+    let (client, value) = (cluster.members[0].client(), "v".repeat(256 << 10));
+    let last = [(); 100].map(|()| client.put("k", &value).unwrap())[99];
+    wait_for_watchers(&cluster, 0);
+    assert_eq!(stalled.revisions_until(last), Vec::from_iter(2..=last));
+}
+
+#[test]
+fn progress_comes_after_exactly_the_events_up_to_its_revision() {
+    let cluster = single();
+    let proxy = grpc_proxy(&cluster, &[]);
+    let mut stream = WatchStream::open(&proxy, &[]);
+    for key in ["a", "b", "quiet"] {
+        stream.create(key, 0);
+    }
+    let client = cluster.members[0].client();
+    let (mut seen, mut progress) = (Vec::new(), 0);
+    std::thread::scope(|scope| {
+        scope
+            .spawn(|| (0..200).for_each(|turn| _ = client.put(["a", "b"][turn % 2], "v").unwrap()));
+        while progress < 201 {
+            stream.send(RequestUnion::ProgressRequest(WatchProgressRequest {}));
+            progress = loop {
+                let response = stream.next().unwrap();
+                seen.extend(revisions(&response));
+                if response.watch_id == -1 {
+                    break response.header.unwrap().revision;
+                }
+            };
+            seen.sort();
+            assert_eq!(seen, Vec::from_iter(2..=progress));
+        }
+    });
+}
