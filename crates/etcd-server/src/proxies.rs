@@ -10,7 +10,7 @@ use etcd_proxy_config::Command;
 use etcd_tcpproxy::TcpProxy;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::{limits, logging};
+use crate::{limits, logging, systemd};
 
 type Failure = Box<dyn std::error::Error>;
 
@@ -72,9 +72,7 @@ async fn serve(command: Command) -> Result<(), Failure> {
 fn announce_ready() -> std::io::Result<impl Future<Output = ()>> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
-    if let Err(error) = sd_notify::notify(&[sd_notify::NotifyState::Ready]) {
-        tracing::error!(%error, "failed to notify systemd for readiness");
-    }
+    systemd::notify_ready();
     Ok(async move {
         let signal = tokio::select! {
             _ = terminate.recv() => "terminated",

@@ -9,7 +9,6 @@
 //!   names in the client's certificate.
 //! - [`Dialer`] makes a lazy gRPC channel to one member's URLs, and single HTTP requests,
 //!   directly or through [`Proxies`].
-//! - [`Dialer`] makes a lazy gRPC channel to one member's URLs, and single HTTP requests.
 //! - [`RelayListener`] and [`SharedConnection`] are the connections of the gateway and the gRPC proxy.
 //!
 //! Never in this crate: a service, a route, anything about raft or the key-value store, the parsing

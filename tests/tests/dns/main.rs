@@ -11,9 +11,9 @@ use std::time::Duration;
 
 mod server;
 mod etc_override;
-mod gateway;
 
 mod peers;
+mod gateway;
 
 use etc_override::EtcOverride;
 use server::Server;
