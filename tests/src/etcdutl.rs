@@ -1,6 +1,6 @@
 //! Runs etcd's own etcdutl, and builds the etcd server of the same version.
 
-use crate::{Release, golang};
+use crate::Release;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
@@ -34,14 +34,14 @@ impl Etcdutl {
         Etcdutl { program: release.build("etcdutl") }
     }
 
-    /// Version 3.7.1.
+    /// Version 3.7.4.
     ///
     /// # Panics
     ///
     /// When Go is not installed or cannot build it.
     pub fn newest() -> Etcdutl {
         static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
-        let build = || golang::build("go.etcd.io/etcd/etcdutl/v3", "etcdutl-3.7.1");
+        let build = || Release::V3_7.build("etcdutl");
         Etcdutl { program: PROGRAM.get_or_init(build).clone() }
     }
 
@@ -79,12 +79,12 @@ impl Etcdutl {
     }
 }
 
-/// The server of etcd 3.7.1, built once from Go modules.
+/// The server of etcd 3.7.4, built once from Go modules.
 ///
 /// # Panics
 ///
 /// When Go is not installed or cannot build it.
 pub fn newest_server() -> PathBuf {
     static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
-    PROGRAM.get_or_init(|| golang::build("go.etcd.io/etcd/server/v3", "etcd-3.7.1")).clone()
+    PROGRAM.get_or_init(|| Release::V3_7.server()).clone()
 }

@@ -153,7 +153,7 @@ fn estimate_txn_keys(views: &Views, request: &TxnRequest) -> i64 {
     branch(&request.success).max(branch(&request.failure))
 }
 
-/// Whether a txn only reads. One with a nested txn counts as a write, as in etcd 3.7.1.
+/// Whether a txn only reads. One with a nested txn counts as a write, as in etcd 3.7.4.
 pub(crate) fn is_read_only(request: &TxnRequest) -> bool {
     operations(request).all(|operation| matches!(operation.request, Some(Request::RequestRange(_))))
 }

@@ -263,7 +263,7 @@ impl WatchCall {
                 watch_id: id,
                 canceled: true,
                 compact_revision,
-                // The revision is left out here, and only here (behaviour of etcd 3.7.1).
+                // The revision is left out here, and only here (behaviour of etcd 3.7.4).
                 ..self.response(0)
             }),
             Notification::Progress { id, revision } => {

@@ -1,7 +1,7 @@
 //! The versions of this server.
 
 /// The etcd version that this server is compatible with.
-pub const ETCD_VERSION: &str = "3.7.1";
+pub const ETCD_VERSION: &str = "3.7.4";
 
 /// The oldest cluster version that this member can join.
 pub const MIN_CLUSTER_VERSION: &str = "3.0.0";
