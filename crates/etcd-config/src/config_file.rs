@@ -5,6 +5,7 @@ use std::io::Read;
 use std::path::PathBuf;
 
 use crate::diagnostic::{Diagnostic, Location, Position};
+use crate::env_file::without_export;
 use crate::origin::Origin;
 use crate::yaml;
 
@@ -40,29 +41,32 @@ impl ConfigFile {
         }
     }
 
-    /// Decodes the content of a file, which must be UTF-8. A byte order mark is dropped.
+    /// Decodes the content of a file: UTF-8, or UTF-16 with a byte order mark. The mark is dropped,
+    /// and all line ends become `\n`.
     pub(crate) fn from_bytes(path: PathBuf, bytes: Vec<u8>) -> Result<ConfigFile, Diagnostic> {
-        match String::from_utf8(bytes) {
-            Ok(text) => {
-                let text = text.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(text);
-                Ok(ConfigFile { path, text })
-            }
-            Err(error) => {
-                let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-                let position = position_after(&String::from_utf8_lossy(valid));
-                Err(Diagnostic::new(
-                    Location::File { path, position: Some(position) },
-                    "the configuration file is not UTF-8 text",
-                    "save it as UTF-8",
-                ))
-            }
+        let decoded = match bytes.as_slice() {
+            [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
+            [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes),
+            [0xef, 0xbb, 0xbf, rest @ ..] | rest => match str::from_utf8(rest) {
+                Ok(text) => Ok(text.to_owned()),
+                Err(error) => Err(String::from_utf8_lossy(&rest[..error.valid_up_to()]).into()),
+            },
+        };
+        let with_newlines = |text: String| text.replace("\r\n", "\n").replace('\r', "\n");
+        match decoded {
+            Ok(text) => Ok(ConfigFile { path, text: with_newlines(text) }),
+            Err(valid) => Err(Diagnostic::new(
+                Location::File { path, position: Some(position_after(&with_newlines(valid))) },
+                "the configuration file is not UTF-8 text",
+                "save it as UTF-8",
+            )),
         }
     }
 
     /// Whether the file has lines `ETCD_NAME=value` and not YAML.
     pub(crate) fn is_environment_style(&self) -> bool {
         self.text.lines().any(|line| {
-            line.trim_start().strip_prefix("ETCD_").is_some_and(|rest| {
+            without_export(line.trim_start()).strip_prefix("ETCD_").is_some_and(|rest| {
                 let name_end = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_');
                 name_end.is_some_and(|end| rest[end..].trim_start().starts_with('='))
             })
@@ -78,6 +82,14 @@ impl ConfigFile {
         };
         Location::File { path: self.path.clone(), position }
     }
+}
+
+/// The error is the text before the first invalid byte.
+fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, String> {
+    let (pairs, odd) = bytes.as_chunks();
+    let letters = char::decode_utf16(pairs.iter().copied().map(unit));
+    let text: String = letters.map_while(Result::ok).collect();
+    if odd.is_empty() && text.encode_utf16().count() == pairs.len() { Ok(text) } else { Err(text) }
 }
 
 fn position_after(text: &str) -> Position {
@@ -111,6 +123,20 @@ mod tests {
         let diagnostic = ConfigFile::from_bytes(PathBuf::from("f"), b"name: a\nx: \xff".to_vec());
         let diagnostic = diagnostic.expect_err("the bytes are not UTF-8").to_string();
         assert_eq!(diagnostic, "f:2:4: the configuration file is not UTF-8 text; save it as UTF-8");
+    }
+
+    #[test]
+    fn utf16_is_read_in_both_byte_orders_unless_it_is_cut_off() {
+        for order in [u16::to_le_bytes, u16::to_be_bytes] {
+            let bytes: Vec<u8> = "\u{feff}a\r\nb\r𝄞".encode_utf16().flat_map(order).collect();
+            let read = |cut: usize| {
+                ConfigFile::from_bytes("f".into(), bytes[..bytes.len() - cut].to_vec())
+            };
+            assert_eq!(read(0).expect("valid text").text, "a\nb\n𝄞");
+            for cut in 1..=3 {
+                assert!(read(cut).expect_err("cut off").to_string().starts_with("f:3:1: "));
+            }
+        }
     }
 
     #[test]

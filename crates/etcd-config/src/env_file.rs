@@ -4,6 +4,9 @@
 //! backslash at the end of a line continues it. In an unquoted value a backslash escapes any
 //! character; in double quotes only `"`, `\`, `` ` `` and `$`. Lines that start with `#` or `;` are
 //! comments. Variables are not expanded.
+//!
+//! Such files are also written for shells and as INI files. So `export` before a name, a comment
+//! after a quoted value and `[headings]` are skipped.
 
 use std::iter::Peekable;
 use std::str::Chars;
@@ -17,6 +20,8 @@ pub(crate) struct Line {
     pub(crate) value: String,
     /// Where the name begins.
     pub(crate) position: Position,
+    /// Whether an unquoted part of the value looks like a comment.
+    pub(crate) includes_comment: bool,
 }
 
 /// A line that is not a valid `NAME=value`.
@@ -34,6 +39,7 @@ pub(crate) fn parse(text: &str) -> (Vec<Line>, Vec<BadLine>) {
     while let Some(next) = reader.peek() {
         match next {
             '#' | ';' => reader.skip_line(),
+            '[' if reader.is_at_heading() => reader.skip_line(),
             next if next.is_whitespace() => {
                 reader.next();
             }
@@ -44,6 +50,12 @@ pub(crate) fn parse(text: &str) -> (Vec<Line>, Vec<BadLine>) {
         }
     }
     (lines, bad_lines)
+}
+
+/// Removes a shell's `export` from the start of an assignment.
+pub(crate) fn without_export(text: &str) -> &str {
+    let rest = text.strip_prefix("export").filter(|rest| rest.starts_with([' ', '\t']));
+    rest.map_or(text, str::trim_start)
 }
 
 struct Reader<'t> {
@@ -76,6 +88,13 @@ impl Reader<'_> {
         while self.next().is_some_and(|next| next != '\n') {}
     }
 
+    /// Whether the rest of the line is `[a heading]`, with nothing but a comment after it.
+    fn is_at_heading(&self) -> bool {
+        let mut line = self.rest.clone().take_while(|next| *next != '\n');
+        line.any(|next| next == ']')
+            && matches!(line.find(|next| !next.is_whitespace()), None | Some('#' | ';'))
+    }
+
     fn assignment(&mut self) -> Result<Line, BadLine> {
         let position = self.position();
         let mut name = String::new();
@@ -92,8 +111,8 @@ impl Reader<'_> {
                 Some(next) => name.push(next),
             }
         }
-        let value = self.value()?;
-        let name = name.trim_end().to_owned();
+        let (value, includes_comment) = self.value()?;
+        let name = without_export(name.trim_end()).to_owned();
         let plain = |c: char| c.is_ascii_alphanumeric() || c == '_';
         if name.is_empty() || !name.chars().all(plain) || name.starts_with(char::is_numeric) {
             return Err(BadLine {
@@ -102,20 +121,22 @@ impl Reader<'_> {
                 advice: "use only letters, digits and _",
             });
         }
-        Ok(Line { name, value, position })
+        Ok(Line { name, value, position, includes_comment })
     }
 
-    /// Reads to the end of the value's last line.
-    fn value(&mut self) -> Result<String, BadLine> {
+    /// Reads to the end of the value's last line. Also returns [`Line::includes_comment`].
+    fn value(&mut self) -> Result<(String, bool), BadLine> {
+        let mut is_quoted = false;
         let mut value = String::new();
         loop {
             match self.peek() {
-                None => return Ok(value),
+                None => return Ok((value, false)),
                 Some('\n' | '\r') => {
                     self.next();
-                    return Ok(value);
+                    return Ok((value, false));
                 }
                 Some(quote @ ('"' | '\'')) => {
+                    is_quoted = true;
                     let opened = self.position();
                     self.next();
                     self.quoted(quote, &mut value).ok_or_else(|| BadLine {
@@ -127,9 +148,16 @@ impl Reader<'_> {
                 Some(next) if next.is_whitespace() => {
                     self.next();
                 }
+                Some('#') if is_quoted => {
+                    self.skip_line();
+                    return Ok((value, false));
+                }
                 Some(_) => {
+                    let start = value.len();
                     self.bare(&mut value);
-                    return Ok(value);
+                    let includes_comment =
+                        value[start..].split_whitespace().any(|word| word.starts_with(['#', ';']));
+                    return Ok((value, includes_comment));
                 }
             }
         }
@@ -186,7 +214,7 @@ mod tests {
     fn check(text: &str, expect: Expect) {
         let (lines, bad_lines) = parse(text);
         let mut shown = String::new();
-        for Line { name, value, position } in lines {
+        for Line { name, value, position, .. } in lines {
             shown += &format!("{}:{} {name}={value:?}\n", position.line, position.column);
         }
         for BadLine { position, message, advice } in bad_lines {
@@ -250,11 +278,11 @@ mod tests {
     #[test]
     fn all_invalid_lines_are_reported() {
         check(
-            "[Member]\nA=1\nexport B=2\n1C=x\nD=\"open\n",
+            "[Member\nA=1\nset B=2\n1C=x\nD=\"open\n",
             expect![[r#"
                 2:1 A="1"
-                1:1 expected NAME=value, found "[Member]"; put a # before a heading or a comment
-                3:1 "export B" is not a valid variable name; use only letters, digits and _
+                1:1 expected NAME=value, found "[Member"; put a # before a heading or a comment
+                3:1 "set B" is not a valid variable name; use only letters, digits and _
                 4:1 "1C" is not a valid variable name; use only letters, digits and _
                 5:3 the quote that opens here is not closed; close it with the same quote
             "#]],

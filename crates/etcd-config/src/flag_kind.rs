@@ -51,6 +51,12 @@ impl Kind {
         matches!(self, Kind::Bool | Kind::Ignored)
     }
 
+    /// Whether the value is one string in a YAML file.
+    pub(crate) fn is_text(self) -> bool {
+        use Kind::{Choice, Gates, Hosts, Origins, QuotedChoice, Text, Urls};
+        matches!(self, Text | Urls | Origins | Hosts | Choice(_) | QuotedChoice(_) | Gates)
+    }
+
     /// Parses the value of a flag, a variable or a default. The error is etcd's message.
     pub(crate) fn parse(self, text: &str) -> ParseResult {
         let value = match self {

@@ -64,8 +64,13 @@ impl Variables {
     pub(crate) fn from_file(file: &ConfigFile) -> Variables {
         let (lines, bad_lines) = env_file::parse(&file.text);
         let (mut variables, mut warnings) = (Vec::new(), Vec::new());
-        for Line { name, value, position } in lines {
+        for Line { name, value, position, includes_comment } in lines {
             let origin = Origin::Line(position);
+            if includes_comment {
+                let message = "a comment is part of the value; put it on a line of its own";
+                let warning = Warning::warn(message).with("place", file.location(&origin));
+                warnings.push(warning.with("variable", &name));
+            }
             if name.starts_with(PREFIX) {
                 variables.push(Variable { name, value, origin });
             } else {

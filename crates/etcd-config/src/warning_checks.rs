@@ -14,6 +14,16 @@ const LARGE_REQUEST_BYTES: u64 = 10 * 1024 * 1024;
 /// A larger `--quota-backend-bytes` causes a warning.
 const LARGE_QUOTA_BYTES: i64 = 8 * 1024 * 1024 * 1024;
 
+/// The deprecated flags, with etcd's messages.
+const DEPRECATED: [(&str, &str); 2] = [
+    ("max-snapshots", "--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8."),
+    (
+        "v2-deprecation",
+        "--v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is \
+         enforced, ignoring user input.",
+    ),
+];
+
 /// All warnings about a configuration.
 pub(crate) fn collect(settings: &Settings, config: &Config) -> Vec<Warning> {
     let mut warnings = Vec::new();
@@ -33,10 +43,8 @@ pub(crate) fn file_overrides_all(settings: &Settings, ignored: &[String]) -> War
 }
 
 fn flags(settings: &Settings, warnings: &mut Vec<Warning>) {
-    for name in ["max-snapshots", "v2-deprecation"] {
+    for (name, message) in DEPRECATED {
         if settings.is_given(name) {
-            let message =
-                format!("--{name} is deprecated in 3.6 and will be decommissioned in 3.8");
             warnings.push(Warning::warn(message));
         }
     }

@@ -25,6 +25,8 @@ pub(crate) const WITHOUT_EFFECT: &[NoEffect] = &[
     ("bootstrap-defrag-threshold-megabytes", NO_FREE_PAGES),
     ("raft-read-timeout", PINGED),
     ("raft-write-timeout", PINGED),
+    ("grpc-keepalive-min-time", "clients may ping as often as they like"),
+    ("socket-reuse-address", "SO_REUSEADDR is always set"),
 ];
 
 /// The feature gates without effect.

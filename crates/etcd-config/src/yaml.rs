@@ -32,6 +32,53 @@ pub(crate) fn read(text: &str) -> Result<Dict, yaml_serde::Error> {
     Ok(Yaml::from_str::<Option<Dict>>(text)?.unwrap_or_default())
 }
 
+/// Parses the last value under nested keys as a `T`. A `String` has the characters that were written,
+/// also where [`read`] finds a number.
+pub(crate) fn read_at<T: DeserializeOwned>(text: &str, keys: &[String]) -> Option<T> {
+    let mut found = None;
+    Extract { keys, found: &mut found }
+        .deserialize(yaml_serde::Deserializer::from_str(text))
+        .ok()?;
+    found
+}
+
+/// A visitor that descends along `keys` and stores their value.
+struct Extract<'k, T> {
+    keys: &'k [String],
+    found: &'k mut Option<T>,
+}
+
+impl<'de, T: DeserializeOwned> DeserializeSeed<'de> for Extract<'_, T> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+        if !self.keys.is_empty() {
+            return deserializer.deserialize_map(self);
+        }
+        *self.found = Some(T::deserialize(deserializer)?);
+        Ok(())
+    }
+}
+
+impl<'de, T: DeserializeOwned> Visitor<'de> for Extract<'_, T> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a mapping")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
+        while let Some(key) = map.next_key::<String>()? {
+            if key == self.keys[0] {
+                map.next_value_seed(Extract { keys: &self.keys[1..], found: &mut *self.found })?;
+            } else {
+                map.next_value::<IgnoredAny>()?;
+            }
+        }
+        Ok(())
+    }
+}
+
 pub(crate) fn position(error: &yaml_serde::Error) -> Option<Position> {
     let location = error.location()?;
     Some(Position { line: location.line(), column: location.column() })

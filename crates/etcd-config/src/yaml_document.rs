@@ -83,8 +83,10 @@ impl Document {
     }
 
     fn assign(&mut self, file: &ConfigFile, flag: &'static Flag, value: &Value, keys: Vec<String>) {
+        let value = as_written(file, flag.kind, value, &keys);
+        let value = value.ok_or_else(|| "expected text in quotes".to_owned());
         let origin = Origin::Keys(keys);
-        match flag.kind.decode(value) {
+        match value.and_then(|value| flag.kind.decode(&value)) {
             Ok(None) => {}
             Ok(value) => self.assignments.push(Assignment { flag, value, origin }),
             Err(reason) => {
@@ -127,5 +129,19 @@ impl Document {
             Some(suggestion) => warning.with("perhaps", suggestion),
             None => warning,
         });
+    }
+}
+
+/// Restores the characters of a text that YAML reads as a number or a boolean, such as `3.10`.
+fn as_written(file: &ConfigFile, kind: Kind, value: &Value, keys: &[String]) -> Option<Value> {
+    let is_converted = |value: &Value| matches!(value, Value::Num(..) | Value::Bool(..));
+    match (kind, value) {
+        (Kind::List | Kind::Set, Value::Array(_, items)) if items.iter().any(is_converted) => {
+            yaml::read_at::<Vec<String>>(&file.text, keys).map(Value::from)
+        }
+        _ if kind.is_text() && is_converted(value) => {
+            yaml::read_at::<String>(&file.text, keys).map(Value::from)
+        }
+        _ => Some(value.clone()),
     }
 }

@@ -36,7 +36,7 @@ pub(crate) struct Address {
 }
 
 impl Address {
-    /// Parses a URL to listen on or to dial. It needs a port, and has no user and no query.
+    /// Parses a URL to listen on or to dial. A user, a query and a fragment are ignored.
     pub(crate) fn parse(text: &str) -> Result<Address, Error> {
         use etcd_url::{Error as UrlError, SyntaxError};
         let refuse = |error: UrlError| Error::Url(error.to_string());
@@ -60,11 +60,8 @@ impl Address {
             }
             Endpoint::Unix(path)
         } else {
-            if !url.rest.is_empty() {
-                return Err(refuse(UrlError::Path(text.to_owned())));
-            }
-            let host_and_port = url.host_and_port().filter(|_| !url.authority.contains('@'));
-            let (host, port) = host_and_port.ok_or_else(no_host_and_port)?;
+            let (host, port) = url.host_and_port().ok_or_else(no_host_and_port)?;
+            let port = if port.is_empty() { "0" } else { port };
             let port = port.parse().map_err(|_| no_host_and_port())?;
             Endpoint::Tcp { host: host.replacen("%25", "%", 1), port }
         };
@@ -142,7 +139,7 @@ mod tests {
             "URL scheme must be http, https, unix, or unixs: ftp://a:1"
         );
         assert_eq!(endpoint("http://a:1/"), "URL must not contain a path: http://a:1/");
-        for url in ["http://a", "http://a:b", "http://::1:2", "http://u@a:1", "http://a:70000"] {
+        for url in ["http://a", "http://a:b", "http://::1:2", "http://a:70000"] {
             assert_eq!(
                 endpoint(url),
                 format!("URL address does not have the form \"host:port\": {url}")

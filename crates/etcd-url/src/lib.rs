@@ -71,7 +71,7 @@ impl<'t> Url<'t> {
     /// See [`Error`].
     pub fn parse(text: &'t str) -> Result<Url<'t>, Error> {
         let syntax = |reason| Error::Syntax { url: text.to_owned(), reason };
-        if text.bytes().any(|byte| byte.is_ascii_control()) {
+        if text.bytes().take_while(|byte| *byte != b'#').any(|byte| byte.is_ascii_control()) {
             return Err(syntax(SyntaxError::ControlCharacter));
         }
         let (scheme, after) = split_scheme(text).map_err(syntax)?;
@@ -121,12 +121,27 @@ impl<'t> Url<'t> {
     }
 }
 
-/// The text as it was written, with the scheme in lowercase.
+/// The text as it was written, with the scheme in lowercase and the fragment escaped.
 impl fmt::Display for Url<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let slashes = if self.has_authority { "//" } else { "" };
-        write!(f, "{}:{slashes}{}{}", self.scheme.as_str(), self.authority, self.rest)
+        let (rest, fragment) = self.rest.split_once('#').unwrap_or((self.rest, ""));
+        write!(f, "{}:{slashes}{}{rest}", self.scheme.as_str(), self.authority)?;
+        if fragment.is_empty() { Ok(()) } else { write_fragment(f, fragment) }
     }
+}
+
+/// Escapes a fragment as etcd does before it hashes a member id. systemd makes a fragment of a
+/// comment after a quoted URL.
+fn write_fragment(f: &mut fmt::Formatter<'_>, fragment: &str) -> fmt::Result {
+    let is_plain =
+        |byte: u8| byte.is_ascii_alphanumeric() || b"-_.~$&+,/:;=?@!()*%".contains(&byte);
+    let is_escaped = fragment.bytes().all(|byte| is_plain(byte) || b"'[]".contains(&byte));
+    f.write_str("#")?;
+    fragment.bytes().try_for_each(|byte| match is_escaped || is_plain(byte) {
+        true => write!(f, "{}", char::from(byte)),
+        false => write!(f, "%{byte:02X}"),
+    })
 }
 
 /// The scheme, which is empty if the text has none, and the text after its colon.

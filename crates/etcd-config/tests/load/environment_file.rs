@@ -41,10 +41,10 @@ fn the_rules_for_variables_apply() {
 #[test]
 fn errors_have_line_and_column() {
     check(
-        "# Member\n[Member]\nETCD_NAME=\"a\"\n  ETCD_SNAPSHOT_COUNT=\"many\"\nETCD_X='open\n",
+        "# Member\nMember\nETCD_NAME=\"a\"\n  ETCD_SNAPSHOT_COUNT=\"many\"\nETCD_X='open\n",
         expect![[r#"
             exit 1
-            FILE:2:1: expected NAME=value, found "[Member]"; put a # before a heading or a comment
+            FILE:2:1: expected NAME=value, found "Member"; put a # before a heading or a comment
             FILE:4:3: invalid value "many" for ETCD_SNAPSHOT_COUNT: parse error; write a whole number from 0
             FILE:5:8: the quote that opens here is not closed; close it with the same quote
         "#]],
@@ -68,4 +68,22 @@ fn unrecognized_variables_are_ignored_with_a_warning() {
         Warn: environment variable has no meaning here and is ignored environment-variable=ETCD_VERSION place=FILE:5:1
         Warn: gRPC and HTTP share the client listeners
     "#]].assert_eq(&with_file(text, warnings, &[], &[]));
+}
+
+#[test]
+fn headings_exports_and_comments_are_skipped_with_any_line_ends() {
+    let text = "# a\n[member] # b\nexport ETCD_DATA_DIR=\"a # b\"  # it's c\nexport\tETCD_WAL_DIR=w\\\nal\n";
+    for end in ["\n", "\r\n", "\r"] {
+        let read = with_file(&text.replace('\n', end), outcome, &[], &[]);
+        assert_eq!(read, "data-dir: \"a # b\"\nwal-dir: \"wal\"\n", "{end:?}");
+    }
+}
+
+#[test]
+fn a_comment_after_an_unquoted_value_causes_a_warning() {
+    expect![[r#"
+        Info: loaded the configuration file; other flags and variables are ignored path=FILE
+        Warn: a comment is part of the value; put it on a line of its own place=FILE:2:1 variable=ETCD_NAME
+        Warn: gRPC and HTTP share the client listeners
+    "#]].assert_eq(&with_file("ETCD_DATA_DIR=d#1\nETCD_NAME=a # first\n", warnings, &[], &[]));
 }

@@ -32,6 +32,13 @@ fn flags_without_effect_share_one_warning() {
             Warn: flags were set that have no effect here max-wals=the log is one database: --snapshot-count and --snapshot-catchup-entries say what it keeps raft-read-timeout=connections to peers are pinged, and a silent one is given up after 10s
         "#]],
     );
+    check(
+        &["--grpc-keepalive-min-time=1s", "--socket-reuse-address"],
+        &[],
+        expect![[r#"
+            Warn: flags were set that have no effect here grpc-keepalive-min-time=clients may ping as often as they like socket-reuse-address=SO_REUSEADDR is always set
+        "#]],
+    );
 }
 
 #[test]
@@ -40,8 +47,8 @@ fn deprecated_and_dropped_flags_cause_warnings() {
         &["--max-snapshots=5", "--v2-deprecation=gone", "--force"],
         &[("ETCD_VV", "1")],
         expect![[r#"
-            Warn: --max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8
-            Warn: --v2-deprecation is deprecated in 3.6 and will be decommissioned in 3.8
+            Warn: --max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8.
+            Warn: --v2-deprecation is deprecated and scheduled for removal in v3.8. The default value is enforced, ignoring user input.
             Warn: flag is no longer supported and has no effect flag=force
             Warn: flag is no longer supported and has no effect flag=vv
         "#]],

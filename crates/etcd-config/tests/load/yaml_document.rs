@@ -224,3 +224,18 @@ fn unknown_and_duplicate_keys_cause_warnings() {
         Warn: gRPC and HTTP share the client listeners
     "#]].assert_eq(&with_file(text, warnings, &[], &[]));
 }
+
+#[test]
+fn text_keeps_its_characters_without_quotes() {
+    let read = |value: &str| {
+        let text = format!(
+            "data-dir: 1\ndata-dir: &a {value}\ninitial-cluster-token: *a\nlog-outputs: [{value}]\n\
+             peer-transport-security:\n  trusted-ca-file: {value} # c\n"
+        );
+        with_file(&text, outcome, &[], &[])
+    };
+    for value in ["12e45", "3.10", "0x1F", "0o17", "007", "+1", "1_000", "True", ".inf", "no"] {
+        let read = read(value);
+        assert_eq!(read.matches(&format!("\"{value}\"")).count(), 4, "{read}");
+    }
+}
