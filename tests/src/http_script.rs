@@ -60,6 +60,9 @@ const VARYING: &[(&str, &str)] = &[
     ("/timetolive", "TTL"),
 ];
 
+/// The path suffixes of responses that have a header here, but none in etcd 3.7.
+const NEWER_HEADERS: &[&str] = &["/defragment", "/snapshot", "/transfer-leadership"];
+
 /// Lists that etcd returns in random order.
 const UNORDERED: &[(&str, &str)] = &[("/timetolive", "keys")];
 
@@ -188,6 +191,13 @@ impl Session {
             if let Some(value) = json.pointer(pointer) {
                 let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
                 self.variables.push((name.clone(), value));
+            }
+        }
+        if NEWER_HEADERS.iter().any(|end| call.path.ends_with(end)) {
+            for message in ["", "/result"] {
+                if let Some(Value::Object(fields)) = json.pointer_mut(message) {
+                    fields.retain(|name, _| name != "header");
+                }
             }
         }
         mask(&call.path, &mut json);

@@ -89,7 +89,10 @@ impl Cluster for ClusterService {
         let deadline = deadline(&request);
         let (caller, request) = Caller::split(request);
         self.api.permit_admin(&caller, deadline).await?;
-        let change = Change::UpdatePeerUrls(MemberId(request.id), request.peer_urls);
+        let id = MemberId(request.id);
+        self.api.check_update(id, &request.peer_urls)?;
+        let urls = request.peer_urls.iter().map(|url| url.trim().to_owned());
+        let change = Change::UpdatePeerUrls(id, urls.collect());
         self.api.change_members(change, deadline).await?;
         let (header, members) = self.header_and_members();
         Ok(Response::new(MemberUpdateResponse { header, members }))

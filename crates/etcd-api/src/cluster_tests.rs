@@ -47,7 +47,7 @@ async fn a_learner_is_added_updated_and_removed() {
     let text = "etcdserver: Peer URLs already exists";
     check(add(&harness, "http://localhost:2380", true).await, Code::FailedPrecondition, text);
 
-    let peer_urls = vec!["whatever".to_owned()];
+    let peer_urls = vec!["http://127.0.0.1:2".to_owned()];
     let updated = MemberUpdateRequest { id: member.id, peer_urls: peer_urls.clone() };
     let updated = harness.cluster().member_update(updated).await.expect("updated").into_inner();
     let listed =

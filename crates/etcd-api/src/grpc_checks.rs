@@ -4,8 +4,10 @@ use axum::http::{HeaderMap, Method, Request, header};
 use etcd_proto::grpc_timeout::{self, GRPC_TIMEOUT};
 use tonic::Status;
 
+use crate::Error;
+
 /// Rejects a call that is not a POST, whose content type is not gRPC's, or whose timeout is
-/// malformed.
+/// malformed or zero.
 pub(crate) fn check<B>(request: &Request<B>) -> Result<(), Status> {
     check_content_type(request.headers())?;
     if request.method() != Method::POST {
@@ -33,6 +35,7 @@ fn check_content_type(headers: &HeaderMap) -> Result<(), Status> {
 fn check_timeout(headers: &HeaderMap) -> Result<(), Status> {
     let Some(value) = headers.get(GRPC_TIMEOUT) else { return Ok(()) };
     match grpc_timeout::parse(&String::from_utf8_lossy(value.as_bytes())) {
+        Ok(timeout) if timeout.is_zero() => Err(Error::DeadlineExceeded.into()),
         Ok(_) => Ok(()),
         Err(reason) => Err(Status::internal(format!("malformed grpc-timeout: {reason}"))),
     }

@@ -104,7 +104,8 @@ impl Maintenance for MaintenanceService {
         });
         let compacted = compacted.await;
         compacted.map_err(|_| Error::Stopped)?.map_err(Error::other)?;
-        Ok(Response::new(DefragmentResponse { header: None }))
+        let header = self.api.complete_header(None);
+        Ok(Response::new(DefragmentResponse { header }))
     }
 
     async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
@@ -144,7 +145,8 @@ impl Maintenance for MaintenanceService {
             TransferError::TimedOut => Error::LeaderTransferTimeout,
             TransferError::Stopped => Error::Stopped,
         })?;
-        Ok(Response::new(MoveLeaderResponse { header: None }))
+        let header = self.api.complete_header(None);
+        Ok(Response::new(MoveLeaderResponse { header }))
     }
 
     async fn downgrade(

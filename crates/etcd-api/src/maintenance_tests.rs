@@ -69,7 +69,8 @@ async fn a_snapshot_is_sent_in_chunks_with_its_digest_last() {
     while let Some(message) = stream.message().await.expect("no error") {
         messages.push(message);
     }
-    assert!(messages.iter().all(|message| message.header.is_none()));
+    let member = |message: &SnapshotResponse| message.header.expect("a header").member_id;
+    assert!(messages.iter().all(|message| member(message) == harness.api.member_id.0));
     assert!(messages.iter().all(|message| message.version == "3.7.0"));
     let digest = messages.pop().expect("a last message");
     assert_eq!(digest.remaining_bytes, 0);
@@ -143,7 +144,10 @@ async fn compaction_frees_and_defragmentation_shrinks() {
     let compacted = status(&harness).await;
     assert!(compacted.db_size >= PUT && compacted.db_size_in_use < PUT / 5, "{compacted:?}");
     let response = harness.maintenance().defragment(DefragmentRequest {}).await;
-    assert_eq!(response.expect("it succeeds").into_inner().header, None);
+    assert_eq!(
+        response.expect("it succeeds").into_inner().header,
+        harness.api.complete_header(None)
+    );
     let shrunk = status(&harness).await;
     assert!(shrunk.db_size < PUT / 10 && shrunk.db_size_in_use >= 10_000, "{shrunk:?}");
     assert!(shrunk.db_size_in_use <= shrunk.db_size, "{shrunk:?}");
@@ -155,7 +159,7 @@ async fn only_the_leader_transfers_leadership_and_only_to_a_voter() {
     let mut maintenance = harness.maintenance();
     let mut to = async |target_id| maintenance.move_leader(MoveLeaderRequest { target_id }).await;
     let response = to(MEMBER.0).await.expect("it leads already").into_inner();
-    assert_eq!(response.header, None);
+    assert_eq!(response.header, harness.api.complete_header(None));
     let text = "etcdserver: bad leader transferee";
     check(to(MEMBER.0 + 1).await, Code::FailedPrecondition, text);
 

@@ -49,6 +49,15 @@ impl Api {
         Ok(())
     }
 
+    /// Checks the new peer URLs of a member. An unknown member is reported first, as in etcd.
+    pub(crate) fn check_update(&self, id: MemberId, urls: &[String]) -> Result<(), Error> {
+        match PeerUrls::parse(urls) {
+            Ok(_) => Ok(()),
+            Err(_) if self.views.cluster().members.get(id).is_none() => Err(Error::MemberNotFound),
+            Err(_) => Err(Error::MemberBadUrls),
+        }
+    }
+
     /// Checks that removing a member does not endanger the quorum.
     pub(crate) fn check_remove(&self, id: MemberId) -> Result<(), Error> {
         if self.reconfiguration.strictness == Strictness::Lax {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use etcd_figures::Stopwatch;
-use etcd_proto::etcdserverpb::SnapshotResponse;
+use etcd_proto::etcdserverpb::{ResponseHeader, SnapshotResponse};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
@@ -76,10 +76,12 @@ fn send(
     api: &Api,
     sender: &mpsc::Sender<Result<SnapshotResponse, Status>>,
 ) -> Result<u64, etcd_apply::Error> {
+    // The snapshot has at least the revision of this header.
+    let header = api.header(api.views.mvcc.revision());
     api.views.buckets(|buckets| {
         let layout = buckets.measure()?;
         let version = buckets.storage_version().unwrap_or_default().to_owned();
-        let mut chunks = Chunks::new(sender, layout.byte_size(), version);
+        let mut chunks = Chunks::new(sender, header, layout.byte_size(), version);
         buckets.write(layout, &mut chunks)?;
         chunks.finish().map_err(etcd_bolt::Error::from)?;
         Ok(layout.byte_size())
@@ -89,6 +91,7 @@ fn send(
 /// Splits the file into messages.
 struct Chunks<'s> {
     sender: &'s mpsc::Sender<Result<SnapshotResponse, Status>>,
+    header: ResponseHeader,
     /// Bytes of the file that are not sent yet.
     remaining: u64,
     version: String,
@@ -99,11 +102,12 @@ struct Chunks<'s> {
 impl<'s> Chunks<'s> {
     fn new(
         sender: &'s mpsc::Sender<Result<SnapshotResponse, Status>>,
+        header: ResponseHeader,
         remaining: u64,
         version: String,
     ) -> Chunks<'s> {
         let digest = Sha256::new();
-        Chunks { sender, remaining, version, digest, buffer: BytesMut::new() }
+        Chunks { sender, header, remaining, version, digest, buffer: BytesMut::new() }
     }
 
     /// Sends the rest of the file, and its digest in a message of its own.
@@ -124,7 +128,8 @@ impl<'s> Chunks<'s> {
 
     fn send(&self, blob: Bytes) -> io::Result<()> {
         let (remaining_bytes, version) = (self.remaining, self.version.clone());
-        let message = SnapshotResponse { header: None, remaining_bytes, blob, version };
+        let message =
+            SnapshotResponse { header: Some(self.header), remaining_bytes, blob, version };
         let sent = self.sender.blocking_send(Ok(message));
         sent.map_err(|_| io::ErrorKind::BrokenPipe.into())
     }

@@ -27,10 +27,10 @@ struct HealthQuery {
 impl HealthQuery {
     fn parse(query: Option<&str>) -> HealthQuery {
         let mut options = HealthQuery::default();
-        for pair in query.unwrap_or_default().split('&') {
-            match pair.split_once('=') {
-                Some(("serializable", value)) => options.serializable = value == "true",
-                Some(("exclude", alarm)) => options.excluded.push(alarm.to_owned()),
+        for (name, value) in form_urlencoded::parse(query.unwrap_or_default().as_bytes()) {
+            match &*name {
+                "serializable" => options.serializable = value == "true",
+                "exclude" => options.excluded.push(value.into_owned()),
                 _ => {}
             }
         }

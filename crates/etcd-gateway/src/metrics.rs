@@ -1,11 +1,14 @@
 //! `/metrics`: the member's metrics in the Prometheus text format.
 
 use std::borrow::Cow;
+use std::io::{self, Write as _};
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use http::{StatusCode, header};
-use prometheus::TextEncoder;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use http::{HeaderMap, StatusCode, header};
+use prometheus::{Registry, TextEncoder};
 
 use crate::AppState;
 
@@ -16,19 +19,13 @@ const BOUND: &str = "le=\"";
 /// The smallest of the large numbers that Go formats with an exponent.
 const EXPONENT_FROM: f64 = 1e6;
 
-pub(crate) async fn metrics(State(state): State<AppState>) -> Response {
+pub(crate) async fn metrics(State(state): State<AppState>, headers: HeaderMap) -> Response {
     let AppState { registry, looks, .. } = state;
     let scrape = looks.begin_scrape();
     // Gathering blocks: it reads the storage and briefly holds locks.
-    let text = tokio::task::spawn_blocking(move || {
-        TextEncoder::new().encode_to_string(&registry.gather()).map_err(|error| error.to_string())
-    });
-    let text = text.await.unwrap_or_else(|error| Err(error.to_string()));
-    let (code, response) = match text {
-        Ok(text) => {
-            let text = with_go_bounds(&text).into_owned();
-            ("200", ([(header::CONTENT_TYPE, TEXT)], text).into_response())
-        }
+    let response = tokio::task::spawn_blocking(move || gather(&registry, &headers)).await;
+    let (code, response) = match response.unwrap_or_else(|error| Err(error.into())) {
+        Ok(response) => ("200", response),
         Err(error) => {
             let reason = format!("An error has occurred while serving metrics:\n\n{error}\n");
             ("500", (StatusCode::INTERNAL_SERVER_ERROR, reason).into_response())
@@ -36,6 +33,29 @@ pub(crate) async fn metrics(State(state): State<AppState>) -> Response {
     };
     scrape.end(code);
     response
+}
+
+/// The response with all metrics, compressed if the request accepts that.
+fn gather(registry: &Registry, request: &HeaderMap) -> io::Result<Response> {
+    let text = TextEncoder::new().encode_to_string(&registry.gather()).map_err(io::Error::other)?;
+    let text = with_go_bounds(&text);
+    let headers = [(header::CONTENT_TYPE, TEXT), (header::VARY, "accept-encoding")];
+    let accepted = request.get_all(header::ACCEPT_ENCODING);
+    if !accepted.iter().any(|codings| codings.to_str().is_ok_and(accepts_gzip)) {
+        return Ok((headers, text.into_owned()).into_response());
+    }
+    let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+    encoder.write_all(text.as_bytes())?;
+    Ok((headers, [(header::CONTENT_ENCODING, "gzip")], encoder.finish()?).into_response())
+}
+
+/// Whether an `Accept-Encoding` lists gzip with a weight above zero.
+fn accepts_gzip(codings: &str) -> bool {
+    codings.to_ascii_lowercase().split(',').any(|coding| {
+        let (name, weight) = coding.split_once(';').unwrap_or((coding, "q=1"));
+        let weight = weight.trim().strip_prefix("q=").and_then(|number| number.parse::<f32>().ok());
+        name.trim() == "gzip" && weight.is_some_and(|weight| weight > 0.0)
+    })
 }
 
 /// Formats bucket bounds as Go does. Prometheus compares labels as strings, so another notation

@@ -79,10 +79,10 @@ struct ProbeQuery {
 impl ProbeQuery {
     fn parse(query: Option<&str>) -> ProbeQuery {
         let mut options = ProbeQuery::default();
-        for pair in query.unwrap_or_default().split('&') {
-            match pair.split_once('=').unwrap_or((pair, "")) {
-                ("verbose", _) => options.verbose = true,
-                ("exclude", name) => options.excluded.push(name.to_owned()),
+        for (name, value) in form_urlencoded::parse(query.unwrap_or_default().as_bytes()) {
+            match &*name {
+                "verbose" => options.verbose = true,
+                "exclude" => options.excluded.push(value.into_owned()),
                 _ => {}
             }
         }

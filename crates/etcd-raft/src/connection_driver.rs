@@ -138,7 +138,7 @@ impl ConnectionDriver {
             match self.connect().await {
                 Ok(stream) => {
                     self.failed_attempts = None;
-                    self.state.send_replace(ConnectionState::now(true));
+                    self.set_connected();
                     self.options.metrics.connected();
                     let error = self.exchange(first, stream).await;
                     self.state.send_replace(ConnectionState::now(false));
@@ -161,6 +161,14 @@ impl ConnectionDriver {
         }
         let pause = pause_after(failed.last.saturating_duration_since(failed.first));
         (failed.last.elapsed() < pause).then(|| failed.error.clone())
+    }
+
+    /// The members count as connected since either of them first reached the other, as in etcd.
+    fn set_connected(&self) {
+        let lost = self.state.borrow().since;
+        let reached = self.options.reverse.opened_at(self.options.route.to.0);
+        let since = reached.filter(|reached| *reached > lost).unwrap_or_else(Instant::now);
+        self.state.send_replace(ConnectionState { is_connected: true, since });
     }
 
     /// Fails the waiting calls after an attempt to connect has failed.

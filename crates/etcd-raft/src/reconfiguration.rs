@@ -346,11 +346,12 @@ async fn update_peers(leader: LeaderWatch, peers: Peers) {
             nodes.map(|(id, node)| (*id, node.peer_urls.clone())).collect()
         });
         peers.set_members(&members);
+        peers.ping(&members);
         tokio::select! {
             changed = servers.changed() => if changed.is_err() {
                 return;
             },
-            _ = ticks.tick() => peers.ping(&members),
+            _ = ticks.tick() => {}
         }
     }
 }

@@ -85,7 +85,8 @@ fn options(member: &Member, urls: &[Url], tls: Option<ServerTls>) -> Result<List
     Ok(ListenOptions {
         urls: urls.iter().map(|url| url.as_str().to_owned()).collect(),
         tls,
-        max_concurrent_streams: member.max_concurrent_streams,
+        // Some clients read the announced limit as a signed number.
+        max_concurrent_streams: member.max_concurrent_streams.min(i32::MAX.unsigned_abs()),
         keepalive_interval: has_pings.then_some(interval),
         keepalive_timeout: member.grpc_keepalive_timeout,
         shutdown_grace: SHUTDOWN_GRACE,

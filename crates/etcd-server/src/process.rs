@@ -3,10 +3,11 @@
 use std::io::Write;
 use std::net::{IpAddr, UdpSocket};
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use etcd_config::{Config, Loaded, LogOutput, Warning, WarningLevel};
 use rustix::process::getpid;
-use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::consts::{SIGALRM, SIGINT, SIGTERM, SIGUSR1, SIGUSR2};
 use signal_hook::low_level::emulate_default_handler;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -25,6 +26,7 @@ enum Exit {
 
 /// Runs a member with the arguments and the environment of this process until it stops.
 pub fn run() -> ExitCode {
+    ignore_unused_signals();
     let arguments = std::env::args_os().skip(1);
     match Config::load(arguments, std::env::vars_os(), default_route) {
         Ok(Loaded::Help(text)) => print(&text),
@@ -45,12 +47,24 @@ pub fn run() -> ExitCode {
     }
 }
 
+/// Go programs ignore these signals, and scripts that rotate logs send them.
+fn ignore_unused_signals() {
+    for signal in [SIGUSR1, SIGUSR2, SIGALRM] {
+        signal_hook::flag::register(signal, Arc::default()).expect("these signals can be handled");
+    }
+}
+
 fn start(config: Config, warnings: Vec<Warning>) -> ExitCode {
     if let Err(error) = logging::init(&config.logging) {
         log_to_stderr();
         tracing::error!(target: FATAL, %error, "cannot open a log output");
         return ExitCode::FAILURE;
     }
+    tracing::info!(
+        build_version = version::BUILD_VERSION,
+        etcd_version = version::ETCD_VERSION,
+        "running etcd-server"
+    );
     for warning in warnings {
         log(&warning);
     }

@@ -162,6 +162,7 @@ fn malformed_timeouts_are_rejected() {
         timed("abc", unit),
         timed("-1S", negative),
         timed("1.5S", half),
+        timed("0n", "DeadlineExceeded: context deadline exceeded"),
         timed("5S", "OK"),
         timed("99999999H", "OK"),
     ]);

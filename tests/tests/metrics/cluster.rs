@@ -126,7 +126,7 @@ fn traffic_between_members_is_counted_by_peer() {
         assert_eq!(scrape.value(&format!("etcd_network_active_peers{pair}")), 1.0);
     }
     let known = after.0.with_prefix("etcd_network_known_peers{").count();
-    assert!(known >= 2, "both others are known");
+    assert_eq!(known, 3, "a member knows itself and both others");
     let trips = format!("etcd_network_peer_round_trip_time_seconds_count{{To=\"{to:x}\"}}");
     eventually(TIMEOUT, "a round trip", || {
         (scrape(&cluster, leader).value(&trips) >= 1.0).then_some(())

@@ -121,12 +121,13 @@ fn collect_members(api: &Api, peers: &[Peer], families: &mut Families) {
     let local = api.member_id.to_string();
     let pair = |remote| vec![("Local", &*local), ("Remote", remote)];
     let cluster = api.views.cluster();
-    let others = cluster.members.iter().filter(|member| member.id != api.member_id);
-    let known: Vec<String> = others.map(|member| member.id.to_string()).collect();
+    let members = cluster.members.iter().map(|member| (member.id.to_string(), 1.0));
+    let removed = cluster.members.removed().map(|id| (id.to_string(), 0.0));
+    let known: Vec<(String, f64)> = members.chain(removed).collect();
     families.gauges(
         "etcd_network_known_peers",
-        "Other members of the cluster.",
-        known.iter().map(|id| (pair(id), 1.0)),
+        "1 for each member of the cluster, 0 for each removed one.",
+        known.iter().map(|(id, value)| (pair(id), *value)),
     );
     let active = peers.iter().map(|peer| {
         let is_active = peer.metrics.connections.get() > 0;

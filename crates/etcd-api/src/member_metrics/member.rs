@@ -12,6 +12,8 @@ pub(super) fn collect(api: &Api, features: &[Feature], families: &mut Families) 
         "The version of etcd that this server is compatible with.",
         version,
     );
+    let build = [(vec![("version", env!("CARGO_PKG_VERSION"))], 1.0)];
+    families.gauges("etcd_build_info", "The version of this server itself.", build);
     let features = features.iter().map(|Feature { name, stage, is_on }| {
         (vec![("name", *name), ("stage", *stage)], f64::from(u8::from(*is_on)))
     });
