@@ -26,6 +26,7 @@ use crate::range_stream::{self, DecodedMessages, Messages};
 use crate::reads::{is_read_only, is_serializable};
 use crate::request_checks::{check_delete_range, check_put, check_range, check_txn};
 use crate::request_stats::{RequestStats, RequestSummary, ResponseSize};
+use crate::slow_read::SlowRead;
 use crate::span_attributes::{self, READ_INDEX};
 use crate::txn_duplicate_keys::check_overlaps;
 use crate::{Api, Error};
@@ -138,11 +139,16 @@ impl KvService {
         let names_keys = !(request.compare.is_empty()
             && request.success.is_empty()
             && request.failure.is_empty());
-        let read = self.api.read_txn(request.into_inner(), deadline.started).await?;
+        let (request, response, ended) =
+            self.api.read_txn(request.into_inner(), deadline.started).await?;
+        if let Some(slow) = SlowRead::detect(&self.api, ended - deadline.started, caller, &identity)
+        {
+            slow.log_txn(&request, &response);
+        }
         if names_keys || !identity.is_anonymous() {
             self.api.check_unchanged(&identity)?;
         }
-        Ok(read)
+        Ok((response, ended))
     }
 
     /// Records the duration of a read: until the time in its result, or until now if it failed.
@@ -193,10 +199,14 @@ impl KvService {
         }
         let (key, end) = (&request.key, &request.range_end);
         let identity = self.api.permit_read(caller, deadline, key, end).await?;
-        let started = (!waits).then_some(deadline.started);
+        let started = if waits { Instant::now() } else { deadline.started };
         let (result, ended) = self.api.read_range(request, started).await?;
         self.api.check_unchanged(&identity)?;
-        Ok((EncodedRangeResponse::new(self.api.header(result.revision), result), ended))
+        let response = EncodedRangeResponse::new(self.api.header(result.revision), result);
+        if let Some(slow) = SlowRead::detect(&self.api, ended - started, caller, &identity) {
+            slow.log_range(request, response.kvs.len(), response.encoded_len());
+        }
+        Ok((response, ended))
     }
 
     /// Executes a range whose response is a stream.
@@ -215,7 +225,7 @@ impl KvService {
         }
         let (key, end) = (&request.key, &request.range_end);
         let identity = self.api.permit_read(&caller, deadline, key, end).await?;
-        Ok(range_stream::start(self.api.clone(), request, identity, step))
+        Ok(range_stream::start(self.api.clone(), request, caller, identity, step))
     }
 
     /// Waits for a read index, which is a step of the trace.

@@ -49,6 +49,7 @@ mod quota;
 mod grpc_checks;
 mod interceptor;
 mod request_stats;
+mod slow_read;
 mod counted_body;
 mod traced_body;
 mod status_compat;

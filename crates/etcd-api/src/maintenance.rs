@@ -100,7 +100,8 @@ impl Maintenance for MaintenanceService {
         // The defragmentation goes on if the client cancels the call.
         let compacted = tokio::task::spawn_blocking(move || {
             let _defragmentation = api.health.begin_defragmentation();
-            api.views.storage.compact()
+            tracing::info!("starting defragment");
+            api.views.storage.compact().inspect(|_| tracing::info!("finished defragment"))
         });
         let compacted = compacted.await;
         compacted.map_err(|_| Error::Stopped)?.map_err(Error::other)?;

@@ -1,6 +1,7 @@
 //! RangeStream: sends a long range in several messages, and adapts their size.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use etcd_apply::List;
 use etcd_auth::Identity;
@@ -14,7 +15,9 @@ use tokio_stream::adapters::Map;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
+use crate::caller::Caller;
 use crate::encoded_range_response::EncodedRangeResponse;
+use crate::slow_read::SlowRead;
 use crate::{Api, Error};
 
 /// Key-values in the first message (etcd: 10).
@@ -65,7 +68,8 @@ pub(crate) fn check(request: &RangeRequest) -> Result<(), Error> {
 pub(crate) fn start(
     api: Arc<Api>,
     request: RangeRequest,
-    caller: Identity,
+    caller: Caller,
+    identity: Identity,
     step: Option<Step>,
 ) -> Messages {
     let (sender, messages) = mpsc::channel(MESSAGE_QUEUE);
@@ -80,11 +84,14 @@ pub(crate) fn start(
             // The runtime shuts down, or the read has panicked, which is logged.
             let Ok((next, rest)) = read else { return };
             parts = rest;
-            match next.and_then(|part| api.check_unchanged(&caller).map(|()| part)) {
+            match next.and_then(|part| api.check_unchanged(&identity).map(|()| part)) {
                 Ok((message, is_last)) => {
                     permit.send(Ok(message));
                     if !is_last {
                         continue;
+                    }
+                    if let Some(slow) = SlowRead::detect(&api, parts.took, &caller, &identity) {
+                        slow.log_range(&parts.request, parts.keys, parts.bytes);
                     }
                 }
                 Err(error) => permit.send(Err(error.into())),
@@ -103,6 +110,10 @@ struct Parts {
     list: Option<(List, usize)>,
     /// The maximum number of key-values in the next message.
     max_keys: usize,
+    /// The time of all reads so far, without the waits for the client, and what they returned.
+    took: Duration,
+    keys: usize,
+    bytes: usize,
 }
 
 impl Parts {
@@ -112,11 +123,12 @@ impl Parts {
         request.sort_target = SortTarget::Key as i32;
         // For a negative limit etcd sends one message.
         let max_keys = if request.limit < 0 { usize::MAX } else { FIRST_KEYS };
-        Parts { request, list: None, max_keys }
+        Parts { request, list: None, max_keys, took: Duration::ZERO, keys: 0, bytes: 0 }
     }
 
     /// The next message, and whether it is the last.
     fn next(&mut self, api: &Api) -> Result<(EncodedRangeResponse, bool), Error> {
+        let started = Instant::now();
         let (mut list, mut left) = match self.list.take() {
             Some(started) => started,
             None => {
@@ -139,6 +151,9 @@ impl Parts {
             response =
                 EncodedRangeResponse { kvs: response.kvs, ..EncodedRangeResponse::default() };
         }
+        self.took += started.elapsed();
+        self.keys += response.kvs.len();
+        self.bytes += response.encoded_len();
         self.list = Some((list, left));
         Ok((response, left == 0))
     }

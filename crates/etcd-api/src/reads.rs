@@ -34,14 +34,12 @@ impl Api {
         })
     }
 
-    /// Reads a range from this member's state. Returns the time at which it ended. A caller that
-    /// has just read the clock passes the time as `started`, which saves another read.
+    /// Reads a range from this member's state. Returns the time at which it ended.
     pub(crate) async fn read_range(
         &self,
         request: &RangeRequest,
-        started: Option<Instant>,
+        started: Instant,
     ) -> Result<(RangeResult<KeyValues>, Instant), Error> {
-        let started = started.unwrap_or_else(Instant::now);
         if request.range_end.is_empty() {
             let one = self.views.stored_range(request).map(RangeResult::from);
             return Ok(timed(&self.views, started, one)?);
@@ -56,18 +54,19 @@ impl Api {
         self.read_blocking(move |views| timed(views, started, views.long_range(&request))).await
     }
 
-    /// Executes a read-only txn on this member's state. Returns the time at which it ended.
+    /// Executes a read-only txn on this member's state. Also returns the request, and the time at
+    /// which it ended.
     pub(crate) async fn read_txn(
         &self,
         request: TxnRequest,
         started: Instant,
-    ) -> Result<(TxnResponse, Instant), Error> {
+    ) -> Result<(TxnRequest, TxnResponse, Instant), Error> {
         let keys = estimate_txn_keys(&self.views, &request);
         let read = move |views: &Views| {
             let response = views.read_txn(&request);
             let ended = Instant::now();
             views.figures.record_if_slow(ended.saturating_duration_since(started));
-            Ok((response?, ended))
+            Ok((request, response?, ended))
         };
         if keys <= INLINE_KEYS_WITHOUT_BYTE_LIMIT {
             return Ok(read(&self.views)?);

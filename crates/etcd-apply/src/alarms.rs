@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
+use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmMember, AlarmRequest, AlarmType};
 use etcd_storage::{Batch, Storage, Table};
@@ -53,16 +54,20 @@ impl Alarms {
     ) -> Vec<AlarmMember> {
         let alarm = AlarmMember { member_id: request.member_id, alarm: request.alarm };
         let is_none = request.alarm == AlarmType::None as i32;
+        let (name, from) = (request.alarm().as_str_name(), MemberId(request.member_id));
         match AlarmAction::try_from(request.action) {
             Ok(AlarmAction::Get) => {
                 self.iter().filter(|active| is_none || active.alarm == request.alarm).collect()
             }
             Ok(AlarmAction::Activate) if !is_none => {
-                self.active.insert((alarm.alarm, alarm.member_id));
+                if self.active.insert((alarm.alarm, alarm.member_id)) {
+                    tracing::warn!(alarm = name, %from, "alarm raised");
+                }
                 batch.put(Table::Alarm, &alarm.encode_to_vec(), &[]);
                 vec![alarm]
             }
             Ok(AlarmAction::Deactivate) if self.active.remove(&(alarm.alarm, alarm.member_id)) => {
+                tracing::warn!(alarm = name, %from, "alarm disarmed");
                 batch.delete(Table::Alarm, &alarm.encode_to_vec());
                 vec![alarm]
             }

@@ -69,7 +69,7 @@ impl Metrics {
     }
 
     /// The duration above which a request is slow.
-    pub(crate) fn slow_threshold(&self) -> Duration {
+    pub fn slow_threshold(&self) -> Duration {
         Duration::from_nanos(self.slow_threshold.load(Ordering::Relaxed))
     }
 

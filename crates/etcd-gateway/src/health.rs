@@ -67,16 +67,22 @@ async fn check(state: &AppState, options: &HealthQuery) -> Result<(), String> {
     for alarm in state.views.cluster().alarms.iter() {
         let name = AlarmType::try_from(alarm.alarm).map_or("UNKNOWN", |kind| kind.as_str_name());
         if !options.excluded.iter().any(|excluded| excluded == name) {
+            tracing::warn!(alarm = name, "serving /health false due to an alarm");
             return Err(format!("ALARM {name}"));
         }
     }
-    if !options.serializable {
-        if state.raft.status().leader.is_none() {
-            return Err("RAFT NO LEADER".to_owned());
-        }
-        return state.read_linearizable().await.map_err(|error| format!("RANGE ERROR:{error}"));
-    }
-    state.read_serializable().map_err(|error| format!("RANGE ERROR:{error}"))
+    let read = if options.serializable {
+        state.read_serializable()
+    } else if state.raft.status().leader.is_none() {
+        tracing::warn!("serving /health false; no leader");
+        return Err("RAFT NO LEADER".to_owned());
+    } else {
+        state.read_linearizable().await
+    };
+    read.map_err(|error| {
+        tracing::warn!(error, "serving /health false; Range fails");
+        format!("RANGE ERROR:{error}")
+    })
 }
 
 #[cfg(test)]

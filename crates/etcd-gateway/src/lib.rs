@@ -63,3 +63,4 @@ pub use heap_profile::sample_memory;
 pub use probe_metrics::ProbeMetrics;
 pub use profile_routes::profile_routes;
 pub use routes::{client_routes, metrics_routes, peer_routes};
+pub use version::TIME_HEADER;

@@ -156,7 +156,8 @@ async fn run_checks(probe: &Probe, checks: &[Check], state: &AppState, verbose: 
     }
     match (is_healthy, verbose) {
         (false, _) => {
-            tracing::warn!(checks = %lines.trim_end(), "a health check failed");
+            let path = format!("/{}", probe.name);
+            tracing::warn!(path, reason = lines, status_code = 503, "Health check error");
             text(StatusCode::SERVICE_UNAVAILABLE, lines + "\n")
         }
         (true, false) => text(StatusCode::OK, "ok\n"),

@@ -20,7 +20,7 @@ use crate::probes::{livez, livez_check, readyz, readyz_check};
 use crate::promote::{self, Promote};
 use crate::rejoin::rejoin;
 use crate::v3_routes::v3_routes;
-use crate::version::version;
+use crate::version::{peer_version, version};
 use crate::{Access, AppState, Gateway};
 use crate::{access, debug, redirects};
 
@@ -69,7 +69,7 @@ pub fn peer_routes(
         .route("/downgrade/enabled", get(downgrade_enabled))
         .route("/members", get(members))
         .route("/members/hashkv", get(hash_kv))
-        .route("/version", get(version))
+        .route("/version", get(peer_version))
         .fallback(not_found)
         .layer(middleware::from_fn(redirects::redirect_to_clean))
         .with_state(state)

@@ -99,7 +99,12 @@ impl Compactor {
         let Some(removed) = self.remove(job, epoch)? else { return Ok(()) };
         self.store.metrics.compactions.record_duration(started.elapsed());
         self.store.metrics.record_compaction();
-        tracing::info!(revision = job.revision, removed, "compaction finished");
+        let sizes = self.store.storage().sizes();
+        tracing::info!(
+            compact_revision = job.revision, took = ?started.elapsed(),
+            number_of_keys_compacted = removed, current_db_size_bytes = sizes.total,
+            current_db_size_in_use_bytes = sizes.in_use, "finished scheduled compaction"
+        );
         self.store.schedule.finish(epoch);
         Ok(())
     }

@@ -18,6 +18,7 @@ use crate::PeerMetrics;
 use crate::backoff::pause_after;
 use crate::message_counts::MessageCounts;
 use crate::peer_call::{CallError, PeerCall, ping_request};
+use crate::peer_log::PeerLog;
 use crate::peer_route::{Connect, Route, client, header, with_metadata};
 use crate::pending_calls::PendingCalls;
 use crate::reverse_calls::{ReverseCalls, is_reverse};
@@ -30,9 +31,6 @@ const BATCH_REQUESTS: usize = 256;
 const BATCHES_IN_FLIGHT: usize = 4;
 /// The slowest network on which a stream does not time out, in bytes a second.
 const MIN_BANDWIDTH: u64 = 200_000;
-/// Different errors that are logged while a member is disconnected. Some texts differ each time, and a member may
-/// be away for days.
-const MAX_LOGGED_ERRORS: usize = 8;
 /// The most pings in a row without any response. A member with a full disk reads none for hours.
 const MAX_UNANSWERED_PINGS: u32 = 10;
 
@@ -83,8 +81,8 @@ pub(crate) struct ConnectionDriver {
     /// Requests of the other member that are handled.
     reverse: FuturesUnordered<BoxFuture<'static, Option<Message>>>,
     failed_attempts: Option<FailedAttempts>,
-    /// The errors since it was last connected. Each is logged once.
-    logged_errors: Vec<String>,
+    /// Of the connections to a member, only the one for heartbeats logs whether it can be reached.
+    log: Option<PeerLog>,
 }
 
 /// The attempts to connect that have failed in a row.
@@ -111,6 +109,7 @@ impl ConnectionDriver {
         state: watch::Sender<ConnectionState>,
     ) -> ConnectionDriver {
         ConnectionDriver {
+            log: options.handler.is_some().then(PeerLog::default),
             options,
             calls,
             open,
@@ -118,7 +117,6 @@ impl ConnectionDriver {
             pending: PendingCalls::new(1),
             reverse: FuturesUnordered::new(),
             failed_attempts: None,
-            logged_errors: Vec::new(),
         }
     }
 
@@ -141,11 +139,11 @@ impl ConnectionDriver {
                     self.set_connected();
                     self.options.metrics.connected();
                     let error = self.exchange(first, stream).await;
+                    self.log_error(&error);
                     self.state.send_replace(ConnectionState::now(false));
                     self.options.metrics.disconnected();
                     self.pending.fail(&error);
                     self.reverse.clear();
-                    self.log_error(&error);
                 }
                 Err(status) => self.refuse(first, &status),
             }
@@ -201,9 +199,8 @@ impl ConnectionDriver {
         let response = timeout(self.options.keep_alive_timeout, client(channel).messages(request))
             .await
             .map_err(|_| Status::unavailable("no answer in time"))??;
-        if !self.logged_errors.is_empty() {
-            tracing::info!(peer = %route.to, urls = ?urls, "established stream to peer");
-            self.logged_errors.clear();
+        if let Some(log) = &mut self.log {
+            log.connected(route);
         }
         let keep_alive = response.metadata().get(header::KEEP_ALIVE);
         let keep_alive = keep_alive.and_then(|interval| interval.to_str().ok()?.parse().ok());
@@ -313,12 +310,17 @@ impl ConnectionDriver {
 
     fn log_error(&mut self, error: &str) {
         self.options.metrics.send_failures.increment();
-        let is_new = !self.logged_errors.iter().any(|logged| logged == error);
-        if is_new && self.logged_errors.len() < MAX_LOGGED_ERRORS {
-            let Route { urls, to, .. } = &self.options.route;
-            let urls = urls.current().join(",");
-            tracing::warn!(peer = %to, %urls, error, "lost stream to peer");
-            self.logged_errors.push(error.to_owned());
+        // Connections to a removed member are closed on purpose.
+        if self.calls.is_closed() {
+            return;
+        }
+        let route = &self.options.route;
+        match &mut self.log {
+            Some(log) => log.failed(route, error),
+            None if self.state.borrow().is_connected => tracing::warn!(
+                remote_peer_id = %route.to, error, "lost TCP streaming connection with remote peer"
+            ),
+            None => {}
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::future::Future;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -90,6 +91,7 @@ struct Shared {
     known: Mutex<KnownPeers>,
     /// The round trip of the latest heartbeat to any member.
     round_trip: Mutex<Duration>,
+    pre_votes: AtomicU64,
     /// Cancelled when another member reports that this one was removed from the cluster.
     removed: CancellationToken,
 }
@@ -127,6 +129,7 @@ impl Peers {
             handler: Arc::default(),
             known: Mutex::default(),
             round_trip: Mutex::default(),
+            pre_votes: AtomicU64::new(0),
             removed: CancellationToken::new(),
         };
         Peers { shared: Arc::new(shared) }
@@ -232,6 +235,15 @@ impl Peers {
     /// The round trip of the latest heartbeat to any member.
     pub(crate) fn round_trip(&self) -> Duration {
         *self.shared.round_trip.lock()
+    }
+
+    /// The number of pre-votes that this member has asked for.
+    pub(crate) fn pre_votes(&self) -> u64 {
+        self.shared.pre_votes.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn cluster(&self) -> ClusterId {
+        self.shared.cluster
     }
 
     /// The free disk space of the members.
@@ -453,6 +465,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        self.peers.shared.pre_votes.fetch_add(1, Ordering::Relaxed);
         let message = codec::vote_request_to_wire(MessageType::MsgPreVote, &rpc);
         let response = self.call(&self.control, message, &option).await?;
         Ok(codec::vote_response_from_wire(&response))

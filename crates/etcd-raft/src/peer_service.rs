@@ -170,6 +170,10 @@ impl<M: StateMachine> Peer for PeerService<M> {
             let error = status.message();
             tracing::warn!(peer = %sender, error, "failed to receive database snapshot");
         })?;
+        tracing::info!(
+            local_member_id = %shared.handler.member, remote_snapshot_sender_id = %sender,
+            incoming_snapshot_index = applied.position.index, "received and saved database snapshot"
+        );
         let meta = SnapshotMeta {
             last_log_id: applied.position.log_id(),
             last_membership: applied.membership.to_stored(),

@@ -113,7 +113,13 @@ impl<M: StateMachine> ReadIndexLoop<M> {
                     Ok(()) = watch.changed_since(changes) => return Round::LeaderChanged,
                     () = tokio::time::sleep(REFUSED_PAUSE) => {}
                 },
-                Err(_) => self.peers.metrics().barriers_slow.increment(),
+                Err(_) => {
+                    self.peers.metrics().barriers_slow.increment();
+                    tracing::warn!(
+                        retry_timeout = ?RETRY_INTERVAL,
+                        "waiting for ReadIndex response took too long, retrying"
+                    );
+                }
             }
         }
     }

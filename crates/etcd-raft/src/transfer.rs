@@ -40,6 +40,11 @@ async fn transfer<M: StateMachine>(
     election_timeout: Duration,
 ) -> Result<(), TransferError> {
     wait_until_ready(raft, leader, target, election_timeout).await?;
+    let own = MemberId(leader.metrics.with(|metrics| metrics.id));
+    tracing::info!(
+        local_member_id = %own, current_leader_member_id = %own, transferee_member_id = %target,
+        "leadership transfer starting"
+    );
     let stopped = |_| TransferError::Stopped;
     raft.trigger().transfer_leader(target.0).await.map_err(stopped)?;
     let mut watch = leader.clone();
@@ -47,7 +52,6 @@ async fn transfer<M: StateMachine>(
     match timeout_at(Instant::now() + election_timeout, replaced).await {
         Ok(replaced) => replaced.map_err(|_| TransferError::Stopped),
         Err(_) => {
-            let own = MemberId(leader.metrics.with(|metrics| metrics.id));
             if let Some(other) = leader.successor_among(own, |id| id != target.0) {
                 tracing::warn!(%target, %other, "leader transfer failed; asking another member");
                 raft.trigger().transfer_leader(other.0).await.map_err(stopped)?;

@@ -1,6 +1,7 @@
 //! Logging in etcd's formats: one JSON object per line, or text.
 
 mod timestamp;
+mod repeats;
 mod format;
 mod rotation;
 
@@ -15,7 +16,8 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt};
 
-use format::Zap;
+use format::{Formatter, Zap};
+pub(crate) use repeats::REMINDER_INTERVAL;
 use rotation::{RotatingFile, append_to};
 
 /// The target of events with etcd's level `fatal`, after which the process exits.
@@ -34,7 +36,7 @@ pub fn init(logging: &Logging) -> io::Result<()> {
     let mut layers = Vec::new();
     for output in &logging.log_outputs {
         let writer = writer(output, rotation.as_ref())?;
-        layers.push(fmt::layer().event_format(format).with_writer(writer).boxed());
+        layers.push(fmt::layer().event_format(Formatter::new(format)).with_writer(writer).boxed());
     }
     install(layers, logging.log_level)
 }
@@ -44,7 +46,8 @@ pub fn init(logging: &Logging) -> io::Result<()> {
 /// # Errors
 /// Logging is set up already.
 pub fn init_stderr() -> io::Result<()> {
-    let layer = fmt::layer().event_format(Zap::Json).with_writer(io::stderr).boxed();
+    let layer =
+        fmt::layer().event_format(Formatter::new(Zap::Json)).with_writer(io::stderr).boxed();
     install(vec![layer], LogLevel::Info)
 }
 

@@ -107,6 +107,7 @@ impl Server {
             name = member.name, "starting local member");
 
         set_limits(&views, &auth, &member, &tuning);
+        log_skipped_defragmentation(&views, &tuning);
         cluster_version::check(&views)?;
         let checker = checker(identity, &views, &dialer);
         let options =
@@ -133,7 +134,7 @@ impl Server {
         let api = server.api(identity, &member, &clustering, &dialer, &state, slow_request);
         Metrics::register(&state.registry, &api, settings::features(&member));
         server.serve_peers(peer_listener, state.clone(), api.clone());
-        server.start_background_tasks(&api, &clustering)?;
+        server.start_background_tasks(&api, &clustering, &dialer)?;
         server.start_corruption_checks(checker.clone(), &member, &tuning, request_timeout);
         server.serve_metrics(&mut client_listeners, &state);
         let server =
@@ -205,8 +206,10 @@ impl Server {
         if let Some(successor) = self.raft.successor() {
             let deadline = Instant::now() + TRANSFER_TIMEOUT;
             match self.raft.transfer_leader(successor, deadline).await {
-                Ok(()) => tracing::info!(transferee = %successor, "transferred leadership"),
-                Err(error) => tracing::warn!(%error, "leadership was not transferred"),
+                Ok(()) => {
+                    tracing::info!(new_leader_member_id = %successor, "leadership transfer finished")
+                }
+                Err(error) => tracing::warn!(%error, "leadership transfer failed"),
             }
         }
         // This member has stopped expiring leases, so it must not lead during this wait.
@@ -250,6 +253,20 @@ fn log_configuration(config: &Config) {
         etcd_version = ETCD_VERSION,
         "starting an etcd server"
     );
+}
+
+/// The storage frees space by itself, so no threshold causes a defragmentation at the start.
+fn log_skipped_defragmentation(views: &Views, tuning: &Tuning) {
+    let megabytes = tuning.bootstrap_defrag_threshold_megabytes;
+    if megabytes > 0 {
+        let sizes = views.storage.sizes();
+        tracing::info!(
+            current_db_size_bytes = sizes.total,
+            current_db_size_in_use_bytes = sizes.in_use,
+            bootstrap_defrag_threshold_bytes = megabytes.saturating_mul(1 << 20),
+            "Skipping defragmentation"
+        );
+    }
 }
 
 fn checker(identity: Identity, views: &Views, dialer: &Dialer) -> CorruptionChecker {

@@ -22,8 +22,8 @@ const FAST: [(&str, &str); 2] =
 /// How often all members are killed during the compaction.
 const KILLS: usize = 3;
 
-/// What is logged at the end of a compaction: etcd says "finished scheduled compaction".
-const DONE: [&str; 2] = ["compaction finished", "finished scheduled compaction"];
+/// What is logged at the end of a compaction.
+const DONE: &str = "finished scheduled compaction";
 
 #[test]
 fn a_compaction_that_is_killed_again_and_again_is_finished_in_the_end() {
@@ -47,7 +47,7 @@ fn a_compaction_that_is_killed_again_and_again_is_finished_in_the_end() {
                 is_compacted(&client).then_some(())
             });
             let lines = member.process().lines();
-            let is_done = lines.iter().any(|line| DONE.iter().any(|done| line.contains(done)));
+            let is_done = lines.iter().any(|line| line.contains(DONE));
             assert!(!is_done, "{} was too fast to be killed in the middle", member.name);
         }
         kill_all(&mut cluster);
@@ -60,7 +60,7 @@ fn a_compaction_that_is_killed_again_and_again_is_finished_in_the_end() {
     cluster.start_all();
     for member in &cluster.members {
         eventually(Duration::from_secs(30), "the end of the compaction", || {
-            DONE.iter().find_map(|done| member.process().find_line(done, Duration::from_millis(10)))
+            member.process().find_line(DONE, Duration::from_millis(10))
         });
         let client = member.client();
         assert_eq!(keys_at(&client, COMPACTED), Ok(before.clone()), "{}", member.name);

@@ -10,12 +10,14 @@ use openraft::{Config, SnapshotPolicy};
 
 use crate::channels::Channels;
 use crate::divergence::purge_if_diverged;
+use crate::election_log::ElectionLog;
 use crate::first_error::FirstError;
 use crate::leader::LeaderWatch;
 use crate::leader_failure::LeaderFailure;
 use crate::leader_liveness::LeaderLiveness;
 use crate::leader_loss::LeaderLoss;
 use crate::log_store::{LogStore, purged_of};
+use crate::member_log;
 use crate::message_handler::MessageHandler;
 use crate::network::Peers;
 use crate::openraft_types::TypeConfig;
@@ -86,6 +88,9 @@ pub(super) fn start_tasks<M: StateMachine>(
         context.timing.election_timeout,
         tasks,
     );
+    let (member, peers, timing) = (context.member, context.peers.clone(), context.timing);
+    tasks.spawn(member_log::run(peers.cluster(), member, context.members.clone()));
+    tasks.spawn(ElectionLog { member, leader: leader.clone(), peers, timing }.run());
     let member_changes = Reconfiguration::start(context, leader.clone(), tasks);
     let channels = Channels { submissions, reads, member_changes, unreachable_reports };
     StartedTasks { liveness, leader, leader_loss, channels }

@@ -1,16 +1,19 @@
 //! Formats log lines like zap, etcd's logging library.
 
 use std::fmt;
-use std::time::SystemTime;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Instant, SystemTime};
 
 use serde_json::{Map, Value};
 use tracing::field::{Field, Visit};
+use tracing::level_filters::LevelFilter;
 use tracing::{Event, Level, Metadata, Subscriber};
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
 use super::FATAL;
+use super::repeats::Repeats;
 use super::timestamp::timestamp;
 
 /// zap's encodings.
@@ -22,7 +25,19 @@ pub(crate) enum Zap {
     Console,
 }
 
-impl<S, N> FormatEvent<S, N> for Zap
+/// Formats the lines of one output, and leaves out repeated ones.
+pub(crate) struct Formatter {
+    encoding: Zap,
+    repeats: Mutex<Repeats>,
+}
+
+impl Formatter {
+    pub(crate) fn new(encoding: Zap) -> Formatter {
+        Formatter { encoding, repeats: Mutex::default() }
+    }
+}
+
+impl<S, N> FormatEvent<S, N> for Formatter
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
     N: for<'a> FormatFields<'a> + 'static,
@@ -36,10 +51,18 @@ where
         let mut fields = Fields::default();
         event.record(&mut fields);
         let metadata = event.metadata();
+        if LevelFilter::current() < LevelFilter::DEBUG {
+            let mut repeats = self.repeats.lock().unwrap_or_else(PoisonError::into_inner);
+            match repeats.admit(&fields.message, &fields.others, Instant::now()) {
+                None => return Ok(()),
+                Some(0) => {}
+                Some(count) => drop(fields.others.insert("suppressed".to_owned(), count.into())),
+            }
+        }
         let level = level(metadata);
         let time = timestamp(SystemTime::now());
         let caller = caller(metadata);
-        match self {
+        match self.encoding {
             Zap::Json => {
                 let mut line = Map::new();
                 line.insert("level".to_owned(), level.into());
@@ -103,7 +126,12 @@ impl Visit for Fields {
         if field.name() == "message" {
             self.message = format!("{value:?}");
         } else {
-            self.insert(field, format!("{value:?}"));
+            let text = format!("{value:?}");
+            // A list of strings is a JSON array, as in etcd.
+            match text.starts_with('[').then(|| serde_json::from_str::<Vec<String>>(&text)) {
+                Some(Ok(list)) => self.insert(field, list),
+                _ => self.insert(field, text),
+            }
         }
     }
 

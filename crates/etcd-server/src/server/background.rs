@@ -12,7 +12,9 @@ use futures_util::FutureExt;
 use super::Server;
 use crate::cluster_version::VersionMonitor;
 use crate::corruption::CorruptionChecker;
-use crate::{Error, disk_space, peer_client, publish, settings, stalled_disk};
+use crate::{
+    Error, clock_drift, disk_space, peer_client, publish, settings, slow_disk, stalled_disk,
+};
 
 /// How often a member without a quorum checks whether another member runs etcd.
 const ETCD_CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -95,9 +97,16 @@ impl Server {
         &self,
         api: &Api,
         clustering: &Clustering,
+        dialer: &Dialer,
     ) -> Result<(), Error> {
         let directories = vec![self.paths.member(), self.paths.log()];
         self.spawn_until_stop(disk_space::monitor(self.raft.clone(), directories));
+        self.spawn_until_stop(clock_drift::monitor(
+            api.member_id,
+            self.views.clone(),
+            dialer.clone(),
+        ));
+        self.spawn_until_stop(slow_disk::monitor(self.raft.clone()));
         self.spawn_until_stop(stalled_disk::monitor(self.raft.clone()));
         self.spawn_until_stop(etcd_api::expire_leases(api.clone()));
         self.spawn_until_stop(etcd_api::raise_alarms(api.clone()));

@@ -1,0 +1,129 @@
+//! Thins out lines that every retry or probe causes while a failure lasts.
+
+use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::time::{Duration, Instant};
+
+use serde_json::{Map, Value};
+
+/// A failure that lasts is logged again after this time.
+pub(crate) const REMINDER_INTERVAL: Duration = Duration::from_secs(5 * 60);
+/// A failure has ended when its line has not come for this long.
+const QUIET_PERIOD: Duration = Duration::from_secs(90);
+/// The most failures that are told apart. Further ones count as one for each message.
+const MAX_FAILURES: usize = 1024;
+
+/// The start of each message that is thinned out, the field that tells its failures apart, and how
+/// many lines are written when one begins.
+const RECURRING: &[(&str, Option<&str>, u64)] = &[
+    ("Health check error", Some("reason"), 1),
+    ("a request to the discovery service failed", Some("error"), 1),
+    ("cannot accept a connection", Some("error"), 1),
+    ("cannot downgrade to the target version", Some("target"), 1),
+    ("cannot exclude a health check", Some("check"), 1),
+    ("failed auto compaction", Some("error"), 1),
+    ("failed to cancel downgrade", Some("error"), 1),
+    ("failed to check for corruption", Some("error"), 1),
+    ("failed to checkpoint leases", Some("error"), 1),
+    ("failed to publish local member", Some("error"), 1),
+    ("failed to raise an alarm", Some("error"), 1),
+    ("failed to receive database snapshot", Some("peer"), 10),
+    ("failed to revoke expired leases", Some("reason"), 1),
+    ("failed to send database snapshot", Some("peer"), 10),
+    ("failed to update cluster version", Some("error"), 1),
+    ("leader failed to send out heartbeat on time", None, 1),
+    ("lost TCP streaming connection", Some("remote-peer-id"), 1),
+    ("no space to rewrite files", None, 1),
+    ("rejected an HTTP request of a host", Some("host"), 1),
+    ("rejected connection on peer endpoint", Some("error"), 100),
+    ("request cluster ID mismatch", Some("remote-peer-id"), 1),
+    ("request meant for another member", Some("remote-peer-id"), 1),
+    ("request stats", Some("response type"), 10),
+    ("sending database snapshot", Some("peer"), 10),
+    ("serving /health false", Some("alarm"), 1),
+    ("waiting for ReadIndex response took too long", None, 1),
+];
+
+/// The recent failures, by a hash of their message and field.
+#[derive(Default)]
+pub(super) struct Repeats {
+    failures: HashMap<u64, Failure>,
+}
+
+struct Failure {
+    seen_at: Instant,
+    written_at: Instant,
+    written: u64,
+    suppressed: u64,
+}
+
+impl Repeats {
+    /// Returns `None` for a line to leave out, or else how many like it were left out before it.
+    pub(super) fn admit(
+        &mut self,
+        message: &str,
+        fields: &Map<String, Value>,
+        now: Instant,
+    ) -> Option<u64> {
+        let rule = RECURRING.iter().find(|(start, ..)| message.starts_with(start));
+        // A slow request with its keys is an event of its own.
+        let has_keys = fields.get("request content").is_some_and(|content| content != "");
+        let Some(&(_, field, burst)) = rule.filter(|_| !has_keys) else { return Some(0) };
+        let mut key = hash(message, field.and_then(|field| fields.get(field)?.as_str()));
+        if self.failures.len() >= MAX_FAILURES && !self.failures.contains_key(&key) {
+            self.failures.retain(|_, failure| now - failure.seen_at < QUIET_PERIOD);
+            if self.failures.len() >= MAX_FAILURES {
+                key = hash(message, None);
+            }
+        }
+        let new = Failure { seen_at: now, written_at: now, written: 0, suppressed: 0 };
+        let failure = self.failures.entry(key).or_insert(new);
+        if now - std::mem::replace(&mut failure.seen_at, now) >= QUIET_PERIOD {
+            failure.written = 0;
+        }
+        if failure.written >= burst && now - failure.written_at < REMINDER_INTERVAL {
+            failure.suppressed += 1;
+            return None;
+        }
+        failure.written += 1;
+        failure.written_at = now;
+        Some(std::mem::take(&mut failure.suppressed))
+    }
+}
+
+fn hash(message: &str, value: Option<&str>) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (message, value).hash(&mut hasher);
+    hasher.finish()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reason(text: &str) -> Map<String, Value> {
+        Map::from_iter([("reason".to_owned(), text.into())])
+    }
+
+    #[test]
+    fn a_failure_is_logged_when_it_begins_and_rarely_while_it_lasts() {
+        let (mut repeats, start) = (Repeats::default(), Instant::now());
+        let written = (0..=610).chain(700..710).filter_map(|second| {
+            let now = start + Duration::from_secs(second);
+            assert_eq!(repeats.admit("added member", &reason("a"), now), Some(0));
+            Some((second, repeats.admit("Health check error", &reason("a"), now)?))
+        });
+        assert_eq!(written.collect::<Vec<_>>(), [(0, 0), (300, 299), (600, 299), (700, 10)]);
+    }
+
+    #[test]
+    fn different_failures_are_logged_up_to_a_bound() {
+        let (mut repeats, now) = (Repeats::default(), Instant::now());
+        let written = (0..MAX_FAILURES * 2).filter_map(|number| {
+            repeats.admit("Health check error", &reason(&number.to_string()), now)
+        });
+        assert_eq!(written.count(), MAX_FAILURES + 1);
+        assert_eq!(repeats.admit("Health check error", &reason("a"), now + QUIET_PERIOD), Some(0));
+        assert_eq!(repeats.failures.len(), 1);
+    }
+}
