@@ -15,7 +15,7 @@ mod proxy;
 mod kv_client;
 mod lease_client;
 mod watch_client;
-mod preload;
+pub mod preload;
 mod nemesis;
 mod final_state;
 mod run;

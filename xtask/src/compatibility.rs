@@ -38,8 +38,6 @@ pub(crate) struct Options {
 
 /// Compiles the release's programs against the last commit, and compares the public items.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
-    let release = git(&checkout.root, &["rev-parse", "--verify", &format!("{RELEASE}^{{commit}}")]);
-    release.context("the history of this clone is too short: run `git fetch --unshallow`")?;
     let worktree = Worktree::new(checkout)?;
     rocksdb::provide(&worktree.checkout)?;
     worktree.take_programs()?;
@@ -76,6 +74,15 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     Ok(())
 }
 
+/// Builds the server of the first release, and returns its path.
+pub(crate) fn build_first_release(checkout: &Checkout) -> Result<PathBuf> {
+    let worktree = Worktree::new(checkout)?;
+    git(&worktree.checkout.root, &["checkout", "--quiet", "--force", RELEASE])?;
+    rocksdb::provide(&worktree.checkout)?;
+    worktree.cargo(&["build", "--locked", "--package", "etcd-server"], &[])?;
+    Ok(worktree.checkout.target.join("debug/etcd-server"))
+}
+
 /// Whether a report has findings, and all of them are in [`RE_EXPORTS`].
 fn has_only_re_exports(report: &str) -> bool {
     let sections = report.split("Failed in:\n").skip(1);
@@ -93,6 +100,9 @@ struct Worktree<'c> {
 
 impl Worktree<'_> {
     fn new(checkout: &Checkout) -> Result<Worktree<'_>> {
+        let release =
+            git(&checkout.root, &["rev-parse", "--verify", &format!("{RELEASE}^{{commit}}")]);
+        release.context("the history of this clone is too short: run `git fetch --unshallow`")?;
         let root = checkout.target.join("compatibility");
         // Cargo would mistake artifacts of other commits for those of the checkout.
         let target = checkout.target.join("compatibility-target");

@@ -18,6 +18,7 @@ mod test_program;
 mod cluster;
 mod fuzz;
 mod compatibility;
+mod upgrade;
 mod suites;
 
 use std::io::Write;
@@ -91,6 +92,8 @@ enum Command {
     Fuzz(fuzz::Options),
     /// Check that programs written against the first release still compile: before each release.
     Compatibility(compatibility::Options),
+    /// Upgrade a cluster under load from an earlier release, and roll it back: before each release.
+    Upgrade(upgrade::Options),
     /// Fetch third-party clients and run their test suites.
     Suites(suites::Options),
     /// Test the contents of `deploy/`: manifests, image, unit, alerts, dashboard.
@@ -127,6 +130,7 @@ fn run(command: Command) -> Result<()> {
         Command::Torture { arguments } => test_program::run(&checkout, "torture", &arguments),
         Command::Fuzz(options) => fuzz::run(&checkout, &options),
         Command::Compatibility(options) => compatibility::run(&checkout, &options),
+        Command::Upgrade(options) => upgrade::run(&checkout, &options),
         Command::Suites(options) => suites::run(&checkout, &options),
         Command::DeployCheck(options) => deploy_check::run(&checkout, &options),
         Command::Rocksdb => {

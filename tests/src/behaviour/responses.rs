@@ -49,6 +49,12 @@ fn show_message(method: &str, message: &Bytes, output: &mut Output) -> Result<()
         "Lease/LeaseGrant" => decoded::<pb::LeaseGrantResponse>(message, output),
         "Lease/LeaseRevoke" => decoded::<pb::LeaseRevokeResponse>(message, output),
         "Watch/Watch" => decoded::<pb::WatchResponse>(message, output),
+        // Its only field is a header, which etcd 3.7 does not set.
+        "Maintenance/Defragment" => {
+            pb::DefragmentResponse::decode(message.clone())?;
+            output.line(show_bytes(&[]));
+            Ok(())
+        }
         _ => {
             output.line(show_bytes(message));
             Ok(())

@@ -1,5 +1,6 @@
 //! Injects faults into a cluster, heals them, and waits until it has recovered.
 
+use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -30,6 +31,8 @@ pub(super) struct Nemesis {
     proxies: Option<PeerProxies>,
     clocks: Vec<WallClock>,
     defect: Option<Defect>,
+    /// The program that takes turns with the server under test.
+    pub(super) earlier_release: Option<PathBuf>,
     pub(super) cluster: Cluster,
     pub(super) history: SharedHistory,
 }
@@ -48,7 +51,15 @@ impl Nemesis {
         let home = cluster.home.path();
         let disks = cluster.members.iter_mut().map(|member| VolatileDisk::under(member, home));
         let disks = disks.collect();
-        Nemesis { disks, proxies, clocks, defect, cluster, history: SharedHistory::default() }
+        Nemesis {
+            disks,
+            proxies,
+            clocks,
+            defect,
+            earlier_release: None,
+            cluster,
+            history: SharedHistory::default(),
+        }
     }
 
     /// Lets a fault hit `target` for `duration`, and waits until the cluster has recovered.
@@ -75,7 +86,11 @@ impl Nemesis {
             Fault::RollingRestart => {
                 for member in [target, next, last] {
                     self.stop(&[member], Signal::TERM, Duration::ZERO);
+                    self.switch_release(member);
                     self.recover()?;
+                    if self.earlier_release.is_some() {
+                        sleep(duration);
+                    }
                 }
             }
             Fault::ClockJump => {
@@ -110,6 +125,14 @@ impl Nemesis {
             self.cluster.members[target].set_flag("--force-new-cluster", "true");
         }
         self.recover()
+    }
+
+    /// Lets a member start with the other release next time, if there are two.
+    pub(super) fn switch_release(&mut self, member: usize) {
+        if let Some(earlier) = &self.earlier_release {
+            let program = &mut self.cluster.members[member].program;
+            *program = program.is_none().then(|| earlier.clone());
+        }
     }
 
     /// Starts the members that are down, and waits until each has acknowledged a new write.

@@ -43,19 +43,19 @@ int fdatasync(int file) { return syscall(SYS_fdatasync, dup(file)); }
 "#;
 
 /// The wall clock of one member.
-pub(super) struct WallClock {
+pub struct WallClock {
     offset: File,
 }
 
 impl WallClock {
     /// Sets how far it is ahead of the machine's clock.
-    pub(super) fn set_offset(&self, seconds: i64) {
+    pub fn set_offset(&self, seconds: i64) {
         self.offset.write_all_at(&seconds.to_ne_bytes(), 0).expect("a writable file");
     }
 }
 
 /// Preloads the library into all members, which must not run yet.
-pub(super) fn install(cluster: &mut Cluster, defect: Option<Defect>) -> Vec<WallClock> {
+pub fn install(cluster: &mut Cluster, defect: Option<Defect>) -> Vec<WallClock> {
     let home = cluster.home.path();
     let (source, library) = (home.join("preload.c"), home.join("preload.so"));
     fs::write(&source, SOURCE).expect("a writable directory");

@@ -53,6 +53,9 @@ pub struct Options {
     /// Another server program for the first member, such as an earlier release.
     #[arg(long)]
     pub first_member: Option<PathBuf>,
+    /// All members start with this program. Rolling restarts upgrade and roll back in turns.
+    #[arg(long, conflicts_with = "first_member")]
+    pub upgrade_from: Option<PathBuf>,
 }
 
 /// For each time that a fault happened, the longest time without a success through any member.
@@ -95,6 +98,8 @@ pub fn run(options: &Options, print: impl Fn(String)) -> Result<Report, Violatio
     plan.shuffle(&mut random);
     let mut nemesis = Nemesis::new(&plan, options.defect);
     nemesis.cluster.members[0].program.clone_from(&options.first_member);
+    nemesis.earlier_release.clone_from(&options.upgrade_from);
+    (0..3).for_each(|member| nemesis.switch_release(member));
     nemesis.cluster.start_all();
     run_plan(&mut nemesis, &plan, options, &mut random, print).map_err(|mut violation| {
         if options.defect.is_none() {

@@ -2,6 +2,7 @@
 
 mod membership;
 mod growth;
+mod health_interval;
 mod rejected_joins;
 mod learners;
 mod removal;

@@ -1,0 +1,5 @@
+//! What an operator sees of a member, and does to it.
+
+mod log_reader;
+mod outages;
+mod single_member;

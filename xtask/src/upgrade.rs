@@ -1,0 +1,29 @@
+//! `cargo xtask upgrade`: rolling upgrades from an earlier release and rollbacks to it, under the
+//! clients and checkers of the torture run.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, Result};
+
+use crate::checkout::Checkout;
+use crate::{compatibility, host, test_program};
+
+/// Options of `upgrade`.
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    /// The server of the earlier release. By default the first release is built.
+    #[arg(long, value_name = "PATH")]
+    from: Option<PathBuf>,
+}
+
+/// Upgrades a cluster and rolls it back, twice.
+pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
+    host::provide(host::BUILD)?;
+    let earlier = match &options.from {
+        Some(path) => path.canonicalize().with_context(|| format!("finding {}", path.display()))?,
+        None => compatibility::build_first_release(checkout)?,
+    };
+    let earlier = format!("--upgrade-from={}", earlier.display());
+    let arguments = ["--faults=rolling-restart", "--rounds=4", &earlier].map(str::to_owned);
+    test_program::run(checkout, "torture", &arguments)
+}
