@@ -40,7 +40,10 @@ impl Document {
                     message = format!("{kind}a text, expected a mapping of keys to values");
                 }
                 let location = Location::File { path: file.path.clone(), position };
-                let advice = "write YAML, JSON, or lines ETCD_NAME=\"value\"";
+                let advice = match file.text.contains('\u{a0}') {
+                    true => "replace its no-break spaces (U+00A0) with spaces",
+                    false => "write YAML, JSON, or lines ETCD_NAME=\"value\"",
+                };
                 document.diagnostics.push(Diagnostic::new(location, message, advice));
             }
         }

@@ -33,7 +33,7 @@ struct Sample {
     term: u64,
     role: Role,
     leader: Option<MemberId>,
-    /// The candidate that this member has voted for, until it is known to have won.
+    /// The other member that this member has voted for, until it is known to have won.
     vote: Option<MemberId>,
     /// The number of pre-votes that this member has asked for.
     pre_votes: u64,
@@ -100,7 +100,10 @@ impl ElectionLog {
             (ServerState::Candidate, _) => Role::Candidate,
             _ => Role::Follower,
         };
-        let vote = (!vote.committed && term > 0).then_some(MemberId(vote.leader_id.voted_for));
+        // Openraft also adopts a vote that it only hears of, perhaps for a member that is down by now.
+        let candidate = vote.leader_id.voted_for;
+        let has_voted = !vote.committed && self.peers.is_connected_since(candidate, Instant::now());
+        let vote = has_voted.then_some(MemberId(candidate));
         Sample { term, role, leader, vote, pre_votes }
     }
 
@@ -157,7 +160,7 @@ fn log_changes(member: MemberId, before: &Sample, after: &Sample) {
             ),
         }
     }
-    if let Some(candidate) = after.vote.filter(|candidate| is_new_term && *candidate != member) {
+    if let Some(candidate) = after.vote.filter(|_| is_new_term) {
         log(format!("{member} cast MsgVote for {candidate} at term {term}"));
     }
     let change = match (before.leader, after.leader) {

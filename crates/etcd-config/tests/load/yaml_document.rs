@@ -239,3 +239,9 @@ fn text_keeps_its_characters_without_quotes() {
         assert_eq!(read.matches(&format!("\"{value}\"")).count(), 4, "{read}");
     }
 }
+
+#[test]
+fn no_break_spaces_from_a_web_page_are_named() {
+    let refusal = with_file("name:\u{a0}a\n", outcome, &[], &[]);
+    assert!(refusal.contains("replace its no-break spaces"), "{refusal}");
+}
