@@ -1,6 +1,4 @@
-// What the tests use of etcd itself: its newest command lines, built by the tests, and its server,
-// to hold the tests against:
-//   cd tests/go && GOFLAGS=-mod=mod go build -o ../../target/etcd-3.7.1 go.etcd.io/etcd/server/v3
+// The programs of etcd that the tests build. Each release of the server has a module in a subdirectory.
 module etcd-tests
 
 go 1.26
