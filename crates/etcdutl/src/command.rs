@@ -1,22 +1,6 @@
 //! The commands with their flags, named and described as in etcd.
 
-use crate::flag::{Candidates, Flag};
-use crate::flag_value::Kind;
-
-/// A command, which has either a task or subcommands.
-#[derive(Debug)]
-pub(crate) struct Command {
-    pub(crate) name: &'static str,
-    pub(crate) alias: Option<&'static str>,
-    /// The command with its arguments, as the help shows it.
-    pub(crate) synopsis: &'static str,
-    pub(crate) about: &'static str,
-    pub(crate) task: Option<Task>,
-    pub(crate) arguments: Arguments,
-    pub(crate) flags: &'static [Flag],
-    /// In alphabetical order.
-    pub(crate) subcommands: &'static [Command],
-}
+use etcd_cli::{Action, Arguments, Candidates, Command, Flag, Format, Kind, Program};
 
 /// What a command does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,85 +12,35 @@ pub(crate) enum Task {
     Migrate,
     Export,
     Follow,
-    Version,
-    Completion,
-    Help,
-    /// Prints completion candidates for a shell.
-    Complete,
 }
-
-/// Which arguments a command takes beside its flags.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Arguments {
-    Any,
-    One,
-    OneOf(&'static [&'static str]),
-    /// All remaining arguments go to the task unparsed, including flags.
-    Verbatim,
-}
-
-/// The output formats.
-const FORMATS: &[&str] = &["fields", "json", "protobuf", "simple", "table"];
-/// The shells that there are completions for.
-const SHELLS: &[&str] = &["bash", "zsh", "fish", "powershell"];
 
 /// The flags that every command has.
-pub(crate) const GLOBAL_FLAGS: &[Flag] = &[
+const GLOBAL_FLAGS: &[Flag] = &[
     Flag::new(
         "timeout",
         Kind::Duration,
         "10s",
         "time to wait to obtain a file lock on db file, 0 to block indefinitely",
     ),
-    Flag::new(
-        "write-out",
-        Kind::Text,
-        "simple",
-        "set the output format (fields, json, protobuf, simple, table)",
-    )
-    .shorthand('w')
-    .candidates(Candidates::Values(FORMATS)),
+    Format::FLAG,
 ];
 
-const LEAF: Command = Command {
-    name: "",
-    alias: None,
-    synopsis: "",
-    about: "",
-    task: None,
-    arguments: Arguments::Any,
-    flags: &[],
-    subcommands: &[],
-};
+/// The command tree. `export` and `follow` are hidden, because etcd's program lists neither.
+pub(crate) const PROGRAM: &Program<Task> = &Program { root: ROOT };
 
-/// The root of the command tree.
-pub(crate) const ROOT: &Command = &Command {
+const ROOT: Command<Task> = Command {
     name: "etcdutl",
     synopsis: "etcdutl",
     about: "An administrative command line tool for etcd3.",
+    flags: GLOBAL_FLAGS,
     subcommands: &[
-        Command {
-            name: "__complete",
-            alias: Some("__completeNoDesc"),
-            synopsis: "__complete [command-line]",
-            about: "Request shell completion choices for the specified command-line",
-            task: Some(Task::Complete),
-            arguments: Arguments::Verbatim,
-            ..LEAF
-        },
-        Command {
-            name: "completion",
-            synopsis: "completion [bash|zsh|fish|powershell]",
-            about: "Generate completion script",
-            task: Some(Task::Completion),
-            arguments: Arguments::OneOf(SHELLS),
-            ..LEAF
-        },
+        Command::COMPLETE,
+        Command::COMPLETION,
         Command {
             name: "defrag",
             synopsis: "defrag [flags]",
             about: "Defragments the storage of the etcd",
-            task: Some(Task::Defrag),
+            action: Action::Run(Task::Defrag),
             flags: &[Flag::new(
                 "data-dir",
                 Kind::Text,
@@ -115,29 +49,31 @@ pub(crate) const ROOT: &Command = &Command {
             )
             .required()
             .candidates(Candidates::Directories)],
-            ..LEAF
+            ..Command::EMPTY
         },
         Command {
             name: "export",
             synopsis: "export --data-dir {data dir} --to {output dir} [flags]",
             about: "Makes the data directory of an etcd from this server's",
-            task: Some(Task::Export),
+            action: Action::Run(Task::Export),
+            is_hidden: true,
             flags: EXPORT_FLAGS,
-            ..LEAF
+            ..Command::EMPTY
         },
         Command {
             name: "follow",
             synopsis: "follow --from {client URLs} --data-dir {output dir} [flags]",
             about: "Copies a running etcd and follows it, until a new cluster takes its place",
-            task: Some(Task::Follow),
+            action: Action::Run(Task::Follow),
+            is_hidden: true,
             flags: FOLLOW_FLAGS,
-            ..LEAF
+            ..Command::EMPTY
         },
         Command {
             name: "hashkv",
             synopsis: "hashkv <filename> [flags]",
             about: "Prints the KV history hash of a given file",
-            task: Some(Task::HashKv),
+            action: Action::Run(Task::HashKv),
             arguments: Arguments::One,
             flags: &[Flag::new(
                 "rev",
@@ -145,23 +81,17 @@ pub(crate) const ROOT: &Command = &Command {
                 "0",
                 "maximum revision to hash (default: latest revision)",
             )],
-            ..LEAF
+            ..Command::EMPTY
         },
-        Command {
-            name: "help",
-            synopsis: "help [command] [flags]",
-            about: "Help about any command",
-            task: Some(Task::Help),
-            ..LEAF
-        },
+        Command::HELP,
         Command {
             name: "migrate",
             synopsis: "migrate [flags]",
             about: "Migrates schema of etcd data dir files to make them compatible with different \
                     etcd version",
-            task: Some(Task::Migrate),
+            action: Action::Run(Task::Migrate),
             flags: MIGRATE_FLAGS,
-            ..LEAF
+            ..Command::EMPTY
         },
         Command {
             name: "snapshot",
@@ -172,29 +102,29 @@ pub(crate) const ROOT: &Command = &Command {
                     name: "restore",
                     synopsis: "restore <filename> --data-dir {output dir} [options] [flags]",
                     about: "Restores an etcd member snapshot to an etcd directory",
-                    task: Some(Task::SnapshotRestore),
+                    action: Action::Run(Task::SnapshotRestore),
                     flags: RESTORE_FLAGS,
-                    ..LEAF
+                    ..Command::EMPTY
                 },
                 Command {
                     name: "status",
                     synopsis: "status <filename> [flags]",
                     about: "Gets backend snapshot status of a given file",
-                    task: Some(Task::SnapshotStatus),
-                    ..LEAF
+                    action: Action::Run(Task::SnapshotStatus),
+                    ..Command::EMPTY
                 },
             ],
-            ..LEAF
+            ..Command::EMPTY
         },
         Command {
             name: "version",
             synopsis: "version [flags]",
             about: "Prints the version of etcdutl",
-            task: Some(Task::Version),
-            ..LEAF
+            action: Action::Version,
+            ..Command::EMPTY
         },
     ],
-    ..LEAF
+    ..Command::EMPTY
 };
 
 const EXPORT_FLAGS: &[Flag] = &[
@@ -325,25 +255,3 @@ const RESTORE_FLAGS: &[Flag] = &[
     )
     .candidates(Candidates::Directories),
 ];
-
-impl Command {
-    /// Finds a subcommand by its name, its alias, or an unambiguous prefix.
-    pub(crate) fn subcommand(&self, name: &str) -> Option<&'static Command> {
-        let is_called = |command: &Command| command.name == name || command.alias == Some(name);
-        let begins =
-            |command: &&Command| command.names().any(|full_name| full_name.starts_with(name));
-        let exact = self.subcommands.iter().find(|command| is_called(command));
-        let mut similar = self.subcommands.iter().filter(begins);
-        exact.or_else(|| similar.next().filter(|_| similar.next().is_none()))
-    }
-
-    /// Whether the help and completions leave it out.
-    pub(crate) fn is_hidden(&self) -> bool {
-        // etcd's program has neither `export` nor `follow`, and the lists of commands must match.
-        matches!(self.task, Some(Task::Complete | Task::Export | Task::Follow))
-    }
-
-    fn names(&self) -> impl Iterator<Item = &'static str> {
-        [self.name].into_iter().chain(self.alias)
-    }
-}

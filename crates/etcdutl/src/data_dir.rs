@@ -4,15 +4,12 @@ use std::fs;
 use std::time::Instant;
 
 use etcd_apply::Version;
+use etcd_cli::{Failure, ParsedArgs, quote, size};
 use etcd_migration::storage_versions_between;
 use etcd_migration::{DataPaths, DatabaseSize, Defragmentation, VersionedStorage};
 use serde_json::{Value, json};
 
-use crate::command_line::ParsedArgs;
-use crate::failure::Failure;
-use crate::format::size;
 use crate::log;
-use crate::quote::quote;
 
 /// The oldest storage version that can be migrated.
 const OLDEST: Version = Version { major: 3, minor: 5 };
@@ -31,7 +28,7 @@ pub(crate) fn defrag(parsed: &ParsedArgs) -> Result<String, Failure> {
 fn defragment(parsed: &ParsedArgs) -> Result<(), Failure> {
     let started = Instant::now();
     let paths = paths(parsed)?;
-    let defragmentation = Defragmentation::open(&paths, parsed.lock_timeout())?;
+    let defragmentation = Defragmentation::open(&paths, parsed.time_limit("timeout"))?;
     let path = json!(defragmentation.path.display().to_string());
     let before = defragmentation.size;
     let [bytes, in_use] = sizes(before);
@@ -72,7 +69,7 @@ pub(crate) fn migrate(parsed: &ParsedArgs) -> Result<String, Failure> {
         let reason = "this server's data are of no version of etcd: there is nothing to migrate";
         return Err(Failure::error(format!("{}: {reason}", state.display())));
     }
-    let storage = VersionedStorage::open(&paths, parsed.lock_timeout())?;
+    let storage = VersionedStorage::open(&paths, parsed.time_limit("timeout"))?;
     let Some(current) = storage.version else {
         log::error(
             "failed to detect storage version. Please make sure you are using data dir from etcd \

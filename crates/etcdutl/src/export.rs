@@ -2,10 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use etcd_cli::{Failure, ParsedArgs};
 use etcd_migration::DataPaths;
-
-use crate::command_line::ParsedArgs;
-use crate::failure::Failure;
 
 /// Writes this server's data as an etcd data directory.
 pub(crate) fn export(parsed: &ParsedArgs) -> Result<String, Failure> {

@@ -2,10 +2,8 @@
 
 use std::path::PathBuf;
 
+use etcd_cli::{Failure, ParsedArgs};
 use etcd_follow::{Credentials, NewCluster, Options, SourceOptions};
-
-use crate::command_line::ParsedArgs;
-use crate::failure::Failure;
 
 /// Copies a running etcd and follows it, until a new cluster takes its place.
 pub(crate) fn follow(parsed: &ParsedArgs) -> Result<String, Failure> {

@@ -3,12 +3,11 @@
 use std::fs;
 use std::path::Path;
 
+use etcd_cli::{Failure, Format, ParsedArgs};
 use etcd_migration::KeyHistory;
 use serde::Serialize;
 
-use crate::command_line::ParsedArgs;
-use crate::failure::Failure;
-use crate::format::{Format, Report};
+use crate::report::{Report, print};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -41,7 +40,7 @@ pub(crate) fn hash_kv(parsed: &ParsedArgs) -> Result<String, Failure> {
     let format = Format::parse(&parsed.text("write-out"))?;
     let path = Path::new(&parsed.arguments[0]);
     fs::metadata(path).map_err(|error| Failure::io("stat", path, &error))?;
-    let history = KeyHistory::open(path, parsed.lock_timeout())?;
+    let history = KeyHistory::open(path, parsed.time_limit("timeout"))?;
     let requested = parsed.int("rev");
     if requested > 0 && requested < history.compact_revision {
         return Err(Failure::error("mvcc: required revision has been compacted"));
@@ -51,5 +50,5 @@ pub(crate) fn hash_kv(parsed: &ParsedArgs) -> Result<String, Failure> {
     }
     let hash_revision = if requested == 0 { history.revision } else { requested };
     let hash = history.hash(hash_revision)?;
-    format.print(&HashKv { hash, hash_revision, compact_revision: history.compact_revision })
+    print(format, &HashKv { hash, hash_revision, compact_revision: history.compact_revision })
 }

@@ -4,15 +4,14 @@ use std::fs;
 use std::net::ToSocketAddrs as _;
 use std::path::{Path, PathBuf};
 
+use etcd_cli::{Failure, Format, ParsedArgs, quote, size};
 use etcd_membership::{InitialCluster, PeerUrls, cluster_id, member_id};
 use etcd_migration::{DataPaths, NewMember, SnapshotDigest, SnapshotRestore, SnapshotStatus};
 use serde::Serialize;
 use serde_json::json;
 
-use crate::command_line::ParsedArgs;
-use crate::failure::Failure;
-use crate::format::{Format, Report, size};
 use crate::log;
+use crate::report::{Report, print};
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -54,14 +53,17 @@ pub(crate) fn status(parsed: &ParsedArgs) -> Result<String, Failure> {
     let path = Path::new(path);
     fs::metadata(path).map_err(|error| Failure::io("stat", path, &error))?;
     let format = Format::parse(&parsed.text("write-out"))?;
-    let status = SnapshotStatus::read(path, parsed.lock_timeout())?;
-    format.print(&Status {
-        hash: status.hash,
-        revision: status.revision,
-        total_key: status.keys,
-        total_size: status.byte_size,
-        version: status.version.unwrap_or_default(),
-    })
+    let status = SnapshotStatus::read(path, parsed.time_limit("timeout"))?;
+    print(
+        format,
+        &Status {
+            hash: status.hash,
+            revision: status.revision,
+            total_key: status.keys,
+            total_size: status.byte_size,
+            version: status.version.unwrap_or_default(),
+        },
+    )
 }
 
 /// Makes a member's data directory from a snapshot.
@@ -90,7 +92,7 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
     if !parsed.is_true("skip-hash-check") {
         check_digest(snapshot)?;
     }
-    let mut restore = SnapshotRestore::open(snapshot, parsed.lock_timeout())?;
+    let mut restore = SnapshotRestore::open(snapshot, parsed.time_limit("timeout"))?;
     log::info("Trimming membership information from the backend...", &[]);
     if bump > 0 {
         let revision = restore.bump_revision(bump)?;
@@ -145,12 +147,12 @@ fn output_paths(parsed: &ParsedArgs) -> Result<DataPaths, Failure> {
     let wal_dir = non_empty("wal-dir").map(PathBuf::from);
     let paths = DataPaths { data_dir: data_dir.clone().into(), wal_dir };
     if !SnapshotRestore::can_write_to(&paths.data_dir) {
-        let data_dir = crate::quote::quote(&data_dir);
+        let data_dir = quote(&data_dir);
         return Err(Failure::error(format!("data-dir {data_dir} not empty or could not be read")));
     }
     let wal_dir = paths.etcd_wal();
     if wal_dir.exists() {
-        let wal_dir = crate::quote::quote(&wal_dir.display().to_string());
+        let wal_dir = quote(wal_dir.display().to_string());
         return Err(Failure::error(format!("wal-dir {wal_dir} exists")));
     }
     Ok(paths)

@@ -1,7 +1,7 @@
-# Completions of etcdutl for PowerShell. Load them with:
-#   etcdutl completion powershell | Out-String | Invoke-Expression
+# Completions of PROGRAM for PowerShell. Load them with:
+#   PROGRAM completion powershell | Out-String | Invoke-Expression
 
-Register-ArgumentCompleter -Native -CommandName 'etcdutl' -ScriptBlock {
+Register-ArgumentCompleter -Native -CommandName 'PROGRAM' -ScriptBlock {
     param($WordToComplete, $CommandAst, $CursorPosition)
 
     $Words = @($CommandAst.CommandElements |

@@ -1,5 +1,6 @@
 //! Parses flag values in the syntax that etcd accepts.
 
+use std::fmt;
 use std::time::Duration;
 
 use etcd_config::duration;
@@ -9,12 +10,19 @@ use crate::quote::quote;
 
 /// The type of a flag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub enum Kind {
+    /// A switch, which needs no value.
     Bool,
+    /// A signed integer.
     Int,
+    /// An unsigned integer.
     Uint,
+    /// A duration such as `1m30s`.
     Duration,
+    /// Any string.
     Text,
+    /// Strings separated by commas. Repeating the flag adds to them.
+    List,
 }
 
 /// The value of a flag.
@@ -25,6 +33,7 @@ pub(crate) enum Value {
     Uint(u64),
     Duration(Duration),
     Text(String),
+    List(Vec<String>),
 }
 
 impl Kind {
@@ -36,6 +45,7 @@ impl Kind {
             Kind::Uint => "uint",
             Kind::Duration => "duration",
             Kind::Text => "string",
+            Kind::List => "strings",
         }
     }
 
@@ -56,6 +66,23 @@ impl Kind {
                 duration::parse(text).map(|nanos| Value::Duration(duration::from_nanos(nanos)))
             }
             Kind::Text => Ok(Value::Text(text.to_owned())),
+            Kind::List if text.is_empty() => Ok(Value::List(Vec::new())),
+            Kind::List => Ok(Value::List(
+                text.split(',').map(|item| item.trim_matches('"').to_owned()).collect(),
+            )),
+        }
+    }
+}
+
+impl fmt::Display for Value {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Value::Bool(value) => value.fmt(f),
+            Value::Int(value) => value.fmt(f),
+            Value::Uint(value) => value.fmt(f),
+            Value::Duration(value) => duration::format(*value).fmt(f),
+            Value::Text(value) => value.fmt(f),
+            Value::List(items) => write!(f, "[{}]", items.join(",")),
         }
     }
 }

@@ -1,14 +1,15 @@
 //! Suggests similar commands for a mistyped name.
 
-use crate::command::{Command, Task};
+use crate::command::{Action, Command};
 
 /// The maximum edit distance of a suggestion.
 const MAX_DISTANCE: usize = 2;
 
 /// Returns the "Did you mean this?" part of the error for an unknown command, if any.
-pub(crate) fn suggest(command: &Command, name: &str) -> String {
+pub(crate) fn suggest<T>(command: &Command<T>, name: &str) -> String {
     let name = name.to_lowercase();
-    let visible = |command: &&Command| !command.is_hidden() && command.task != Some(Task::Help);
+    let visible =
+        |command: &&Command<T>| !command.is_hidden && !matches!(command.action, Action::Help);
     let names = command.subcommands.iter().filter(visible).map(|command| command.name);
     let similar =
         names.filter(|known| known.starts_with(&name) || distance(known, &name) <= MAX_DISTANCE);

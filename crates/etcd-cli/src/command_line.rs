@@ -3,45 +3,37 @@
 //! Flags may appear anywhere, even before the command. So the command is found by skipping each
 //! argument that looks like a flag, and the next one if the flag takes a value.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
-use crate::command::{Arguments, Command, GLOBAL_FLAGS, ROOT};
-use crate::flag::Flag;
-use crate::flag_value::{Kind, Value};
-
-/// The `--help` flag, which every command accepts.
-pub(crate) const HELP: &Flag = &Flag::new("help", Kind::Bool, "false", "help for ").shorthand('h');
+use crate::command::{Arguments, Command, Program};
+use crate::flag::{Flag, HELP};
+use crate::parsed_args::ParsedArgs;
+use crate::quote::quote;
 
 /// A command with its unparsed arguments.
 #[derive(Debug)]
-pub(crate) struct Invocation {
+pub struct Invocation<T: 'static> {
+    pub(crate) program: &'static Program<T>,
     /// The commands from the root down to the invoked one.
-    pub(crate) path: Vec<&'static Command>,
+    pub(crate) path: Vec<&'static Command<T>>,
     /// The command line without the names of the commands.
     pub(crate) args: Vec<String>,
+    /// The bytes of `args`, which need not be UTF-8.
+    raw_args: Vec<Vec<u8>>,
     /// The command's name as it was typed.
     pub(crate) called_as: Option<String>,
 }
 
-/// The parsed flags and positional arguments of a command.
-#[derive(Debug, Default)]
-pub(crate) struct ParsedArgs {
-    /// The flags by name.
-    pub(crate) flags: BTreeMap<&'static str, Value>,
-    pub(crate) arguments: Vec<String>,
-    /// All flags that the command accepts.
-    known: Vec<&'static Flag>,
-}
-
-impl Invocation {
+impl<T> Invocation<T> {
     /// Finds the command that a command line is for.
-    pub(crate) fn of(args: &[String]) -> Invocation {
-        let mut invocation = Invocation { path: vec![ROOT], args: args.to_vec(), called_as: None };
+    pub fn of(program: &'static Program<T>, args: &[impl AsRef<[u8]>]) -> Invocation<T> {
+        let raw_args: Vec<Vec<u8>> = args.iter().map(|arg| arg.as_ref().to_vec()).collect();
+        let args = raw_args.iter().map(|arg| String::from_utf8_lossy(arg).into_owned()).collect();
+        let mut invocation =
+            Invocation { program, path: vec![&program.root], args, raw_args, called_as: None };
         while let Some(name) = invocation.names().first().map(|name| (*name).to_owned()) {
             let Some(command) = invocation.command().subcommand(&name) else { break };
             if let Some(at) = invocation.position(&name) {
                 invocation.args.remove(at);
+                invocation.raw_args.remove(at);
             }
             invocation.path.push(command);
             invocation.called_as = Some(name);
@@ -49,7 +41,8 @@ impl Invocation {
         invocation
     }
 
-    pub(crate) fn command(&self) -> &'static Command {
+    /// The invoked command, or the root if there is none.
+    pub fn command(&self) -> &'static Command<T> {
         self.path.last().expect("the path starts with the root")
     }
 
@@ -65,30 +58,34 @@ impl Invocation {
 
     /// The flag with this name or shorthand.
     pub(crate) fn flag(&self, is_match: impl Fn(&Flag) -> bool) -> Option<&'static Flag> {
-        self.command().flags.iter().chain(GLOBAL_FLAGS).find(|flag| is_match(flag))
+        self.command().flags.iter().chain(self.inherited_flags()).find(|flag| is_match(flag))
+    }
+
+    /// The flags of the commands above the invoked one.
+    fn inherited_flags(&self) -> impl Iterator<Item = &'static Flag> {
+        self.path.iter().rev().skip(1).flat_map(|command| command.flags)
     }
 
     /// Reads flags and arguments. The error is etcd's text.
-    pub(crate) fn parse(&self, args: &[String]) -> Result<ParsedArgs, String> {
-        let known = self.command().flags.iter().chain(GLOBAL_FLAGS).collect();
-        let mut parsed = ParsedArgs { known, ..ParsedArgs::default() };
-        if self.command().arguments == Arguments::Verbatim {
-            parsed.arguments = args.to_vec();
-            return Ok(parsed);
-        }
-        let mut args = args.iter().map(String::as_str);
+    pub fn parse(&self) -> Result<ParsedArgs, String> {
+        self.parse_args(&self.raw_args)
+    }
+
+    /// Like `parse`, for other arguments.
+    pub(crate) fn parse_args(&self, args: &[impl AsRef<[u8]>]) -> Result<ParsedArgs, String> {
+        let mut parsed = ParsedArgs::new(self.command().flags, self.inherited_flags().collect());
+        let is_verbatim = self.command().arguments == Arguments::Verbatim;
+        let mut args = args.iter().map(AsRef::as_ref);
         while let Some(arg) = args.next() {
-            if arg == "--" {
-                parsed.arguments.extend(args.map(str::to_owned));
-                break;
-            }
-            if let Some(long) = arg.strip_prefix("--") {
-                let (flag, value) = self.long(long, &mut args)?;
-                parsed.flags.insert(flag.name, flag.parse(value)?);
-            } else if arg.starts_with('-') && arg.len() > 1 {
-                self.short(&arg[1..], &mut args, &mut parsed)?;
-            } else {
-                parsed.arguments.push(arg.to_owned());
+            match arg {
+                _ if is_verbatim || parsed.separator.is_some() => parsed.push(arg),
+                b"--" => parsed.separator = Some(parsed.arguments.len()),
+                [b'-', b'-', long @ ..] => {
+                    let (flag, value) = self.long(utf8(long)?, &mut args)?;
+                    parsed.set(flag, value)?;
+                }
+                [b'-', _, ..] => self.short(utf8(&arg[1..])?, &mut args, &mut parsed)?,
+                _ => parsed.push(arg),
             }
         }
         Ok(parsed)
@@ -97,7 +94,7 @@ impl Invocation {
     fn long<'w>(
         &self,
         arg: &'w str,
-        next: &mut impl Iterator<Item = &'w str>,
+        next: &mut impl Iterator<Item = &'w [u8]>,
     ) -> Result<(&'static Flag, &'w str), String> {
         if arg.starts_with(['-', '=']) {
             return Err(format!("bad flag syntax: --{arg}"));
@@ -105,7 +102,11 @@ impl Invocation {
         let (name, value) = arg.split_once('=').map_or((arg, None), |(n, v)| (n, Some(v)));
         let flag = self.flag(|flag| flag.name == name).or((name == HELP.name).then_some(HELP));
         let flag = flag.ok_or_else(|| format!("unknown flag: --{name}"))?;
-        let value = value.or_else(|| if flag.is_switch() { Some("true") } else { next.next() });
+        let value = match value {
+            None if flag.is_switch() => Some("true"),
+            None => next.next().map(utf8).transpose()?,
+            value => value,
+        };
         value.map(|value| (flag, value)).ok_or_else(|| format!("flag needs an argument: --{name}"))
     }
 
@@ -113,7 +114,7 @@ impl Invocation {
     fn short<'w>(
         &self,
         mut letters: &'w str,
-        next: &mut impl Iterator<Item = &'w str>,
+        next: &mut impl Iterator<Item = &'w [u8]>,
         parsed: &mut ParsedArgs,
     ) -> Result<(), String> {
         while let Some(first) = letters.bytes().next() {
@@ -126,17 +127,16 @@ impl Invocation {
             let value = match rest.strip_prefix('=') {
                 Some(value) if !value.is_empty() => Some(value),
                 _ if flag.is_switch() => {
-                    parsed.flags.insert(flag.name, Value::Bool(true));
+                    parsed.set(flag, "true")?;
                     letters = rest;
                     continue;
                 }
                 _ if !rest.is_empty() => Some(rest),
-                _ => next.next(),
+                _ => next.next().map(utf8).transpose()?,
             };
             let value =
                 value.ok_or_else(|| format!("flag needs an argument: {letter:?} in -{letters}"))?;
-            parsed.flags.insert(flag.name, flag.parse(value)?);
-            return Ok(());
+            return parsed.set(flag, value);
         }
         Ok(())
     }
@@ -174,6 +174,13 @@ impl Invocation {
     /// Whether `arg` is a flag whose value is the next argument. Unknown flags are assumed to take
     /// a value.
     fn takes_next(&self, arg: &str) -> bool {
+        // Only the root of etcdctl knows `--help` before the command is found.
+        if self.path.len() == 1
+            && self.program.has_options_command()
+            && matches!(arg, "-h" | "--help")
+        {
+            return false;
+        }
         let flag = match arg.strip_prefix("--") {
             _ if arg.contains('=') => return false,
             Some(name) => self.flag(|flag| flag.name == name),
@@ -186,47 +193,6 @@ impl Invocation {
     }
 }
 
-impl ParsedArgs {
-    /// Whether a Boolean flag is set to true.
-    pub(crate) fn is_true(&self, name: &str) -> bool {
-        self.flags.get(name) == Some(&Value::Bool(true))
-    }
-
-    pub(crate) fn text(&self, name: &str) -> String {
-        match self.value(name) {
-            Value::Text(text) => text,
-            value => unreachable!("the flag {name} is no text but {value:?}"),
-        }
-    }
-
-    pub(crate) fn uint(&self, name: &str) -> u64 {
-        match self.value(name) {
-            Value::Uint(number) => number,
-            value => unreachable!("the flag {name} is no positive number but {value:?}"),
-        }
-    }
-
-    pub(crate) fn int(&self, name: &str) -> i64 {
-        match self.value(name) {
-            Value::Int(number) => number,
-            value => unreachable!("the flag {name} is not a number but {value:?}"),
-        }
-    }
-
-    /// How long to wait for a member's file lock; `None` means forever.
-    pub(crate) fn lock_timeout(&self) -> Option<Duration> {
-        match self.value("timeout") {
-            Value::Duration(timeout) => Some(timeout).filter(|timeout| !timeout.is_zero()),
-            value => unreachable!("the timeout is no duration but {value:?}"),
-        }
-    }
-
-    /// The value of a flag, or its default.
-    fn value(&self, name: &str) -> Value {
-        self.flags.get(name).cloned().unwrap_or_else(|| {
-            let flag = self.known.iter().find(|flag| flag.name == name);
-            let flag = flag.unwrap_or_else(|| unreachable!("the command has a flag {name}"));
-            flag.parse(flag.default).expect("a default can be read")
-        })
-    }
+fn utf8(arg: &[u8]) -> Result<&str, String> {
+    str::from_utf8(arg).map_err(|_| format!("{} is not UTF-8", quote(arg)))
 }

@@ -3,10 +3,14 @@
 use crate::flag_value::{Kind, Value};
 use crate::quote::quote;
 
+/// The `--help` flag, which every command accepts.
+pub(crate) const HELP: &Flag = &Flag::new("help", Kind::Bool, "false", "help for ").shorthand('h');
+
 /// A flag of a command.
 #[derive(Debug)]
-pub(crate) struct Flag {
-    pub(crate) name: &'static str,
+pub struct Flag {
+    /// The name without dashes.
+    pub name: &'static str,
     pub(crate) shorthand: Option<char>,
     pub(crate) kind: Kind,
     /// The default value, in command-line syntax.
@@ -18,14 +22,18 @@ pub(crate) struct Flag {
 
 /// What a shell offers for a flag's value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Candidates {
+pub enum Candidates {
+    /// Any path.
     Files,
+    /// The paths of directories.
     Directories,
+    /// These words.
     Values(&'static [&'static str]),
 }
 
 impl Flag {
-    pub(crate) const fn new(
+    /// An optional flag. `default` is in command-line syntax.
+    pub const fn new(
         name: &'static str,
         kind: Kind,
         default: &'static str,
@@ -35,15 +43,18 @@ impl Flag {
         Flag { name, shorthand: None, kind, default, usage, is_required: false, candidates }
     }
 
-    pub(crate) const fn required(self) -> Flag {
+    /// Makes the command fail without this flag.
+    pub const fn required(self) -> Flag {
         Flag { is_required: true, ..self }
     }
 
-    pub(crate) const fn shorthand(self, shorthand: char) -> Flag {
+    /// Adds a name of one letter.
+    pub const fn shorthand(self, shorthand: char) -> Flag {
         Flag { shorthand: Some(shorthand), ..self }
     }
 
-    pub(crate) const fn candidates(self, candidates: Candidates) -> Flag {
+    /// Sets what a shell offers instead of files.
+    pub const fn candidates(self, candidates: Candidates) -> Flag {
         Flag { candidates, ..self }
     }
 
@@ -66,8 +77,9 @@ impl Flag {
     /// The default as the help shows it; a flag that is off by default shows none.
     pub(crate) fn shown_default(&self) -> Option<String> {
         match (self.kind, self.default) {
+            (Kind::Text, default) if !default.is_empty() => Some(quote(default)),
             (_, "" | "0" | "0s" | "false") => None,
-            (Kind::Text, default) => Some(quote(default)),
+            (Kind::List, default) => Some(format!("[{default}]")),
             (_, default) => Some(default.to_owned()),
         }
     }

@@ -1,7 +1,7 @@
-#compdef etcdutl
-# Completions of etcdutl for zsh. Load them with: source <(etcdutl completion zsh)
+#compdef PROGRAM
+# Completions of PROGRAM for zsh. Load them with: source <(PROGRAM completion zsh)
 
-_etcdutl() {
+_PROGRAM() {
     local -a lines candidates
     local line directive
     lines=("${(@f)$("${words[1]}" __complete "${(@Q)words[2,CURRENT]}" 2>/dev/null)}")
@@ -18,14 +18,14 @@ _etcdutl() {
     if (( directive & 16 )); then
         _files -/
     elif (( $#candidates )); then
-        _describe -V 'etcdutl' candidates
+        _describe -V 'PROGRAM' candidates
     elif (( ! (directive & 4) )); then
         _files
     fi
 }
 
-if [[ ${funcstack[1]} == _etcdutl ]]; then
-    _etcdutl "$@"
+if [[ ${funcstack[1]} == _PROGRAM ]]; then
+    _PROGRAM "$@"
 elif (( $+functions[compdef] )); then
-    compdef _etcdutl etcdutl
+    compdef _PROGRAM PROGRAM
 fi

@@ -1,6 +1,6 @@
-# Completions of etcdutl for bash. Load them with: source <(etcdutl completion bash)
+# Completions of PROGRAM for bash. Load them with: source <(PROGRAM completion bash)
 
-__start_etcdutl() {
+__start_PROGRAM() {
     local words=() last=-1 joined=0 index word line directive
     # bash takes `--flag=value` and `http://host` apart at the equals sign and the colon.
     for ((index = 1; index <= COMP_CWORD; index++)); do
@@ -38,4 +38,4 @@ __start_etcdutl() {
     return 0
 }
 
-complete -o default -F __start_etcdutl etcdutl
+complete -o default -F __start_PROGRAM PROGRAM

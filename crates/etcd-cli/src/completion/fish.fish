@@ -1,6 +1,6 @@
-# Completions of etcdutl for fish. Load them with: etcdutl completion fish | source
+# Completions of PROGRAM for fish. Load them with: PROGRAM completion fish | source
 
-function __etcdutl_complete
+function __PROGRAM_complete
     set -l words (commandline --tokenize --cut-at-cursor)
     set -l typed (commandline --current-token --cut-at-cursor)
     set -l lines ($words[1] __complete $words[2..-1] "$typed" 2>/dev/null)
@@ -21,5 +21,5 @@ function __etcdutl_complete
     end
 end
 
-complete --command etcdutl --erase
-complete --command etcdutl --no-files --arguments '(__etcdutl_complete)'
+complete --command PROGRAM --erase
+complete --command PROGRAM --no-files --arguments '(__PROGRAM_complete)'

@@ -1,13 +1,14 @@
-//! Computes shell completions: `etcdutl __complete ARG...`.
+//! Computes shell completions: `PROGRAM __complete ARG...`.
 //!
 //! The protocol is that of Cobra, so that etcd's own completion scripts work too: one line for each
 //! candidate, with a tab before its description, and a last line with a colon and a directive.
 
-use crate::command::{Arguments, GLOBAL_FLAGS, Task};
-use crate::command_line::{HELP, Invocation, ParsedArgs};
-use crate::failure::Failure;
-use crate::flag::{Candidates, Flag};
-use crate::usage::{describe, local_flags};
+use crate::command::{Action, Arguments, Program};
+use crate::command_line::Invocation;
+use crate::failure::print_error;
+use crate::flag::{Candidates, Flag, HELP};
+use crate::parsed_args::ParsedArgs;
+use crate::usage::{describe, global_flags, local_flags};
 
 /// What the shell does besides offering the candidates. The protocol defines the numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,51 +42,50 @@ impl Directive {
 }
 
 /// Returns the completions for the last of `args`.
-pub(crate) fn complete(args: &[String], called_as: Option<&str>) -> Result<String, Failure> {
+pub(crate) fn complete<T>(invocation: &Invocation<T>, args: &[String]) -> String {
     let (last, before) = args.split_last().expect("the argument count was checked");
-    let (candidates, directive) = candidates(before, last).unwrap_or_else(|error| {
-        eprint(&format!("[Debug] [Error] {error}"));
-        (Completions::new(), Directive::Default)
-    });
-    let omits_descriptions = called_as == Some("__completeNoDesc");
+    let (candidates, directive) =
+        candidates(invocation.program, before, last).unwrap_or_else(|error| {
+            print_error(&format!("[Debug] [Error] {error}\n"));
+            (Completions::new(), Directive::Default)
+        });
+    let omits_descriptions = invocation.called_as.as_deref() == Some("__completeNoDesc");
     let mut text = String::new();
     for (arg, description) in candidates {
         let described = if omits_descriptions { arg } else { format!("{arg}\t{description}") };
         text.push_str(described.trim());
         text.push('\n');
     }
-    eprint(&format!("Completion ended with directive: {}", directive.name()));
-    Ok(format!("{text}:{}\n", directive as u8))
+    print_error(&format!("Completion ended with directive: {}\n", directive.name()));
+    format!("{text}:{}\n", directive as u8)
 }
 
-fn eprint(line: &str) {
-    use std::io::Write as _;
-    // The completion scripts discard stderr.
-    let _ = writeln!(std::io::stderr(), "{line}");
-}
-
-fn candidates(before: &[String], last: &str) -> Result<(Completions, Directive), String> {
-    let invocation = Invocation::of(before);
+fn candidates<T>(
+    program: &'static Program<T>,
+    before: &[String],
+    last: &str,
+) -> Result<(Completions, Directive), String> {
+    let invocation = Invocation::of(program, before);
     if invocation.unknown_command().is_some() {
         let args = before.join(" ");
         return Err(format!("unable to find a command for arguments: [{args}]"));
     }
     let cursor = Cursor::find(&invocation, last);
     let args = cursor.as_ref().map_or(&invocation.args[..], |cursor| cursor.before);
-    let parsed = invocation.parse(args).map_err(|error| {
+    let parsed = invocation.parse_args(args).map_err(|error| {
         format!("Error while parsing flags from args [{}]: {error}", args.join(" "))
     })?;
     // No flags are accepted after `--`. In that case a second `--` parses as a positional argument.
     let with_dashes = [args, &["--".to_owned()]].concat();
     let takes_flags = invocation
-        .parse(&with_dashes)
+        .parse_args(&with_dashes)
         .is_ok_and(|more| more.arguments.len() == parsed.arguments.len());
     let cursor = match cursor {
         Err(error) if takes_flags => return Err(error),
         Err(_) => Cursor { flag: None, before: &invocation.args, typed: last },
         Ok(cursor) => cursor,
     };
-    if parsed.flags.contains_key(HELP.name) {
+    if parsed.is_set(HELP.name) {
         return Ok((Completions::new(), Directive::NoFiles));
     }
     match cursor.flag.filter(|_| takes_flags).map(|flag| flag.candidates) {
@@ -103,7 +103,7 @@ fn candidates(before: &[String], last: &str) -> Result<(Completions, Directive),
 }
 
 impl<'w> Cursor<'w> {
-    fn find(invocation: &'w Invocation, last: &'w str) -> Result<Cursor<'w>, String> {
+    fn find<T>(invocation: &'w Invocation<T>, last: &'w str) -> Result<Cursor<'w>, String> {
         let before = &invocation.args[..];
         let no_flag = Cursor { flag: None, before, typed: last };
         let (name, before, typed) = match (last.strip_prefix('-'), last.split_once('=')) {
@@ -148,25 +148,24 @@ fn plain(arg: &str) -> (String, String) {
 }
 
 /// The required flags that are still missing or, if there are none, all unused flags.
-fn flags(invocation: &Invocation, parsed: &ParsedArgs, typed: &str) -> Completions {
+fn flags<T>(invocation: &Invocation<T>, parsed: &ParsedArgs, typed: &str) -> Completions {
     let required = required_flags(invocation, parsed, typed);
     if required.is_empty() { missing_flags(invocation, parsed, typed, |_| true) } else { required }
 }
 
-fn required_flags(invocation: &Invocation, parsed: &ParsedArgs, typed: &str) -> Completions {
+fn required_flags<T>(invocation: &Invocation<T>, parsed: &ParsedArgs, typed: &str) -> Completions {
     missing_flags(invocation, parsed, typed, |flag| flag.is_required)
 }
 
-fn missing_flags(
-    invocation: &Invocation,
+fn missing_flags<T>(
+    invocation: &Invocation<T>,
     parsed: &ParsedArgs,
     typed: &str,
     is_wanted: impl Fn(&Flag) -> bool,
 ) -> Completions {
     let command = invocation.command().name;
-    let global = if invocation.path.len() > 1 { GLOBAL_FLAGS } else { &[] };
-    let flags = global.iter().chain(local_flags(invocation, &[HELP]));
-    let flags = flags.filter(|flag| is_wanted(flag) && !parsed.flags.contains_key(flag.name));
+    let flags = global_flags(invocation).into_iter().chain(local_flags(invocation, &[HELP]));
+    let flags = flags.filter(|flag| is_wanted(flag) && !parsed.is_set(flag.name));
     let spellings = flags.flat_map(|flag| {
         let short = flag.shorthand.map(|letter| format!("-{letter}"));
         let spellings = [format!("--{}", flag.name)].into_iter().chain(short);
@@ -175,8 +174,8 @@ fn missing_flags(
     spellings.filter(|(spelling, _)| spelling.starts_with(typed)).collect()
 }
 
-fn arguments(
-    invocation: &Invocation,
+fn arguments<T>(
+    invocation: &Invocation<T>,
     parsed: &ParsedArgs,
     typed: &str,
 ) -> (Completions, Directive) {
@@ -184,8 +183,7 @@ fn arguments(
     let mut completions = Completions::new();
     let mut directive = Directive::Default;
     let is_first = parsed.arguments.is_empty();
-    let has_own_flag = command.flags.iter().any(|flag| parsed.flags.contains_key(flag.name));
-    if is_first && !has_own_flag && !command.subcommands.is_empty() {
+    if is_first && !command.subcommands.is_empty() {
         completions.extend(subcommands(invocation, typed));
         directive = Directive::NoFiles;
     }
@@ -195,8 +193,8 @@ fn arguments(
         completions.extend(names.map(|name| plain(name)));
         directive = Directive::NoFiles;
     }
-    if command.task == Some(Task::Help) {
-        let topic = Invocation::of(&parsed.arguments);
+    if matches!(command.action, Action::Help) {
+        let topic = Invocation::of(invocation.program, &parsed.arguments);
         if topic.unknown_command().is_none() {
             completions.extend(subcommands(&topic, typed));
         }
@@ -205,8 +203,8 @@ fn arguments(
     (completions, directive)
 }
 
-fn subcommands(invocation: &Invocation, typed: &str) -> Completions {
-    let commands = invocation.command().subcommands.iter().filter(|command| !command.is_hidden());
+fn subcommands<T>(invocation: &Invocation<T>, typed: &str) -> Completions {
+    let commands = invocation.command().listed().into_iter();
     let commands = commands.filter(|command| command.name.starts_with(typed));
     commands.map(|command| (command.name.to_owned(), command.about.to_owned())).collect()
 }

@@ -2,10 +2,19 @@
 
 use std::fmt::Write as _;
 
-/// The text in double quotes, with escapes for unprintable characters.
-pub(crate) fn quote(text: &str) -> String {
-    let mut quoted = String::with_capacity(text.len() + 2);
-    quoted.push('"');
+/// The text in double quotes, with escapes for unprintable characters and invalid UTF-8.
+pub fn quote(text: impl AsRef<[u8]>) -> String {
+    let mut quoted = String::from('"');
+    for chunk in text.as_ref().utf8_chunks() {
+        escape(chunk.valid(), &mut quoted);
+        for byte in chunk.invalid() {
+            write!(quoted, "\\x{byte:02x}").expect("writing to a string cannot fail");
+        }
+    }
+    quoted + "\""
+}
+
+fn escape(text: &str, quoted: &mut String) {
     for char in text.chars() {
         match char {
             '"' | '\\' => quoted.extend(['\\', char]),
@@ -16,7 +25,7 @@ pub(crate) fn quote(text: &str) -> String {
             '\r' => quoted.push_str("\\r"),
             '\t' => quoted.push_str("\\t"),
             '\u{b}' => quoted.push_str("\\v"),
-            _ if is_printable(char) => quoted.push(char),
+            _ if char.is_ascii_graphic() || is_printable(char) => quoted.push(char),
             _ => {
                 let escaped = match u32::from(char) {
                     code @ ..0x80 => write!(quoted, "\\x{code:02x}"),
@@ -27,8 +36,6 @@ pub(crate) fn quote(text: &str) -> String {
             }
         }
     }
-    quoted.push('"');
-    quoted
 }
 
 /// The text in backquotes where that is possible, else in double quotes.

@@ -1,0 +1,30 @@
+//! The command line of etcdctl and etcdutl, with the syntax and texts of etcd's programs.
+//!
+//! A [`Program`] is a constant tree of [`Command`]s with their [`Flag`]s. [`dispatch`] turns a
+//! command line into a task with its [`ParsedArgs`], a text to print, or a [`Failure`].
+//!
+//! Never in this crate: files, the network.
+
+mod quote;
+mod flag_value;
+mod flag;
+mod parsed_args;
+mod command;
+mod command_line;
+mod usage;
+mod failure;
+mod suggestion;
+mod format;
+mod complete;
+mod dispatch;
+
+pub use command::{Action, Arguments, Command, Program};
+pub use command_line::Invocation;
+pub use dispatch::{API_VERSION, Dispatch, dispatch};
+pub use failure::{Failure, print_error};
+pub use flag::{Candidates, Flag};
+pub use flag_value::Kind;
+pub use format::{Format, size, table};
+pub use parsed_args::ParsedArgs;
+pub use quote::quote;
+pub use usage::usage;
