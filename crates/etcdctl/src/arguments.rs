@@ -1,0 +1,56 @@
+//! Checks and converts positional arguments.
+
+use std::num::{IntErrorKind, ParseIntError};
+
+use etcd_cli::{Failure, ParsedArgs, quote};
+
+use crate::Result;
+
+/// Returns exactly `N` arguments as text, or fails with `message`.
+pub(crate) fn exactly<const N: usize>(args: &ParsedArgs, message: &str) -> Result<[String; N]> {
+    let arguments = args.raw_arguments.iter().map(|argument| text(argument));
+    arguments.collect::<Result<Vec<_>>>()?.try_into().map_err(|_| Failure::bad_arguments(message))
+}
+
+/// Converts an argument that must be UTF-8, such as a name.
+pub(crate) fn text(argument: &[u8]) -> Result<String> {
+    String::from_utf8(argument.to_vec())
+        .map_err(|_| Failure::bad_arguments(format!("{} is not UTF-8", quote(argument))))
+}
+
+/// Fails if both switches are on.
+pub(crate) fn exclusive(args: &ParsedArgs, first: &str, second: &str) -> Result {
+    if args.is_true(first) && args.is_true(second) { Err(conflict(first, second)) } else { Ok(()) }
+}
+
+/// The error for two flags that exclude each other.
+pub(crate) fn conflict(first: &str, second: &str) -> Failure {
+    Failure::bad_arguments(format!(
+        "`--{first}` and `--{second}` cannot be set at the same time, choose one"
+    ))
+}
+
+/// Parses a signed number. The error is Go's text.
+pub(crate) fn parse_int(text: &str, radix: u32) -> Result<i64, String> {
+    i64::from_str_radix(text, radix).map_err(|error| number_error("ParseInt", text, &error))
+}
+
+/// Parses the hexadecimal id of a member. The error is Go's text.
+pub(crate) fn parse_id(text: &str) -> Result<u64, String> {
+    // Unlike Rust, Go rejects a plus sign too.
+    u64::from_str_radix(&text.replace('+', "-"), 16)
+        .map_err(|error| number_error("ParseUint", text, &error))
+}
+
+/// The error for an id that is not hexadecimal.
+pub(crate) fn bad_id(what: &str, reason: &str) -> Failure {
+    Failure::bad_arguments(format!("bad {what} ({reason}), expecting ID in Hex"))
+}
+
+fn number_error(function: &str, text: &str, error: &ParseIntError) -> String {
+    let reason = match error.kind() {
+        IntErrorKind::PosOverflow | IntErrorKind::NegOverflow => "value out of range",
+        _ => "invalid syntax",
+    };
+    format!("strconv.{function}: parsing {}: {reason}", quote(text))
+}

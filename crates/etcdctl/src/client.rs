@@ -1,0 +1,177 @@
+//! A client that waits, retries and authenticates by the rules of etcd's client library.
+
+pub(crate) mod error;
+pub(crate) mod method;
+pub(crate) mod stream;
+pub(crate) mod config;
+mod balancer;
+pub(crate) mod metrics;
+pub(crate) mod watcher;
+pub(crate) mod keep_alive;
+pub(crate) mod session;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use etcd_cli::Failure;
+use etcd_proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use prost::Message;
+use tokio::time::{Instant, sleep, timeout_at};
+use tonic::Code;
+use tonic::metadata::AsciiMetadataValue;
+
+use self::balancer::Balancer;
+use self::config::{Config, Credentials};
+use self::error::Error;
+use self::method::{Kind, Method, Unary};
+use self::stream::Stream;
+use crate::Result;
+use crate::log::log;
+
+const MAX_ATTEMPTS: usize = 100;
+const RETRY_PAUSE: Duration = Duration::from_millis(25);
+const DEFAULT_MAX_REQUEST_BYTES: usize = 2 << 20;
+/// The errors that a new token may cure.
+const TOKEN_ERRORS: [&str; 3] =
+    ["invalid auth token", "revision of auth store is old", "user name is empty"];
+
+/// Clones share their connections and token.
+#[derive(Clone)]
+pub(crate) struct Client {
+    pub(crate) config: Arc<Config>,
+    balancer: Arc<Balancer>,
+    token: Arc<Mutex<Option<AsciiMetadataValue>>>,
+    deadline: Option<Instant>,
+}
+
+impl Client {
+    /// Authenticates if there is a password. Otherwise the first call connects.
+    pub(crate) async fn connect(config: Config) -> Result<Client> {
+        let dialer = config.dialer()?;
+        if config.endpoints.is_empty() {
+            return Err(Failure::bad_connection("etcdclient: no available endpoints"));
+        }
+        if let (Some(send), Some(receive)) = (config.max_request_bytes, config.max_response_bytes)
+            && send > receive
+        {
+            return Err(Failure::bad_connection(format!(
+                "gRPC message recv limit ({receive} bytes) must be greater than send limit ({send} \
+                 bytes)"
+            )));
+        }
+        let max_response_bytes = config.max_response_bytes.unwrap_or(i32::MAX as usize);
+        let balancer = Arc::new(Balancer::new(&dialer, &config.urls(), max_response_bytes));
+        let client =
+            Client { config: Arc::new(config), balancer, token: Arc::default(), deadline: None };
+        let dialing =
+            client.config.dial_timeout.map_or_else(|| client.clone(), |limit| client.within(limit));
+        dialing.limit(client.authenticate()).await.map_err(Failure::bad_connection)?;
+        Ok(client)
+    }
+
+    /// A client whose calls must end within `--command-timeout` from now.
+    pub(crate) fn timed(&self) -> Client {
+        self.within(self.config.command_timeout)
+    }
+
+    /// A client whose calls must end within `limit` from now.
+    pub(crate) fn within(&self, limit: Duration) -> Client {
+        Client { deadline: Instant::now().checked_add(limit), ..self.clone() }
+    }
+
+    pub(crate) async fn call<R: Unary>(&self, request: R) -> Result<R::Response, Error> {
+        let stream = self.open(R::METHOD, &request).await?;
+        self.limit(stream.single()).await
+    }
+
+    /// Starts a call, and retries it until its first response.
+    pub(crate) fn open(
+        &self,
+        method: Method,
+        request: &impl Message,
+    ) -> BoxFuture<'_, Result<Stream, Error>> {
+        Box::pin(self.limit(self.retry(method, request.encode_to_vec().into())))
+    }
+
+    /// Applies the deadline to `work`.
+    pub(crate) async fn limit<T>(
+        &self,
+        work: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let Some(deadline) = self.deadline else { return work.await };
+        if Instant::now() < deadline
+            && let Ok(outcome) = timeout_at(deadline, work).await
+        {
+            return outcome;
+        }
+        if let Some(error) = self.balancer.last_error.lock().take() {
+            log("warn", "no connection before the deadline", &[("error", &error.to_string())]);
+        }
+        self.balancer.rotate();
+        Err(Error::DeadlineExceeded)
+    }
+
+    async fn retry(&self, method: Method, message: Bytes) -> Result<Stream, Error> {
+        let (size, limit) =
+            (message.len(), self.config.max_request_bytes.unwrap_or(DEFAULT_MAX_REQUEST_BYTES));
+        if size > limit {
+            let message = format!("trying to send message larger than max ({size} vs. {limit})");
+            return Err(Error::Status(Code::ResourceExhausted, message));
+        }
+        let is_login = method.path == AuthenticateRequest::METHOD.path;
+        let can_log_in =
+            !is_login && matches!(self.config.credentials, Credentials::Password { .. });
+        let mut attempts = 0;
+        loop {
+            let channel = self.balancer.pick(method.kind).await?;
+            let token = self.token.lock().clone().filter(|_| !is_login);
+            let error = match Stream::open(channel, method, token, message.clone()).await {
+                Ok(stream) => return Ok(stream),
+                Err(error) => error,
+            };
+            attempts += 1;
+            let needs_token = can_log_in && TOKEN_ERRORS.iter().any(|text| error.is(text));
+            if attempts == MAX_ATTEMPTS || !(needs_token || self.may_retry(method, &error)) {
+                return Err(error);
+            }
+            if needs_token {
+                self.authenticate().await?;
+            } else {
+                self.balancer.rotate();
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    fn may_retry(&self, method: Method, error: &Error) -> bool {
+        if error.is("rpc not supported for learner") {
+            return self.config.endpoints.len() > 1;
+        }
+        match method.kind {
+            Kind::AtMostOnce => matches!(error, Error::Unreachable(_)),
+            _ => error.is_unavailable(),
+        }
+    }
+
+    /// Gets a new token.
+    async fn authenticate(&self) -> Result<(), Error> {
+        let token = match self.config.credentials.clone() {
+            Credentials::None => return Ok(()),
+            Credentials::Token(token) => Some(token),
+            Credentials::Password { name, password } => {
+                let request = AuthenticateRequest { name, password };
+                match self.open(AuthenticateRequest::METHOD, &request).await {
+                    Err(error) if error.is("authentication is not enabled") => None,
+                    stream => Some(stream?.single::<AuthenticateResponse>().await?.token),
+                }
+            }
+        };
+        let token = token.map(|token| token.parse()).transpose();
+        *self.token.lock() =
+            token.map_err(|_| Error::Other("the token has unprintable characters".to_owned()))?;
+        Ok(())
+    }
+}

@@ -1,0 +1,92 @@
+//! The gRPC methods, and which of them may be retried.
+
+use etcd_proto::etcdserverpb as pb;
+use prost::Message;
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Method {
+    pub(super) path: &'static str,
+    pub(super) kind: Kind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// The request is sent again only if it was certainly not executed.
+    AtMostOnce,
+    /// Executing the request twice does no harm.
+    Repeatable,
+    /// A repeatable stream in both directions.
+    Duplex,
+    /// Like `Duplex`, but a member without a leader ends it.
+    DuplexWithLeader,
+}
+
+pub(crate) const RANGE_STREAM: Method =
+    Method { path: "/etcdserverpb.KV/RangeStream", kind: Kind::Repeatable };
+pub(crate) const SNAPSHOT: Method =
+    Method { path: "/etcdserverpb.Maintenance/Snapshot", kind: Kind::Repeatable };
+pub(crate) const KEEP_ALIVE: Method =
+    Method { path: "/etcdserverpb.Lease/LeaseKeepAlive", kind: Kind::DuplexWithLeader };
+pub(crate) const WATCH: Method = Method { path: "/etcdserverpb.Watch/Watch", kind: Kind::Duplex };
+pub(crate) const WATCH_WITH_LEADER: Method = Method { kind: Kind::DuplexWithLeader, ..WATCH };
+pub(super) const HEALTH: Method =
+    Method { path: "/grpc.health.v1.Health/Check", kind: Kind::Repeatable };
+
+/// The request of a method that has one response.
+pub(crate) trait Unary: Message {
+    const METHOD: Method;
+    type Response: Message + Default;
+}
+
+macro_rules! unary {
+    ($($kind:ident $path:literal $request:ident -> $response:ident;)*) => {$(
+        impl Unary for pb::$request {
+            const METHOD: Method =
+                Method { path: concat!("/etcdserverpb.", $path), kind: Kind::$kind };
+            type Response = pb::$response;
+        }
+    )*};
+}
+
+unary! {
+    Repeatable "KV/Range" RangeRequest -> RangeResponse;
+    AtMostOnce "KV/Put" PutRequest -> PutResponse;
+    AtMostOnce "KV/DeleteRange" DeleteRangeRequest -> DeleteRangeResponse;
+    AtMostOnce "KV/Txn" TxnRequest -> TxnResponse;
+    AtMostOnce "KV/Compact" CompactionRequest -> CompactionResponse;
+    Repeatable "Lease/LeaseGrant" LeaseGrantRequest -> LeaseGrantResponse;
+    Repeatable "Lease/LeaseRevoke" LeaseRevokeRequest -> LeaseRevokeResponse;
+    Repeatable "Lease/LeaseTimeToLive" LeaseTimeToLiveRequest -> LeaseTimeToLiveResponse;
+    Repeatable "Lease/LeaseLeases" LeaseLeasesRequest -> LeaseLeasesResponse;
+    AtMostOnce "Cluster/MemberAdd" MemberAddRequest -> MemberAddResponse;
+    AtMostOnce "Cluster/MemberRemove" MemberRemoveRequest -> MemberRemoveResponse;
+    AtMostOnce "Cluster/MemberUpdate" MemberUpdateRequest -> MemberUpdateResponse;
+    Repeatable "Cluster/MemberList" MemberListRequest -> MemberListResponse;
+    AtMostOnce "Cluster/MemberPromote" MemberPromoteRequest -> MemberPromoteResponse;
+    Repeatable "Maintenance/Alarm" AlarmRequest -> AlarmResponse;
+    Repeatable "Maintenance/Status" StatusRequest -> StatusResponse;
+    AtMostOnce "Maintenance/Defragment" DefragmentRequest -> DefragmentResponse;
+    Repeatable "Maintenance/HashKV" HashKvRequest -> HashKvResponse;
+    Repeatable "Maintenance/MoveLeader" MoveLeaderRequest -> MoveLeaderResponse;
+    AtMostOnce "Maintenance/Downgrade" DowngradeRequest -> DowngradeResponse;
+    AtMostOnce "Auth/AuthEnable" AuthEnableRequest -> AuthEnableResponse;
+    AtMostOnce "Auth/AuthDisable" AuthDisableRequest -> AuthDisableResponse;
+    Repeatable "Auth/AuthStatus" AuthStatusRequest -> AuthStatusResponse;
+    Repeatable "Auth/Authenticate" AuthenticateRequest -> AuthenticateResponse;
+    AtMostOnce "Auth/UserAdd" AuthUserAddRequest -> AuthUserAddResponse;
+    Repeatable "Auth/UserGet" AuthUserGetRequest -> AuthUserGetResponse;
+    Repeatable "Auth/UserList" AuthUserListRequest -> AuthUserListResponse;
+    AtMostOnce "Auth/UserDelete" AuthUserDeleteRequest -> AuthUserDeleteResponse;
+    AtMostOnce "Auth/UserChangePassword"
+        AuthUserChangePasswordRequest -> AuthUserChangePasswordResponse;
+    AtMostOnce "Auth/UserGrantRole" AuthUserGrantRoleRequest -> AuthUserGrantRoleResponse;
+    AtMostOnce "Auth/UserRevokeRole" AuthUserRevokeRoleRequest -> AuthUserRevokeRoleResponse;
+    AtMostOnce "Auth/RoleAdd" AuthRoleAddRequest -> AuthRoleAddResponse;
+    Repeatable "Auth/RoleGet" AuthRoleGetRequest -> AuthRoleGetResponse;
+    Repeatable "Auth/RoleList" AuthRoleListRequest -> AuthRoleListResponse;
+    AtMostOnce "Auth/RoleDelete" AuthRoleDeleteRequest -> AuthRoleDeleteResponse;
+    AtMostOnce "Auth/RoleGrantPermission"
+        AuthRoleGrantPermissionRequest -> AuthRoleGrantPermissionResponse;
+    AtMostOnce "Auth/RoleRevokePermission"
+        AuthRoleRevokePermissionRequest -> AuthRoleRevokePermissionResponse;
+}

@@ -1,0 +1,43 @@
+//! Reads the metrics of a member.
+
+use etcd_cli::Failure;
+
+use super::config::Config;
+use crate::Result;
+
+/// The text of `/metrics`.
+#[derive(Default)]
+pub(crate) struct Metrics(pub(crate) String);
+
+impl Metrics {
+    pub(crate) async fn fetch(config: &Config, endpoint: &str) -> Result<Metrics> {
+        let config = config.only(endpoint);
+        let url = &config.urls()[0];
+        let response = config.dialer()?.get(url, "/metrics", config.command_timeout).await?;
+        if !response.status().is_success() {
+            return Err(Failure::error(format!("{url}/metrics: {}", response.status())));
+        }
+        Ok(Metrics(String::from_utf8_lossy(response.body()).into_owned()))
+    }
+
+    /// The labels and value of each series of a metric.
+    pub(crate) fn series(&self, name: &str) -> impl Iterator<Item = (&str, f64)> {
+        self.0.lines().filter_map(move |line| {
+            let rest = line.strip_prefix(name).filter(|rest| rest.starts_with(['{', ' ']))?;
+            let (labels, value) = rest.rsplit_once(' ')?;
+            Some((labels, value.parse().ok()?))
+        })
+    }
+
+    /// The sum of the series of a metric, if there are any.
+    pub(crate) fn total(&self, name: &str) -> Option<f64> {
+        self.series(name).map(|(_, value)| value).reduce(|sum, value| sum + value)
+    }
+}
+
+/// The value of one of the labels of a series. It must not contain a comma.
+pub(crate) fn label<'l>(labels: &'l str, name: &str) -> Option<&'l str> {
+    labels
+        .split(['{', ',', '}'])
+        .find_map(|pair| pair.strip_prefix(name)?.strip_prefix("=\"")?.strip_suffix('"'))
+}

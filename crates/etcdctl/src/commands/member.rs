@@ -1,0 +1,223 @@
+//! The commands below `member`, and `move-leader`.
+
+use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs, quote};
+use etcd_proto::etcdserverpb as pb;
+use etcd_url::Url;
+
+use super::{Command, MAINTENANCE};
+use crate::Result;
+use crate::arguments::{bad_id, exactly, parse_id};
+use crate::client::Client;
+use crate::output::json::hex_members;
+use crate::output::{Printer, Report};
+use crate::settings::{Settings, connect};
+use crate::terminal::print;
+
+pub(super) const MEMBER: Command = Command {
+    name: "member",
+    about: "Membership related commands. Use `etcdctl member --help` to see subcommands",
+    description: "Membership related commands",
+    group: MAINTENANCE,
+    subcommands: &[ADD, LIST, PROMOTE, REMOVE, UPDATE],
+    ..Command::EMPTY
+};
+
+const ADD: Command = Command {
+    name: "add",
+    synopsis: "add <memberName> [options] [flags]",
+    about: "Adds a member into the cluster",
+    action: run!(add),
+    flags: &[
+        Flag::new("learner", Kind::Bool, "false", "indicates if the new member is raft learner"),
+        Flag::new("peer-urls", Kind::Text, "", "comma separated peer URLs for the new member."),
+    ],
+    ..Command::EMPTY
+};
+
+const LIST: Command = Command {
+    name: "list",
+    synopsis: "list [flags]",
+    about: "Lists all members in the cluster",
+    description: "When --write-out is set to simple, this command prints out comma-separated \
+                  member lists for each endpoint.\nThe items in the lists are ID, Status, Name, \
+                  Peer Addrs, Client Addrs, Is Learner.",
+    action: run!(list),
+    flags: &[Flag::new("consistency", Kind::Text, "l", "Linearizable(l) or Serializable(s)")],
+    ..Command::EMPTY
+};
+
+const PROMOTE: Command = Command {
+    name: "promote",
+    synopsis: "promote <memberID> [flags]",
+    about: "Promotes a non-voting member in the cluster",
+    description: "Promotes a non-voting learner member to a voting one in the cluster.",
+    action: run!(promote),
+    ..Command::EMPTY
+};
+
+const REMOVE: Command = Command {
+    name: "remove",
+    synopsis: "remove <memberID> [flags]",
+    about: "Removes a member from the cluster",
+    action: run!(remove),
+    ..Command::EMPTY
+};
+
+const UPDATE: Command = Command {
+    name: "update",
+    synopsis: "update <memberID> [options] [flags]",
+    about: "Updates a member in the cluster",
+    action: run!(update),
+    flags: &[Flag::new(
+        "peer-urls",
+        Kind::Text,
+        "",
+        "comma separated peer URLs for the updated member.",
+    )],
+    ..Command::EMPTY
+};
+
+pub(super) const MOVE_LEADER: Command = Command {
+    name: "move-leader",
+    synopsis: "move-leader <transferee-member-id> [flags]",
+    about: "Transfers leadership to another etcd cluster member.",
+    group: MAINTENANCE,
+    action: run!(move_leader),
+    ..Command::EMPTY
+};
+
+async fn add(args: &ParsedArgs) -> Result {
+    if args.arguments.len() > 1 {
+        let urls = args.arguments.iter().filter(|word| word.to_lowercase().starts_with("http"));
+        let hints: String = urls.map(|url| format!(", did you mean --peer-urls={url}")).collect();
+        return Err(Failure::bad_arguments(format!("too many arguments{hints}")));
+    }
+    let [name] = exactly(args, "member name not provided")?;
+    let request =
+        pb::MemberAddRequest { peer_urls: peer_urls(args)?, is_learner: args.is_true("learner") };
+    let (client, printer) = connect(args).await?;
+    let response = client.timed().call(request).await?;
+    let (header, added) =
+        (response.header.unwrap_or_default(), response.member.clone().unwrap_or_default());
+    if is_hex_json(printer) {
+        return print(hex_members(header, Some(&added), &response.members) + "\n");
+    }
+    let cluster = response.members.iter().flat_map(|member| {
+        let name = if member.id == added.id { &name } else { &member.name };
+        member.peer_urls.iter().map(move |url| format!("{name}={url}"))
+    });
+    let text = format!(
+        "Member {:16x} added{} to cluster {:16x}\n\nETCD_NAME={}\nETCD_INITIAL_CLUSTER={}\n\
+         ETCD_INITIAL_ADVERTISE_PEER_URLS={}\nETCD_INITIAL_CLUSTER_STATE=\"existing\"\n",
+        added.id,
+        if added.is_learner { " as learner" } else { "" },
+        header.cluster_id,
+        quote(&name),
+        quote(cluster.collect::<Vec<_>>().join(",")),
+        quote(args.text("peer-urls"))
+    );
+    printer.print(&response, text)
+}
+
+async fn remove(args: &ParsedArgs) -> Result {
+    let id = id(args)?;
+    let (client, printer) = connect(args).await?;
+    let response = client.timed().call(pb::MemberRemoveRequest { id }).await?;
+    print_change(printer, &response, response.header, &response.members, id, "removed from")
+}
+
+async fn update(args: &ParsedArgs) -> Result {
+    let (id, peer_urls) = (id(args)?, peer_urls(args)?);
+    let (client, printer) = connect(args).await?;
+    let response = client.timed().call(pb::MemberUpdateRequest { id, peer_urls }).await?;
+    print_change(printer, &response, response.header, &response.members, id, "updated in")
+}
+
+async fn promote(args: &ParsedArgs) -> Result {
+    let id = id(args)?;
+    let (client, printer) = connect(args).await?;
+    let response = client.timed().call(pb::MemberPromoteRequest { id }).await?;
+    print_change(printer, &response, response.header, &response.members, id, "promoted in")
+}
+
+async fn list(args: &ParsedArgs) -> Result {
+    let linearizable = match args.text("consistency").as_str() {
+        "l" => true,
+        "s" => false,
+        // etcd's program quotes the default instead of the value.
+        _ => return Err(Failure::unsupported("unknown consistency flag \"l\"")),
+    };
+    let (client, printer) = connect(args).await?;
+    let response = client.timed().call(pb::MemberListRequest { linearizable }).await?;
+    if is_hex_json(printer) {
+        return print(
+            hex_members(response.header.unwrap_or_default(), None, &response.members) + "\n",
+        );
+    }
+    let rows = response.members.iter().map(|member| {
+        vec![
+            format!("{:x}", member.id),
+            if member.name.is_empty() { "unstarted" } else { "started" }.to_owned(),
+            member.name.clone(),
+            member.peer_urls.join(","),
+            member.client_urls.join(","),
+            member.is_learner.to_string(),
+        ]
+    });
+    let names = ["id", "status", "name", "peer addrs", "client addrs", "is learner"];
+    printer.print_rows(&response, &names, &rows.collect::<Vec<_>>())
+}
+
+async fn move_leader(args: &ParsedArgs) -> Result {
+    let [target] = exactly(args, "move-leader command needs 1 argument")?;
+    let target_id = parse_id(&target).map_err(Failure::bad_arguments)?;
+    let Settings { config, printer, .. } = Settings::read(args).await?;
+    for endpoint in &config.endpoints {
+        let client = Client::connect(config.only(endpoint)).await?.timed();
+        let pb::StatusResponse { header, leader, .. } = client.call(pb::StatusRequest {}).await?;
+        if leader == header.unwrap_or_default().member_id {
+            let response = client.call(pb::MoveLeaderRequest { target_id }).await?;
+            let text = format!("Leadership transferred from {leader:x} to {target_id:x}\n");
+            return printer.print(&response, text);
+        }
+    }
+    Err(Failure::bad_arguments(format!(
+        "no leader endpoint given at [{}]",
+        config.endpoints.join(" ")
+    )))
+}
+
+fn print_change(
+    printer: Printer,
+    response: &dyn Report,
+    header: Option<pb::ResponseHeader>,
+    members: &[pb::Member],
+    id: u64,
+    change: &str,
+) -> Result {
+    let header = header.unwrap_or_default();
+    if is_hex_json(printer) {
+        return print(hex_members(header, None, members) + "\n");
+    }
+    printer.print(response, format!("Member {id:16x} {change} cluster {:16x}\n", header.cluster_id))
+}
+
+fn is_hex_json(printer: Printer) -> bool {
+    printer.is_hex && printer.format == Format::Json
+}
+
+fn id(args: &ParsedArgs) -> Result<u64> {
+    let [id] = exactly(args, "member ID is not provided")?;
+    parse_id(&id).map_err(|reason| bad_id("member ID arg", &reason))
+}
+
+fn peer_urls(args: &ParsedArgs) -> Result<Vec<String>> {
+    let urls = args.text("peer-urls");
+    if urls.is_empty() {
+        return Err(Failure::bad_arguments("member peer urls not provided"));
+    }
+    Ok(urls
+        .split(',')
+        .map(|url| Url::parse(url.trim()).map(|_| url.to_owned()))
+        .collect::<Result<_, _>>()?)
+}

@@ -1,0 +1,78 @@
+//! The command `top`: a live view of members, requests and prefixes.
+
+mod histogram;
+mod members;
+mod prefixes;
+
+use std::cell::RefCell;
+use std::io::IsTerminal as _;
+use std::time::Duration;
+
+use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs};
+use tokio::time::sleep;
+
+use self::members::Members;
+use super::Command;
+use crate::Result;
+use crate::arguments::exactly;
+use crate::settings::connect;
+use crate::terminal::print;
+
+/// Counting keys walks a member's index, so it is done less often than the rest.
+const SCAN_INTERVAL: Duration = Duration::from_secs(30);
+const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
+
+/// It is hidden because the list of commands must match that of etcd's program.
+pub(super) const TOP: Command = Command {
+    name: "top",
+    synopsis: "top [flags]",
+    about: "Shows members, request rates, latencies and the biggest prefixes, live",
+    is_hidden: true,
+    action: run!(top),
+    flags: &[
+        Flag::new("depth", Kind::Uint, "2", "path segments of a prefix; 0 reads no keys"),
+        Flag::new("interval", Kind::Duration, "2s", "time between two updates"),
+        Flag::new("iterations", Kind::Uint, "0", "exit after this many updates").shorthand('n'),
+        Flag::new("prefix", Kind::Text, "", "count only the keys with this prefix"),
+        Flag::new("rows", Kind::Uint, "5", "number of request types and of prefixes to show"),
+    ],
+    ..Command::EMPTY
+};
+
+async fn top(args: &ParsedArgs) -> Result {
+    let [] = exactly(args, "top command accepts no arguments")?;
+    let interval = args
+        .time_limit("interval")
+        .ok_or_else(|| Failure::bad_arguments("--interval must be positive"))?;
+    let (client, printer) = connect(args).await?;
+    if !matches!(printer.format, Format::Simple | Format::Table) {
+        return Err(Failure::unsupported("top prints only tables"));
+    }
+    let (prefix, depth, rows) =
+        (args.text("prefix"), args.uint("depth") as usize, args.uint("rows") as usize);
+    let mut members = Members::default();
+    members.update_list(&client).await?;
+    let scan = || prefixes::render(&client, prefix.as_bytes(), depth, rows);
+    let prefixes = RefCell::new(scan().await);
+    let rescan = async {
+        loop {
+            sleep(SCAN_INTERVAL).await;
+            prefixes.replace(scan().await);
+        }
+    };
+    let draw = async {
+        let clear = if std::io::stdout().is_terminal() { CLEAR_SCREEN } else { "" };
+        members.sample(&client.config).await;
+        for _ in 0..Some(args.uint("iterations")).filter(|&count| count > 0).unwrap_or(u64::MAX) {
+            // While the list is unavailable, the known members show what is wrong.
+            let _ = tokio::join!(sleep(interval), members.update_list(&client));
+            members.sample(&client.config).await;
+            print(format!("{clear}{}{}", members.render(rows), prefixes.borrow()))?;
+        }
+        Ok(())
+    };
+    tokio::select! {
+        outcome = draw => outcome,
+        never = rescan => never,
+    }
+}

@@ -1,0 +1,57 @@
+//! The `ETCDCTL_*` variables.
+
+use etcd_cli::{Failure, ParsedArgs, print_error};
+
+use crate::Result;
+use crate::log::log;
+
+pub(crate) const WATCH_KEY: &str = "ETCDCTL_WATCH_KEY";
+pub(crate) const WATCH_RANGE_END: &str = "ETCDCTL_WATCH_RANGE_END";
+
+const CONFLICT: &str = "conflicting environment variable is shadowed by corresponding command-line \
+                        flag (either unset environment variable or disable flag))";
+
+/// Sets the inherited flags from their variables. A flag and its variable exclude each other.
+pub(crate) fn apply(given: &ParsedArgs) -> Result<ParsedArgs> {
+    let mut args = given.clone();
+    for (name, value) in std::env::vars_os() {
+        let (name, value) = (&*name.to_string_lossy(), &*value.to_string_lossy());
+        if !name.starts_with("ETCDCTL_") || [WATCH_KEY, WATCH_RANGE_END].contains(&name) {
+            continue;
+        }
+        match given.inherited.iter().find(|flag| variable(flag.name) == name) {
+            Some(flag) if given.is_set(flag.name) => {
+                log("fatal", CONFLICT, &[("environment-variable", name)]);
+                return Err(Failure::silent(1));
+            }
+            Some(flag) if !value.is_empty() => {
+                if let Err(error) = args.set(flag, value) {
+                    log(
+                        "warn",
+                        "invalid environment variable",
+                        &[("environment-variable", name), ("error", &error)],
+                    );
+                    // etcd's program continues with zero or false.
+                    args.set(flag, "0").map_err(Failure::bad_arguments)?;
+                }
+            }
+            _ => log(
+                "warn",
+                "unrecognized environment variable",
+                &[("environment-variable", &format!("{name}={value}"))],
+            ),
+        }
+    }
+    if args.is_true("debug") {
+        let mut names: Vec<_> = args.inherited.iter().map(|flag| flag.name).collect();
+        names.sort_unstable();
+        for name in names {
+            print_error(&format!("{}={}\n", variable(name), args.display(name)));
+        }
+    }
+    Ok(args)
+}
+
+fn variable(flag: &str) -> String {
+    format!("ETCDCTL_{}", flag.to_uppercase().replace('-', "_"))
+}

@@ -1,0 +1,47 @@
+//! `etcdctl`: etcd's command line client.
+//!
+//! It has the same arguments, output and exit codes as etcd's own program.
+
+mod log;
+mod terminal;
+mod key_range;
+mod arguments;
+mod words;
+mod child;
+mod client;
+mod output;
+mod discovery;
+mod environment;
+mod settings;
+mod commands;
+
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt as _;
+use std::process::ExitCode;
+
+use etcd_cli::{Dispatch, Failure, dispatch};
+
+type Result<T = (), E = Failure> = std::result::Result<T, E>;
+
+fn main() -> ExitCode {
+    run().map_or_else(Failure::report, |()| ExitCode::SUCCESS)
+}
+
+fn run() -> Result {
+    let args: Vec<Vec<u8>> = std::env::args_os().skip(1).map(OsString::into_vec).collect();
+    match dispatch(commands::PROGRAM, &args).map_err(|failure| Failure::silent(failure.status))? {
+        Dispatch::Print(text) => terminal::print(text),
+        Dispatch::Run(task, args) => {
+            // The command runs on this thread, and may block on the terminal or on a file. The
+            // worker keeps connections and leases alive meanwhile.
+            let runtime = tokio::runtime::Builder::new_multi_thread()
+                .worker_threads(1)
+                .enable_all()
+                .build()?;
+            let outcome = runtime.block_on(task(&args));
+            // A name lookup or a read of stdin may still be blocked.
+            runtime.shutdown_background();
+            outcome
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! Prints responses in the format of `--write-out`.
+
+pub(crate) mod endpoint;
+pub(crate) mod json;
+pub(crate) mod fields;
+pub(crate) mod protobuf;
+mod simple;
+pub(crate) mod range;
+
+use etcd_cli::{Failure, Format, table};
+
+use self::fields::{FieldWriter, Fields};
+use self::json::Json;
+use self::protobuf::Protobuf;
+use crate::Result;
+use crate::terminal::print;
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Printer {
+    pub(crate) format: Format,
+    pub(crate) is_hex: bool,
+    /// Whether the simple format has values only.
+    pub(crate) omits_keys: bool,
+}
+
+/// A response that can be printed.
+pub(crate) trait Report: Json + Fields + Protobuf {}
+
+impl<R: Json + Fields + Protobuf> Report for R {}
+
+impl Printer {
+    /// Prints a response, whose text in the simple format is `simple`.
+    pub(crate) fn print(self, report: &dyn Report, simple: impl AsRef<[u8]>) -> Result {
+        match self.format {
+            Format::Simple => print(simple),
+            Format::Json => print(report.json() + "\n"),
+            Format::Fields if report.has_fields() => {
+                print(FieldWriter::new(self.is_hex).add(report).finish())
+            }
+            Format::Fields => Err(unsupported("fields")),
+            Format::Protobuf => print(report.protobuf()?),
+            Format::Table => Err(unsupported("table")),
+        }
+    }
+
+    /// Prints a response that has a table. In the simple format commas separate the cells.
+    pub(crate) fn print_rows(
+        self,
+        report: &dyn Report,
+        names: &[&str],
+        rows: &[Vec<String>],
+    ) -> Result {
+        match self.format {
+            Format::Table => print(table(names, rows)),
+            _ => self.print(report, lines(rows.iter().map(|row| row.join(", ")))),
+        }
+    }
+}
+
+/// Puts each item on a line.
+pub(crate) fn lines(items: impl IntoIterator<Item = impl std::fmt::Display>) -> String {
+    items.into_iter().map(|item| format!("{item}\n")).collect()
+}
+
+/// Formats a lease id as Go does: with a sign instead of the two's complement.
+pub(crate) fn lease_id(id: i64) -> String {
+    if id < 0 { format!("-{:015x}", id.unsigned_abs()) } else { format!("{id:016x}") }
+}
+
+fn unsupported(format: &str) -> Failure {
+    Failure::unsupported(format!("{format} not supported as output format"))
+}

@@ -1,0 +1,79 @@
+//! Standard input and output, password prompts, progress bars and Ctrl-C.
+
+use std::io::{self, BufRead as _, Read as _, Write as _};
+use std::path::Path;
+
+use etcd_cli::Failure;
+use indicatif::{ProgressBar, ProgressStyle};
+use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::Result;
+
+/// What a shell reports for a process that SIGPIPE killed.
+const BROKEN_PIPE: u8 = 141;
+
+/// Writes to stdout and flushes it.
+pub(crate) fn print(text: impl AsRef<[u8]>) -> Result {
+    let mut stdout = io::stdout().lock();
+    stdout.write_all(text.as_ref()).and_then(|()| stdout.flush()).map_err(|error| {
+        match error.kind() {
+            io::ErrorKind::BrokenPipe => Failure::silent(BROKEN_PIPE),
+            _ => Failure::io("write", Path::new("/dev/stdout"), &error),
+        }
+    })
+}
+
+/// Reads a line and removes its newline. A line without one is the error `EOF`.
+pub(crate) fn read_line() -> io::Result<Vec<u8>> {
+    let mut line = Vec::new();
+    io::stdin().lock().read_until(b'\n', &mut line)?;
+    if line.pop() == Some(b'\n') { Ok(line) } else { Err(io::Error::other("EOF")) }
+}
+
+/// Prompts for a password, which a terminal does not echo.
+pub(crate) fn ask_password(prompt: &str) -> Result<String> {
+    let stdin = io::stdin();
+    let Ok(original) = tcgetattr(&stdin) else { return read_password(prompt, None) };
+    // Ctrl-C ends the line instead of the process, which would leave the echo off.
+    let interrupt = original.special_codes[SpecialCodeIndex::VINTR];
+    let mut hidden = original.clone();
+    hidden.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
+    hidden.special_codes[SpecialCodeIndex::VEOL] = interrupt;
+    tcsetattr(&stdin, OptionalActions::Now, &hidden)?;
+    let password = read_password(prompt, Some(interrupt));
+    tcsetattr(&stdin, OptionalActions::Now, &original)?;
+    password
+}
+
+fn read_password(prompt: &str, interrupt: Option<u8>) -> Result<String> {
+    print(prompt)?;
+    let mut line = Vec::new();
+    for byte in io::stdin().lock().bytes() {
+        match byte? {
+            b'\n' => break,
+            byte if Some(byte) == interrupt => return Err(Failure::silent(u8::MAX)),
+            byte => line.push(byte),
+        }
+    }
+    print("\n")?;
+    Ok(str::from_utf8(&line)?.trim().to_owned())
+}
+
+/// A progress bar on stderr, which is drawn only on a terminal.
+pub(crate) fn progress_bar(length: u64, template: &str) -> ProgressBar {
+    let style = ProgressStyle::with_template(template).expect("the templates are constants");
+    ProgressBar::new(length).with_style(style)
+}
+
+/// Catches SIGINT and SIGTERM from now on. The future completes at the first of them.
+pub(crate) fn interruption() -> Result<impl Future<Output = ()> + Unpin> {
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    Ok(Box::pin(async move {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+    }))
+}
