@@ -1,6 +1,6 @@
-//! Runs etcdctl, in the two versions that the server is tested with.
+//! Runs etcdctl, in two of etcd's versions and in this project's.
 
-use crate::{Certificates, golang};
+use crate::{Certificates, Release, process};
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -33,18 +33,32 @@ impl Etcdctl {
         Etcdctl::of(program, "3.4")
     }
 
-    /// etcdctl 3.7.1, built once from Go modules.
+    /// etcdctl 3.7.4, built once from Go modules.
     ///
     /// # Panics
     ///
     /// When Go is not installed or cannot build it.
     pub fn newest() -> Etcdctl {
         static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
-        let build = || golang::build("go.etcd.io/etcd/etcdctl/v3", "etcdctl-3.7.1");
+        let build = || Release::V3_7.build("etcdctl");
         Etcdctl::of(PROGRAM.get_or_init(build).clone(), "3.7")
     }
 
-    /// Both versions, the older first.
+    /// This project's etcdctl.
+    ///
+    /// # Panics
+    ///
+    /// When it has not been built.
+    pub fn ours() -> Etcdctl {
+        Etcdctl::of(process::built_program("etcdctl"), "3.7")
+    }
+
+    /// The path of the program.
+    pub fn program(&self) -> &Path {
+        &self.program
+    }
+
+    /// Both of etcd's versions, the older first.
     pub fn both() -> [Etcdctl; 2] {
         [Etcdctl::debian(), Etcdctl::newest()]
     }

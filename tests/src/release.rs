@@ -31,7 +31,7 @@ impl Release {
         program
     }
 
-    /// Builds one of its commands, `server` or `etcdutl`.
+    /// Builds one of its commands, `server`, `etcdctl` or `etcdutl`.
     pub(crate) fn build(self, command: &str) -> PathBuf {
         let (module, version) = match self {
             Release::V3_4 => panic!("etcd 3.4 is no Go module that could be built"),

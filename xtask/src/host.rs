@@ -40,6 +40,7 @@ pub(crate) const BUILD: &[Prerequisite] = &[
 
 /// Needed to run the tests.
 pub(crate) const TESTS: &[Prerequisite] = &[
+    Prerequisite { kind: Kind::Program("script"), package: "bsdutils", purpose: "as a terminal" },
     Prerequisite {
         kind: Kind::Program("etcdctl"),
         package: "etcd-client",

@@ -1,7 +1,7 @@
 //! DNS SRV discovery, and the routes and source addresses of peer connections.
 
 use etcd_tests::cluster::{ADDRESSES, eventually};
-use etcd_tests::{Cluster, ClusterConfig, Signal};
+use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Signal};
 use etcd_visitors::Authority;
 use std::collections::BTreeSet;
 use std::fs;
@@ -94,6 +94,32 @@ fn without_a_ca_file_certificates_name_the_domain_at_first_and_the_hosts_after_a
         }
         cluster.start_all();
         cluster.members.iter_mut().for_each(|member| member.stop(Signal::KILL));
+    }
+}
+
+#[test]
+fn both_etcdctls_find_the_endpoints_of_a_domain() {
+    let programs = [Etcdctl::newest(), Etcdctl::ours()];
+    let cluster = Cluster::start(&ClusterConfig::namespaces());
+    let _server = Server::start(&["_etcd-client-blue._tcp"]);
+    let namespace = cluster.network.as_ref().expect("the plan has namespaces").name(0);
+    let _override = EtcOverride::resolving_at(namespace, server::ADDRESS);
+    for etcdctl in programs {
+        let etcdctl = etcdctl.inside(namespace);
+        let put = [
+            "put",
+            "key",
+            "value",
+            "--endpoints=",
+            "-d",
+            server::DOMAIN,
+            "--discovery-srv-name=blue",
+            "--insecure-discovery=false",
+        ];
+        assert!(etcdctl.fail(&put[..6]).contains("Error: dns lookup errors: "));
+        assert_eq!(etcdctl.succeed(&put[..7]), "OK\n");
+        let ignored = "ignoring discovered insecure endpoint \"http://m1.cluster.test.:2379\"";
+        assert!(etcdctl.fail(&put).contains(ignored));
     }
 }
 

@@ -17,6 +17,7 @@ pub(crate) const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 0, 52, 1);
 pub(crate) const DOMAIN: &str = "cluster.test";
 
 const DNS_PORT: u16 = 53;
+const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;
 /// How long records may be cached, in seconds.
 const TTL: u32 = 1;
@@ -73,9 +74,11 @@ fn respond(socket: &UdpSocket, packet: &[u8], client: SocketAddr, services: &[Na
     let member_number = (1..=3).find(|number| name(&format!("m{number}.{DOMAIN}.")) == queried);
     match (query.query_type, member_number) {
         (RecordType::SRV, _) if services.contains(&queried) => {
+            let is_for_clients = queried.to_ascii().starts_with("_etcd-client");
+            let port = if is_for_clients { CLIENT_PORT } else { PEER_PORT };
             for number in 1..=3 {
                 let target = name(&format!("m{number}.{DOMAIN}."));
-                let record = RData::SRV(SRV::new(0, 0, PEER_PORT, target));
+                let record = RData::SRV(SRV::new(0, 0, port, target));
                 response.add_answer(Record::from_rdata(query.name.clone(), TTL, record));
             }
         }

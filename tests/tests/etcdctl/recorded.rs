@@ -1,7 +1,7 @@
-//! etcdctl 3.4 and 3.7 print the same output against this server as against a real etcd.
+//! etcdctl 3.4, 3.7 and this project's print the output that was recorded from etcd's programs.
 
 use etcd_tests::cluster::eventually;
-use etcd_tests::{Cluster, ClusterConfig, Etcdctl, script};
+use etcd_tests::{Cluster, ClusterConfig, Etcdctl, process, script};
 use serde_json::Value;
 use std::fs;
 use std::path::Path;
@@ -30,7 +30,21 @@ fn check(config: &ClusterConfig, etcdctl: &Etcdctl, directory: &str) {
     run(&cluster, etcdctl, directory, normalise);
 }
 
+fn check_3_7(config: &ClusterConfig, directory: &str) {
+    for etcdctl in programs_3_7() {
+        check(config, &etcdctl, directory);
+    }
+}
+
+/// etcd's program, and this project's unless the scripts are being recorded.
+fn programs_3_7() -> impl Iterator<Item = Etcdctl> {
+    let ours = std::env::var_os("UPDATE_SCRIPTS").is_none().then(Etcdctl::ours);
+    [Etcdctl::newest()].into_iter().chain(ours)
+}
+
+#[expect(clippy::print_stdout, reason = "a failed test shows which program ran")]
 fn run(cluster: &Cluster, etcdctl: &Etcdctl, directory: &str, normalise: fn(&str) -> String) {
+    println!("running {}", etcdctl.program().display());
     // Always use the same member, because response headers contain its id.
     let etcdctl = connected_to(cluster, etcdctl, &cluster.advertised_urls()[..1]);
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts").join(directory);
@@ -77,12 +91,12 @@ fn etcdctl_3_4_prints_the_same_with_tls() {
 
 #[test]
 fn etcdctl_3_7_prints_the_same_without_tls() {
-    check(&ClusterConfig::namespaces(), &Etcdctl::newest(), "etcdctl-3.7");
+    check_3_7(&ClusterConfig::namespaces(), "etcdctl-3.7");
 }
 
 #[test]
 fn etcdctl_3_7_prints_the_same_with_tls() {
-    check(&ClusterConfig::namespaces().client_tls(), &Etcdctl::newest(), "etcdctl-3.7");
+    check_3_7(&ClusterConfig::namespaces().client_tls(), "etcdctl-3.7");
 }
 
 /// The old client sends the whole URL of the endpoint, scheme and all, as HTTP/2's `:authority`.
@@ -98,7 +112,7 @@ fn etcdctl_3_4_prints_the_same_status_with_tls() {
 
 #[test]
 fn etcdctl_3_7_streams_a_range() {
-    check(&ClusterConfig::namespaces(), &Etcdctl::newest(), "etcdctl-3.7-stream");
+    check_3_7(&ClusterConfig::namespaces(), "etcdctl-3.7-stream");
 }
 
 /// A configuration with a low bcrypt cost, because every etcdctl command authenticates again.
@@ -113,53 +127,59 @@ fn etcdctl_3_4_manages_users_and_roles_without_tls() {
 
 #[test]
 fn etcdctl_3_7_manages_users_and_roles_without_tls() {
-    check(&with_users(), &Etcdctl::newest(), "etcdctl-3.7-auth");
+    check_3_7(&with_users(), "etcdctl-3.7-auth");
 }
 
 #[test]
 fn etcdctl_3_7_validates_a_downgrade() {
-    check(&ClusterConfig::namespaces(), &Etcdctl::newest(), "etcdctl-3.7-downgrade");
+    check_3_7(&ClusterConfig::namespaces(), "etcdctl-3.7-downgrade");
 }
 
 #[test]
 fn etcdctl_3_7_grants_inspects_and_revokes_leases() {
-    check(&ClusterConfig::namespaces(), &Etcdctl::newest(), "etcdctl-3.7-leases");
+    check_3_7(&ClusterConfig::namespaces(), "etcdctl-3.7-leases");
 }
 
 #[test]
 fn etcdctl_3_7_locks_and_elects() {
-    check(&ClusterConfig::namespaces(), &Etcdctl::newest(), "etcdctl-3.7-locks");
+    check_3_7(&ClusterConfig::namespaces(), "etcdctl-3.7-locks");
 }
 
 #[test]
 fn etcdctl_3_7_adds_gets_and_deletes_users() {
-    check(&with_users(), &Etcdctl::newest(), "etcdctl-3.7-users");
+    check_3_7(&with_users(), "etcdctl-3.7-users");
 }
 
 #[test]
 fn etcdctl_3_7_grants_and_revokes_permissions() {
-    check(&with_users(), &Etcdctl::newest(), "etcdctl-3.7-roles");
+    check_3_7(&with_users(), "etcdctl-3.7-roles");
 }
 
 #[test]
 fn etcdctl_3_7_is_authorized_as_anonymous_user_and_root() {
-    check(&with_users(), &Etcdctl::newest(), "etcdctl-3.7-access");
+    check_3_7(&with_users(), "etcdctl-3.7-access");
 }
 
 #[test]
 fn etcdctl_3_7_lists_and_disarms_alarms() {
     // Even an empty database exceeds this quota.
     let config = ClusterConfig::namespaces().flag("--quota-backend-bytes=1");
-    check(&config, &Etcdctl::newest(), "etcdctl-3.7-alarms");
+    check_3_7(&config, "etcdctl-3.7-alarms");
 }
 
 #[test]
 fn a_certificate_names_the_user_of_etcdctl_3_7() {
-    check(&with_users().client_tls(), &Etcdctl::newest(), "etcdctl-3.7-certificate");
+    check_3_7(&with_users().client_tls(), "etcdctl-3.7-certificate");
 }
 
 #[test]
 fn etcdctl_3_7_adds_moves_promotes_and_removes_members() {
+    for program in programs_3_7() {
+        check_members(&program);
+    }
+}
+
+fn check_members(program: &Etcdctl) {
     let cluster = Cluster::start(&ClusterConfig::namespaces());
     wait_for_versions(&cluster);
     // A cluster accepts new members only after its members have been connected for a while.
@@ -173,7 +193,7 @@ fn etcdctl_3_7_adds_moves_promotes_and_removes_members() {
         etcdctl.succeed(&["member", "remove", &format!("{id:x}")]);
         Some(())
     });
-    run(&cluster, &Etcdctl::newest(), "etcdctl-3.7-members", normalise_members);
+    run(&cluster, program, "etcdctl-3.7-members", normalise_members);
 }
 
 /// Like `normalise`, but also sorts member lists: they are ordered by id, and ids vary.
@@ -217,6 +237,9 @@ fn normalise(response: &str) -> String {
     let mut lines: Vec<String> = response.lines().map(normalise_line).collect();
     if TTL_MARKERS.iter().any(|marker| response.contains(marker)) {
         lines = lines.iter().map(|line| mask_time_to_live(line)).collect();
+        if !process::server_is_ours() {
+            sort_attached_keys(&mut lines);
+        }
     }
     mask_columns(&mut lines);
     // Only the leader can list leases in order of expiry.
@@ -246,6 +269,20 @@ fn normalise_line(line: &str) -> String {
         line = mask(&line, before, after);
     }
     line
+}
+
+/// Sorts the keys of a lease, which etcd lists in random order.
+fn sort_attached_keys(lines: &mut [String]) {
+    let first = lines.iter().take_while(|line| !line.starts_with("\"Key\" : ")).count();
+    lines[first..].sort();
+    for line in lines {
+        let Some((before, rest)) = line.split_once('[') else { continue };
+        let Some((list, after)) = rest.rsplit_once(']') else { continue };
+        let separator = if line.starts_with('{') { "," } else { " " };
+        let mut keys: Vec<&str> = list.split(separator).collect();
+        keys.sort_unstable();
+        *line = format!("{before}[{}]{after}", keys.join(separator));
+    }
 }
 
 /// Masks a lease's remaining TTL, except for -1, which means that the lease does not exist.

@@ -1,0 +1,19 @@
+for batch in 1 2 3; do
+    txn '' "$(printf "put /app/pods/$batch/%s 123456\n" {00..99})" '' >/dev/null
+done
+etcdctl put /app/secrets/one "$(printf '%09000d' 0)"
+etcdctl put plain value
+
+etcdctl top -n 1 --interval 10ms | tr -s ' ' | tee screen
+grep -q '│ m1 │ leader │ 6 │' screen
+diff <(grep '"' screen) - <<END
+│ "/app/secrets/" │ 1 │ 9.0 kB │
+│ "/app/pods/" │ 300 │ ~6.0 kB │
+│ "" │ 1 │ 10 B │
+END
+prints '"/app/pods/3/" │ +100 ' etcdctl top -n 1 --interval 10ms --prefix /app/pods/ --depth 1
+
+etcdctl top --interval 100ms --depth 0 >live &
+await grep leader live
+etcdctl put one more
+await grep -E 'Put │.*[<>]' live

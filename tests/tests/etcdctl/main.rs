@@ -1,0 +1,6 @@
+//! etcd's etcdctl with this server, and this project's etcdctl with both servers.
+
+mod recorded;
+mod shell;
+mod parity;
+mod scenarios;

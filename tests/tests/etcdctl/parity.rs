@@ -1,0 +1,51 @@
+//! Each line of `parity.sh` has the same output and exit code with both programs.
+
+use crate::shell::{Shell, script};
+use etcd_tests::{Etcdctl, Fixture, Signal};
+use std::process::Output;
+
+#[test]
+fn good_and_bad_commands_print_the_same_bytes_as_with_the_go_program() {
+    let script = script("parity");
+    let lines: Vec<_> =
+        script.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
+    assert!(lines.len() >= 300, "{}", lines.len());
+    let fixture = Fixture::new();
+    // Both runs use the same URLs, and so get the same ids.
+    let mut member = fixture.member(&["--bcrypt-cost=4"]);
+    let [expected, actual] = [Etcdctl::newest(), Etcdctl::ours()].map(|etcdctl| {
+        member.start_serving();
+        let shell = Shell::new(&etcdctl, &member.client_url);
+        let outputs: Vec<_> =
+            lines.iter().map(|line| shell.command(line).output().expect("bash runs")).collect();
+        member.stop(Signal::KILL);
+        member.delete_data();
+        outputs
+    });
+    let mut differences = String::new();
+    for ((line, expected), actual) in lines.iter().zip(&expected).zip(&actual) {
+        assert!(expected.status.code().is_some(), "{line} hangs");
+        let (expected, actual) = (show(expected), show(actual));
+        assert!(!expected.contains("stderr: bash:"), "{line}\n{expected}");
+        if expected != actual {
+            differences += &format!("\n$ {line}\n-- expected\n{expected}-- got\n{actual}");
+        }
+    }
+    assert!(differences.is_empty(), "{differences}");
+}
+
+/// Leaves out log lines, and the complaints of the `stty` that the Go program runs for a prompt.
+fn show(output: &Output) -> String {
+    let stdout = output
+        .stdout
+        .utf8_chunks()
+        .map(|chunk| format!("{}{}", chunk.valid(), chunk.invalid().escape_ascii()));
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    let stderr = stderr
+        .split_inclusive('\n')
+        .filter(|line| !line.starts_with("{\"level\"") && !line.starts_with("stty: "));
+    stdout
+        .chain(stderr.map(|line| format!("stderr: {line}")))
+        .chain([format!("{}\n", output.status)])
+        .collect()
+}

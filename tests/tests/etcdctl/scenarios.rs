@@ -1,0 +1,57 @@
+//! What this project's etcdctl does beyond etcd's, and how it handles failing members.
+
+use crate::shell::{Shell, script};
+use etcd_tests::{Cluster, ClusterConfig, Etcdctl};
+
+/// Runs a script, in which every command must succeed. `$URL0` and `$PID0` are the leader's.
+fn check(name: &str, config: &ClusterConfig) {
+    let cluster = Cluster::start(config);
+    let mut members: Vec<_> = cluster.members.iter().collect();
+    members.rotate_left(cluster.leader());
+    let urls: Vec<_> = members.iter().map(|member| member.client_url.as_str()).collect();
+    let shell = Shell::new(&Etcdctl::ours(), &urls.join(","));
+    let mut command = shell.command(&format!("scenario; {}", script(name)));
+    for (number, member) in members.iter().enumerate() {
+        command.env(format!("URL{number}"), &member.client_url);
+        command.env(format!("PID{number}"), member.process().id().to_string());
+    }
+    let output = command.output().expect("bash runs");
+    let text = [output.stdout, output.stderr].concat();
+    assert!(
+        output.status.success(),
+        "{name}.sh: {}\n{}",
+        output.status,
+        String::from_utf8_lossy(&text)
+    );
+}
+
+#[test]
+fn a_stream_of_many_chunks_prints_like_one_response() {
+    check("stream", &ClusterConfig::loopback(1));
+}
+
+#[test]
+fn a_terminal_gets_progress_bars_and_no_passwords() {
+    check("terminal", &ClusterConfig::loopback(1).flag("--bcrypt-cost=4"));
+}
+
+#[test]
+fn top_shows_members_requests_and_prefixes() {
+    check("top", &ClusterConfig::loopback(1));
+}
+
+#[test]
+fn commands_survive_a_hung_and_a_dead_member() {
+    // The leader must not change by itself on a busy machine.
+    check("failover", &ClusterConfig::loopback(3).flag("--election-timeout=10000"));
+}
+
+#[test]
+fn input_that_crashes_the_go_program_works_or_is_an_error() {
+    check("differences", &ClusterConfig::loopback(1));
+}
+
+#[test]
+fn check_perf_reports_and_leaves_no_keys() {
+    check("check", &ClusterConfig::loopback(1));
+}
