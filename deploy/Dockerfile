@@ -13,21 +13,25 @@ RUN apt-get update \
 WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
-    cargo build --release --locked --package etcd-server --package etcdutl
+    cargo xtask rocksdb \
+ && cargo build --release --locked --package etcd-server --package etcdctl --package etcdutl
 
 # Lays out the files that the image adds. `cargo xtask deploy-check` runs this same command.
+# The server keeps the names of its functions, for /debug/pprof/profile.
 FROM build AS files
 WORKDIR /image
-RUN install -D --mode=0755 --target-directory=usr/local/bin \
-        /src/target/release/etcd-server /src/target/release/etcdutl \
- && ln -s etcd-server usr/local/bin/etcd \
- && install -d --mode=0700 var/lib/etcd
+RUN install -d usr/local/bin var/etcd var/lib/etcd \
+ && strip --strip-debug -o usr/local/bin/etcd /src/target/release/etcd-server \
+ && strip -o usr/local/bin/etcdctl /src/target/release/etcdctl \
+ && strip -o usr/local/bin/etcdutl /src/target/release/etcdutl \
+ && chmod 0755 usr/local/bin/* \
+ && ln -s etcd usr/local/bin/etcd-server
 
-# No shell, no package manager: glibc, libstdc++, certificate authorities and a user called nonroot.
-FROM gcr.io/distroless/cc-debian12:nonroot
+# No shell, no package manager: glibc, libstdc++ and certificate authorities. As in etcd's image,
+# whoever runs it chooses the program and the user.
+FROM gcr.io/distroless/cc-debian12
 COPY --from=files /image/usr /usr
-COPY --from=files --chown=65532:65532 /image/var/lib/etcd /var/lib/etcd
+COPY --from=files /image/var /var
 WORKDIR /var/lib/etcd
-USER 65532:65532
 EXPOSE 2379 2380
-ENTRYPOINT ["/usr/local/bin/etcd-server"]
+CMD ["/usr/local/bin/etcd"]

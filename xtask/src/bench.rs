@@ -7,10 +7,11 @@ use anyhow::Result;
 
 use crate::cargo::{self, Profile};
 use crate::checkout::Checkout;
+use crate::server_build;
 
 /// Builds the server and benchmarks it with the user's arguments.
 pub(crate) fn run(checkout: &Checkout, arguments: &[String]) -> Result<()> {
-    let server = cargo::build_server(&checkout.root, Profile::Release)?;
+    let server = server_build::run(checkout, Profile::Release)?;
     let arguments: Vec<OsString> = arguments.iter().map(OsString::from).collect();
     run_benchmark(checkout, &server, &arguments)
 }

@@ -28,6 +28,17 @@ pub(crate) struct Package {
     pub(crate) version: String,
     pub(crate) manifest_path: PathBuf,
     pub(crate) dependencies: Vec<Dependency>,
+    /// An SPDX expression. Old crates write `/` for `OR`.
+    pub(crate) license: Option<String>,
+    /// The registry; `None` for the workspace's own packages.
+    pub(crate) source: Option<String>,
+}
+
+impl Package {
+    /// The directory of the package's sources.
+    pub(crate) fn directory(&self) -> &Path {
+        self.manifest_path.parent().expect("a manifest is a file in a directory")
+    }
 }
 
 /// A normal, dev or build dependency of a package.
@@ -82,8 +93,12 @@ pub(crate) fn workspace(root: &Path) -> Result<Metadata> {
 
 /// Returns the full dependency graph for the host platform.
 pub(crate) fn graph(root: &Path) -> Result<Metadata> {
-    let target = host_target()?;
-    read_metadata(root, &["--filter-platform", &target])
+    graph_for(root, &host_target()?)
+}
+
+/// Returns the full dependency graph for one platform.
+pub(crate) fn graph_for(root: &Path, triple: &str) -> Result<Metadata> {
+    read_metadata(root, &["--filter-platform", triple])
 }
 
 /// Returns the full dependency graph for all platforms. Used for other workspaces.

@@ -6,7 +6,6 @@
 //! image's files, as the configured user, and in a network namespace with their real address and
 //! host names. No path or address in a manifest has to be replaced.
 
-mod subprocess;
 mod tools;
 mod yaml_documents;
 mod schemas;
@@ -20,6 +19,7 @@ mod certificates;
 mod pod;
 mod systemd_unit;
 mod notify_socket;
+pub(crate) mod packages;
 mod stateful_set;
 mod static_pod;
 mod systemd_service;
@@ -36,16 +36,17 @@ use anyhow::{Context, Result, bail};
 use crate::cargo::{self, Profile};
 use crate::checkout::Checkout;
 use crate::timings::Timings;
-use crate::{host, rocksdb};
+use crate::{host, rocksdb, subprocess};
 use image::Image;
+pub(crate) use image::{IMAGE_PATH, NSS_FILES};
 use tools::Tools;
 use yaml_documents::Documents;
 
 /// Options of `deploy-check`.
 #[derive(clap::Args, Default)]
 pub(crate) struct Options {
-    /// A prebuilt server, with etcdutl in the same directory. By default both are built in the dev
-    /// profile.
+    /// A prebuilt server, with etcdctl and etcdutl in the same directory. By default all are built
+    /// in the dev profile.
     #[arg(long)]
     pub(crate) server: Option<PathBuf>,
     /// Assemble the image's files without building the image, even if docker or podman is
@@ -146,7 +147,7 @@ fn server(checkout: &Checkout, options: &Options) -> Result<PathBuf> {
     }
     host::provide(host::BUILD)?;
     rocksdb::provide(checkout)?;
-    cargo::run(&checkout.root, &["build", "--package", "etcdutl"])?;
+    cargo::run(&checkout.root, &["build", "--package", "etcdctl", "--package", "etcdutl"])?;
     cargo::build_server(&checkout.root, Profile::Dev)
 }
 

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-use crate::cargo;
 use crate::checkout::Checkout;
+use crate::{cargo, host, rocksdb};
 
 /// Options of `fuzz`.
 #[derive(clap::Args)]
@@ -31,6 +31,8 @@ const MAX_LEN_FLAG: &str = "-max_len=4096";
 
 /// Builds the fuzzer and runs it on the seeds. The corpus is kept for the next run.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
+    host::provide(host::BUILD)?;
+    rocksdb::provide(checkout)?;
     let work_directory = checkout.target.join("fuzz");
     let (corpus, seeds, findings) = (
         work_directory.join("corpus"),

@@ -128,6 +128,32 @@ pub(crate) const CONTROL_PLANE: &[Prerequisite] = &[
     },
 ];
 
+/// Needed by `dist`.
+pub(crate) const DIST: &[Prerequisite] = &[
+    Prerequisite { kind: Kind::Program("g++"), package: "g++", purpose: "for its libraries" },
+    Prerequisite { kind: Kind::Program("dpkg-deb"), package: "dpkg", purpose: "to make a package" },
+    Prerequisite {
+        kind: Kind::Program("update-ca-certificates"),
+        package: "ca-certificates",
+        purpose: "for the image",
+    },
+];
+
+/// Needed by `dist-check`.
+pub(crate) const DIST_CHECK: &[Prerequisite] = &[
+    Prerequisite {
+        kind: Kind::Program("ip"),
+        package: "iproute2",
+        purpose: "for network namespaces",
+    },
+    Prerequisite {
+        kind: Kind::Program("debootstrap"),
+        package: "debootstrap",
+        purpose: "for a fresh Debian",
+    },
+    Prerequisite { kind: Kind::Program("umoci"), package: "umoci", purpose: "to unpack the image" },
+];
+
 /// Needed by `profile`.
 pub(crate) const PROFILE: &[Prerequisite] = &[Prerequisite {
     kind: Kind::Program("perf"),

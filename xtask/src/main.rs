@@ -2,16 +2,20 @@
 
 #[macro_use]
 mod output;
+mod subprocess;
 mod native_config;
 mod cargo;
+mod target;
 mod checkout;
 mod host;
 mod rocksdb;
+mod server_build;
 mod timings;
 mod tidy;
 mod codegen;
 mod deploy_check;
 mod test_all;
+mod dist;
 mod bench;
 mod profile;
 mod test_program;
@@ -98,6 +102,10 @@ enum Command {
     Suites(suites::Options),
     /// Test the contents of `deploy/`: manifests, image, unit, alerts, dashboard.
     DeployCheck(deploy_check::Options),
+    /// Make a release: an archive, a Debian package, an OCI image and a bill of materials.
+    Dist(dist::Options),
+    /// Install and run what `dist` made, the package in a fresh Debian.
+    DistCheck(deploy_check::packages::Options),
     /// Build the RocksDB library of this machine, if there is none yet.
     Rocksdb,
 }
@@ -133,6 +141,8 @@ fn run(command: Command) -> Result<()> {
         Command::Upgrade(options) => upgrade::run(&checkout, &options),
         Command::Suites(options) => suites::run(&checkout, &options),
         Command::DeployCheck(options) => deploy_check::run(&checkout, &options),
+        Command::Dist(options) => dist::run(&checkout, &options),
+        Command::DistCheck(options) => deploy_check::packages::run(&checkout, &options),
         Command::Rocksdb => {
             host::provide(host::BUILD)?;
             rocksdb::provide(&checkout)

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 
-use crate::cargo::{self, Profile};
+use crate::cargo::Profile;
 use crate::checkout::Checkout;
-use crate::{bench, host};
+use crate::{bench, host, server_build};
 
 /// Options of `profile`.
 #[derive(clap::Args)]
@@ -27,7 +27,7 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     host::provide(host::PROFILE)?;
     let server = match &options.server {
         Some(server) => std::path::absolute(server)?,
-        None => cargo::build_server(&checkout.root, Profile::Release)?,
+        None => server_build::run(checkout, Profile::Release)?,
     };
     let directory = checkout.target.join("profile");
     let seconds = options.seconds.to_string();

@@ -15,9 +15,9 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail};
 
-use crate::cargo::{self, Profile};
+use crate::cargo::Profile;
 use crate::checkout::Checkout;
-use crate::host;
+use crate::{host, server_build};
 
 /// Options of `suites`.
 #[derive(clap::Args)]
@@ -51,7 +51,7 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     host::provide(host::SUITES)?;
     let server = match &options.server {
         Some(server) => server.clone(),
-        None => cargo::build_server(&checkout.root, Profile::Dev)?,
+        None => server_build::run(checkout, Profile::Dev)?,
     };
     let work_directory = checkout.target.join("suites");
     std::fs::create_dir_all(&work_directory)

@@ -8,7 +8,7 @@ use anyhow::Result;
 
 use crate::cargo::{self, Profile};
 use crate::checkout::Checkout;
-use crate::{host, rocksdb};
+use crate::{host, server_build};
 
 /// Selects a release build of the server.
 const RELEASE: &str = "--release";
@@ -21,12 +21,10 @@ const SERVER: &str = "ETCD_SERVER";
 
 /// Builds both programs and runs the binary `name` with the user's arguments.
 pub(crate) fn run(checkout: &Checkout, name: &str, arguments: &[String]) -> Result<()> {
-    host::provide(host::BUILD)?;
     host::provide(host::TESTS)?;
-    rocksdb::provide(checkout)?;
     let is_release = arguments.iter().any(|argument| argument == RELEASE);
     let profile = if is_release { Profile::Release } else { Profile::Dev };
-    let server = cargo::build_server(&checkout.root, profile)?;
+    let server = server_build::run(checkout, profile)?;
     if arguments.iter().any(|argument| argument == MIGRATE) {
         cargo::run(&checkout.root, &["build", "--package", "etcdutl"])?;
     }

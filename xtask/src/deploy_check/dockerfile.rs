@@ -1,4 +1,4 @@
-//! Parses the parts of a Dockerfile that define the final image's contents and entrypoint.
+//! Parses the parts of a Dockerfile that define the final image's contents and command.
 
 use anyhow::{Context, Result, bail};
 
@@ -11,11 +11,10 @@ pub(crate) struct Dockerfile {
     /// The base image of the last stage.
     pub(crate) base: String,
     pub(crate) copies: Vec<CopyInstruction>,
-    /// The user ID and group ID.
-    pub(crate) user: (u32, u32),
     /// The `WORKDIR` of the image.
     pub(crate) directory: String,
-    pub(crate) entrypoint: Vec<String>,
+    /// `CMD`, the default command line.
+    pub(crate) command: Vec<String>,
     /// The ports of `EXPOSE`.
     pub(crate) ports: Vec<String>,
 }
@@ -40,6 +39,11 @@ impl Dockerfile {
         let lines = lines(text);
         let stages = stages(&lines)?;
         let last = stages.last().context("it has no stage")?;
+        for (name, _) in &last.instructions {
+            if ["USER", "ENTRYPOINT"].contains(name) {
+                bail!("etcd's image has no {name}, and its users rely on that");
+            }
+        }
         let mut copies = Vec::new();
         let mut source = None;
         for (_, arguments) in last.instructions.iter().filter(|(name, _)| *name == "COPY") {
@@ -55,9 +59,8 @@ impl Dockerfile {
             layout_directory: files.only("WORKDIR")?.to_owned(),
             base: last.base.to_owned(),
             copies,
-            user: ids(last.only("USER")?)?,
             directory: last.only("WORKDIR")?.to_owned(),
-            entrypoint: serde_json::from_str(last.only("ENTRYPOINT")?)?,
+            command: serde_json::from_str(last.only("CMD")?)?,
             ports: last.only("EXPOSE")?.split_whitespace().map(str::to_owned).collect(),
         })
     }
@@ -133,8 +136,7 @@ fn copy(arguments: &str) -> Result<(&str, CopyInstruction)> {
     Ok((stage, CopyInstruction { from, to, owner }))
 }
 
-/// Parses `uid:gid`. They must be numeric, because Kubernetes cannot verify that a name is not
-/// root.
+/// Parses `uid:gid`.
 fn ids(arguments: &str) -> Result<(u32, u32)> {
     let (user, group) =
         arguments.split_once(':').with_context(|| format!("{arguments} has no group"))?;
@@ -147,8 +149,8 @@ mod tests {
 
     const TEXT: &str = "# A comment\nFROM a AS build\nRUN one \\\n && two\n\nFROM build AS files\n\
         WORKDIR /image\nRUN install x \\\n    y\nFROM base:tag\nCOPY --from=files /image/usr /usr\n\
-        COPY --from=files --chown=1:2 /image/d /d\nWORKDIR /d\nUSER 1:2\nEXPOSE 3 4\n\
-        ENTRYPOINT [\"/usr/p\"]\n";
+        COPY --from=files --chown=1:2 /image/d /d\nWORKDIR /d\nEXPOSE 3 4\n\
+        CMD [\"/usr/p\"]\n";
 
     #[test]
     fn the_last_stage_and_its_files_are_read() {
@@ -156,9 +158,8 @@ mod tests {
         assert_eq!(read.layout, "install x y");
         assert_eq!(read.layout_directory, "/image");
         assert_eq!(read.base, "base:tag");
-        assert_eq!(read.user, (1, 2));
         assert_eq!(read.ports, ["3", "4"]);
-        assert_eq!(read.entrypoint, ["/usr/p"]);
+        assert_eq!(read.command, ["/usr/p"]);
         let copied = |from: &str, to: &str, owner| CopyInstruction {
             from: from.into(),
             to: to.into(),
@@ -169,7 +170,9 @@ mod tests {
     }
 
     #[test]
-    fn a_non_numeric_user_is_rejected() {
-        assert!(Dockerfile::parse(&TEXT.replace("USER 1:2", "USER nonroot")).is_err());
+    fn a_forced_user_or_program_is_rejected() {
+        for line in ["USER 1:2", "ENTRYPOINT [\"/usr/p\"]"] {
+            assert!(Dockerfile::parse(&format!("{TEXT}{line}")).is_err());
+        }
     }
 }

@@ -18,10 +18,17 @@ const ENGINES: [&str; 2] = ["docker", "podman"];
 const TAG: &str = "etcd-rust:deploy-check";
 /// The ports of etcd's own images.
 const PORTS: [&str; 2] = ["2379", "2380"];
-/// The path at which manifests written for etcd expect the binary.
-const ETCD: &str = "usr/local/bin/etcd";
+/// The search path of the image.
+pub(crate) const IMAGE_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+/// Each program, and the argument with which it prints its version.
+const PROGRAMS: [(&str, &str); 4] = [
+    ("etcd", "--version"),
+    ("etcd-server", "--version"),
+    ("etcdctl", "version"),
+    ("etcdutl", "version"),
+];
 /// Substitutes for the base image's user, group and name service files.
-const NSS_FILES: [(&str, &str); 3] = [
+pub(crate) const NSS_FILES: [(&str, &str); 3] = [
     ("etc/passwd", "root:x:0:0:root:/root:/sbin/nologin\nnonroot:x:65532:65532::/home/nonroot:\n"),
     ("etc/group", "root:x:0:\nnonroot:x:65532:\n"),
     ("etc/nsswitch.conf", "hosts: files dns\n"),
@@ -34,7 +41,8 @@ pub(crate) struct Image {
     pub(crate) user: (u32, u32),
     /// The working directory.
     pub(crate) directory: String,
-    pub(crate) entrypoint: Vec<String>,
+    /// The default command line. There is no entrypoint.
+    pub(crate) command: Vec<String>,
 }
 
 impl Image {
@@ -71,16 +79,12 @@ impl Image {
                 lay_out(scratch, server, &dockerfile, &files)?;
             }
         }
-        for program in [dockerfile.entrypoint[0].trim_start_matches('/'), ETCD] {
-            // Symbolic links in the image are relative, so they also resolve from the host.
-            let found = fs::metadata(files.join(program));
-            found.with_context(|| format!("the image has no /{program}"))?;
-        }
+        check_programs(&files)?;
         Ok(Image {
             files,
-            user: dockerfile.user,
+            user: (0, 0),
             directory: dockerfile.directory,
-            entrypoint: dockerfile.entrypoint,
+            command: dockerfile.command,
         })
     }
 
@@ -139,6 +143,19 @@ impl RootFs {
         clear(&path)?;
         set_owner_and_mode(&path, owner, mode)
     }
+}
+
+/// Checks that each program runs with only the image's files, and has no debug information.
+pub(crate) fn check_programs(files: &Path) -> Result<()> {
+    for (name, argument) in PROGRAMS {
+        let program = format!("usr/local/bin/{name}");
+        run_checked(Command::new("unshare").arg("--root").arg(files).args([&program, argument]))?;
+        let sections = output(Command::new("readelf").arg("-SW").arg(files.join(&program)))?;
+        if sections.contains(".debug_line") {
+            bail!("/{program} in the image is not stripped");
+        }
+    }
+    Ok(())
 }
 
 fn set_owner_and_mode(path: &Path, (user, group): (u32, u32), mode: u32) -> Result<()> {

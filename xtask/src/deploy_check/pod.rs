@@ -54,10 +54,10 @@ impl<'a> Pod<'a> {
             arguments.iter().map(|argument| expand(argument, &environment)).collect()
         };
         let mut command = arguments("command");
-        if command.is_empty() {
-            command.clone_from(&image.entrypoint);
-        }
         command.extend(arguments("args"));
+        if command.is_empty() {
+            command.clone_from(&image.command);
+        }
         Ok(command)
     }
 

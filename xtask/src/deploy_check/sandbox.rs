@@ -10,13 +10,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 
+use super::image::IMAGE_PATH;
 use crate::rocksdb::tail;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How much of a log is shown.
 const LOG_LINES: usize = 20;
-/// The search path inside a container.
-const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// How the process is deployed, which determines how it must react to SIGTERM.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -54,7 +53,7 @@ impl SandboxedProcess {
     pub(crate) fn start(launch: &LaunchSpec<'_>, log: &Path) -> Result<SandboxedProcess> {
         let output = File::create(log).with_context(|| format!("creating {}", log.display()))?;
         let mut command = Command::new("setpriv");
-        command.env_clear().env("PATH", PATH).envs(launch.environment);
+        command.env_clear().env("PATH", IMAGE_PATH).envs(launch.environment);
         command.args(["--pdeathsig", "KILL", "--", "ip", "netns", "exec", launch.namespace]);
         command.args(["unshare", "--mount", "--mount-proc"]);
         if launch.role == Role::Container {

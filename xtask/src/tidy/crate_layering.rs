@@ -63,6 +63,8 @@ mod tests {
             ("crates/c/Cargo.toml", ""),
         ]);
         let package = |(name, other): &(&str, &str)| Package {
+            license: None,
+            source: None,
             id: String::new(),
             name: (*name).to_owned(),
             version: String::new(),

@@ -1,0 +1,179 @@
+//! `cargo xtask dist-check`: installs and runs what `dist` made for this machine's architecture.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+
+use super::clear;
+use super::image::{IMAGE_PATH, RootFs, check_programs};
+use super::network::Network;
+use super::notify_socket::NotifySocket;
+use super::sandbox::{LaunchSpec, Role, SandboxedProcess};
+use super::systemd_unit::{Unit, environment};
+use crate::checkout::Checkout;
+use crate::host;
+use crate::subprocess::{output, run_checked};
+use crate::timings::Timings;
+
+const TIMEOUT: Duration = Duration::from_secs(120);
+const PUT: &str = "etcdctl --command-timeout=60s put key value";
+const GET: &str = "etcdctl --command-timeout=60s get key --print-value-only";
+
+/// Options of `dist-check`.
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    /// The Debian release to install the package in. Its glibc must be as new as this machine's.
+    #[arg(long, default_value = "bookworm")]
+    suite: String,
+    /// The Debian mirror, instead of debootstrap's default.
+    #[arg(long, value_name = "URL")]
+    mirror: Option<String>,
+}
+
+/// Checks the archive, the image and the Debian package.
+pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
+    ensure!(rustix::process::geteuid().is_root(), "debootstrap needs root: run this with sudo");
+    let dist = checkout.target.join("dist");
+    ensure!(dist.is_dir(), "there is no release yet; `cargo xtask dist` makes one");
+    host::provide(host::DIST_CHECK)?;
+    run_checked(Command::new("sha256sum").args(["--check", "SHA256SUMS"]).current_dir(&dist))?;
+    let scratch = checkout.target.join("dist-check");
+    clear(&scratch)?;
+    let network = Network::new(&[Ipv4Addr::new(192, 0, 2, 1)])?;
+    let system = |name| System {
+        root: RootFs { host_path: scratch.join(name) },
+        namespace: network.name(0),
+    };
+    Timings::run_and_report(|timings| {
+        timings.part("archive", || archive(&find(&dist, "tar.gz")?, &scratch))?;
+        timings.part("image", || image(&find(&dist, "oci")?, &system("bundle/rootfs")))?;
+        timings.part("debootstrap", || debootstrap(&scratch.join("debian"), options))?;
+        timings.part("package", || package(&find(&dist, "deb")?, &system("debian")))
+    })?;
+    fs::remove_dir_all(&scratch).context("removing the installed systems")
+}
+
+fn find(dist: &Path, extension: &str) -> Result<PathBuf> {
+    let architecture = output(Command::new("dpkg").arg("--print-architecture"))?;
+    let end = format!("{}.{extension}", architecture.trim());
+    let mut paths = fs::read_dir(dist)?.flatten().map(|entry| entry.path());
+    let found = paths.find(|path| path.to_string_lossy().ends_with(&end));
+    found.with_context(|| format!("{} has no *{end}", dist.display()))
+}
+
+/// Unpacks the archive as the notes of etcd's releases do.
+fn archive(file: &Path, directory: &Path) -> Result<()> {
+    let script = "tar xzf \"$0\" --strip-components=1 \
+                  && ./etcd --version && ./etcdctl version && ./etcdutl version";
+    run_checked(Command::new("sh").args(["-c", script]).arg(file).current_dir(directory))
+}
+
+/// Has umoci verify and unpack the image, and runs the process that umoci derives from it.
+fn image(layout: &Path, system: &System<'_>) -> Result<()> {
+    let bundle = system.root.host_path.parent().context("a root has no parent directory")?;
+    let tag = output(Command::new("umoci").args(["list", "--layout"]).arg(layout))?;
+    let image = format!("{}:{}", layout.display(), tag.trim());
+    run_checked(Command::new("umoci").args(["unpack", "--image", &image]).arg(bundle))?;
+    check_programs(&system.root.host_path)?;
+    let config: Value = serde_json::from_slice(&fs::read(bundle.join("config.json"))?)?;
+    let process = &config["process"];
+    ensure!(process["user"]["uid"] == 0, "the image forces a user");
+    // A container runtime provides these.
+    system.root.create_directory("/proc", (0, 0), 0o755)?;
+    system.root.write_file("/etc/hosts", "127.0.0.1 localhost\n", (0, 0), 0o644)?;
+    let member = system.start(LaunchSpec {
+        role: Role::Container,
+        namespace: system.namespace,
+        root: &system.root.host_path,
+        directory: process["cwd"].as_str().context("the image has no working directory")?,
+        user: (0, 0),
+        command: &serde_json::from_value::<Vec<String>>(process["args"].clone())?,
+        environment: &BTreeMap::new(),
+    })?;
+    system.run(PUT)?;
+    system.run("etcdctl snapshot save /tmp/snapshot")?;
+    system.run("etcdutl snapshot status /tmp/snapshot")?;
+    member.stop(TIMEOUT)
+}
+
+fn debootstrap(root: &Path, options: &Options) -> Result<()> {
+    // In a namespace of its own, an interrupted run leaves nothing mounted.
+    let mut command = Command::new("unshare");
+    command.args(["--mount", "debootstrap", "--variant=minbase", "--include=systemd"]);
+    run_checked(command.arg(&options.suite).arg(root).args(&options.mirror))
+}
+
+/// A key must survive removing, purging and reinstalling the package.
+fn package(file: &Path, system: &System<'_>) -> Result<()> {
+    fs::copy(file, system.root.path("/package.deb"))?;
+    system.root.write_file("/etc/hosts", "127.0.0.1 localhost\n", (0, 0), 0o644)?;
+    system.run("dpkg --install /package.deb")?;
+    system.run("systemd-analyze verify --man=no etcd.service")?;
+    system.run("systemctl enable etcd")?;
+    let member = start_unit(system)?;
+    system.run(PUT)?;
+    member.stop(TIMEOUT)?;
+    let exists = |path| system.root.path(path).symlink_metadata().is_ok();
+    system.run("dpkg --remove etcd-rust")?;
+    ensure!(!exists("/usr/bin/etcd"), "removal left the server");
+    ensure!(exists("/etc/etcd/etcd.conf"), "removal took the configuration");
+    system.run("dpkg --purge etcd-rust")?;
+    for path in ["/etc/etcd", "/etc/systemd/system/multi-user.target.wants/etcd.service"] {
+        ensure!(!exists(path), "purging left {path}");
+    }
+    system.run("dpkg --install /package.deb")?;
+    let member = start_unit(system)?;
+    ensure!(system.run(GET)? == "value\n", "the data did not survive the removal");
+    member.stop(TIMEOUT)
+}
+
+/// Runs the installed unit's command line as its user, with the installed configuration.
+fn start_unit(system: &System<'_>) -> Result<SandboxedProcess> {
+    let unit = Unit::parse(&system.run("cat /lib/systemd/system/etcd.service")?)?;
+    let id = |flag| -> Result<u32> {
+        Ok(system.run(&format!("id {flag} {}", unit.only("User")?))?.trim().parse()?)
+    };
+    system.start(LaunchSpec {
+        role: Role::Service,
+        namespace: system.namespace,
+        root: &system.root.host_path,
+        directory: "/",
+        user: (id("--user")?, id("--group")?),
+        command: &unit.command()?,
+        environment: &environment(&system.run("cat /etc/etcd/etcd.conf")?)?,
+    })
+}
+
+/// A root file system and a network namespace.
+struct System<'a> {
+    root: RootFs,
+    namespace: &'a str,
+}
+
+impl System<'_> {
+    /// Runs a command line inside, and returns what it prints.
+    fn run(&self, line: &str) -> Result<String> {
+        let mut command = Command::new("ip");
+        command.env_clear().env("PATH", IMAGE_PATH).args(["netns", "exec", self.namespace]);
+        command.args(["unshare", "--pid", "--fork", "--mount-proc", "--root"]);
+        output(command.arg(&self.root.host_path).args(line.split(' ')))
+    }
+
+    /// Starts a member, and waits until it reports that it serves.
+    fn start(&self, launch: LaunchSpec<'_>) -> Result<SandboxedProcess> {
+        self.root.create_directory("/run/check", (0, 0), 0o755)?;
+        let notify = NotifySocket::listen(&self.root.path("/run/check"), "notify")?;
+        let mut environment = launch.environment.clone();
+        environment.insert("NOTIFY_SOCKET".to_owned(), "/run/check/notify".to_owned());
+        let launch = LaunchSpec { environment: &environment, ..launch };
+        let member = SandboxedProcess::start(&launch, &self.root.host_path.with_extension("log"))?;
+        notify.wait(TIMEOUT).with_context(|| member.log_tail())?;
+        Ok(member)
+    }
+}

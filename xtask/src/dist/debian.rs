@@ -1,0 +1,68 @@
+//! Makes the Debian package from `deploy/debian` and `deploy/systemd`.
+
+use std::fs;
+use std::process::Command;
+
+use anyhow::{Context, Result};
+
+use super::elf::Elf;
+use super::file_tree::FileTree;
+use super::programs::Programs;
+use super::release::Release;
+use crate::subprocess::{output, run_checked};
+
+/// Paths below `deploy`, and their places in the package.
+const FILES: [(&str, &str); 6] = [
+    ("debian/etcd.conf", "etc/etcd/etcd.conf"),
+    ("debian/conffiles", "DEBIAN/conffiles"),
+    ("debian/postinst", "DEBIAN/postinst"),
+    ("debian/prerm", "DEBIAN/prerm"),
+    ("debian/postrm", "DEBIAN/postrm"),
+    ("systemd/etcd.sysusers", "usr/lib/sysusers.d/etcd.conf"),
+];
+
+/// Writes the package to `out`.
+pub(super) fn package(
+    release: &Release<'_>,
+    programs: &Programs,
+    documents: &FileTree,
+    out: &FileTree,
+) -> Result<()> {
+    let deploy = release.sources.join("deploy");
+    let tree = release.work.subtree("debian")?;
+    tree.copy(&programs.files.root, "usr/bin")?;
+    tree.copy(&release.manuals.root, "usr/share")?;
+    let doc = tree.subtree("usr/share/doc/etcd-rust")?;
+    doc.copy(&documents.root, "")?;
+    fs::rename(doc.path("LICENSE"), doc.path("copyright"))?;
+    for (source, name) in FILES {
+        tree.copy(&deploy.join(source), name)?;
+    }
+    // Keeps the settings of a machine that had Debian's own package.
+    let start = "EnvironmentFile=-/etc/default/etcd\nExecStart=/usr/bin/";
+    let unit = fs::read_to_string(deploy.join("systemd/etcd.service"))?;
+    tree.write(
+        "lib/systemd/system/etcd.service",
+        unit.replace("ExecStart=/usr/local/bin/", start),
+    )?;
+
+    let mut files = tree.files()?;
+    files.retain(|name| !name.starts_with("DEBIAN/"));
+    let sums = output(Command::new("md5sum").args(&files).current_dir(&tree.root))?;
+    tree.write("DEBIAN/md5sums", sums)?;
+    let sizes = files.iter().map(|name| Ok(fs::metadata(tree.path(name))?.len().div_ceil(1024)));
+    let glibc = programs.headers()?.iter().filter_map(Elf::glibc_minor).max();
+    let gcc = output(Command::new(programs.target.tool("g++")).arg("-dumpversion"))?;
+    let control = fs::read_to_string(deploy.join("debian/control"))?
+        .replace("@VERSION@", &release.version)
+        .replace("@ARCHITECTURE@", programs.architecture)
+        .replace("@KIB@", &sizes.sum::<Result<u64>>()?.to_string())
+        .replace("@GLIBC@", &format!("2.{}", glibc.context("the programs do not use glibc")?))
+        .replace("@GCC@", gcc.trim());
+    tree.write("DEBIAN/control", control)?;
+
+    let mut build = Command::new("dpkg-deb");
+    build.env("SOURCE_DATE_EPOCH", release.time.to_string());
+    build.args(["--root-owner-group", "-Zgzip", "-z6", "--build"]);
+    run_checked(build.arg(&tree.root).arg(&out.root))
+}

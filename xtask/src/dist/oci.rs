@@ -1,0 +1,123 @@
+//! Writes an image as an OCI layout, without a container engine or a registry.
+//!
+//! It runs like the image of `deploy/Dockerfile`. In place of a base image it has the libraries
+//! that the programs were linked against.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+
+use super::elf::Elf;
+use super::file_tree::FileTree;
+use super::programs::Programs;
+use super::release::Release;
+use super::sbom;
+use crate::deploy_check::{IMAGE_PATH, NSS_FILES};
+use crate::subprocess::output;
+use crate::target::Target;
+
+const MEDIA_TYPE: &str = "application/vnd.oci.image";
+/// The public authorities. The machine's own bundle may have private ones too.
+const AUTHORITIES: &str = "/usr/share/ca-certificates/mozilla";
+
+/// Writes the image to the empty directory `layout`. Its tag is the version.
+pub(super) fn image(
+    release: &Release<'_>,
+    programs: &Programs,
+    documents: &FileTree,
+    layout: &FileTree,
+) -> Result<()> {
+    let own = release.work.subtree("layer")?;
+    own.copy(&programs.files.root, "usr/local/bin")?;
+    own.subtree("var/etcd")?;
+    own.subtree("var/lib/etcd")?;
+    for name in ["LICENSE", sbom::LICENSES, sbom::FILE] {
+        own.copy(&documents.path(name), &format!("usr/share/doc/etcd-rust/{name}"))?;
+    }
+    layout.subtree("blobs/sha256")?;
+    let (mut layers, mut diff_ids) = (Vec::new(), Vec::new());
+    // The base has a fixed time, so that releases can share it.
+    for (tree, time) in [(base_layer(release.work, programs)?, 0), (own, release.time)] {
+        tree.tar(&layout.path("layer"), time)?;
+        diff_ids.push(digest(&layout.path("layer"))?);
+        layout.gzip("layer")?;
+        layers.push(store(layout, "layer.gz", "layer.v1.tar+gzip")?);
+    }
+    let config = json!({
+        "architecture": programs.architecture,
+        "os": "linux",
+        "config": {
+            "Env": [format!("PATH={IMAGE_PATH}")],
+            "Cmd": ["/usr/local/bin/etcd"],
+            "WorkingDir": "/var/lib/etcd",
+            "ExposedPorts": {"2379/tcp": {}, "2380/tcp": {}},
+        },
+        "rootfs": {"type": "layers", "diff_ids": diff_ids},
+    });
+    layout.write("config", config.to_string())?;
+    let manifest = json!({
+        "schemaVersion": 2,
+        "mediaType": format!("{MEDIA_TYPE}.manifest.v1+json"),
+        "config": store(layout, "config", "config.v1+json")?,
+        "layers": layers,
+    });
+    layout.write("manifest", manifest.to_string())?;
+    let mut manifest = store(layout, "manifest", "manifest.v1+json")?;
+    manifest["platform"] = json!({"architecture": programs.architecture, "os": "linux"});
+    manifest["annotations"] = json!({"org.opencontainers.image.ref.name": release.version});
+    layout.write("index.json", json!({"schemaVersion": 2, "manifests": [manifest]}).to_string())?;
+    layout.write("oci-layout", r#"{"imageLayoutVersion":"1.0.0"}"#)
+}
+
+fn base_layer(work: &FileTree, programs: &Programs) -> Result<FileTree> {
+    let base = work.subtree("base")?;
+    let mut pending = programs.headers()?;
+    while let Some(elf) = pending.pop() {
+        let cpu = programs.target.cpu();
+        let libraries = elf.libraries().map(|name| format!("lib/{cpu}-linux-gnu/{name}"));
+        for path in libraries.chain(elf.interpreter().map(str::to_owned)) {
+            if !base.path(&path).exists() {
+                let name = path.rsplit('/').next().unwrap_or_default();
+                base.copy(&find_library(&programs.target, name)?, &path)?;
+                pending.push(Elf::read(&base.path(&path))?);
+            }
+        }
+    }
+    for (name, text) in NSS_FILES {
+        base.write(name, text)?;
+    }
+    let authorities = FileTree { root: AUTHORITIES.into() };
+    let files = authorities.files()?.into_iter().map(|name| fs::read(authorities.path(&name)));
+    let bundle = files.collect::<Result<Vec<_>, _>>()?.join(&b'\n');
+    base.write("etc/ssl/certs/ca-certificates.crt", bundle)?;
+    for package in ["libc6", "libstdc++6", "ca-certificates"] {
+        let copyright = format!("/usr/share/doc/{package}/copyright");
+        base.copy(Path::new(&copyright), &copyright)?;
+    }
+    fs::set_permissions(base.subtree("tmp")?.root, Permissions::from_mode(0o1777))?;
+    Ok(base)
+}
+
+fn find_library(target: &Target, name: &str) -> Result<PathBuf> {
+    let compiler = target.tool("g++");
+    let path = output(Command::new(&compiler).arg(format!("-print-file-name={name}")))?;
+    ensure!(path.starts_with('/'), "the programs need {name}, which {compiler} does not have");
+    Ok(path.trim().into())
+}
+
+/// Moves a file of the layout among its blobs, and returns its descriptor.
+fn store(layout: &FileTree, name: &str, kind: &str) -> Result<Value> {
+    let file = layout.path(name);
+    let (digest, size) = (digest(&file)?, fs::metadata(&file)?.len());
+    fs::rename(file, layout.path("blobs").join(digest.replace(':', "/")))?;
+    Ok(json!({"mediaType": format!("{MEDIA_TYPE}.{kind}"), "digest": digest, "size": size}))
+}
+
+fn digest(file: &Path) -> Result<String> {
+    let line = output(Command::new("sha256sum").stdin(fs::File::open(file)?))?;
+    Ok(format!("sha256:{line:.64}"))
+}

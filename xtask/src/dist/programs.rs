@@ -1,0 +1,102 @@
+//! Builds and strips the three programs of a release.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Result, bail, ensure};
+
+use super::elf::Elf;
+use super::file_tree::FileTree;
+use crate::checkout::Checkout;
+use crate::subprocess::{output, run_checked};
+use crate::target::Target;
+use crate::{cargo, host, rocksdb};
+
+/// Cargo's packages, each with a binary of its name.
+pub(super) const PACKAGES: [&str; 3] = ["etcd-server", "etcdctl", "etcdutl"];
+/// The names of these binaries in a release.
+pub(super) const NAMES: [&str; 3] = ["etcd", "etcdctl", "etcdutl"];
+
+/// The stripped programs of one architecture.
+pub(super) struct Programs {
+    pub(super) target: Target,
+    /// The name that Debian, OCI and etcd's releases use.
+    pub(super) architecture: &'static str,
+    /// The programs, and the link `etcd-server`.
+    pub(super) files: FileTree,
+}
+
+impl Programs {
+    /// Makes stripped copies of the programs in `directory`.
+    pub(super) fn strip(directory: &Path, work: &FileTree) -> Result<Programs> {
+        let shown = directory.display();
+        for package in PACKAGES {
+            ensure!(directory.join(package).is_file(), "{shown} has no {package}");
+        }
+        let server = Elf::read(&directory.join(PACKAGES[0]))?;
+        let (target, architecture) = match server.machine() {
+            "Advanced Micro Devices X86-64" => (Target::linux("x86_64"), "amd64"),
+            "AArch64" => (Target::linux("aarch64"), "arm64"),
+            other => bail!("releases are for amd64 and arm64, but {shown} is for {other}"),
+        };
+        ensure!(!work.path(architecture).exists(), "two directories are for {architecture}");
+        let files = work.subtree(architecture)?;
+        for (package, name) in PACKAGES.into_iter().zip(NAMES) {
+            let built = directory.join(package);
+            let is_same = Elf::read(&built)?.machine() == server.machine();
+            ensure!(is_same, "{} is not for {architecture}, as the server is", built.display());
+            // /debug/pprof/profile needs the names of the server's functions.
+            let level = if name == "etcd" { "--strip-debug" } else { "--strip-all" };
+            let mut strip = Command::new(target.tool("strip"));
+            run_checked(strip.args([level, "-o"]).arg(files.path(name)).arg(built))?;
+        }
+        std::os::unix::fs::symlink("etcd", files.path("etcd-server"))?;
+        Ok(Programs { target, architecture, files })
+    }
+
+    pub(super) fn headers(&self) -> Result<Vec<Elf>> {
+        NAMES.iter().map(|name| Elf::read(&self.files.path(name))).collect()
+    }
+
+    /// Runs a command line such as `etcdctl get --help`, and returns what it prints.
+    pub(super) fn output(&self, line: &str) -> Result<String> {
+        let mut words = line.split(' ');
+        let program = self.files.path(words.next().unwrap_or_default());
+        output(Command::new(program).env_clear().args(words))
+    }
+}
+
+/// Builds for this machine, and for arm64 if it can. Returns the directories of the programs.
+pub(super) fn build(checkout: &Checkout) -> Result<Vec<PathBuf>> {
+    host::provide(host::BUILD)?;
+    rocksdb::provide(checkout)?;
+    let mut arguments = vec!["build", "--release", "--locked"];
+    arguments.extend(PACKAGES.iter().flat_map(|package| ["--package", package]));
+    cargo::run(&checkout.root, &arguments)?;
+    let mut directories = vec![checkout.target.join("release")];
+    let arm = Target::linux("aarch64");
+    if arm.is_host {
+        return Ok(directories);
+    }
+    if !has_cross_compilers(&arm) {
+        say!("No arm64: that needs {} and `rustup target add {}`", arm.tool("g++"), arm.triple);
+        return Ok(directories);
+    }
+    let environment = BTreeMap::from([
+        ("ROCKSDB_COMPILE", "1".into()),
+        ("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", arm.tool("gcc").into()),
+        // jemalloc does not start on larger pages than it was built for, and arm64 has up to 64 KiB.
+        ("JEMALLOC_SYS_WITH_LG_PAGE", "16".into()),
+    ]);
+    arguments.extend(["--target", &arm.triple]);
+    cargo::run_with(&checkout.root, &arguments, &environment)?;
+    directories.push(checkout.target.join(&arm.triple).join("release"));
+    Ok(directories)
+}
+
+fn has_cross_compilers(target: &Target) -> bool {
+    let arguments = ["--print=target-libdir", "--target", &target.triple];
+    output(Command::new("rustc").args(arguments)).is_ok_and(|path| Path::new(path.trim()).is_dir())
+        && run_checked(Command::new(target.tool("g++")).arg("--version")).is_ok()
+}
