@@ -93,3 +93,4 @@ pub use raft::{Options, Progress, Raft, check_state};
 pub use replay::replay;
 pub use state_machine::{StateMachine, StateMachineError};
 pub use status::Status;
+pub use tasks::BlockingExecutor;

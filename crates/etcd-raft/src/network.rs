@@ -423,7 +423,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         let calls = input.map(move |request| {
             // Queued here, in the order of the input. Only the responses are awaited concurrently.
             let response = connection.call(codec::append_to_wire(kind, &request));
-            let timed = timed.clone().map(|heartbeat| (heartbeat, Stopwatch::start()));
+            let timed = timed.clone().map(|heartbeat| (heartbeat, Instant::now()));
             let (vote, before) = (request.vote, acknowledged.last());
             async move {
                 let response = response.await.map_err(rpc_error)?;
@@ -491,7 +491,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
             };
         }
         let started = Instant::now();
-        let sending = snapshot::send(&self.storage, &vote, &self.route, &self.connect);
+        let tasks = &self.peers.shared.tasks;
+        let sending = snapshot::send(&self.storage, &vote, &self.route, &self.connect, tasks);
         let sending = self.peer.snapshots_sent.count(sending);
         let sent = async {
             let error = match sending.await {

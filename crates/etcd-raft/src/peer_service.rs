@@ -164,7 +164,8 @@ impl<M: StateMachine> Peer for PeerService<M> {
         shared.check_metadata(&request)?;
         let sender = sender(&request);
         let peer = shared.metrics.peer(sender);
-        let receiving = snapshot::receive(&shared.storage, &shared.metrics, request.into_inner());
+        let (chunks, tasks) = (request.into_inner(), &shared.handler.tasks);
+        let receiving = snapshot::receive(&shared.storage, &shared.metrics, chunks, tasks);
         let received = peer.snapshots_received.count(receiving).await;
         let (header, applied, files) = received.inspect_err(|status| {
             let error = status.message();

@@ -32,7 +32,7 @@ use crate::reconfiguration::Context;
 use crate::retention::purge_log;
 use crate::state_machine_adapter::{Applier, OpenRaft, PublishedState, StateMachineAdapter};
 use crate::state_proposal::StateProposal;
-use crate::tasks::{Tasks, Thread};
+use crate::tasks::{BlockingExecutor, Tasks, Thread};
 use crate::transfer::transfer_leader;
 use crate::waiters::Waiters;
 use crate::{
@@ -102,7 +102,8 @@ struct Inner<R> {
     tasks: Tasks,
     core: Box<dyn Core>,
     routes: Routes,
-    thread: Thread,
+    /// `None` in a simulation.
+    _thread: Option<Thread>,
 }
 
 /// Calls of openraft, for any state machine.
@@ -158,9 +159,31 @@ impl<R: Send + 'static> Raft<R> {
         options: Options,
         machine: M,
     ) -> Result<Raft<R>, Error> {
-        let (config, timing) = (config(&options)?.into(), timing(&options));
         let thread = Thread::start().map_err(|error| Error::Stopped(error.to_string()))?;
         let tasks = Tasks::new(thread.handle().clone(), Handle::current());
+        Raft::start_with(options, machine, tasks, Some(thread)).await
+    }
+
+    /// As [`Raft::start`] for a deterministic simulation. The member starts no thread: its tasks run on the current
+    /// runtime, and its blocking work on `executor`.
+    ///
+    /// # Errors
+    /// As [`Raft::start`].
+    pub async fn start_simulated<M: StateMachine<Reply = R>>(
+        options: Options,
+        machine: M,
+        executor: BlockingExecutor,
+    ) -> Result<Raft<R>, Error> {
+        Raft::start_with(options, machine, Tasks::simulated(executor), None).await
+    }
+
+    async fn start_with<M: StateMachine<Reply = R>>(
+        options: Options,
+        machine: M,
+        tasks: Tasks,
+        thread: Option<Thread>,
+    ) -> Result<Raft<R>, Error> {
+        let (config, timing) = (config(&options)?.into(), timing(&options));
         let (first_error, metrics) = (FirstError::default(), Arc::<Metrics>::default());
         let peers = peers(&options, &metrics, &tasks);
         let applied = Applied::load(machine.storage())?;
@@ -183,7 +206,7 @@ impl<R: Send + 'static> Raft<R> {
         };
         let machine = StateMachineAdapter::new(applier, tasks.clone());
         let starting = openraft::Raft::new(options.member.0, config, network, log.clone(), machine);
-        let raft: OpenRaft<M> = start_on(&thread, starting).await?;
+        let raft: OpenRaft<M> = start_on(tasks.consensus(), starting).await?;
         bootstrap(&raft, options.bootstrap.filter(|_| is_new)).await?;
         let context = Context {
             member: options.member,
@@ -215,7 +238,7 @@ impl<R: Send + 'static> Raft<R> {
             tasks,
             routes: service.routes(),
             core: Box::new(CoreOf { raft, service }),
-            thread,
+            _thread: thread,
         };
         Ok(Raft { shared: Arc::new(handle) })
     }
@@ -549,7 +572,7 @@ impl<R: Send + 'static> Raft<R> {
     /// The thread of the consensus. The peer listeners should run there: then messages pass no other thread between
     /// the network and the log.
     pub fn thread(&self) -> &Handle {
-        self.shared.thread.handle()
+        self.shared.tasks.consensus()
     }
 }
 

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 /// The most bytes of entries that are kept after a snapshot. If more are appended while a member installs it, the
 /// member gets another snapshot: unpinned the log could fill the disk.

@@ -17,6 +17,7 @@ use tonic::{Code, Request, Status, Streaming};
 use crate::openraft_types::{TypeConfig, Vote};
 use crate::peer_route::{Connect, Route, client, with_metadata};
 use crate::retention_pins::RetentionPin;
+use crate::tasks::Tasks;
 use crate::{Applied, Metrics, codec};
 
 /// Bytes of a file in one message.
@@ -72,16 +73,17 @@ pub(crate) async fn send(
     vote: &Vote,
     route: &Route,
     connect: &Connect,
+    tasks: &Tasks,
 ) -> Result<Message, SendError> {
     let from = storage.clone();
     let directory = scratch_directory(storage, "sending");
-    let (scratch, applied) = blocking(move || {
+    let checkpoint = tasks.run_blocking(move || {
         let scratch = ScratchDirectory(directory);
         from.checkpoint(&scratch.0).map_err(crate::Error::from)?;
         let applied = Applied::load_checkpoint(&scratch.0)?;
         Ok::<_, SendError>((scratch, applied))
-    })
-    .await?;
+    });
+    let (scratch, applied) = checkpoint.await??;
     let header = Message {
         from: route.from.0,
         to: route.to.0,
@@ -90,8 +92,9 @@ pub(crate) async fn send(
     let index = applied.position.index;
     tracing::info!(peer = %route.to, index, "sending database snapshot");
     let (chunks, stream) = mpsc::channel(CHUNKS_IN_FLIGHT);
-    let reading = tokio::task::spawn_blocking(move || {
-        let read = read_files(header, &scratch.0, &chunks);
+    let reader = tasks.clone();
+    let reading = tokio::spawn(async move {
+        let read = read_files(header, &scratch.0, &chunks, &reader).await;
         (read, scratch)
     });
     let request = with_metadata(Request::new(ReceiverStream::new(stream)), route);
@@ -102,7 +105,8 @@ pub(crate) async fn send(
     if answer.as_ref().is_err_and(|status| status.code() == Code::DataLoss) {
         // It arrived as it was sent, so this member's own files may be damaged.
         let own = storage.clone();
-        blocking(move || own.verify_own(&scratch.0)).await.map_err(crate::Error::from)?;
+        let verified = tasks.run_blocking(move || own.verify_own(&scratch.0)).await?;
+        verified.map_err(crate::Error::from)?;
     }
     let (answer, bytes) = (answer?, read?);
     tracing::info!(peer = %route.to, index, bytes, "sent database snapshot");
@@ -111,40 +115,57 @@ pub(crate) async fn send(
 
 /// Sends the files of `directory`, and returns their bytes. Returns early, without an error, if the receiver is gone:
 /// the call itself has the error.
-fn read_files(
+async fn read_files(
     header: Message,
     directory: &Path,
     chunks: &mpsc::Sender<SnapshotChunk>,
+    tasks: &Tasks,
 ) -> std::io::Result<u64> {
-    let send = |part| chunks.blocking_send(SnapshotChunk { part: Some(part) }).is_ok();
+    let send = |part| async move { chunks.send(SnapshotChunk { part: Some(part) }).await.is_ok() };
     let mut bytes = 0;
     let mut checksum = 0;
-    if !send(Part::Header(header)) {
+    if !send(Part::Header(header)).await {
         return Ok(bytes);
     }
-    for entry in std::fs::read_dir(directory)? {
-        let entry = entry?;
-        let name = entry.file_name().to_string_lossy().into_owned();
-        let mut file = std::fs::File::open(entry.path())?;
-        let size = file.metadata()?.len();
-        if !send(Part::File(SnapshotFile { name, size })) {
+    let listed = directory.to_owned();
+    for announced in tasks.run_blocking(move || list_files(&listed)).await?? {
+        let (path, size) = (directory.join(&announced.name), announced.size);
+        let file = Arc::new(tasks.run_blocking(move || std::fs::File::open(path)).await??);
+        if !send(Part::File(announced)).await {
             return Ok(bytes);
         }
-        loop {
-            let mut chunk = Vec::with_capacity(CHUNK_BYTES);
-            let read = (&mut file).take(CHUNK_BYTES as u64).read_to_end(&mut chunk)?;
-            if read == 0 {
-                break;
-            }
-            bytes += read as u64;
-            checksum = crc32c::crc32c_append(checksum, &chunk);
-            if !send(Part::Data(Bytes::from(chunk))) {
+        for _ in 0..size.div_ceil(CHUNK_BYTES as u64) {
+            let file = file.clone();
+            let chunk;
+            (chunk, checksum) = tasks.run_blocking(move || read_chunk(&file, checksum)).await??;
+            bytes += chunk.len() as u64;
+            if !send(Part::Data(chunk)).await {
                 return Ok(bytes);
             }
         }
     }
-    send(Part::End(SnapshotEnd { crc32c: checksum, bytes }));
+    send(Part::End(SnapshotEnd { crc32c: checksum, bytes })).await;
     Ok(bytes)
+}
+
+/// The files of a directory, in an order that does not depend on the file system.
+fn list_files(directory: &Path) -> std::io::Result<Vec<SnapshotFile>> {
+    let mut files = Vec::new();
+    for entry in std::fs::read_dir(directory)? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        files.push(SnapshotFile { name, size: entry.metadata()?.len() });
+    }
+    files.sort_by(|one, other| one.name.cmp(&other.name));
+    Ok(files)
+}
+
+/// Reads the next chunk of a file, and adds it to the checksum.
+fn read_chunk(file: &std::fs::File, checksum: u32) -> std::io::Result<(Bytes, u32)> {
+    let mut chunk = Vec::with_capacity(CHUNK_BYTES);
+    file.take(CHUNK_BYTES as u64).read_to_end(&mut chunk)?;
+    let checksum = crc32c::crc32c_append(checksum, &chunk);
+    Ok((chunk.into(), checksum))
 }
 
 /// Receives a snapshot into a directory beside the state, and verifies it.
@@ -152,6 +173,7 @@ pub(crate) async fn receive(
     storage: &Storage,
     metrics: &Arc<Metrics>,
     mut chunks: Streaming<SnapshotChunk>,
+    tasks: &Tasks,
 ) -> Result<(Message, Applied, SnapshotFiles), Status> {
     let started = Stopwatch::start();
     let header = match chunks.message().await?.and_then(|chunk| chunk.part) {
@@ -166,18 +188,9 @@ pub(crate) async fn receive(
             _ => Status::internal(text),
         }
     };
-    let scratch = ScratchDirectory(directory.clone());
-    let (parts, mut received) = mpsc::channel::<Part>(CHUNKS_IN_FLIGHT);
-    let timed = metrics.clone();
-    let writing = tokio::task::spawn_blocking(move || {
-        std::fs::create_dir_all(&scratch.0)?;
-        let mut writer = Writer::new(&scratch.0, &timed);
-        while let Some(part) = received.blocking_recv() {
-            writer.write(part)?;
-        }
-        writer.finish()?;
-        Ok::<_, std::io::Error>(scratch)
-    });
+    let (parts, received) = mpsc::channel::<Part>(CHUNKS_IN_FLIGHT);
+    let writing =
+        tokio::spawn(write_files(directory.clone(), received, metrics.clone(), tasks.clone()));
     while let Some(chunk) = chunks.message().await? {
         let Some(part) = chunk.part else { continue };
         if parts.send(part).await.is_err() {
@@ -189,30 +202,47 @@ pub(crate) async fn receive(
     let written = writing.await.map_err(|error| Status::internal(error.to_string()))?;
     let scratch = written.map_err(failed)?;
     metrics.snapshot_saves.record_duration(started.elapsed());
-    let checked = blocking(move || {
+    let checked = tasks.run_blocking(move || {
         // Damage on the sender's disk must be found before this replaces the member's own state.
         Storage::verify_checkpoint(&scratch.0).map_err(crate::Error::from)?;
         Ok::<_, crate::Error>((Applied::load_checkpoint(&scratch.0)?, scratch))
     });
-    let (applied, scratch) = checked.await.map_err(|error| {
+    let (applied, scratch) = checked.await?.map_err(|error| {
         Status::data_loss(format!("the snapshot arrived intact, but is unusable: {error}"))
     })?;
     Ok((header, applied, SnapshotFiles::Received(scratch)))
 }
 
+/// Writes parts until their sender is gone. An incomplete snapshot is removed on a blocking thread.
+async fn write_files(
+    directory: PathBuf,
+    mut parts: mpsc::Receiver<Part>,
+    metrics: Arc<Metrics>,
+    tasks: Tasks,
+) -> std::io::Result<ScratchDirectory> {
+    let mut writer = tasks.run_blocking(move || Writer::create(directory, metrics)).await??;
+    while let Some(part) = parts.recv().await {
+        writer = tasks.run_blocking(move || writer.write(part).map(|()| writer)).await??;
+    }
+    tasks.run_blocking(move || writer.finish()).await?
+}
+
 /// Writes the parts of a snapshot to files, and checks that they are complete and unchanged.
-struct Writer<'d> {
-    directory: &'d Path,
-    metrics: &'d Metrics,
+struct Writer {
+    /// Declared before `directory`: the file is closed before it is removed.
     file: Option<(std::fs::File, u64)>,
+    directory: ScratchDirectory,
+    metrics: Arc<Metrics>,
     bytes: u64,
     checksum: u32,
     complete: bool,
 }
 
-impl<'d> Writer<'d> {
-    fn new(directory: &'d Path, metrics: &'d Metrics) -> Writer<'d> {
-        Writer { directory, metrics, file: None, bytes: 0, checksum: 0, complete: false }
+impl Writer {
+    fn create(directory: PathBuf, metrics: Arc<Metrics>) -> std::io::Result<Writer> {
+        let directory = ScratchDirectory(directory);
+        std::fs::create_dir_all(&directory.0)?;
+        Ok(Writer { directory, metrics, file: None, bytes: 0, checksum: 0, complete: false })
     }
 
     fn write(&mut self, part: Part) -> std::io::Result<()> {
@@ -247,7 +277,7 @@ impl<'d> Writer<'d> {
         if !plain {
             return Err(invalid("a file name with a path"));
         }
-        let created = std::fs::File::create_new(self.directory.join(&file.name))?;
+        let created = std::fs::File::create_new(self.directory.0.join(&file.name))?;
         self.file = Some((created, file.size));
         Ok(())
     }
@@ -265,11 +295,12 @@ impl<'d> Writer<'d> {
         }
     }
 
-    fn finish(self) -> std::io::Result<()> {
+    fn finish(self) -> std::io::Result<ScratchDirectory> {
         if !self.complete {
             return Err(invalid("no end"));
         }
-        std::fs::File::open(self.directory)?.sync_all()
+        std::fs::File::open(&self.directory.0)?.sync_all()?;
+        Ok(self.directory)
     }
 }
 
@@ -282,9 +313,4 @@ fn scratch_directory(storage: &Storage, what: &str) -> PathBuf {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     let number = NEXT.fetch_add(1, Ordering::Relaxed);
     storage.scratch_directory(&format!("{what}-{number}"))
-}
-
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    let work = tokio::task::spawn_blocking(work);
-    work.await.expect("it does not panic and is not cancelled")
 }

@@ -9,7 +9,6 @@ use futures_util::{Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use prost::Message as _;
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 
 use crate::first_error::FirstError;
 use crate::openraft_types::{
@@ -102,23 +101,23 @@ impl<M: StateMachine> StateMachineAdapter<M> {
             let result = applier.apply(batch);
             (applier, result)
         };
-        let working = match is_brief {
-            true => self.tasks.run_on_callers(work),
-            false => self.tasks.spawn_blocking(work),
+        let (applier, result) = match is_brief {
+            true => self.tasks.run_on_callers(work).await?,
+            false => self.tasks.run_blocking(work).await?,
         };
-        self.put_applier_back(working).await
+        self.put_applier_back(applier, result)
     }
 
     fn take_applier(&mut self) -> Box<Applier<M>> {
         self.applier.take().expect("openraft makes one call after the other")
     }
 
-    /// Waits for the work that the applier was moved to.
-    async fn put_applier_back(
+    /// Takes the applier back from another thread, with the result of its work there.
+    fn put_applier_back(
         &mut self,
-        working: JoinHandle<(Box<Applier<M>>, io::Result<()>)>,
+        applier: Box<Applier<M>>,
+        result: io::Result<()>,
     ) -> io::Result<()> {
-        let (applier, result) = working.await.map_err(io::Error::other)?;
         let applier = self.applier.insert(applier);
         result.map_err(|error| applier.first_error.record(error))
     }
@@ -282,7 +281,8 @@ impl<M: StateMachine> RaftStateMachine<TypeConfig> for StateMachineAdapter<M> {
             meta: applier.meta(),
             retention_pins: applier.retention_pins.clone(),
             first_error: applier.first_error.clone(),
-            guard: applier.guard.clone(),
+            _guard: applier.guard.clone(),
+            tasks: self.tasks.clone(),
         }
     }
 
@@ -296,11 +296,12 @@ impl<M: StateMachine> RaftStateMachine<TypeConfig> for StateMachineAdapter<M> {
         let mut applier = self.take_applier();
         let meta = meta.clone();
         // Loading a large state takes seconds. Meanwhile this member must respond to heartbeats.
-        let working = self.tasks.spawn_blocking(move || {
+        let working = self.tasks.run_blocking(move || {
             let result = applier.install(&meta, &directory);
             (applier, result)
         });
-        self.put_applier_back(working).await
+        let (applier, result) = working.await?;
+        self.put_applier_back(applier, result)
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
@@ -323,7 +324,8 @@ pub(crate) struct Builder {
     meta: SnapshotMeta,
     retention_pins: RetentionPins,
     first_error: FirstError,
-    guard: TaskGuard,
+    tasks: Tasks,
+    _guard: TaskGuard,
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for Builder {
@@ -333,15 +335,10 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         // Before the flush, which may take long.
         let last = self.meta.last_log_id.map_or(0, |log_id| log_id.index);
         let pin = self.retention_pins.pin(last);
-        let (storage, guard) = (self.storage.clone(), self.guard.clone());
+        let storage = self.storage.clone();
         // The flush goes on if openraft's task is cancelled.
-        let flushed = tokio::task::spawn_blocking(move || {
-            let flushed = storage.flush();
-            drop((storage, guard));
-            flushed
-        });
-        let flushed = flushed.await;
-        flushed.map_err(io::Error::other)?.map_err(|error| self.first_error.record(error))?;
+        let flushed = self.tasks.run_blocking(move || storage.flush()).await?;
+        flushed.map_err(|error| self.first_error.record(error))?;
         let position = Position::of(self.meta.last_log_id);
         tracing::info!(index = position.index, term = position.term, "saved snapshot");
         Ok(Snapshot { meta: self.meta.clone(), snapshot: SnapshotFiles::Deferred(pin) })

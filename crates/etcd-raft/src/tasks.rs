@@ -1,13 +1,13 @@
 //! The tasks of a member, which stop together, and the threads that they run on.
 
 use std::any::Any;
+use std::io;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-use futures_util::FutureExt;
+use futures_util::{FutureExt, TryFutureExt};
 use tokio::runtime::{Builder, Handle, Runtime};
-use tokio::sync::SetOnce;
-use tokio::task::JoinHandle;
+use tokio::sync::{SetOnce, oneshot};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFuture};
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
@@ -18,6 +18,10 @@ use tokio_util::task::task_tracker::TaskTrackerToken;
 pub(crate) struct TaskGuard {
     _token: TaskTrackerToken,
 }
+
+/// Runs the work of a simulated member that would block a thread. It may delay the work, as a slow disk does, or drop
+/// it, as a crash does.
+pub type BlockingExecutor = Arc<dyn Fn(Box<dyn FnOnce() + Send>) + Send + Sync>;
 
 const THREAD_NAME: &str = "raft";
 
@@ -31,7 +35,7 @@ pub(crate) struct Thread {
 }
 
 impl Thread {
-    pub(crate) fn start() -> std::io::Result<Thread> {
+    pub(crate) fn start() -> io::Result<Thread> {
         let runtime = Builder::new_multi_thread()
             .worker_threads(1)
             .thread_name(THREAD_NAME)
@@ -67,6 +71,8 @@ pub(crate) struct Tasks {
     tracker: TaskTracker,
     consensus: Handle,
     callers: Handle,
+    /// Takes the place of tokio's blocking threads in a simulation.
+    executor: Option<BlockingExecutor>,
     /// Why the member has failed: the first reason.
     failure: Arc<SetOnce<String>>,
 }
@@ -75,7 +81,17 @@ impl Tasks {
     /// `consensus` is the thread of the consensus, `callers` the runtime of the callers.
     pub(crate) fn new(consensus: Handle, callers: Handle) -> Tasks {
         let (stop, tracker) = (CancellationToken::new(), TaskTracker::new());
-        Tasks { stop, tracker, consensus, callers, failure: Arc::default() }
+        Tasks { stop, tracker, consensus, callers, executor: None, failure: Arc::default() }
+    }
+
+    /// Runs all tasks on the current runtime, and blocking work on `executor`.
+    pub(crate) fn simulated(executor: BlockingExecutor) -> Tasks {
+        Tasks { executor: Some(executor), ..Tasks::new(Handle::current(), Handle::current()) }
+    }
+
+    /// The thread of the consensus.
+    pub(crate) fn consensus(&self) -> &Handle {
+        &self.consensus
     }
 
     /// Spawns a task on the thread of the consensus. The member fails if it panics.
@@ -101,16 +117,23 @@ impl Tasks {
     pub(crate) fn run_on_callers<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> JoinHandle<T> {
-        self.tracker.spawn_on(async move { work() }, &self.callers)
+    ) -> impl Future<Output = io::Result<T>> {
+        self.tracker.spawn_on(async move { work() }, &self.callers).map_err(io::Error::other)
     }
 
     /// Runs work that may take seconds on a thread of its own. It is not cancelled when the member stops.
-    pub(crate) fn spawn_blocking<T: Send + 'static>(
+    /// It must not wait for a task, since a simulation has only one thread.
+    pub(crate) async fn run_blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> JoinHandle<T> {
-        self.tracker.spawn_blocking_on(work, &self.consensus)
+    ) -> io::Result<T> {
+        let Some(executor) = &self.executor else {
+            let working = self.tracker.spawn_blocking_on(work, &self.consensus);
+            return working.await.map_err(io::Error::other);
+        };
+        let (sender, result) = oneshot::channel();
+        executor(Box::new(move || drop(sender.send(work()))));
+        result.await.map_err(io::Error::other)
     }
 
     fn until_stop(

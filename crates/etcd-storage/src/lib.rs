@@ -32,7 +32,7 @@ pub use batch::Batch;
 pub use deprecated::{Done, Engine, Leap, LogFigures, StateFigures};
 pub use engine_stats::EngineStats;
 pub use error::Error;
-pub use log::{Log, LogOperation, LogOptions, OnWritten};
+pub use log::{Log, LogOperation, LogOptions, OnWritten, SimulatedLogWriter};
 pub use metrics::{LogMetrics, StateMetrics};
 pub use options::StorageOptions;
 pub use scan::Seek;

@@ -7,6 +7,7 @@ use etcd_membership::{ClusterId, MemberId};
 use etcd_storage::{Log, Storage};
 use openraft::errors::Fatal;
 use openraft::{Config, SnapshotPolicy};
+use tokio::runtime::Handle;
 
 use crate::channels::Channels;
 use crate::divergence::purge_if_diverged;
@@ -26,7 +27,7 @@ use crate::proposer::Proposer;
 use crate::read_index::ReadIndexLoop;
 use crate::reconfiguration::{Context, Reconfiguration};
 use crate::state_machine_adapter::OpenRaft;
-use crate::tasks::{TaskGuard, Tasks, Thread};
+use crate::tasks::{TaskGuard, Tasks};
 use crate::timers;
 use crate::timing::Timing;
 use crate::unreachable_leader;
@@ -144,10 +145,10 @@ pub(super) fn peers(options: &Options, metrics: &Arc<Metrics>, tasks: &Tasks) ->
 
 /// Starts openraft on the thread of the consensus. All its tasks run where the first one is spawned.
 pub(super) async fn start_on<M: StateMachine>(
-    thread: &Thread,
+    thread: &Handle,
     starting: impl Future<Output = Result<OpenRaft<M>, Fatal<TypeConfig>>> + Send + 'static,
 ) -> Result<OpenRaft<M>, Error> {
-    let started = thread.handle().spawn(starting).await;
+    let started = thread.spawn(starting).await;
     let started = started.map_err(|error| Error::Stopped(error.to_string()))?;
     started.map_err(|error| Error::Stopped(error.to_string()))
 }

@@ -12,6 +12,7 @@ mod directory;
 mod recovery;
 mod zero_fill;
 mod writer;
+mod simulated;
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -27,6 +28,7 @@ use directory::Directory;
 use index::{EntryHandle, LogIndex};
 pub use queue::{LogOperation, OnWritten};
 use queue::{LogQueue, Submission};
+pub use simulated::SimulatedLogWriter;
 use writer::Writer;
 
 /// Options of the log.
@@ -53,9 +55,13 @@ pub struct Log {
     log_index: Arc<RwLock<LogIndex>>,
     queue: Arc<LogQueue>,
     metrics: Arc<LogMetrics>,
-    /// `None` only while it is dropped.
+    /// `None` while it is dropped, and in a simulation.
     writer: Option<JoinHandle<()>>,
+    /// Takes the place of the queue in a simulation.
+    on_submit: Option<OnSubmit>,
 }
+
+type OnSubmit = Box<dyn Fn(Vec<LogOperation>, Option<OnWritten>) + Send + Sync>;
 
 impl Log {
     /// Opens the log in `directory`, or creates an empty one.
@@ -74,12 +80,22 @@ impl Log {
             .name("raft-log".to_owned())
             .spawn(move || writer.run(&submissions))
             .map_err(|error| Error::from_io(directory, &error))?;
-        Ok(Log { path: directory.to_owned(), log_index, queue, metrics, writer: Some(writer) })
+        Ok(Log {
+            path: directory.to_owned(),
+            log_index,
+            queue,
+            metrics,
+            writer: Some(writer),
+            on_submit: None,
+        })
     }
 
     /// Queues operations for the writer thread, and returns at once.
     pub fn submit(&self, operations: Vec<LogOperation>, done: Option<OnWritten>) {
-        self.queue.push(Submission { operations, done });
+        match &self.on_submit {
+            None => self.queue.push(Submission { operations, done }),
+            Some(on_submit) => on_submit(operations, done),
+        }
     }
 
     /// Writes operations, and blocks until they are synced.

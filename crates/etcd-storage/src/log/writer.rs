@@ -100,6 +100,13 @@ impl Writer {
         }
     }
 
+    /// Writes operations as one group.
+    pub(super) fn write(&mut self, operations: Vec<LogOperation>) -> Result<(), Error> {
+        self.group.clear();
+        operations.into_iter().for_each(|operation| self.group.add(operation));
+        self.unless_failed(|writer| writer.append_group().map(drop))
+    }
+
     fn unless_failed(
         &mut self,
         work: impl FnOnce(&mut Writer) -> Result<(), Error>,
