@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::future::Future;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -92,6 +92,7 @@ struct Shared {
     /// The round trip of the latest heartbeat to any member.
     round_trip: Mutex<Duration>,
     pre_votes: AtomicU64,
+    has_seen_longer_log: AtomicBool,
     /// Cancelled when another member reports that this one was removed from the cluster.
     removed: CancellationToken,
 }
@@ -130,6 +131,7 @@ impl Peers {
             known: Mutex::default(),
             round_trip: Mutex::default(),
             pre_votes: AtomicU64::new(0),
+            has_seen_longer_log: AtomicBool::default(),
             removed: CancellationToken::new(),
         };
         Peers { shared: Arc::new(shared) }
@@ -244,6 +246,11 @@ impl Peers {
 
     pub(crate) fn cluster(&self) -> ClusterId {
         self.shared.cluster
+    }
+
+    /// Whether a member with a longer log has responded to a vote request since the last call.
+    pub(crate) fn take_longer_log(&self) -> bool {
+        self.shared.has_seen_longer_log.swap(false, Ordering::Relaxed)
     }
 
     /// The free disk space of the members.
@@ -457,7 +464,11 @@ impl RaftNetworkV2<TypeConfig> for Network {
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let message = codec::vote_request_to_wire(MessageType::MsgVote, &rpc);
         let response = self.call(&self.control, message, &option).await?;
-        Ok(codec::vote_response_from_wire(&response))
+        let response = codec::vote_response_from_wire(&response);
+        if response.last_log_id > rpc.last_log_id {
+            self.peers.shared.has_seen_longer_log.store(true, Ordering::Relaxed);
+        }
+        Ok(response)
     }
 
     async fn pre_vote(

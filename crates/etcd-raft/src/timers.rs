@@ -14,22 +14,28 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
 
 use crate::StateMachine;
 use crate::leader_liveness::LeaderLiveness;
+use crate::network::Peers;
 use crate::openraft_metrics::{Ended, ServerMetrics};
 use crate::openraft_types::TypeConfig;
 use crate::state_machine_adapter::OpenRaft;
 use crate::tasks::Tasks;
 use crate::timing::Timing;
 
+/// A candidate that has seen a longer log waits so many more election timeouts. Openraft refuses such a candidate
+/// without adopting its term, so the other member needs two campaigns in a row: one to learn the term, one to win.
+const SHORTER_LOG_TIMEOUTS: u32 = 3;
+
 /// Starts the timers of a member.
 pub(crate) fn start<M: StateMachine>(
     raft: &OpenRaft<M>,
     servers: &ServerMetrics,
     liveness: &LeaderLiveness,
+    peers: Peers,
     timing: Timing,
     tasks: &Tasks,
 ) {
     tasks.spawn(send_heartbeats(raft.clone(), servers.clone(), timing.heartbeat_interval));
-    let elections = Elections { raft: raft.clone(), liveness: liveness.clone(), timing };
+    let elections = Elections { raft: raft.clone(), liveness: liveness.clone(), peers, timing };
     tasks.spawn(elections.run(servers.clone()));
 }
 
@@ -68,6 +74,7 @@ enum Role {
 struct Elections<M: StateMachine> {
     raft: OpenRaft<M>,
     liveness: LeaderLiveness,
+    peers: Peers,
     timing: Timing,
 }
 
@@ -94,6 +101,11 @@ impl<M: StateMachine> Elections<M> {
                     () = sleep_until(timer.due()) => match self.liveness.last_heartbeat() {
                         Some(heartbeat) if heartbeat > timer.since => {
                             timer.since = heartbeat;
+                            Ok(())
+                        }
+                        // Pre-votes keep a shorter log from raising the term.
+                        _ if !self.timing.pre_vote && !vote.committed && self.peers.take_longer_log() => {
+                            timer.time += self.timing.election_timeout * SHORTER_LOG_TIMEOUTS;
                             Ok(())
                         }
                         _ => {
@@ -184,7 +196,13 @@ impl Timer {
 
 fn role(metrics: &RaftServerMetrics<TypeConfig>) -> Role {
     let mut voters = metrics.membership_config.voter_ids();
-    if metrics.state == ServerState::Leader || voters.all(|voter| voter != metrics.id) {
+    if metrics.state == ServerState::Leader {
+        Role::None
+    } else if metrics.membership_config.get_node(&metrics.id).is_none() {
+        // Until its removal is committed, it may be the only member that can win (Raft thesis, section 4.2.2).
+        // Openraft ignores the campaigns of other non-members.
+        Role::Voter
+    } else if voters.all(|voter| voter != metrics.id) {
         Role::None
     } else if metrics.membership_config.voter_ids().count() == 1 {
         Role::OnlyVoter

@@ -54,7 +54,14 @@ pub(super) fn start_tasks<M: StateMachine>(
     // A follower campaigns after two election timeouts at the latest.
     let liveness = LeaderLiveness::new(context.timing.election_timeout * 2);
     let leader = LeaderWatch::start(&context.raft, liveness.clone(), tasks);
-    timers::start(&context.raft, &leader.servers, &liveness, context.timing, tasks);
+    timers::start(
+        &context.raft,
+        &leader.servers,
+        &liveness,
+        context.peers.clone(),
+        context.timing,
+        tasks,
+    );
     let leader_failure = LeaderFailure {
         member: context.member.0,
         raft: context.raft.clone(),
