@@ -26,7 +26,7 @@ use crate::state_machine_adapter::OpenRaft;
 use crate::state_proposal::StateProposal;
 use crate::tasks::Tasks;
 use crate::waiters::Waiters;
-use crate::{ProposeError, StateMachine};
+use crate::{Position, ProposeError, StateMachine};
 
 /// The most commands of a log entry.
 const BATCH_COMMANDS: usize = 512;
@@ -239,7 +239,8 @@ impl<M: StateMachine> Proposer<M> {
             let outcome = match raft.client_write(Commands(commands)).await {
                 Ok(written) => {
                     // It is applied here, so the callers have their replies.
-                    let (local, outcome) = (Vec::new(), Outcome::Appended(written.log_id.index));
+                    let index = Position::of(Some(written.log_id)).index;
+                    let (local, outcome) = (Vec::new(), Outcome::Appended(index));
                     return Finished { local, forwarded, outcome };
                 }
                 // Openraft returns this only before it appends.
