@@ -88,7 +88,8 @@ enum Command {
     /// Check a cluster's guarantees under a random plan of faults (`--help` for more).
     #[command(disable_help_flag = true)]
     Torture {
-        /// See `cargo xtask torture --help`; `--release` uses a release build of the server.
+        /// See `cargo xtask torture --help`; `--release` uses a release build of the server, and
+        /// `--simulation` runs only the simulation of etcd-raft.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
@@ -135,7 +136,7 @@ fn run(command: Command) -> Result<()> {
         Command::Bench { arguments } => bench::run(&checkout, &arguments),
         Command::Profile(options) => profile::run(&checkout, &options),
         Command::Parity { arguments } => test_program::run(&checkout, "parity", &arguments),
-        Command::Torture { arguments } => test_program::run(&checkout, "torture", &arguments),
+        Command::Torture { arguments } => test_program::torture(&checkout, &arguments),
         Command::Fuzz(options) => fuzz::run(&checkout, &options),
         Command::Compatibility(options) => compatibility::run(&checkout, &options),
         Command::Upgrade(options) => upgrade::run(&checkout, &options),

@@ -1,10 +1,10 @@
 //! `cargo xtask parity` and `cargo xtask torture`: build the server, and run the binary of
-//! etcd-tests with that name.
+//! etcd-tests with that name. `torture` also runs the simulation of etcd-raft.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use crate::cargo::{self, Profile};
 use crate::checkout::Checkout;
@@ -18,6 +18,26 @@ const MIGRATE: &str = "--migrate";
 
 /// Tells etcd-tests which server to run.
 const SERVER: &str = "ETCD_SERVER";
+
+/// Runs only the simulation.
+const SIMULATION: &str = "--simulation";
+
+/// Runs the simulation with new seeds, and then real processes. Arguments for one of them leave
+/// out the other.
+pub(crate) fn torture(checkout: &Checkout, arguments: &[String]) -> Result<()> {
+    let has = |flag| arguments.iter().any(|argument| argument == flag);
+    if arguments.iter().all(|argument| argument == RELEASE || argument == SIMULATION) {
+        host::provide(host::BUILD)?;
+        rocksdb::provide(checkout)?;
+        let mut test = vec!["test", "--package", "etcd-raft", "--test", "simulation"];
+        test.extend(has(RELEASE).then_some(RELEASE));
+        test.extend(["--", "--ignored", "--nocapture"]);
+        cargo::run(&checkout.root, &test)?;
+    } else {
+        ensure!(!has(SIMULATION), "{SIMULATION} can be combined only with {RELEASE}");
+    }
+    if has(SIMULATION) { Ok(()) } else { run(checkout, "torture", arguments) }
+}
 
 /// Builds both programs and runs the binary `name` with the user's arguments.
 pub(crate) fn run(checkout: &Checkout, name: &str, arguments: &[String]) -> Result<()> {

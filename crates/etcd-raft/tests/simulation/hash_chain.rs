@@ -1,0 +1,94 @@
+//! The replicated state: a hash of all applied entries, which any loss or reordering changes.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use etcd_membership::{Member, Members};
+use etcd_raft::{Applied, Entry, Payload, StateMachine, StateMachineError};
+use etcd_storage::{Batch, Storage, Table};
+use parking_lot::Mutex;
+
+use crate::checker::{Checker, command_id};
+
+const HASH: &[u8] = b"hash";
+
+pub(crate) struct HashChain {
+    pub(crate) member: u64,
+    pub(crate) storage: Storage,
+    pub(crate) checker: Arc<Mutex<Checker>>,
+}
+
+/// The hash in a member's state.
+pub(crate) fn read(storage: &Storage) -> u64 {
+    let hash = storage.get(Table::Meta, HASH).expect("a readable state");
+    hash.map_or(0, |bytes| u64::from_be_bytes(*bytes.first_chunk().expect("eight bytes")))
+}
+
+impl StateMachine for HashChain {
+    type Reply = u64;
+
+    fn storage(&self) -> &Storage {
+        &self.storage
+    }
+
+    fn apply(
+        &mut self,
+        entries: &[Entry],
+        applied: &Applied,
+    ) -> Result<Vec<u64>, StateMachineError> {
+        let (mut batch, mut replies, mut hash) = (Batch::new(), Vec::new(), read(&self.storage));
+        for entry in entries {
+            let mut hasher = DefaultHasher::new();
+            (hash, entry.position).hash(&mut hasher);
+            match &entry.payload {
+                Payload::Blank => {}
+                Payload::Membership(membership) => {
+                    for (id, member) in &membership.members {
+                        (id.0, member.votes()).hash(&mut hasher);
+                        batch.put(Table::Members, id.to_string().as_bytes(), b"");
+                    }
+                }
+                Payload::Commands(proposals) => {
+                    for proposal in proposals {
+                        proposal.command.hash(&mut hasher);
+                        replies.push(command_id(&proposal.command));
+                    }
+                }
+            }
+            hash = hasher.finish();
+            self.checker.lock().applied(self.member, entry, hash);
+        }
+        batch.put(Table::Meta, HASH, &hash.to_be_bytes());
+        applied.save(&mut batch);
+        self.storage.commit(batch)?;
+        Ok(replies)
+    }
+
+    fn is_brief(&self, command: &[u8]) -> bool {
+        !command_id(command).is_multiple_of(8)
+    }
+
+    /// The table has all members that there ever were.
+    fn members(&self) -> Members {
+        let current = Applied::load(&self.storage).expect("a readable state").membership.members;
+        let mut removed = Vec::new();
+        let scanned = self.storage.scan(Table::Members, b""..b"", |key, _| {
+            if current.keys().all(|id| id.to_string().as_bytes() != key) {
+                removed.push(key.to_vec());
+            }
+            ControlFlow::Continue(())
+        });
+        scanned.expect("a readable state");
+        let records = current.into_iter().map(|(id, member)| {
+            Member { is_learner: member.is_learner, ..Member::unstarted(id, member.peer_urls) }
+                .encode()
+        });
+        Members::from_records(records, removed).expect("ids differ")
+    }
+
+    fn reload(&mut self) -> Result<(), StateMachineError> {
+        tracing::info!(member = self.member, "installed a snapshot");
+        Ok(())
+    }
+}

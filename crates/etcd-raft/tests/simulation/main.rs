@@ -1,0 +1,76 @@
+//! Whole clusters on one thread, with simulated network, clock and disks. A seed repeats a run exactly.
+
+mod process;
+mod network;
+mod disk;
+mod checker;
+mod hash_chain;
+mod member;
+mod cluster;
+mod nemesis;
+mod scenarios;
+
+use disk::Syncs;
+use nemesis::Fault;
+use process::{Simulator, seconds, setting};
+
+const FIXED_SEEDS: [u64; 5] = [1, 2, 3, 4, 6];
+
+#[test]
+fn fixed_seeds_find_no_violation() {
+    let scenario = nemesis::run(seconds(), Syncs::Honest);
+    let simulator = Simulator::new(scenario);
+    let traces = FIXED_SEEDS.map(|seed| simulator.run(seed).assert_passed()).concat();
+    let faults = Fault::ALL.map(|fault| format!("fault={fault:?} "));
+    let effects = [
+        "installed a snapshot",
+        "unsynced writes are lost",
+        "transfer result=Ok",
+        "result=Ok(()) change=Add",
+        "result=Ok(()) change=Remove",
+        "wiped",
+    ];
+    for event in faults.iter().map(String::as_str).chain(effects) {
+        assert!(traces.contains(event), "no run had {event:?}");
+    }
+}
+
+#[test]
+fn a_seed_repeats_its_run() {
+    let simulator = Simulator::new(nemesis::run(25, Syncs::Honest));
+    let [first, second, other] = [1, 1, 2].map(|seed| simulator.run(seed).assert_passed());
+    let events = |trace: &str| -> Vec<String> {
+        trace.lines().filter(|line| line.contains(" simulation::")).map(str::to_owned).collect()
+    };
+    for (first, second) in events(&first).into_iter().zip(events(&second)) {
+        assert_eq!(first, second);
+    }
+    assert_ne!(events(&first).last(), events(&other).last());
+}
+
+#[test]
+fn a_disk_that_lies_about_syncs_is_found() {
+    let scenario = nemesis::run(60, Syncs::Lying);
+    let simulator = Simulator::new(scenario);
+    // In some runs a member notices the loss before the checker does.
+    let mut failures = (1..=50).filter_map(|seed| simulator.run(seed).failure);
+    assert!(failures.any(|failure| failure.contains("safety: ")));
+}
+
+#[test]
+#[ignore = "`cargo xtask torture` runs it"]
+fn new_seeds_find_no_violation() {
+    let scenario = nemesis::run(seconds(), Syncs::Honest);
+    let simulator = Simulator::new(scenario);
+    if let Some(seed) = setting("ETCD_TEST_SEED") {
+        let run = simulator.run(seed);
+        println!("{}", run.trace);
+        assert_eq!(run.failure, None);
+        return;
+    }
+    for _ in 0..setting("ETCD_TEST_ROUNDS").unwrap_or(10) {
+        let seed = rand::random::<u32>().into();
+        println!("simulating {} s with ETCD_TEST_SEED={seed}", seconds());
+        simulator.run(seed).assert_passed();
+    }
+}

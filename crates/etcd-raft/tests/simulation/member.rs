@@ -1,0 +1,83 @@
+//! A running member, and the requests of its clients.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use etcd_raft::Raft;
+use etcd_storage::Storage;
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+
+use crate::checker::Checker;
+use crate::disk::Disk;
+use crate::hash_chain;
+
+const STATUS_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The deadline of a request that begins now.
+pub(crate) fn deadline() -> Instant {
+    Instant::now() + Duration::from_secs(5)
+}
+
+/// Cheap to clone. The member cannot start again while a clone exists.
+#[derive(Clone)]
+pub(crate) struct Member {
+    pub(crate) id: u64,
+    pub(crate) raft: Raft<u64>,
+    pub(crate) disk: Arc<Disk>,
+    pub(crate) storage: Storage,
+    pub(crate) checker: Arc<Mutex<Checker>>,
+}
+
+impl Member {
+    /// Spawns a task that ends when the member crashes.
+    pub(crate) fn spawn<F: Future + Send + 'static>(&self, task: impl FnOnce(Member) -> F) {
+        let task = task(self.clone());
+        self.disk.spawn(async move { drop(task.await) });
+    }
+
+    /// Proposes a new command. Returns whether it was acknowledged.
+    pub(crate) async fn write(self) -> bool {
+        static NEXT_ID: AtomicU64 = AtomicU64::new(0);
+        let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
+        let result = self.raft.propose(Bytes::copy_from_slice(&id.to_be_bytes()), deadline()).await;
+        tracing::info!(member = self.id, id, ?result, "write");
+        self.checker.lock().proposed(id, &result);
+        self.checker.lock().status(self.raft.status());
+        result.is_ok()
+    }
+
+    /// Makes a linearizable read. Returns whether it succeeded.
+    pub(crate) async fn read(self) -> bool {
+        let committed = self.checker.lock().committed();
+        let result = self.raft.wait_for_read_index(deadline()).await;
+        tracing::info!(member = self.id, committed, ?result, "read");
+        if result.is_ok() {
+            self.checker.lock().read(self.id, committed, hash_chain::read(&self.storage));
+        }
+        result.is_ok()
+    }
+
+    /// Waits until the member serves a write and a read.
+    pub(crate) async fn serves(&self) {
+        while !(self.clone().write().await && self.clone().read().await) {
+            sleep(STATUS_INTERVAL).await;
+        }
+    }
+
+    /// Reports the member's leader to the checker, and panics if the member fails.
+    pub(crate) async fn monitor(self) {
+        let sample = async {
+            loop {
+                self.checker.lock().status(self.raft.status());
+                sleep(STATUS_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            error = self.raft.failed() => panic!("member {} failed: {error}", self.id),
+            () = sample => {}
+        }
+    }
+}

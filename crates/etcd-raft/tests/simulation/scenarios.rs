@@ -1,0 +1,112 @@
+//! Fixed sequences of faults. Unlike the run of a seed, they stay the same when the code changes.
+
+use std::time::Duration;
+
+use etcd_membership::{Change, Member, MemberId};
+use tokio::time::{sleep, timeout};
+
+use crate::cluster::{Cluster, Config};
+use crate::disk::{Crash, Speed, Syncs};
+use crate::member::deadline;
+use crate::network::url;
+use crate::process::Simulator;
+
+const PAIR: Config = Config {
+    members: 2,
+    latency: Duration::from_millis(5),
+    snapshot_entries: 10,
+    pre_vote: true,
+    syncs: Syncs::Honest,
+};
+
+/// Runs the scenario of the calling test with this many seeds.
+fn check(seeds: u64, scenario: impl Future<Output = ()>) {
+    let simulator = Simulator::new(scenario);
+    for seed in 1..=seeds {
+        simulator.run(seed).assert_passed();
+    }
+}
+
+#[test]
+fn without_pre_votes_a_shorter_log_does_not_block_the_election() {
+    check(8, async {
+        let cluster = Cluster::new(Config { pre_vote: false, ..PAIR }).await;
+        let (leader, follower) = (cluster.leader(), 3 - cluster.leader());
+        cluster.crash([follower], Crash::Kill).await;
+        let write = cluster.member(leader).expect("it runs").write();
+        timeout(Duration::from_millis(50), write).await.expect_err("there is no quorum");
+        cluster.crash([leader], Crash::Kill).await;
+        // The member with the shorter log gets the higher term.
+        cluster.start(follower).await;
+        sleep(Duration::from_secs(4)).await;
+        timeout(Duration::from_secs(8), cluster.recover()).await.expect("a leader in time");
+    });
+}
+
+#[test]
+fn a_leader_that_crashes_during_its_own_removal_completes_it() {
+    check(2, async {
+        // The only voter has no successor, so it appends its removal itself.
+        let cluster = Cluster::new(Config { members: 1, ..PAIR }).await;
+        let leader = cluster.member(1).expect("it runs");
+        let add = Change::Add(Member::unstarted(MemberId(2), vec![url(2)]));
+        leader.raft.change_members(add, deadline()).await.expect("a new member");
+        leader.spawn(|leader| async move {
+            leader.raft.change_members(Change::Remove(MemberId(1)), deadline()).await
+        });
+        cluster.start(2).await;
+        let appended = async {
+            while leader.raft.voters() != [MemberId(2)] {
+                sleep(Duration::from_millis(1)).await;
+            }
+        };
+        timeout(Duration::from_secs(3), appended).await.expect("the leader appends its removal");
+        drop(leader);
+        let voters = cluster.member(2).expect("it runs").raft.voters();
+        assert_eq!(voters.len(), 2, "the other member lacks the removal");
+        cluster.crash([1, 2], Crash::Kill).await;
+        cluster.recover().await;
+        assert_eq!(cluster.ids(), [2].into());
+    });
+}
+
+#[test]
+fn a_pair_recovers_if_the_target_of_a_transfer_crashes() {
+    check(1, async {
+        let cluster = Cluster::new(PAIR).await;
+        for delay_ms in (0..120).step_by(10) {
+            let target = 3 - cluster.leader();
+            cluster.member(cluster.leader()).expect("it runs").spawn(|leader| async move {
+                let transfer = leader.raft.transfer_leader(MemberId(target), deadline());
+                tokio::join!(transfer, leader.clone().write())
+            });
+            sleep(Duration::from_millis(delay_ms)).await;
+            cluster.crash([target], Crash::PowerCut).await;
+            cluster.recover().await;
+        }
+    });
+}
+
+#[test]
+fn the_first_write_after_a_snapshot_gets_its_reply() {
+    check(1, async {
+        let cluster = Cluster::new(Config { members: 3, ..PAIR }).await;
+        let id = cluster.leader() % 3 + 1;
+        cluster.crash([id], Crash::Kill).await;
+        for _ in 0..25 {
+            assert!(cluster.member(cluster.leader()).expect("it runs").write().await);
+        }
+        cluster.start(id).await;
+        let follower = cluster.member(id).expect("it runs");
+        let committed = cluster.checker.lock().committed();
+        follower.raft.applied(committed, deadline()).await.expect("a snapshot");
+        // This command is not brief, so the leader responds before the follower has applied it.
+        follower.disk.state_speed.send_replace(Speed::Stalled);
+        let write = follower.raft.propose(800_u64.to_be_bytes().to_vec().into(), deadline());
+        let heal = async {
+            sleep(Duration::from_secs(1)).await;
+            cluster.heal();
+        };
+        assert_eq!(tokio::join!(write, heal).0, Ok(800));
+    });
+}
