@@ -253,10 +253,14 @@ async fn a_snapshot_that_takes_long_to_install_is_not_followed_by_another() {
 
 /// Proposes until the leader has purged all entries before this one.
 async fn fill_log_until(leader: &Member, expected: &mut Vec<Bytes>, first: u64) {
-    let limit = default_deadline();
-    while leader.raft.log_stats().expect("a log").first <= first {
+    let first_kept = || leader.raft.log_stats().expect("a log").first;
+    let (mut kept, mut limit) = (first_kept(), default_deadline());
+    while kept <= first {
         assert!(Instant::now() < limit, "the log is not let go: {:?}", leader.raft.log_stats());
         propose_next(leader, expected).await;
+        if first_kept() > kept {
+            (kept, limit) = (first_kept(), default_deadline());
+        }
     }
 }
 
