@@ -22,6 +22,9 @@ const SERVER: &str = "ETCD_SERVER";
 /// Runs only the simulation.
 const SIMULATION: &str = "--simulation";
 
+/// The number of new seeds for the simulation.
+const ROUNDS: &str = "ETCD_TEST_ROUNDS";
+
 /// Runs the simulation with new seeds, and then real processes. Arguments for one of them leave
 /// out the other.
 pub(crate) fn torture(checkout: &Checkout, arguments: &[String]) -> Result<()> {
@@ -31,8 +34,9 @@ pub(crate) fn torture(checkout: &Checkout, arguments: &[String]) -> Result<()> {
         rocksdb::provide(checkout)?;
         let mut test = vec!["test", "--package", "etcd-raft", "--test", "simulation"];
         test.extend(has(RELEASE).then_some(RELEASE));
-        test.extend(["--", "--ignored", "--nocapture"]);
-        cargo::run(&checkout.root, &test)?;
+        test.extend(["--", "random_faults", "--nocapture"]);
+        let rounds = std::env::var_os(ROUNDS).unwrap_or_else(|| "10".into());
+        cargo::run_with(&checkout.root, &test, &BTreeMap::from([(ROUNDS, rounds)]))?;
     } else {
         ensure!(!has(SIMULATION), "{SIMULATION} can be combined only with {RELEASE}");
     }

@@ -16,10 +16,24 @@ use process::{Simulator, seconds, setting};
 
 const FIXED_SEEDS: [u64; 5] = [1, 2, 3, 4, 6];
 
+/// `ETCD_TEST_SEED` prints the trace of one seed, and `ETCD_TEST_ROUNDS` takes so many new seeds.
 #[test]
-fn fixed_seeds_find_no_violation() {
+fn random_faults_cause_no_violation() {
     let scenario = nemesis::run(seconds(), Syncs::Honest);
     let simulator = Simulator::new(scenario);
+    if let Some(seed) = setting("ETCD_TEST_SEED") {
+        let run = simulator.run(seed);
+        println!("{}", run.trace);
+        assert_eq!(run.failure, None);
+        return;
+    }
+    if let Some(rounds) = setting("ETCD_TEST_ROUNDS") {
+        for seed in (0..rounds).map(|_| rand::random::<u32>().into()) {
+            println!("simulating {} s with ETCD_TEST_SEED={seed}", seconds());
+            simulator.run(seed).assert_passed();
+        }
+        return;
+    }
     let traces = FIXED_SEEDS.map(|seed| simulator.run(seed).assert_passed()).concat();
     let faults = Fault::ALL.map(|fault| format!("fault={fault:?} "));
     let effects = [
@@ -55,22 +69,4 @@ fn a_disk_that_lies_about_syncs_is_found() {
     // In some runs a member notices the loss before the checker does.
     let mut failures = (1..=50).filter_map(|seed| simulator.run(seed).failure);
     assert!(failures.any(|failure| failure.contains("safety: ")));
-}
-
-#[test]
-#[ignore = "`cargo xtask torture` runs it"]
-fn new_seeds_find_no_violation() {
-    let scenario = nemesis::run(seconds(), Syncs::Honest);
-    let simulator = Simulator::new(scenario);
-    if let Some(seed) = setting("ETCD_TEST_SEED") {
-        let run = simulator.run(seed);
-        println!("{}", run.trace);
-        assert_eq!(run.failure, None);
-        return;
-    }
-    for _ in 0..setting("ETCD_TEST_ROUNDS").unwrap_or(10) {
-        let seed = rand::random::<u32>().into();
-        println!("simulating {} s with ETCD_TEST_SEED={seed}", seconds());
-        simulator.run(seed).assert_passed();
-    }
 }

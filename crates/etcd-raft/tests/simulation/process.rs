@@ -61,7 +61,7 @@ impl Simulator {
     pub(crate) fn run(&self, seed: u64) -> Run {
         let data = TempDir::new_in(&self.directory).expect("a temporary directory");
         let output = Command::new(env::current_exe().expect("the test binary"))
-            .args([&self.test, "--exact", "--include-ignored", "--nocapture", "--test-threads=1"])
+            .args([&self.test, "--exact", "--nocapture", "--test-threads=1"])
             .current_dir(&data)
             .env("LD_PRELOAD", self.directory.path().join("preload.so"))
             .env(SEED, seed.to_string())
