@@ -8,7 +8,7 @@ use anyhow::{Result, ensure};
 
 use crate::cargo::{self, Profile};
 use crate::checkout::Checkout;
-use crate::{host, server_build};
+use crate::{host, rocksdb, server_build};
 
 /// Selects a release build of the server.
 const RELEASE: &str = "--release";
