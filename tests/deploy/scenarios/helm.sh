@@ -44,7 +44,8 @@ check_recovery
 
 say "a new installation continues with the data"
 helm get values etcd --output yaml > values.yaml
-helm uninstall etcd --cascade foreground --wait
+helm uninstall etcd
+eventually prints "" kubectl get statefulset,pod --selector app.kubernetes.io/name=etcd --output name
 helm install etcd deploy/helm --values values.yaml --set auth.setupJob=false
 intact 3
 documented KUBERNETES/uninstalling-1
