@@ -15,6 +15,8 @@ use tonic::Code;
 use tonic::Status;
 use tonic::body::Body;
 
+use crate::Api;
+use crate::leader_id::LeaderIdWriter;
 use crate::methods::RpcType;
 use crate::metrics::{Call, MethodMetrics, grpc_status};
 
@@ -97,22 +99,29 @@ pub struct ResponseBody {
     body: Body,
     /// Set for a single message, whose bytes are counted.
     counted: Option<(Call, ByteCounter)>,
+    /// Set if the headers get the id of the leader that this member knows.
+    leader_id: Option<(Arc<Api>, LeaderIdWriter)>,
 }
 
 impl ResponseBody {
     /// A body that nothing more is counted of.
     pub(crate) fn uncounted(body: Body) -> ResponseBody {
-        ResponseBody { body, counted: None }
+        ResponseBody { body, counted: None, leader_id: None }
     }
 
     /// A single message, whose bytes are counted.
     fn counted(body: Body, call: Call) -> ResponseBody {
-        ResponseBody { body, counted: Some((call, ByteCounter::default())) }
+        ResponseBody { body, counted: Some((call, ByteCounter::default())), leader_id: None }
     }
 
     /// Wraps the inner body, and goes on counting.
     pub(crate) fn wrap(self, wrap: impl FnOnce(Body) -> Body) -> ResponseBody {
-        ResponseBody { body: wrap(self.body), counted: self.counted }
+        ResponseBody { body: wrap(self.body), ..self }
+    }
+
+    /// Adds `leader_id` to the header of each message. Its bytes are not counted.
+    pub(crate) fn with_leader_id(self, api: Arc<Api>) -> ResponseBody {
+        ResponseBody { leader_id: Some((api, LeaderIdWriter::default())), ..self }
     }
 }
 
@@ -124,22 +133,34 @@ impl HttpBody for ResponseBody {
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let ResponseBody { body, counted } = self.get_mut();
-        let frame = ready!(Pin::new(body).poll_frame(cx));
+        let ResponseBody { body, counted, leader_id } = self.get_mut();
+        let leader = |api: &Api| api.raft.leader().map(|leader| leader.0);
+        if let Some((api, writer)) = leader_id
+            && !writer.is_empty()
+        {
+            return Poll::Ready(Some(Ok(Frame::data(writer.pop(leader(api))))));
+        }
+        let mut frame = ready!(Pin::new(body).poll_frame(cx));
         if let (Some((call, counter)), Some(Ok(frame))) = (counted, &frame)
             && let Some(data) = frame.data_ref()
         {
             call.method().sent_bytes.add(counter.count(data.len()));
         }
+        if let (Some((api, writer)), Some(Ok(frame))) = (leader_id, &mut frame)
+            && let Some(data) = frame.data_mut()
+        {
+            writer.push(std::mem::take(data));
+            *data = writer.pop(leader(api));
+        }
         Poll::Ready(frame)
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
+        self.body.is_end_stream() && self.leader_id.iter().all(|(_, writer)| writer.is_empty())
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
+        if self.leader_id.is_some() { SizeHint::default() } else { self.body.size_hint() }
     }
 }
 

@@ -50,6 +50,7 @@ mod grpc_checks;
 mod interceptor;
 mod request_stats;
 mod slow_read;
+mod leader_id;
 mod counted_body;
 mod traced_body;
 mod status_compat;

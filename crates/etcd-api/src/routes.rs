@@ -154,7 +154,7 @@ impl Servers {
         } else {
             self.call_logged(method, count_request_bytes(request, method.clone()))
         };
-        ResponseFuture(State::Counted(response, Some(call)))
+        ResponseFuture(State::Counted(response, Some((call, self.api.clone()))))
     }
 
     /// Calls a service, and logs a unary call that takes long.
@@ -216,7 +216,7 @@ enum State {
     Refused(Status),
     /// The path names a method that etcd does not know.
     Uncounted(ServiceFuture, String),
-    Counted(ServiceFuture, Option<Call>),
+    Counted(ServiceFuture, Option<(Call, Arc<Api>)>),
     /// Any of the others, with the trace that ends with it.
     Traced(Box<ResponseFuture>, Option<TraceGuard>),
 }
@@ -233,9 +233,9 @@ impl Future for ResponseFuture {
             }
             State::Counted(response, call) => {
                 let response = ready!(response.as_mut().poll(cx))?;
-                let call = call.take().expect("a future that is ready is not polled again");
+                let (call, api) = call.take().expect("a future that is ready is not polled again");
                 let response = status_compat::convert_response(response, &call.method().path);
-                count_response(response, call)
+                count_response(response, call).map(|body| body.with_leader_id(api))
             }
             State::Traced(response, guard) => {
                 let response = ready!(Pin::new(response).poll(cx))?;
