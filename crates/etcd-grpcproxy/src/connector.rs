@@ -6,7 +6,8 @@ use std::time::Duration;
 use etcd_proto::grpc_framing::with_prefix;
 use etcd_proxy_config::GrpcProxyFlags;
 use etcd_transport::{
-    ClientTls, DialOptions, Dialer, Error, Keepalive, ServerVerification, SharedConnection, Tls,
+    ClientTls, DialOptions, Dialer, Error, Keepalive, Proxies, ServerVerification,
+    SharedConnection, Tls,
 };
 use http_body_util::Full;
 use tokio::time::timeout;
@@ -56,7 +57,9 @@ impl Connector {
         };
         let certificate = tls.clone().zip(cert_file);
         let options = DialOptions { tls, connect_timeout: DIAL_TIMEOUT, ..DialOptions::default() };
-        let connector = Connector { dialer: Dialer::new(options), certificate, scheme, keepalive };
+        let dialer =
+            Dialer::new(options).with_proxies(Proxies::from_env().for_grpc()).with_socket_names();
+        let connector = Connector { dialer, certificate, scheme, keepalive };
         connector.check_certificate().await?;
         Ok(connector)
     }

@@ -126,7 +126,7 @@ impl MemberWatch {
 
     async fn try_members(&self) -> Result<Call, Status> {
         let mut failure = Status::from(etcd_api::Error::Timeout);
-        for connection in self.source.upstream.pool.connections().await? {
+        for connection in self.source.upstream.watch_pool.connections().await? {
             match timeout(DIAL_TIMEOUT, self.resume_at(&connection)).await {
                 Ok(Ok(call)) => return Ok(call),
                 Ok(Err(status)) => failure = status,

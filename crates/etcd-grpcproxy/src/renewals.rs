@@ -101,7 +101,7 @@ async fn renew_batches(
 /// Responds to the clients of a batch, until it is empty or a member refuses one of its leases.
 /// Fails if no member is available.
 async fn renew(upstream: &Upstream, caller: &Caller, batch: &mut Batch) -> Result<(), Status> {
-    let connections = upstream.pool.connections().await?;
+    let connections = upstream.renewal_pool.connections().await?;
     let (mut untried, mut attempts) = (connections.iter(), SelectAll::new());
     let mut failure = ended_early();
     while !batch.is_empty() {

@@ -27,6 +27,10 @@ pub(crate) struct Upstream {
     pub(crate) connector: Arc<Connector>,
     /// For calls whose responses the proxy reads at once.
     pub(crate) pool: Pool,
+    /// For watches, which could otherwise take all streams that a member allows on a connection.
+    pub(crate) watch_pool: Pool,
+    /// For lease renewals, which must not queue behind calls that wait for a lock.
+    pub(crate) renewal_pool: Pool,
     /// For responses that are read as fast as a client reads them. Stalled clients can use up the
     /// flow-control window of these connections only.
     streaming_pool: Pool,
@@ -43,6 +47,8 @@ impl Upstream {
         };
         Upstream {
             pool: Pool::new(connector.clone()),
+            watch_pool: Pool::new(connector.clone()),
+            renewal_pool: Pool::new(connector.clone()),
             streaming_pool: Pool::new(connector.clone()),
             connector,
             max_send_bytes: limit(flags.max_send_bytes, FALLBACK_SEND_BYTES),
@@ -51,8 +57,9 @@ impl Upstream {
     }
 
     pub(crate) fn set_urls(&self, urls: &[String]) {
-        self.pool.set_urls(urls);
-        self.streaming_pool.set_urls(urls);
+        for pool in [&self.pool, &self.watch_pool, &self.renewal_pool, &self.streaming_pool] {
+            pool.set_urls(urls);
+        }
     }
 
     /// Makes a unary call. It is never repeated, since it may have taken effect.

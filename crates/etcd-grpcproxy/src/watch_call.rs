@@ -22,6 +22,9 @@ use crate::watcher::{Creation, Watcher, Watchers};
 
 /// How long events wait for the members' responses to a progress request.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(5);
+/// Progress requests are ignored for this long after a timeout, so that one silent watch does not
+/// hold the events of the others back again and again.
+const PROGRESS_BACKOFF: Duration = Duration::from_secs(20);
 /// How much larger a fragment may be than a request, as at a member.
 const FRAGMENT_OVERHEAD_BYTES: usize = 512 << 10;
 
@@ -44,6 +47,7 @@ struct WatchCall {
     header: ResponseHeader,
     /// The highest revision after which the client would resume one of its watchers.
     resume_revision: i64,
+    progress_timed_out: Option<Instant>,
 }
 
 /// The responses to a call.
@@ -61,6 +65,7 @@ pub(crate) fn serve(factory: Arc<Watchers>, caller: Caller, requests: Messages) 
         responses: VecDeque::new(),
         header: ResponseHeader::default(),
         resume_revision: 0,
+        progress_timed_out: None,
     });
     stream::try_unfold(call, async |mut call| Ok(Some((encode(&call.next().await?), call)))).boxed()
 }
@@ -156,14 +161,17 @@ impl WatchCall {
     /// Sends a revision up to which every watcher has all its events, and beyond which none has
     /// any: clients resume after it. As at a member, there is no response while a watcher is behind.
     async fn report_progress(&mut self) {
-        if !self.compacted.is_empty() {
+        let backs_off = self.progress_timed_out.is_some_and(|at| at.elapsed() < PROGRESS_BACKOFF);
+        if backs_off || !self.compacted.is_empty() {
             return;
         }
         let (least, deadline) = (self.resume_revision, Instant::now() + PROGRESS_TIMEOUT);
         let asked: Vec<_> = self.watchers.values().map(|watcher| watcher.progress(least)).collect();
         let mut headers = Vec::new();
         for progress in asked {
-            let Ok(Some(header)) = timeout_at(deadline, progress).await else { return };
+            let progress = timeout_at(deadline, progress).await;
+            self.progress_timed_out = progress.is_err().then_some(deadline);
+            let Ok(Some(header)) = progress else { return };
             headers.push(header);
         }
         let Some(header) = headers.into_iter().min_by_key(|header| header.revision) else { return };

@@ -48,7 +48,7 @@ pub fn run() -> ExitCode {
 }
 
 /// Go programs ignore these signals, and scripts that rotate logs send them.
-fn ignore_unused_signals() {
+pub(crate) fn ignore_unused_signals() {
     for signal in [SIGUSR1, SIGUSR2, SIGALRM] {
         signal_hook::flag::register(signal, Arc::default()).expect("these signals can be handled");
     }

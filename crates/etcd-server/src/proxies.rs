@@ -10,7 +10,7 @@ use etcd_proxy_config::Command;
 use etcd_tcpproxy::TcpProxy;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::{limits, logging, systemd};
+use crate::{limits, logging, process, systemd};
 
 type Failure = Box<dyn std::error::Error>;
 
@@ -32,6 +32,7 @@ pub fn run_proxy() -> Option<ExitCode> {
 }
 
 fn run(command: Command) -> Result<(), Failure> {
+    process::ignore_unused_signals();
     logging::init(&Logging {
         log_level: match &command {
             Command::GrpcProxy(flags) if flags.debug => LogLevel::Debug,

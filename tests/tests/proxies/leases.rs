@@ -52,3 +52,18 @@ fn renewals_survive_a_member_that_hangs_but_not_the_loss_of_the_quorum() {
     let end = created.and_then(|_| stream.next()).unwrap_err();
     assert_eq!(end.code(), tonic::Code::Unavailable, "{end}");
 }
+
+#[test]
+fn renewals_and_puts_pass_watches_that_use_all_streams_of_a_connection() {
+    let cluster = Cluster::start(&ClusterConfig::loopback(1).flag("--max-concurrent-streams=2"));
+    let proxy = grpc_proxy(&cluster, &[]);
+    let mut stream = WatchStream::open(&proxy, &[]);
+    for key in ["a", "b"] {
+        stream.ask(key, 0);
+        assert!(stream.next().unwrap().created);
+    }
+    let client = proxy.client().with_deadline(TIMEOUT);
+    client.put("c", "").unwrap();
+    client.grant(1, 600).unwrap();
+    assert_eq!(client.keep_alive(1), Ok(600));
+}
