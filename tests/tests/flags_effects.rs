@@ -211,20 +211,6 @@ fn members_find_each_other_at_a_discovery_service() {
     members[1].wait_until_ready();
 }
 
-#[test]
-fn dns_discovery_fails_without_srv_records() {
-    let fixture = Fixture::new();
-    let mut member =
-        fixture.member(&["--discovery-srv=example.invalid.", "--discovery-srv-name=x"]);
-    member.arguments.retain(|argument| !argument.starts_with("--initial-cluster="));
-    member.start();
-    let text = "error querying DNS SRV records for _etcd-server-ssl-x";
-    member.process().wait_for_line(text, TIMEOUT);
-    let text = "error querying DNS SRV records for _etcd-server-x";
-    member.process().wait_for_line(text, TIMEOUT);
-    assert_eq!(member.take_process().wait_for_exit(TIMEOUT).code(), Some(1));
-}
-
 /// Returns a response body, which may be binary.
 fn download(url: &str, path: &str) -> Vec<u8> {
     let address = url.strip_prefix("http://").expect("a plain URL");

@@ -66,6 +66,24 @@ fn the_srv_name_selects_one_cluster_of_a_domain() {
 }
 
 #[test]
+fn discovery_fails_without_srv_records() {
+    let mut cluster = Cluster::prepare(&ClusterConfig::namespaces());
+    let _server = Server::start(&[]);
+    let network = cluster.network.as_ref().expect("the plan has namespaces");
+    let _override = EtcOverride::resolving_at(network.name(0), server::ADDRESS);
+    let member = &mut cluster.members[0];
+    member.arguments.retain(|argument| !argument.starts_with("--initial-cluster="));
+    member.set_flag("--discovery-srv", server::DOMAIN);
+    member.set_flag("--discovery-srv-name", "x");
+    member.start();
+    for service in ["_etcd-server-ssl-x", "_etcd-server-x"] {
+        let text = format!("error querying DNS SRV records for {service}");
+        member.process().wait_for_line(&text, TIMEOUT);
+    }
+    assert_eq!(member.take_process().wait_for_exit(TIMEOUT).code(), Some(1));
+}
+
+#[test]
 fn a_short_domain_goes_through_the_search_list() {
     let mut cluster = Cluster::prepare(&ClusterConfig::namespaces());
     let _server = Server::start(&["_etcd-server._tcp"]);
