@@ -88,10 +88,7 @@ impl<M: StateMachine> Elections<M> {
             if vote != voted {
                 // It has voted for a candidate or follows a new leader, which gets a whole timeout.
                 voted = vote;
-                timer = match servers.with(turn).filter(|_| self.timing.pre_vote) {
-                    Some(turn) => Timer::new(turn.timeout(self.timing)),
-                    None => self.timer(),
-                };
+                timer = self.follower_timer(&servers);
             }
             let done = match role {
                 Role::None => servers.changed().await,
@@ -100,7 +97,7 @@ impl<M: StateMachine> Elections<M> {
                     changed = servers.changed() => changed,
                     () = sleep_until(timer.due()) => match self.liveness.last_heartbeat() {
                         Some(heartbeat) if heartbeat > timer.since => {
-                            timer.since = heartbeat;
+                            timer = Timer { since: heartbeat, ..self.follower_timer(&servers) };
                             Ok(())
                         }
                         // Pre-votes keep a shorter log from raising the term.
@@ -132,6 +129,14 @@ impl<M: StateMachine> Elections<M> {
             }
         }
         Ok(())
+    }
+
+    /// The turn of this member, or a random timeout if it has none.
+    fn follower_timer(&self, servers: &ServerMetrics) -> Timer {
+        match servers.with(turn).filter(|_| self.timing.pre_vote) {
+            Some(turn) => Timer::new(turn.timeout(self.timing)),
+            None => self.timer(),
+        }
     }
 
     /// One to two election timeouts. Other members refuse pre-votes for an election timeout after the last heartbeat,
