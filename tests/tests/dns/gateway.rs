@@ -7,19 +7,19 @@ use etcd_tests::{Cluster, ClusterConfig, Member, NetworkNamespace, Signal, http_
 
 #[test]
 fn the_gateway_uses_only_records_that_it_may_trust() {
-    let cluster = Cluster::start(&ClusterConfig::namespaces().client_tls());
+    let cluster = Cluster::start(&ClusterConfig::namespaces());
     let _server = Server::start(&["_etcd-client._tcp", "_etcd-client-ssl-blue._tcp"]);
     let namespace = cluster.network.as_ref().expect("the plan has namespaces").name(0);
     let _override = EtcOverride::resolving_at(namespace, server::ADDRESS);
     let inside = NetworkNamespace::Named(namespace.to_owned());
     let mut gateway = Member::new("gateway", cluster.home.path(), inside);
     let address = format!("{}:23790", ADDRESSES[0]);
-    let authority = &cluster.certificates.as_ref().expect("the plan has TLS").ca;
+    let authority = etcd_visitors::Authority::new(cluster.home.path(), "clients").file();
     gateway.arguments = ["gateway", "start", "--endpoints="].map(str::to_owned).into();
     gateway.set_flag("--listen-addr", &address);
     gateway.set_flag("--discovery-srv", server::DOMAIN);
     gateway.set_flag("--trusted-ca-file", &authority.to_string_lossy());
-    // All records name the peer ports, which have no TLS.
+    // All records name ports without TLS.
     for name in ["blue", ""] {
         gateway.set_flag("--discovery-srv-name", name);
         gateway.start();
