@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 583ac5f872e4734c
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 3961cec115e54773
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
@@ -199,7 +199,7 @@ spec:
       containers:
         - name: etcd
           command: [/usr/local/bin/etcd]
-          image: etcd-rust:3.7.4-0.1.0
+          image: etcd-rust:3.7.4-0.1.1
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: d12de2af436732c4
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: bfb6166f3d6af4ad
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1
@@ -56,7 +56,7 @@ spec:
             - name: snapshot
               # etcdctl replaces the file only when the new snapshot is complete.
               command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/even-days.db]
-              image: etcd-rust:3.7.4-0.1.0
+              image: etcd-rust:3.7.4-0.1.1
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
@@ -129,7 +129,7 @@ spec:
             - name: snapshot
               # etcdctl replaces the file only when the new snapshot is complete.
               command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/hourly.db]
-              image: etcd-rust:3.7.4-0.1.0
+              image: etcd-rust:3.7.4-0.1.1
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
@@ -202,7 +202,7 @@ spec:
             - name: snapshot
               # etcdctl replaces the file only when the new snapshot is complete.
               command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/odd-days.db]
-              image: etcd-rust:3.7.4-0.1.0
+              image: etcd-rust:3.7.4-0.1.1
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
@@ -281,7 +281,7 @@ spec:
                 - --initial-cluster-token=$(POD_NAME)
                 - --bump-revision=1000000000
                 - --mark-compacted
-              image: etcd-rust:3.7.4-0.1.0
+              image: etcd-rust:3.7.4-0.1.1
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false

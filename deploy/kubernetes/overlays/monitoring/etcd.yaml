@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 972d41be2f5562ee
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: c1b127de12be070a
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: a7b157f71cd46088
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 951d7e005584cb44
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
@@ -199,7 +199,7 @@ spec:
       containers:
         - name: etcd
           command: [/usr/local/bin/etcd]
-          image: etcd-rust:3.7.4-0.1.0
+          image: etcd-rust:3.7.4-0.1.1
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
