@@ -1,4 +1,4 @@
-//! Measures many leases: `cargo run --release -p etcd-lease --example million DIRECTORY`.
+//! Measures many leases: `cargo run --release -p etcd-lease --example million_leases DIRECTORY`.
 //!
 //! An optional second argument is the number of leases. The default is a million.
 
