@@ -20,6 +20,14 @@ pub(crate) struct Metadata {
     pub(crate) resolve: Option<Resolve>,
 }
 
+impl Metadata {
+    /// Returns the first package with this name.
+    pub(crate) fn package(&self, name: &str) -> Result<&Package> {
+        let found = self.packages.iter().find(|package| package.name == name);
+        found.with_context(|| format!("the workspace has no package {name}"))
+    }
+}
+
 /// One package of the graph.
 #[derive(Deserialize)]
 pub(crate) struct Package {
@@ -63,17 +71,8 @@ pub(crate) struct Node {
 /// Returns a cargo command that runs in `directory`, with the environment that the user has outside
 /// of `cargo xtask`.
 pub(crate) fn command(directory: &Path) -> Command {
-    let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
-    let mut command = Command::new(program);
+    let mut command = xtask_launcher::cargo();
     command.current_dir(directory);
-    // `cargo run` sets variables that describe xtask itself. Some build scripts depend on them, and
-    // would rerun whenever the user switches between `cargo xtask` and plain `cargo`.
-    for (name, _) in std::env::vars_os() {
-        let text = name.to_string_lossy();
-        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
-            command.env_remove(&name);
-        }
-    }
     // These variables come from `.cargo/native.toml`, which this process may rewrite.
     if native_config::is_applied(directory) {
         command.env_remove("ROCKSDB_LIB_DIR").env_remove("ROCKSDB_STATIC");
@@ -155,19 +154,24 @@ pub(crate) fn run_with(
 pub(crate) enum Profile {
     /// For tests: it shares their build artifacts and has overflow checks.
     Dev,
+    /// For a first cluster: lightly optimized, and built soonest.
+    Quick,
     /// The optimized production build.
     Release,
 }
 
 /// Builds the server's binary and returns its path. Cargo shows its own progress.
 pub(crate) fn build_server(root: &Path, profile: Profile) -> Result<PathBuf> {
-    let profile = match profile {
-        Profile::Dev => "dev",
-        Profile::Release => "release",
+    say!("Building etcd-server ({})", format!("{profile:?}").to_lowercase());
+    let mut build = command(root);
+    match profile {
+        Profile::Dev => build.args(["build", "--package"]),
+        // jemalloc's makefile ignores the profile, but reads this variable.
+        Profile::Quick => build.args(xtask_launcher::QUICK_BUILD).env("EXTRA_CFLAGS", "-Og -g0"),
+        Profile::Release => build.args(["build", "--release", "--package"]),
     };
-    say!("Building etcd-server ({profile})");
-    let mut build = command(root)
-        .args(["build", "--profile", profile, "--package", "etcd-server"])
+    let mut build = build
+        .arg("etcd-server")
         .arg("--message-format=json-render-diagnostics")
         .stdout(Stdio::piped())
         .spawn()

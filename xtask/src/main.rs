@@ -1,5 +1,7 @@
 //! The project's automation: every command that developers or CI run is `cargo xtask …`.
 
+#![cfg_attr(not(feature = "full"), allow(dead_code, reason = "its users are left out"))]
+
 #[macro_use]
 mod output;
 mod subprocess;
@@ -13,8 +15,11 @@ mod server_build;
 mod timings;
 mod tidy;
 mod codegen;
+#[cfg(feature = "full")]
 mod deploy_check;
+#[cfg(feature = "full")]
 mod test_all;
+#[cfg(feature = "full")]
 mod dist;
 mod bench;
 mod profile;
@@ -60,6 +65,7 @@ enum Command {
     /// Stop the cluster gracefully and keep its data.
     ClusterDown,
     /// Run every check and every test.
+    #[cfg(feature = "full")]
     Test(test_all::Options),
     /// Check the workspace's layout and the style rules that the compiler does not enforce.
     Tidy,
@@ -102,10 +108,13 @@ enum Command {
     /// Fetch third-party clients and run their test suites.
     Suites(suites::Options),
     /// Test the contents of `deploy/`: manifests, image, unit, alerts, dashboard.
+    #[cfg(feature = "full")]
     DeployCheck(deploy_check::Options),
     /// Make a release: an archive, a Debian package, an OCI image and a bill of materials.
+    #[cfg(feature = "full")]
     Dist(dist::Options),
     /// Install and run what `dist` made, the package in a fresh Debian.
+    #[cfg(feature = "full")]
     DistCheck(deploy_check::packages::Options),
     /// Build the RocksDB library of this machine, if there is none yet.
     Rocksdb,
@@ -129,6 +138,7 @@ fn run(command: Command) -> Result<()> {
         Command::ClusterKill { member } => cluster::kill(&checkout, &member),
         Command::ClusterRestart { member } => cluster::restart(&checkout, &member),
         Command::ClusterDown => cluster::down(&checkout),
+        #[cfg(feature = "full")]
         Command::Test(options) => test_all::run(&checkout, &options),
         Command::Tidy => tidy::run(&checkout),
         Command::Codegen { check: false } => codegen::generate(&checkout),
@@ -141,8 +151,11 @@ fn run(command: Command) -> Result<()> {
         Command::Compatibility(options) => compatibility::run(&checkout, &options),
         Command::Upgrade(options) => upgrade::run(&checkout, &options),
         Command::Suites(options) => suites::run(&checkout, &options),
+        #[cfg(feature = "full")]
         Command::DeployCheck(options) => deploy_check::run(&checkout, &options),
+        #[cfg(feature = "full")]
         Command::Dist(options) => dist::run(&checkout, &options),
+        #[cfg(feature = "full")]
         Command::DistCheck(options) => deploy_check::packages::run(&checkout, &options),
         Command::Rocksdb => {
             host::provide(host::BUILD)?;

@@ -1,5 +1,9 @@
 //! A platform to compile for, and the names of its tools.
 
+use anyhow::Result;
+
+use crate::cargo;
+
 /// This machine's platform, or one that it cross-compiles for.
 #[derive(Clone)]
 pub(crate) struct Target {
@@ -9,6 +13,10 @@ pub(crate) struct Target {
 }
 
 impl Target {
+    pub(crate) fn host() -> Result<Target> {
+        Ok(Target { triple: cargo::host_target()?, is_host: true })
+    }
+
     /// Linux with glibc on this processor.
     pub(crate) fn linux(cpu: &str) -> Target {
         let triple = format!("{cpu}-unknown-linux-gnu");

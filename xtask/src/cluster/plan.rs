@@ -34,6 +34,9 @@ pub(crate) struct UpOptions {
     /// Run this server instead of building the project's own, for example an etcd to compare with.
     #[arg(long, value_name = "PROGRAM")]
     pub(crate) server: Option<PathBuf>,
+    /// Build the fully optimized server, which takes longer.
+    #[arg(long, conflicts_with = "server")]
+    pub(crate) release: bool,
     /// Return when the cluster serves, and leave it running.
     #[arg(long)]
     pub(crate) detach: bool,

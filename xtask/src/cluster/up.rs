@@ -13,7 +13,7 @@ use super::topology::{Security, Topology};
 use super::{certificates, process, readiness, report};
 use crate::cargo::Profile;
 use crate::checkout::Checkout;
-use crate::{cargo, host, rocksdb};
+use crate::server_build;
 
 /// How often the foreground command checks whether a member has exited.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -37,7 +37,12 @@ pub(crate) fn up(checkout: &Checkout, options: &UpOptions) -> Result<()> {
     earlier.iter().try_for_each(|earlier| check_same_topology(earlier, &cluster.shape))?;
     cluster.program = match &options.server {
         Some(program) => resolve_program(program)?,
-        None => build(checkout)?,
+        None if options.release => server_build::run(checkout, Profile::Release)?,
+        None => {
+            let server = server_build::run(checkout, Profile::Quick)?;
+            say!("This build is only lightly optimized. To measure speed, use `--release`.");
+            server
+        }
     };
     if let Topology::Local { security: Security::Tls, .. } = cluster.shape {
         let names: Vec<_> = cluster.members.iter().map(|member| member.name.as_str()).collect();
@@ -48,12 +53,6 @@ pub(crate) fn up(checkout: &Checkout, options: &UpOptions) -> Result<()> {
         say!("Reusing the data in {}", directory.display());
     }
     super::block_on(run(&directory, cluster, options))
-}
-
-fn build(checkout: &Checkout) -> Result<PathBuf> {
-    host::provide(host::BUILD)?;
-    rocksdb::provide(checkout)?;
-    cargo::build_server(&checkout.root, Profile::Release)
 }
 
 /// Makes a path absolute. Leaves a bare name for the lookup in `PATH`.

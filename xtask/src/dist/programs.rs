@@ -83,8 +83,10 @@ pub(super) fn build(checkout: &Checkout) -> Result<Vec<PathBuf>> {
         say!("No arm64: that needs {} and `rustup target add {}`", arm.tool("g++"), arm.triple);
         return Ok(directories);
     }
+    let library = rocksdb::library_directory(checkout, &cargo::graph(&checkout.root)?, &arm)?;
     let environment = BTreeMap::from([
-        ("ROCKSDB_COMPILE", "1".into()),
+        ("ROCKSDB_LIB_DIR", library.into_os_string()),
+        ("ROCKSDB_STATIC", "1".into()),
         ("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", arm.tool("gcc").into()),
         // jemalloc does not start on larger pages than it was built for, and arm64 has up to 64 KiB.
         ("JEMALLOC_SYS_WITH_LG_PAGE", "16".into()),

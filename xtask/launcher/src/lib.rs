@@ -1,0 +1,30 @@
+//! The build settings that the launcher and xtask must agree on.
+
+/// Cargo's arguments for a build in the `quick` profile; the name of a binary follows them.
+///
+/// Both packages are selected for either binary. Cargo then gives their common dependencies the
+/// same features, and compiles each once.
+pub const QUICK_BUILD: [&str; 6] = [
+    "build",
+    "--profile=quick",
+    "--package=xtask",
+    "--package=etcd-server",
+    "--no-default-features",
+    "--bin",
+];
+
+/// Returns a cargo command without the variables in which `cargo run` describes this program.
+///
+/// Some build scripts depend on them, and would rerun whenever the user switches between
+/// `cargo xtask` and plain `cargo`.
+pub fn cargo() -> std::process::Command {
+    let program = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
+    let mut command = std::process::Command::new(program);
+    for (name, _) in std::env::vars_os() {
+        let text = name.to_string_lossy();
+        if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+            command.env_remove(&name);
+        }
+    }
+    command
+}
