@@ -50,8 +50,8 @@ const BLOCK: u64 = 4 << 10;
 const OVERHEAD: u64 = 5 + 17;
 
 fn value_of(number: u64, len: u64) -> Bytes {
-    let bytes = number.to_le_bytes().into_iter().cycle();
-    bytes.take(usize::try_from(len).expect("fits usize")).collect()
+    let len = usize::try_from(len).expect("fits usize");
+    Bytes::from(number.to_le_bytes().repeat(len.div_ceil(8))).slice(..len)
 }
 
 /// A state, and the model of its contents.
