@@ -10,12 +10,13 @@ use tokio::time::{Instant, sleep};
 
 use crate::leader::LeaderWatch;
 use crate::network::Peers;
-use crate::peer_log::REMINDER_INTERVAL;
 use crate::timing::Timing;
 
+/// The lack of a leader is logged again after this time.
+const REMINDER_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// After so many election timeouts without a leader, the elections have failed.
 const LEADERLESS_TIMEOUTS: u32 = 2;
-/// A candidate is sampled so many times in a heartbeat interval, other members once.
+/// A candidate is sampled so many times in a heartbeat interval.
 const CANDIDATE_SAMPLES: u32 = 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,18 +67,19 @@ impl ElectionLog {
                 warn_at = now + REMINDER_INTERVAL;
             }
             before = after;
-            let samples = if after.role == Role::Candidate { CANDIDATE_SAMPLES } else { 1 };
+            let pause = match (after.leader, after.role) {
+                (Some(_), _) => self.timing.election_timeout,
+                (None, Role::Candidate) => self.timing.heartbeat_interval / CANDIDATE_SAMPLES,
+                (None, _) => self.timing.heartbeat_interval,
+            };
             let woken = tokio::select! {
                 biased;
                 changed = self.leader.servers.changed() => changed,
                 changed = watch.changed_since(changes) => changed,
-                () = sleep(self.timing.heartbeat_interval / samples) => Ok(()),
+                () = sleep(pause) => Ok(()),
             };
             if woken.is_err() {
                 return;
-            }
-            if after.role == Role::Leader {
-                self.log_if_late(now.elapsed());
             }
         }
     }
@@ -121,22 +123,6 @@ impl ElectionLog {
             local_member_id = %self.member, term, ?duration, voters = voters.len(), ?unreachable,
             "no leader: quorum is not active; writes and linearizable reads fail"
         );
-    }
-
-    /// Heartbeats are sent by the thread of this task, so they were as late as its sample.
-    fn log_if_late(&self, since_sample: Duration) {
-        let heartbeat_interval = self.timing.heartbeat_interval;
-        let expected_duration = heartbeat_interval * 2;
-        let Some(exceeded_duration) = since_sample.checked_sub(expected_duration) else { return };
-        if self.leader.successor(self.member).is_some() {
-            tracing::warn!(
-                ?heartbeat_interval,
-                ?expected_duration,
-                ?exceeded_duration,
-                "leader failed to send out heartbeat on time; took too long, leader is overloaded \
-                 likely from slow disk"
-            );
-        }
     }
 }
 

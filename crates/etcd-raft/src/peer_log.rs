@@ -6,8 +6,8 @@ use tokio::time::Instant;
 
 use crate::peer_route::Route;
 
-/// A failure that lasts is logged again after this time.
-pub(crate) const REMINDER_INTERVAL: Duration = Duration::from_secs(5 * 60);
+/// A failure that lasts is logged again after this time. A member may be down for days.
+const REMINDER_INTERVAL: Duration = Duration::from_secs(30 * 60);
 /// Different errors that are logged in one interval. Some texts differ each time.
 const MAX_ERRORS: usize = 8;
 

@@ -54,7 +54,19 @@ async fn send_heartbeats<M: StateMachine>(
         if servers.wait_for(leads).await.is_err() {
             return;
         }
+        let (previous, expected_duration) = (Instant::now(), heartbeat_interval * 2);
         ticks.tick().await;
+        if let Some(exceeded_duration) = previous.elapsed().checked_sub(expected_duration)
+            && servers.with(|metrics| metrics.membership_config.voter_ids().count() > 1)
+        {
+            tracing::warn!(
+                ?heartbeat_interval,
+                ?expected_duration,
+                ?exceeded_duration,
+                "leader failed to send out heartbeat on time; took too long, leader is overloaded \
+                 likely from slow disk"
+            );
+        }
         if raft.trigger().heartbeat().await.is_err() {
             return;
         }

@@ -19,7 +19,8 @@ pub(crate) async fn monitor(raft: Raft<Reply>) {
     let mut logged_at: Option<Instant> = None;
     let (mut slow_at, mut longest) = (Instant::now(), Duration::ZERO);
     loop {
-        sleep(SAMPLE_INTERVAL).await;
+        // No write can be slow before then.
+        sleep(SLOW_WRITE.checked_sub(raft.log_write_time()).unwrap_or(SAMPLE_INTERVAL)).await;
         let took = raft.log_write_time();
         if took > SLOW_WRITE {
             (slow_at, longest) = (Instant::now(), longest.max(took));
