@@ -3,10 +3,12 @@
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result};
+use etcd_proto::etcdserverpb::auth_client::AuthClient;
 use etcd_proto::etcdserverpb::kv_client::KvClient;
 use etcd_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_proto::etcdserverpb::{
-    CompactionRequest, PutRequest, RangeRequest, StatusRequest, StatusResponse,
+    AuthEnableRequest, AuthUserAddRequest, AuthUserGrantRoleRequest, CompactionRequest, PutRequest,
+    RangeRequest, StatusRequest, StatusResponse,
 };
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
@@ -44,6 +46,16 @@ impl AdminClient {
         let (key, value) = (key.to_owned().into(), value.to_owned().into());
         let request = PutRequest { key, value, ..PutRequest::default() };
         KvClient::new(self.0.clone()).put(request).await?;
+        Ok(())
+    }
+
+    /// Adds the user `root` and enables authentication.
+    pub(crate) async fn enable_auth(&self, password: &str) -> Result<()> {
+        let (mut auth, root) = (AuthClient::new(self.0.clone()), || "root".to_owned());
+        let password = password.to_owned();
+        auth.user_add(AuthUserAddRequest { name: root(), password, ..Default::default() }).await?;
+        auth.user_grant_role(AuthUserGrantRoleRequest { user: root(), role: root() }).await?;
+        auth.auth_enable(AuthEnableRequest {}).await?;
         Ok(())
     }
 

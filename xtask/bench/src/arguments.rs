@@ -86,7 +86,7 @@ impl Arguments {
         let counts_syncs = config.purpose == Purpose::Measure && syncs::can_be_counted();
         for scenario in self.scenarios()? {
             if scenario == Scenario::EtcdsTool && !etcd_benchmark::is_installed() {
-                let note = "etcd's own tool `benchmark` did not run: it is not on the search path.";
+                let note = "etcd's own tool `benchmark` did not run: it needs Go.";
                 notes.push(note.to_owned());
                 continue;
             }

@@ -131,6 +131,23 @@ impl Cluster {
         Ok(())
     }
 
+    /// Restarts the members so that they also serve TLS on their client addresses, and hash passwords at
+    /// the lowest cost. Returns the file of the first member's self-signed certificate.
+    pub(crate) async fn enable_tls(&mut self) -> Result<PathBuf> {
+        for member in &mut self.members {
+            let listen =
+                member.arguments.iter_mut().find(|flag| flag.starts_with("--listen-client-urls"));
+            *listen.context("a member has no client URL")? +=
+                &format!(",https://{}", member.client);
+            member.arguments.extend(["--auto-tls", "--bcrypt-cost=4"].map(str::to_owned));
+            member.process.kill()?;
+            member.process.wait()?;
+            member.process = spawn(&self.program.path, &member.arguments, &member.log, None)?;
+        }
+        self.wait_until_serving().await?;
+        Ok(self.members[0].data.join("fixtures/client/cert.pem"))
+    }
+
     /// Returns the members' client addresses.
     pub(crate) fn addresses(&self) -> Vec<SocketAddr> {
         self.members.iter().map(|member| member.client).collect()

@@ -1,9 +1,9 @@
-//! The `etcds-tool` scenario: runs etcd's own `benchmark` tool, if it is on `PATH`, as a
-//! cross-check.
+//! The `etcds-tool` scenario: runs etcd's own `benchmark` tool, whose clients use etcd's Go library.
 
+use std::path::PathBuf;
 use std::process::Stdio;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use indicatif::ProgressBar;
 use tokio::process::Command;
 
@@ -11,49 +11,89 @@ use crate::admin_client::AdminClient;
 use crate::figures::Figures;
 use crate::outcome::Outcome;
 use crate::program::Program;
+use crate::resource_usage::children_cpu_seconds;
 use crate::run_config::RunConfig;
 use crate::scenario_run::ScenarioRun;
 
-const TOOL: &str = "benchmark";
+/// The Go module that names the tool's version.
+const MODULE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/go/benchmark");
+
+const PUTS: &str = "put by etcd's benchmark";
+const GETS: &str = "get by etcd's benchmark";
+pub(crate) const GO_PUTS: &str = "put, Go library";
+const TLS_PUTS: &str = "put, Go library, TLS";
+const TOKEN_PUTS: &str = "put, Go library, tokens";
 /// The names of the loads in the table.
-pub(crate) const LOADS: [&str; 2] = ["put by etcd's benchmark", "get by etcd's benchmark"];
+pub(crate) const LOADS: [&str; 5] = [PUTS, GETS, GO_PUTS, TLS_PUTS, TOKEN_PUTS];
+
 /// The key that the gets read.
 const KEY: &str = "foo";
+const PASSWORD: &str = "benchmark";
 /// Converts the duration to a number of requests, because the tool takes no duration.
 const ASSUMED_RATE: f64 = 10_000.0;
 
-/// Whether the tool is on `PATH`. Checks the help text, because other programs are called
-/// `benchmark` too.
+/// Whether Go is installed, which builds the tool.
 pub(crate) fn is_installed() -> bool {
-    let help = std::process::Command::new(TOOL).args(["put", "--help"]).output();
-    help.is_ok_and(|help| String::from_utf8_lossy(&help.stdout).contains("--key-space-size"))
+    std::process::Command::new("go").arg("version").output().is_ok()
 }
 
-/// Runs the scenario once: puts, then gets of one key.
+/// Builds the tool unless it is in Go's cache, and returns its path.
+async fn build() -> Result<PathBuf> {
+    let built = Command::new("go").args(["-C", MODULE, "tool", "-n", "benchmark"]).output().await?;
+    let errors = String::from_utf8_lossy(&built.stderr);
+    ensure!(built.status.success(), "etcd's benchmark cannot be built: {errors}");
+    Ok(String::from_utf8(built.stdout)?.trim().into())
+}
+
+/// Runs the scenario once.
 pub(crate) async fn run(
     program: &Program,
     config: &RunConfig,
     progress: &ProgressBar,
 ) -> Result<Outcome> {
-    let mut run = ScenarioRun::start(program, 3, config, progress).await?;
-    let addresses = run.cluster.addresses();
-    AdminClient::new(addresses[0])?.put(KEY, &"v".repeat(config.value_bytes)).await?;
-    let endpoints: Vec<String> = addresses.iter().map(ToString::to_string).collect();
-    let total = (ASSUMED_RATE * config.duration.as_secs_f64()).ceil();
-    let values = config.value_bytes.to_string();
-    let puts = ["put", "--key-size=8", "--sequential-keys", "--val-size", &values];
-    let loads: [(&str, &[&str]); 2] = [
-        (LOADS[0], &[&puts[..], &["--key-space-size=1000000"]].concat()),
-        (LOADS[1], &["range", KEY, "--consistency=l"]),
-    ];
-    for (name, arguments) in loads {
+    let path = build().await?;
+    let mut tool = Tool { path, run: ScenarioRun::start(program, 3, config, progress).await? };
+    let first = tool.run.cluster.addresses()[0];
+    AdminClient::new(first)?.put(KEY, &"v".repeat(config.value_bytes)).await?;
+    tool.puts(PUTS, "http", &[&format!("--val-size={}", config.value_bytes)]).await?;
+    tool.load(GETS, "http", &["range", KEY, "--consistency=l"]).await?;
+    let values = "--val-size=1024";
+    tool.puts(GO_PUTS, "http", &[values]).await?;
+    if config.selects(TLS_PUTS) || config.selects(TOKEN_PUTS) {
+        let certificate = format!("--cacert={}", tool.run.cluster.enable_tls().await?.display());
+        tool.puts(TLS_PUTS, "https", &[values, &certificate, "--insecure-skip-tls-verify"]).await?;
+        AdminClient::new(first)?.enable_auth(PASSWORD).await?;
+        tool.puts(TOKEN_PUTS, "http", &[values, &format!("--user=root:{PASSWORD}")]).await?;
+    }
+    Ok(tool.run.finish())
+}
+
+/// The tool, with the cluster that it loads.
+struct Tool<'r> {
+    path: PathBuf,
+    run: ScenarioRun<'r>,
+}
+
+impl Tool<'_> {
+    async fn puts(&mut self, name: &'static str, scheme: &str, flags: &[&str]) -> Result<()> {
+        let put = ["put", "--key-size=8", "--sequential-keys", "--key-space-size=1000000"];
+        self.load(name, scheme, &[&put[..], flags].concat()).await
+    }
+
+    /// Measures a load, if it is selected.
+    async fn load(&mut self, name: &'static str, scheme: &str, arguments: &[&str]) -> Result<()> {
+        let (config, cluster) = (self.run.config, &self.run.cluster);
         if !config.selects(name) {
-            continue;
+            return Ok(());
         }
-        progress.set_message(name);
-        let output = Command::new(TOOL)
+        self.run.set_message(name);
+        let endpoints =
+            cluster.addresses().into_iter().map(|at| format!("--endpoints={scheme}://{at}"));
+        let total = (ASSUMED_RATE * config.duration.as_secs_f64()).ceil();
+        let (servers, client) = (cluster.usage()?, children_cpu_seconds()?);
+        let output = Command::new(&self.path)
             .args(arguments)
-            .args(["--endpoints", &endpoints.join(",")])
+            .args(endpoints)
             .args(["--conns", &config.connections.to_string()])
             .args(["--clients", &config.clients.to_string()])
             .args(["--total", &total.to_string()])
@@ -63,12 +103,18 @@ pub(crate) async fn run(
             .await
             .context("running etcd's benchmark")?;
         ensure!(output.status.success(), "etcd's benchmark failed: {}", output.status);
-        run.record(name, parse_report(&String::from_utf8_lossy(&output.stdout))?);
+        let mut figures = parse_report(&String::from_utf8_lossy(&output.stdout))?;
+        figures.set("server CPU s/1000", (cluster.usage()? - servers).cpu_seconds / total * 1000.0);
+        figures.set("client CPU s/1000", (children_cpu_seconds()? - client) / total * 1000.0);
+        self.run.record(name, figures);
+        Ok(())
     }
-    Ok(run.finish())
 }
 
 fn parse_report(report: &str) -> Result<Figures> {
+    if let Some((_, errors)) = report.split_once("Error distribution:") {
+        bail!("requests of etcd's benchmark failed: {errors}");
+    }
     let field = |name: &str| {
         let line = report.lines().find_map(|line| line.trim().strip_prefix(name))?;
         line.split_whitespace().next()?.parse::<f64>().ok()
@@ -119,7 +165,8 @@ Latency distribution:
     }
 
     #[test]
-    fn a_report_without_a_rate_is_an_error() {
+    fn a_report_without_a_rate_or_with_failures_is_an_error() {
+        assert!(parse_report("Requests/sec: 9\nError distribution:\n [1] denied").is_err());
         assert!(parse_report("bench with linearizable range\n").is_err());
     }
 }

@@ -35,6 +35,7 @@ mod outcome;
 mod profiler;
 mod scenario_run;
 mod stall_tracker;
+mod ordinary_day;
 mod watch_fanout;
 mod control_plane;
 mod lease_keep_alive;
@@ -150,8 +151,8 @@ fn show(results: &Results, baseline: Option<&Results>) -> Result<()> {
     for program in &results.programs {
         writeln!(out, "{}: {}", program.label, program.version)?;
     }
-    let tables = [table::targets(results), Some(table::all_loads(results)), table::others(results)];
-    for table in tables.into_iter().flatten() {
+    let targets = table::targets(results).map(|(_, table)| table);
+    for table in targets.chain([table::all_loads(results)]).chain(table::others(results)) {
         writeln!(out, "\n{table}")?;
     }
     if let Some(baseline) = baseline {

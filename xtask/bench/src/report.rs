@@ -50,8 +50,8 @@ fn page(results: &Results) -> Result<String> {
     }
     writeln!(page, "\nRatios are of medians; from and to are the least and the greatest ratio of")?;
     writeln!(page, "two runs that followed each other, and stand in parentheses below.")?;
-    if let Some(targets) = table::targets(results) {
-        writeln!(page, "\n## Targets\n\n{targets}")?;
+    for (title, targets) in table::targets(results) {
+        writeln!(page, "\n## {title}\n\n{targets}")?;
     }
     writeln!(page, "\n## Everything\n\n{}", table::all_loads(results))?;
     if let Some(others) = table::others(results) {

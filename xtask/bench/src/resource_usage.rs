@@ -5,6 +5,10 @@ use std::ops::Sub;
 
 use anyhow::{Context, Result};
 
+/// Where the user and system times are among the fields of `stat` after the command name.
+const OWN_TIMES: usize = 11;
+const CHILDREN_TIMES: usize = 13;
+
 /// The total resource usage of some processes since they started.
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(crate) struct Usage {
@@ -16,16 +20,10 @@ pub(crate) struct Usage {
 
 impl Usage {
     pub(crate) fn of(process: u32) -> Result<Usage> {
-        let stat = read(process, "stat")?;
-        // The fields follow the command name, which is in parentheses.
-        let fields = stat.rsplit(") ").next().unwrap_or_default();
-        let ticks = fields.split_whitespace().skip(11).take(2).map(str::parse::<u64>);
-        let ticks: u64 = ticks.sum::<Result<_, _>>().context("reading a process's times")?;
         let io = read(process, "io")?;
         let written = io.lines().find_map(|line| line.strip_prefix("write_bytes: "));
         let written_bytes = written.context("the kernel counts no written bytes")?.parse()?;
-        let ticks_per_second = rustix::param::clock_ticks_per_second() as f64;
-        Ok(Usage { cpu_seconds: ticks as f64 / ticks_per_second, written_bytes })
+        Ok(Usage { cpu_seconds: cpu_seconds(process, OWN_TIMES)?, written_bytes })
     }
 
     pub(crate) fn of_all(processes: impl IntoIterator<Item = u32>) -> Result<Usage> {
@@ -53,6 +51,20 @@ impl Sub for Usage {
             written_bytes: self.written_bytes - earlier.written_bytes,
         }
     }
+}
+
+/// The CPU time of the children of this process that have ended.
+pub(crate) fn children_cpu_seconds() -> Result<f64> {
+    cpu_seconds(std::process::id(), CHILDREN_TIMES)
+}
+
+fn cpu_seconds(process: u32, first_field: usize) -> Result<f64> {
+    let stat = read(process, "stat")?;
+    // The command name is in parentheses.
+    let fields = stat.rsplit(") ").next().unwrap_or_default();
+    let ticks = fields.split_whitespace().skip(first_field).take(2).map(str::parse::<u64>);
+    let ticks: u64 = ticks.sum::<Result<_, _>>().context("reading a process's times")?;
+    Ok(ticks as f64 / rustix::param::clock_ticks_per_second() as f64)
 }
 
 /// Bytes of memory that the process has resident.

@@ -18,8 +18,8 @@ use crate::run_config::{Purpose, RunConfig};
 use crate::scenario_run::{Effect, ScenarioRun};
 use crate::workloads::{Gets, GuardedPuts, Lists, Puts, StreamedLists};
 use crate::{
-    compaction, control_plane, etcd_benchmark, growth, lease_keep_alive, load_curve, overload,
-    soak, watch_fanout,
+    compaction, control_plane, etcd_benchmark, growth, lease_keep_alive, load_curve, ordinary_day,
+    overload, soak, watch_fanout,
 };
 
 /// The value size in the large store.
@@ -37,6 +37,8 @@ const SETUP_TIME: Duration = Duration::from_secs(3);
 pub(crate) enum Scenario {
     /// One idle member.
     Idle,
+    /// Three members: idle, then 300 and 2,000 puts a second.
+    OrdinaryDay,
     /// Three members: puts, transactions and gets.
     Requests,
     /// One member with many keys: pages, lists, memory, start.
@@ -51,7 +53,7 @@ pub(crate) enum Scenario {
     ControlPlane,
     /// One member: puts while a large compaction runs.
     Compaction,
-    /// Three members: etcd's own tool `benchmark`, where it is on the search path.
+    /// Three members: etcd's own tool `benchmark`, also with TLS and with tokens.
     EtcdsTool,
     /// One member: the same loads on a growing store. Opt-in.
     Growth,
@@ -73,6 +75,7 @@ impl Scenario {
     ) -> Result<Outcome> {
         Ok(match self {
             Scenario::Idle => idle(program, config).await?.into(),
+            Scenario::OrdinaryDay => ordinary_day::run(program, config, progress).await?,
             Scenario::Requests => requests(program, config, progress).await?,
             Scenario::Large => large(program, config, progress).await?,
             Scenario::Puts => puts(program, config, progress).await?,
@@ -109,6 +112,7 @@ impl Scenario {
     /// Returns the loads that `--load` can select.
     pub(crate) fn loads(self) -> Vec<&'static str> {
         match self {
+            Scenario::OrdinaryDay => ordinary_day::LOADS.to_vec(),
             Scenario::Requests => REQUESTS.to_vec(),
             Scenario::Large => LARGE.to_vec(),
             Scenario::Puts => PUTS.iter().map(|(name, ..)| *name).collect(),
@@ -136,6 +140,10 @@ impl Scenario {
         let fill = |keys: u64| Duration::from_secs(keys / FILL_KEYS_PER_SECOND);
         let work = match self {
             Scenario::Idle => config.duration,
+            Scenario::OrdinaryDay => {
+                config.load_duration() * loads
+                    + config.duration * (ordinary_day::IDLE_DURATIONS - 1)
+            }
             Scenario::Requests | Scenario::Puts | Scenario::EtcdsTool => {
                 config.load_duration() * loads
             }

@@ -5,7 +5,7 @@ use comfy_table::{Cell, CellAlignment, Table, presets};
 use crate::baseline::{Change, changes};
 use crate::figures::{Ratio, Spread};
 use crate::results::Results;
-use crate::targets::{TARGETS, has_target};
+use crate::targets::{GROUPS, Target, has_target};
 
 /// The figures in the table of all loads, with their column titles.
 const COLUMNS: [(&str, &str); 11] = [
@@ -22,14 +22,19 @@ const COLUMNS: [(&str, &str); 11] = [
     ("fsyncs/1000", "fsyncs/1000"),
 ];
 
-/// Builds the table of targets, each with the medians, their ratio and its spread.
-pub(crate) fn targets(results: &Results) -> Option<Table> {
+/// Builds a table for each group of targets that has results. Returns them with their titles.
+pub(crate) fn targets(results: &Results) -> impl Iterator<Item = (&'static str, Table)> {
+    GROUPS.iter().filter_map(|(title, targets)| Some((*title, target_group(results, targets)?)))
+}
+
+/// Builds a table of targets, each with the medians, their ratio and its spread.
+fn target_group(results: &Results, targets: &[Target]) -> Option<Table> {
     let mut table = new();
     let mut header = vec!["load", "figure"];
     header.extend(labels(results));
     header.extend(["ratio", "from", "to", "wanted", ""]);
     table.set_header(header);
-    for target in TARGETS {
+    for target in targets {
         let Some(own) = results.spread(0, target.load, target.figure) else { continue };
         let ratio = results.ratio(target.load, target.figure);
         let holds = target.threshold.holds(ratio.map(|ratio| ratio.of_medians), own.median);
@@ -199,7 +204,7 @@ mod tests {
 
     #[test]
     fn a_target_holds_by_the_ratio_of_medians() {
-        let table = targets(&results(&[(40.0, 10.0)])).map(|table| table.to_string());
+        let table = targets(&results(&[(40.0, 10.0)])).next().map(|(_, table)| table.to_string());
         let table = table.unwrap_or_default();
         let lines: Vec<_> = table.lines().map(cells).collect();
         let row = ["put", "requests/s", "40.0", "10.0", "4.00", "4.00", "4.00", "≥ 4 ×", "holds"];

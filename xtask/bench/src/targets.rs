@@ -1,5 +1,8 @@
 //! Performance targets: ratios to the other server, or to this one under easier conditions.
 
+use crate::etcd_benchmark::GO_PUTS;
+use crate::ordinary_day::{FAST_PUTS, IDLE, SLOW_PUTS};
+
 /// A threshold for one figure of one load.
 pub(crate) struct Target {
     pub(crate) load: &'static str,
@@ -47,13 +50,40 @@ const fn target(load: &'static str, figure: &'static str, threshold: Threshold) 
 }
 
 pub(crate) fn has_target(load: &str, figure: &str) -> bool {
-    TARGETS.iter().any(|target| target.load == load && target.figure == figure)
+    GROUPS
+        .iter()
+        .flat_map(|(_, targets)| *targets)
+        .any(|target| target.load == load && target.figure == figure)
 }
 
-/// The targets, in table order.
-pub(crate) const TARGETS: &[Target] = &[
-    target("put", "requests/s", Threshold::AtLeast(4.0)),
+/// The titles of the tables, with their targets in order.
+pub(crate) const GROUPS: &[(&str, &[Target])] =
+    &[("The ordinary day", ORDINARY_DAY), ("Full load", FULL_LOAD)];
+
+const ORDINARY_DAY: &[Target] = &[
+    target(SLOW_PUTS, "server CPU s/1000", Threshold::AtMost(0.4)),
+    target(SLOW_PUTS, "p50 ms", Threshold::AtMost(0.9)),
+    target(SLOW_PUTS, "p99 ms", Threshold::AtMost(0.7)),
+    target(FAST_PUTS, "server CPU s/1000", Threshold::AtMost(0.4)),
+    target(FAST_PUTS, "p50 ms", Threshold::AtMost(0.9)),
+    target(FAST_PUTS, "p99 ms", Threshold::AtMost(0.7)),
+    target(GO_PUTS, "requests/s", Threshold::AtLeast(3.0)),
+    target(GO_PUTS, "server CPU s/1000", Threshold::AtMost(0.25)),
+    target(GO_PUTS, "p50 ms", Threshold::AtMost(0.9)),
+    target(GO_PUTS, "p99 ms", Threshold::AtMost(0.7)),
     target("put, one client", "requests/s", Threshold::AtLeast(1.6)),
+    target("control plane", "requests/s", Threshold::AtLeast(3.0)),
+    target("control plane", "server CPU s/1000", Threshold::AtMost(0.3)),
+    target("control plane", "heartbeat p99 ms", Threshold::AtMost(0.5)),
+    target("control plane", "pod update p99 ms", Threshold::AtMost(0.5)),
+    target("control plane", "get p99 ms", Threshold::AtMost(0.5)),
+    target("control plane", "page p99 ms", Threshold::AtMost(0.5)),
+    target(IDLE, "CPU ms/s", Threshold::AtMost(0.5)),
+    target("idle", "resident MiB", Threshold::AtMost(0.5)),
+];
+
+const FULL_LOAD: &[Target] = &[
+    target("put", "requests/s", Threshold::AtLeast(4.0)),
     target("put", "server CPU s/1000", Threshold::AtMost(0.25)),
     target("put", "written KiB/1000", Threshold::AtMost(1.2)),
     target("txn", "requests/s", Threshold::AtLeast(4.0)),
@@ -66,7 +96,6 @@ pub(crate) const TARGETS: &[Target] = &[
     target("watch", "events/s", Threshold::AtLeast(2.5)),
     target("keep alive", "requests/s", Threshold::AtLeast(4.0)),
     target("filled", "resident MiB", Threshold::AtMost(0.15)),
-    target("idle", "resident MiB", Threshold::AtMost(0.5)),
     target("start", "start ms", Threshold::AtMost(0.3)),
     target("put during compaction", "of before", Threshold::OwnAtLeast(0.9)),
     target("put during compaction", "max ms", Threshold::OwnAtMost(50.0)),
