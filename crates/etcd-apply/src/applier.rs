@@ -26,8 +26,6 @@ use crate::{
     Cluster, CommandResponse, Error, Kind, Outcome, Refusal, Reply, Views, leases, range, slow,
 };
 
-/// The tag of the field `put` of an encoded command.
-const PUT_TAG: u8 = 4 << 3 | 2;
 /// About how many bytes a put takes in a batch beside its command.
 const RECORD_OVERHEAD_BYTES: usize = 64;
 
@@ -352,10 +350,8 @@ impl StateMachine for Applier {
         Ok(replies)
     }
 
-    /// Only puts are brief, as each changes one key. Fields are encoded in the order of their
-    /// numbers, so the field `put` comes first.
     fn is_brief(&self, command: &[u8]) -> bool {
-        command.first() == Some(&PUT_TAG)
+        crate::brief::is_brief(command)
     }
 
     /// A command needs disk space if it counts against the quota.

@@ -52,7 +52,7 @@ fn a_put_returns_its_revision_and_the_previous_value_if_requested() {
 }
 
 #[test]
-fn only_puts_are_brief_with_any_caller() {
+fn only_commands_on_a_few_keys_are_brief_with_any_caller() {
     let harness = Harness::new();
     let is_brief =
         |command: InternalRaftRequest| harness.applier.is_brief(&etcd_nesting::encode(&command));
@@ -64,10 +64,23 @@ fn only_puts_are_brief_with_any_caller() {
     assert!(is_brief(with_caller(command(put_request("a", "1")))));
     let all = DeleteRangeRequest { key: "a".into(), range_end: "z".into(), prev_kv: false };
     let deletion = InternalRaftRequest { delete_range: Some(all), ..Default::default() };
-    let txn = TxnRequest { success: vec![delete("a", "z")], ..Default::default() };
-    let txn = InternalRaftRequest { txn: Some(txn), ..Default::default() };
+    let txn = |compared_end: &'static str, deleted_end, deletions| {
+        let compare = etcd_proto::etcdserverpb::Compare {
+            key: "a".into(),
+            target: 2,
+            range_end: compared_end.into(),
+            ..Default::default()
+        };
+        let txn = TxnRequest {
+            compare: vec![compare],
+            success: Vec::new(),
+            failure: vec![delete("a", deleted_end); deletions],
+        };
+        InternalRaftRequest { txn: Some(txn), ..Default::default() }
+    };
+    assert!(is_brief(with_caller(txn("", "", 3))));
     let alarm = alarm(AlarmAction::Activate, 1, AlarmType::Nospace);
-    for long in [deletion, txn, compaction(5), alarm] {
+    for long in [deletion, txn("z", "", 1), txn("", "z", 1), txn("", "", 4), compaction(5), alarm] {
         assert!(!is_brief(long.clone()), "{long:?}");
         assert!(!is_brief(with_caller(long.clone())), "{long:?}");
     }

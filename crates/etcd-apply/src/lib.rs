@@ -21,6 +21,7 @@ mod kind;
 mod version;
 mod metrics;
 mod cost;
+mod brief;
 mod alarms;
 mod downgrade;
 mod cluster;
