@@ -92,9 +92,18 @@ impl Log {
 
     /// Queues operations for the writer thread, and returns at once.
     pub fn submit(&self, operations: Vec<LogOperation>, done: Option<OnWritten>) {
+        self.push(Submission { operations, is_urgent: done.is_some(), done });
+    }
+
+    /// As [`Log::submit`], but the operations wait up to 10 ms to share their sync with later ones.
+    pub fn submit_lingering(&self, operations: Vec<LogOperation>, done: OnWritten) {
+        self.push(Submission { operations, is_urgent: false, done: Some(done) });
+    }
+
+    fn push(&self, submission: Submission) {
         match &self.on_submit {
-            None => self.queue.push(Submission { operations, done }),
-            Some(on_submit) => on_submit(operations, done),
+            None => self.queue.push(submission),
+            Some(on_submit) => on_submit(submission.operations, submission.done),
         }
     }
 

@@ -83,21 +83,32 @@ impl NewestFrame {
                 options.write(true).create(true).truncate(false).mode(PRIVATE).open(&self.path)?
             }
         };
-        self.file.insert(file).write_all_at(id.text().as_bytes(), 0)
+        self.file.insert(file).write_all_at(&id.text(), 0)
     }
 }
 
 impl FrameId {
-    fn text(self) -> String {
-        let numbers = [self.segment, self.frame].map(u64::to_le_bytes).concat();
-        format!("{:016x} {:016x} {:08x}\n", self.segment, self.frame, crc32c::crc32c(&numbers))
+    /// Runs after every sync, and `format!` would take ten times as long.
+    fn text(self) -> [u8; 43] {
+        let numbers = [self.segment, self.frame].map(u64::to_le_bytes);
+        let checksum = u64::from(crc32c::crc32c(numbers.as_flattened()));
+        let mut text = *b"ssssssssssssssss ffffffffffffffff cccccccc\n";
+        for (digits, mut number) in
+            [(0..16, self.segment), (17..33, self.frame), (34..42, checksum)]
+        {
+            for digit in text[digits].iter_mut().rev() {
+                *digit = b"0123456789abcdef"[(number % 16) as usize];
+                number /= 16;
+            }
+        }
+        text
     }
 
     fn parse(bytes: &[u8]) -> Option<FrameId> {
         let mut numbers = str::from_utf8(bytes).ok()?.split(' ');
         let mut number = || u64::from_str_radix(numbers.next()?, 16).ok();
         let id = FrameId { segment: number()?, frame: number()? };
-        (id.text().as_bytes() == bytes).then_some(id)
+        (id.text() == bytes).then_some(id)
     }
 }
 
@@ -116,6 +127,8 @@ mod tests {
         assert_eq!(NewestFrame::read(directory.path()).expect("readable").id(), id);
         let path = directory.path().join(NAME);
         let bytes = std::fs::read(&path).expect("a file");
+        let checksum = crc32c::crc32c([2_u64, 0x20].map(u64::to_le_bytes).as_flattened());
+        assert_eq!(bytes, format!("{:016x} {:016x} {checksum:08x}\n", 2, 0x20).as_bytes());
         for at in 0..bytes.len() {
             let mut corrupted = bytes.clone();
             corrupted[at] ^= 1;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::Error;
 
-/// How long an operation without a callback may wait, so that it can share a write with later ones.
+/// How long an operation that is not urgent may wait, so that it can share a write with later ones.
 const LINGER: Duration = Duration::from_millis(10);
 
 /// A change of the log.
@@ -42,6 +42,8 @@ pub type OnWritten = Box<dyn FnOnce(Result<(), Error>) + Send>;
 pub(crate) struct Submission {
     pub(crate) operations: Vec<LogOperation>,
     pub(crate) done: Option<OnWritten>,
+    /// Whether it is written at once, and not after up to [`LINGER`].
+    pub(crate) is_urgent: bool,
 }
 
 /// Submissions for the writer thread, in order. The queue has no bound of its own: raft bounds how
@@ -55,8 +57,8 @@ pub(crate) struct LogQueue {
 #[derive(Default)]
 struct State {
     submissions: VecDeque<Submission>,
-    /// How many of the submissions have a callback.
-    awaited: usize,
+    /// How many of the submissions are urgent.
+    urgent: usize,
     closed: bool,
     writer: WriterState,
     /// When the writer thread started with the current group.
@@ -69,7 +71,7 @@ enum WriterState {
     /// The thread is writing, and checks the queue before it sleeps.
     #[default]
     Busy,
-    /// The thread sleeps for at most [`LINGER`]. Only a submission with a callback wakes it
+    /// The thread sleeps for at most [`LINGER`]. Only an urgent submission wakes it
     /// earlier.
     Lingering,
     /// The thread sleeps until any submission wakes it.
@@ -80,12 +82,12 @@ impl LogQueue {
     /// Adds a submission after all earlier ones.
     pub(crate) fn push(&self, submission: Submission) {
         let mut state = self.lock();
-        let is_awaited = submission.done.is_some();
-        state.awaited += usize::from(is_awaited);
+        let is_urgent = submission.is_urgent;
+        state.urgent += usize::from(is_urgent);
         state.submissions.push_back(submission);
         let wakes = match state.writer {
             WriterState::Busy => false,
-            WriterState::Lingering => is_awaited,
+            WriterState::Lingering => is_urgent,
             WriterState::Idle => true,
         };
         if wakes {
@@ -120,7 +122,7 @@ impl LogQueue {
         let mut lingered = false;
         loop {
             let has_some = !state.submissions.is_empty();
-            if state.awaited > 0 || (has_some && (lingered || state.closed)) {
+            if state.urgent > 0 || (has_some && (lingered || state.closed)) {
                 state.writing_since = Some(Instant::now());
                 return state.pop();
             }
@@ -154,7 +156,7 @@ const POISONED: &str = "nothing panics while it holds the lock";
 impl State {
     fn pop(&mut self) -> Option<Submission> {
         let submission = self.submissions.pop_front()?;
-        self.awaited -= usize::from(submission.done.is_some());
+        self.urgent -= usize::from(submission.is_urgent);
         Some(submission)
     }
 }
@@ -168,7 +170,7 @@ mod tests {
 
     fn mark(name: &'static str, done: Option<OnWritten>) -> Submission {
         let operations = vec![LogOperation::Mark { name, value: Bytes::new() }];
-        Submission { operations, done }
+        Submission { operations, is_urgent: done.is_some(), done }
     }
 
     fn name(submission: &Submission) -> &'static str {
