@@ -116,11 +116,8 @@ impl Dialer {
     /// # Panics
     /// Outside a Tokio runtime.
     pub fn channel<S: AsRef<str>>(&self, urls: &[S]) -> Result<Channel, Error> {
-        let targets: Vec<Address> =
-            urls.iter().map(|url| self.target(url.as_ref())).collect::<Result<_, _>>()?;
-        let Some(first) = targets.first() else {
-            return Err(Error::Url("a member without URLs cannot be reached".to_owned()));
-        };
+        let targets = self.targets(urls)?;
+        let first = &targets[0];
         // The endpoint's scheme stays `http`, as the connector handles TLS instead of tonic.
         let scheme = match first.security {
             Security::Plain => "http",
@@ -167,6 +164,14 @@ impl Dialer {
             source = error.source();
         }
         false
+    }
+
+    /// Parses the URLs of a member, which must have at least one.
+    pub(crate) fn targets<S: AsRef<str>>(&self, urls: &[S]) -> Result<Vec<Address>, Error> {
+        if urls.is_empty() {
+            return Err(Error::Url("a member without URLs cannot be reached".to_owned()));
+        }
+        urls.iter().map(|url| self.target(url.as_ref())).collect()
     }
 
     /// Parses a URL to dial.

@@ -59,6 +59,7 @@ mod proxies;
 mod tunnel;
 mod dial;
 mod http_client;
+mod upgrade;
 mod relay;
 mod shared_connection;
 mod deprecated;
@@ -77,6 +78,7 @@ pub use relay::{Inbound, Outbound, RelayListener};
 pub use shared_connection::{Keepalive, SharedConnection};
 pub use tls::{ClientTls, ServerTls};
 pub use tls_settings::{ServerVerification, Tls, TlsVersion};
+pub use upgrade::{PendingUpgrade, Upgrade, Upgraded};
 pub use verify::AnyServer;
 
 #[cfg(doctest)]

@@ -1,0 +1,101 @@
+//! Connections that switch from HTTP/1.1 to another protocol (RFC 9110, section 7.8).
+
+use axum::Router;
+use axum::extract::Request;
+use axum::routing::get;
+use bytes::Bytes;
+use futures_util::future::{BoxFuture, FutureExt as _};
+use http::{HeaderMap, HeaderValue, StatusCode, header};
+use http_body_util::Empty;
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::Error;
+use crate::client_stream::Stream;
+use crate::dial::{Dialer, Protocol};
+
+/// The bytes of a connection after the upgrade.
+pub type Upgraded = TokioIo<hyper::upgrade::Upgraded>;
+
+/// Completes when the response was sent; with `None` if the connection ended before.
+pub type PendingUpgrade = BoxFuture<'static, Option<Upgraded>>;
+
+/// A protocol that connections can switch to.
+#[derive(Debug, Clone, Copy)]
+pub struct Upgrade {
+    /// The path of the request.
+    pub path: &'static str,
+    /// The value of the `Upgrade` header.
+    pub protocol: &'static str,
+}
+
+impl Upgrade {
+    /// The route for a listener. `accept` gets the headers of a request, and returns those of the
+    /// response, or `None` to refuse. The listener does not close upgraded connections when it stops.
+    pub fn route<A>(self, accept: A) -> Router
+    where
+        A: Fn(HeaderMap, PendingUpgrade) -> Option<HeaderMap> + Clone + Send + Sync + 'static,
+    {
+        let handler = move |mut request: Request| async move {
+            if !self.is_named_in(request.headers()) {
+                return (StatusCode::UPGRADE_REQUIRED, self.add_to(HeaderMap::new()));
+            }
+            let pending = hyper::upgrade::on(&mut request).map(|io| io.ok().map(TokioIo::new));
+            match accept(request.into_parts().0.headers, pending.boxed()) {
+                Some(headers) => (StatusCode::SWITCHING_PROTOCOLS, self.add_to(headers)),
+                None => (StatusCode::PRECONDITION_FAILED, HeaderMap::new()),
+            }
+        };
+        Router::new().route(self.path, get(handler))
+    }
+
+    /// Connects to the first of a member's URLs that can be reached, and asks for the upgrade. Returns
+    /// the headers of the response and the connection, or `None` if the member does not switch. The
+    /// caller must limit the wait for the response.
+    ///
+    /// # Errors
+    /// A URL is invalid, or none can be reached.
+    pub async fn dial(
+        self,
+        dialer: &Dialer,
+        urls: &[String],
+        headers: HeaderMap,
+    ) -> Result<Option<(HeaderMap, Upgraded)>, Error> {
+        let mut errors = Vec::new();
+        for target in dialer.targets(urls)? {
+            match dialer.connect(&target, Protocol::Http1).await {
+                Ok(stream) => return Ok(self.request(stream, &target.authority(), headers).await),
+                Err(error) => errors.push(error),
+            }
+        }
+        Err(Error::DialAll(errors))
+    }
+
+    async fn request(
+        self,
+        stream: Stream,
+        host: &str,
+        headers: HeaderMap,
+    ) -> Option<(HeaderMap, Upgraded)> {
+        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.ok()?;
+        let _connection = AbortOnDropHandle::new(tokio::spawn(connection.with_upgrades()));
+        let request = Request::get(self.path).header(header::HOST, host);
+        let mut request = request.body(Empty::<Bytes>::new()).ok()?;
+        request.headers_mut().extend(self.add_to(headers));
+        let mut response = sender.send_request(request).await.ok()?;
+        let io = hyper::upgrade::on(&mut response).await.ok()?;
+        let headers = response.into_parts().0.headers;
+        self.is_named_in(&headers).then(|| (headers, TokioIo::new(io)))
+    }
+
+    fn is_named_in(self, headers: &HeaderMap) -> bool {
+        headers.get(header::UPGRADE).is_some_and(|protocol| protocol == self.protocol)
+    }
+
+    fn add_to(self, mut headers: HeaderMap) -> HeaderMap {
+        headers.insert(header::CONNECTION, HeaderValue::from_static("upgrade"));
+        headers.insert(header::UPGRADE, HeaderValue::from_static(self.protocol));
+        headers
+    }
+}
