@@ -15,6 +15,9 @@ const MAX_IN_FLIGHT: usize = 48;
 /// The pause before a further batch, for each batch in flight.
 const INTERVAL: Duration = Duration::from_millis(2);
 
+/// Fewer commands wait for a batch that is about to be committed, and then share an entry.
+const FEW_COMMANDS: usize = 16;
+
 /// The batches in flight.
 #[derive(Default)]
 pub(crate) struct BatchWindow {
@@ -39,7 +42,11 @@ impl BatchWindow {
         self.sent.pop_front();
     }
 
-    pub(crate) fn is_open(&self) -> bool {
+    /// Whether a batch may be sent now, when so many commands wait.
+    pub(crate) fn is_open(&self, waiting: usize) -> bool {
+        if self.sent.len() == 1 && self.latency < INTERVAL && waiting < FEW_COMMANDS {
+            return false;
+        }
         self.sent.len() < MIN_IN_FLIGHT || self.opens_at().is_some_and(|at| at <= Instant::now())
     }
 
@@ -61,13 +68,13 @@ mod tests {
     use super::*;
 
     /// How many batches are sent to a silent leader after one that took `latency_ms`.
-    async fn batches_after(latency_ms: u64) -> usize {
+    async fn batches_after(latency_ms: u64, waiting: usize) -> usize {
         let mut window = BatchWindow::default();
         window.send();
         advance(Duration::from_millis(latency_ms)).await;
         window.commit();
         for _ in 0..3000 {
-            while window.is_open() {
+            while window.is_open(waiting) {
                 window.send();
             }
             advance(Duration::from_millis(1)).await;
@@ -77,8 +84,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_window_spans_one_usual_latency() {
-        assert_eq!(batches_after(1).await, MIN_IN_FLIGHT);
-        assert_eq!(batches_after(120).await, 11);
-        assert_eq!(batches_after(60_000).await, MAX_IN_FLIGHT);
+        assert_eq!(batches_after(1, 1).await, 1);
+        assert_eq!(batches_after(1, FEW_COMMANDS).await, MIN_IN_FLIGHT);
+        assert_eq!(batches_after(120, 1).await, 11);
+        assert_eq!(batches_after(60_000, 1).await, MAX_IN_FLIGHT);
     }
 }

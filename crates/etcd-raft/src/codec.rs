@@ -6,7 +6,7 @@ use openraft::raft::{
     AppendEntriesRequest, StreamAppendError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 
-use crate::log_store::{entry_from_wire, entry_to_wire};
+use crate::log_records::{entry_from_wire, entry_to_wire};
 use crate::openraft_types::{LogId, StreamAppendResult, TypeConfig, Vote};
 use crate::{Error, Position};
 

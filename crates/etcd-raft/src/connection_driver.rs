@@ -1,38 +1,34 @@
 //! The task that owns the stream of a connection.
 
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_proto::raftpb::{Message, MessageBatch};
 use etcd_transport::Dialer;
-use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{SinkExt as _, StreamExt as _};
 use prost::Message as _;
 use tokio::sync::{Notify, mpsc, watch};
-use tokio::time::{Instant, sleep_until, timeout};
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Status, Streaming};
+use tokio::time::{Instant, sleep_until};
+use tonic::{Request, Status};
 
 use crate::PeerMetrics;
 use crate::backoff::pause_after;
+use crate::keep_alive::{Action, KeepAlive};
 use crate::message_counts::MessageCounts;
+use crate::message_stream::{Connector, MessageSink, MessageStream};
 use crate::peer_call::{CallError, PeerCall, ping_request};
 use crate::peer_log::PeerLog;
-use crate::peer_route::{Connect, Route, client, header, with_metadata};
+use crate::peer_route::{Route, header, with_metadata};
 use crate::pending_calls::PendingCalls;
 use crate::reverse_calls::{ReverseCalls, is_reverse};
 
-/// Bytes of waiting requests that one gRPC message carries.
+/// Bytes of waiting requests that one batch carries.
 const BATCH_BYTES: usize = 1 << 20;
-/// Waiting requests that one gRPC message carries.
+/// Waiting requests that one batch carries.
 const BATCH_REQUESTS: usize = 256;
-/// gRPC messages in the queue of the stream.
-const BATCHES_IN_FLIGHT: usize = 4;
-/// The slowest network on which a stream does not time out, in bytes a second.
-const MIN_BANDWIDTH: u64 = 200_000;
-/// The most pings in a row without any response. A member with a full disk reads none for hours.
-const MAX_UNANSWERED_PINGS: u32 = 10;
 
 /// Handles a request of another member. Returns no response if the request is invalid, or this member stops.
 pub(crate) type RequestHandler =
@@ -41,7 +37,7 @@ pub(crate) type RequestHandler =
 /// The options of a connection.
 pub(crate) struct ConnectionOptions {
     pub(crate) route: Route,
-    pub(crate) connect: Connect,
+    pub(crate) connector: Connector,
     /// The stream is closed when the other member sends nothing for this long although a call is pending.
     pub(crate) response_timeout: Duration,
     /// The same for a member that sends empty messages while it handles calls. It also limits an
@@ -95,10 +91,30 @@ struct FailedAttempts {
 
 /// An open stream.
 struct OpenStream {
-    requests: mpsc::Sender<MessageBatch>,
-    responses: Streaming<MessageBatch>,
-    response_timeout: Duration,
-    ping_interval: Option<Duration>,
+    stream: MessageStream,
+    keep_alive: KeepAlive,
+}
+
+/// The sending half of a stream, with the next batch.
+struct Outbox {
+    outgoing: MessageSink,
+    batch: MessageBatch,
+    is_flushed: bool,
+}
+
+impl Outbox {
+    /// Sends the batch. It can be cancelled and called again.
+    async fn flush(&mut self, counts: &mut MessageCounts) -> Result<(), Status> {
+        if !self.batch.messages.is_empty() {
+            poll_fn(|cx| self.outgoing.poll_ready_unpin(cx)).await?;
+            counts.send(&mut self.batch);
+            self.is_flushed = false;
+            self.outgoing.start_send_unpin(Ok(std::mem::take(&mut self.batch)))?;
+        }
+        self.outgoing.flush().await?;
+        self.is_flushed = true;
+        Ok(())
+    }
 }
 
 impl ConnectionDriver {
@@ -188,21 +204,17 @@ impl ConnectionDriver {
     }
 
     async fn connect(&mut self) -> Result<OpenStream, Status> {
-        let (requests, stream) = mpsc::channel(BATCHES_IN_FLIGHT);
-        let ConnectionOptions { route, response_timeout, .. } = &self.options;
-        let urls = route.urls.current();
-        let channel = (self.options.connect)(&urls).map_err(Status::unavailable)?;
-        let mut request = with_metadata(Request::new(ReceiverStream::new(stream)), route);
+        let ConnectionOptions { route, connector, response_timeout, .. } = &self.options;
+        let (mut metadata, ..) = with_metadata(Request::new(()), route).into_parts();
         if self.options.handler.is_some() {
-            request.metadata_mut().insert(header::REVERSE, "1".parse().expect("ASCII"));
+            metadata.insert(header::REVERSE, "1".parse().expect("ASCII"));
         }
-        let response = timeout(self.options.keep_alive_timeout, client(channel).messages(request))
-            .await
-            .map_err(|_| Status::unavailable("no answer in time"))??;
+        let (urls, limit) = (route.urls.current(), self.options.keep_alive_timeout);
+        let (stream, metadata) = connector.open(&urls, metadata, limit).await?;
         if let Some(log) = &mut self.log {
-            log.connected(route);
+            log.connected(route, stream.is_framed);
         }
-        let keep_alive = response.metadata().get(header::KEEP_ALIVE);
+        let keep_alive = metadata.get(header::KEEP_ALIVE);
         let keep_alive = keep_alive.and_then(|interval| interval.to_str().ok()?.parse().ok());
         let (response_timeout, ping_interval) = match keep_alive.map(Duration::from_millis) {
             Some(interval) => {
@@ -212,68 +224,58 @@ impl ConnectionDriver {
             // keep a stream open that has lost some.
             None => (*response_timeout, None),
         };
-        let responses = response.into_inner();
-        Ok(OpenStream { requests, responses, response_timeout, ping_interval })
+        let keep_alive = KeepAlive::new(response_timeout, ping_interval, stream.is_framed);
+        Ok(OpenStream { stream, keep_alive })
     }
 
     /// Sends requests and receives responses until the stream ends. Returns the error that ended it.
     async fn exchange(&mut self, first: PeerCall, stream: OpenStream) -> String {
-        let OpenStream { requests, mut responses, response_timeout, ping_interval } = stream;
-        let mut batch = self.next_batch(first);
+        let OpenStream { stream, mut keep_alive } = stream;
+        let MessageStream { outgoing, mut incoming, .. } = stream;
+        let mut outbox = Outbox { outgoing, batch: self.next_batch(first), is_flushed: true };
         let mut counts = MessageCounts::default();
-        let mut last_response = Instant::now();
-        let (mut last_ping, mut unanswered_pings) = (last_response, 0);
         loop {
-            // A large request needs its time on the network.
-            let transfer =
-                Duration::from_millis(self.pending.bytes() as u64 * 1000 / MIN_BANDWIDTH);
-            let timeout = response_timeout + transfer;
-            let deadline = last_response + timeout;
-            let next_ping = ping_interval
-                .map(|interval| last_ping + interval)
-                .filter(|at| *at < deadline && unanswered_pings < MAX_UNANSWERED_PINGS);
+            let is_sending = !outbox.is_flushed || !outbox.batch.messages.is_empty();
+            let (due, action) = keep_alive.next(&self.pending);
             tokio::select! {
-                permit = requests.reserve(), if !batch.messages.is_empty() => {
-                    let Ok(permit) = permit else { return "the stream closed".to_owned() };
-                    counts.send(&mut batch);
-                    permit.send(std::mem::take(&mut batch));
-                }
-                next = self.calls.recv(), if batch.messages.is_empty() => {
-                    let Some(next) = next else { return "the connection closed".to_owned() };
-                    if self.pending.is_empty() {
-                        last_response = Instant::now();
-                        last_ping = last_response;
-                    }
-                    batch = self.next_batch(next);
-                }
-                Some(response) = self.reverse.next(), if batch.messages.is_empty() => {
-                    batch.messages.extend(response);
-                }
-                received = responses.message() => match received {
-                    Ok(Some(received)) => {
+                // A status of the other member says more than a failed write, and timers cost the most.
+                biased;
+                received = incoming.next() => match received {
+                    Some(Ok(received)) => {
                         if let Err(lost) = counts.receive(&received) {
                             return lost.to_string();
                         }
-                        last_response = Instant::now();
-                        if !received.messages.is_empty() {
-                            unanswered_pings = 0;
-                        }
+                        keep_alive.received(&received);
                         self.receive(received);
                     }
-                    Ok(None) => return "the peer closed the stream".to_owned(),
-                    Err(status) => {
+                    None => return "the peer closed the stream".to_owned(),
+                    Some(Err(status)) => {
                         self.options.route.check_removed(&status);
                         return Dialer::reason(&status);
                     }
                 },
-                () = sleep_until(next_ping.unwrap_or(deadline)), if !self.pending.is_empty() => {
-                    if next_ping.is_none() {
+                sent = outbox.flush(&mut counts), if is_sending => if let Err(status) = sent {
+                    return Dialer::reason(&status);
+                },
+                Some(response) = self.reverse.next(), if !is_sending => {
+                    outbox.batch.messages.extend(response);
+                }
+                next = self.calls.recv(), if !is_sending => {
+                    let Some(next) = next else { return "the connection closed".to_owned() };
+                    if self.pending.is_empty() {
+                        keep_alive.restart();
+                    }
+                    if next.result.is_none() {
+                        // A commit is often followed by the next entry, which can share its write.
+                        tokio::task::yield_now().await;
+                    }
+                    outbox.batch = self.next_batch(next);
+                }
+                () = async { sleep_until(due).await }, if action != Action::None => {
+                    if let Action::Close(timeout) = action {
                         return format!("no answer for {timeout:?}");
                     }
-                    // It has no sequence number, since no call waits for its response.
-                    batch.messages.push(ping_request());
-                    last_ping = Instant::now();
-                    unanswered_pings += 1;
+                    outbox.batch.messages.push(keep_alive.ping(&mut self.pending));
                 }
             }
         }
@@ -350,10 +352,13 @@ mod tests {
                 version: "",
                 removed: Default::default(),
             },
-            connect: Arc::new(move |_| {
-                counter.fetch_add(1, Ordering::Relaxed);
-                Err("down".to_owned())
-            }),
+            connector: Connector {
+                framed: None,
+                grpc: Arc::new(move |_| {
+                    counter.fetch_add(1, Ordering::Relaxed);
+                    Err("down".to_owned())
+                }),
+            },
             response_timeout: HEARTBEAT,
             keep_alive_timeout: HEARTBEAT,
             ping_interval: None,

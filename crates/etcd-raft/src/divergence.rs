@@ -3,7 +3,7 @@
 use etcd_storage::{Log, LogOperation};
 use tokio::sync::oneshot;
 
-use crate::log_store::{decode_entry, last_of, purge_operations, purged_of};
+use crate::log_records::{decode_entry, last_of, purge_operations, purged_of};
 use crate::openraft_types::LogId;
 use crate::{Error, Position};
 
@@ -49,7 +49,7 @@ mod tests {
     use etcd_storage::LogOptions;
 
     use super::*;
-    use crate::log_store::encode_entry;
+    use crate::log_records::encode_entry;
     use crate::openraft_types::{RaftEntry, RaftPayload};
 
     fn open(path: &Path) -> Log {

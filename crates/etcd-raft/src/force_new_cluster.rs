@@ -5,7 +5,7 @@ use etcd_storage::{Log, LogOperation, Storage};
 use tokio::sync::oneshot;
 
 use crate::divergence::purge_if_diverged;
-use crate::log_store::{LogEnd, encode_entry};
+use crate::log_records::{LogEnd, encode_entry};
 use crate::openraft_types::{RaftEntry, RaftPayload};
 use crate::{Applied, Error, Membership, RaftMember};
 

@@ -3,7 +3,7 @@
 use etcd_membership::MemberId;
 use etcd_storage::Log;
 
-use crate::log_store::{COMMITTED, VOTE, decode_vote};
+use crate::log_records::{COMMITTED, VOTE, decode_vote};
 use crate::{Error, Position};
 
 /// The state that raft must save before it responds.

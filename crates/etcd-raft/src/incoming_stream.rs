@@ -5,36 +5,47 @@ use std::time::Duration;
 
 use etcd_membership::MemberId;
 use etcd_proto::raftpb::{Message, MessageBatch, MessageType};
+use futures_util::SinkExt as _;
 use futures_util::future::{BoxFuture, FutureExt as _};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use prost::Message as _;
-use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 use crate::disk_space::DiskSpace;
 use crate::message_counts::MessageCounts;
 use crate::message_handler::MessageHandler;
-use crate::peer_call::PeerCall;
+use crate::message_stream::MessageStream;
+use crate::peer_call::{DEFERRABLE, PeerCall};
 use crate::pending_calls::PendingCalls;
 use crate::reverse_calls::{REVERSE, ReverseReceiver, is_reverse};
 use crate::{PeerMetrics, StateMachine};
 
 /// Requests of one stream that are handled concurrently.
 const REQUESTS_IN_FLIGHT: usize = 256;
-/// The most responses of a gRPC message.
+/// The most responses of a batch.
 const BATCH_RESPONSES: usize = 256;
 
-/// Sends messages to the member that has opened the stream.
-pub(crate) type Responses = mpsc::Sender<Result<MessageBatch, Status>>;
+/// What to do when a request was handled.
+enum Handled {
+    Respond(Message),
+    /// The other member does not wait for this response, so it can share a later write.
+    Defer(Message),
+    /// The request was one-way.
+    Done,
+}
 
 /// The stream, with the requests that are handled.
 pub(crate) struct IncomingStream<M: StateMachine> {
     handler: Arc<MessageHandler<M>>,
     from: MemberId,
     metrics: Arc<PeerMetrics>,
-    responses: Responses,
-    pending: FuturesUnordered<BoxFuture<'static, Result<Message, Status>>>,
+    stream: MessageStream,
+    /// The next batch.
+    unsent: Vec<Message>,
+    /// When the last batch was sent, or else when the first request after a pause arrived.
+    last_sent: Instant,
+    pending: FuturesUnordered<BoxFuture<'static, Result<Handled, Status>>>,
     /// Requests with entries for which there is no disk space yet. Later requests wait behind them, since entries
     /// must be appended in order.
     held: Option<MessageBatch>,
@@ -52,7 +63,7 @@ impl<M: StateMachine> IncomingStream<M> {
         handler: Arc<MessageHandler<M>>,
         from: MemberId,
         metrics: Arc<PeerMetrics>,
-        responses: Responses,
+        stream: MessageStream,
         reverse: Option<ReverseReceiver>,
     ) -> IncomingStream<M> {
         let (pending, held) = (FuturesUnordered::new(), None);
@@ -61,7 +72,9 @@ impl<M: StateMachine> IncomingStream<M> {
             handler,
             from,
             metrics,
-            responses,
+            stream,
+            unsent: Vec::new(),
+            last_sent: Instant::now(),
             pending,
             held,
             reverse,
@@ -72,59 +85,46 @@ impl<M: StateMachine> IncomingStream<M> {
 
     /// Handles requests until the stream ends. While requests are handled, the other member gets a message at least
     /// each `keep_alive_interval`.
-    pub(crate) async fn run(
-        mut self,
-        messages: Streaming<MessageBatch>,
-        keep_alive_interval: Duration,
-    ) {
-        let metrics = self.metrics.clone();
-        metrics.connected();
+    pub(crate) async fn run(mut self, keep_alive_interval: Duration) {
+        self.metrics.connected();
         // An error means that the other member is gone, or was refused.
-        let _ = self.handle_messages(messages, keep_alive_interval).await;
+        let _ = self.handle_messages(keep_alive_interval).await;
         self.reverse_pending.fail("the peer closed the stream");
-        metrics.disconnected();
+        self.metrics.disconnected();
     }
 
-    async fn handle_messages(
-        &mut self,
-        mut messages: Streaming<MessageBatch>,
-        keep_alive_interval: Duration,
-    ) -> Result<(), Closed> {
+    async fn handle_messages(&mut self, keep_alive_interval: Duration) -> Result<(), Closed> {
         let mut is_open = true;
-        let mut last_sent = Instant::now();
         while is_open || !self.pending.is_empty() {
             let has_room = self.held.is_none() && self.pending.len() < REQUESTS_IN_FLIGHT;
-            let is_working = !self.pending.is_empty() || self.held.is_some();
+            let has_deferred = !self.unsent.is_empty();
+            let is_working = !self.pending.is_empty() || self.held.is_some() || has_deferred;
+            // Deferred responses leave before the other member would ping for them.
+            let due = self.last_sent + keep_alive_interval / if has_deferred { 2 } else { 1 };
             tokio::select! {
-                batch = messages.message(), if is_open && has_room => match batch {
-                    Ok(Some(batch)) => {
+                biased;
+                Some(handled) = self.pending.next(), if !self.pending.is_empty() => {
+                    self.respond(handled).await?;
+                }
+                call = next_call(&mut self.reverse) => self.call(call).await?,
+                batch = self.stream.incoming.next(), if is_open && has_room => match batch {
+                    Some(Ok(batch)) => {
                         if !is_working {
-                            last_sent = Instant::now();
+                            self.last_sent = Instant::now();
                         }
                         self.receive(batch).await?;
                     }
-                    ended => {
-                        if ended.is_err() {
-                            self.metrics.receive_failures.increment();
-                        }
-                        is_open = false;
-                        self.reverse = None;
+                    Some(Err(status)) => {
+                        self.metrics.receive_failures.increment();
+                        return self.close(status).await;
                     }
+                    None => (is_open, self.reverse) = (false, None),
                 },
-                Some(response) = self.pending.next(), if !self.pending.is_empty() => {
-                    self.respond(response).await?;
-                    last_sent = Instant::now();
-                }
-                call = next_call(&mut self.reverse) => self.call(call).await?,
                 () = self.handler.peers.disk_spaces().wait_for_space(), if self.held.is_some() => {
                     let held = self.held.take();
                     held.into_iter().for_each(|batch| self.handle(batch));
                 }
-                () = sleep_until(last_sent + keep_alive_interval), if is_working => {
-                    self.send(Vec::new()).await?;
-                    last_sent = Instant::now();
-                }
-                () = self.responses.closed() => return Err(Closed),
+                () = async { sleep_until(due).await }, if is_working => self.flush().await?,
             }
         }
         Ok(())
@@ -156,50 +156,71 @@ impl<M: StateMachine> IncomingStream<M> {
             if is_reverse(&message) {
                 self.reverse_pending.complete(message);
             } else {
-                let handler = self.handler.clone();
-                self.pending.push(async move { handler.respond(message).await }.boxed());
+                self.pending.push(handle_request(self.handler.clone(), message).boxed());
             }
         }
     }
 
     /// Sends a response, with others that are ready.
-    async fn respond(&mut self, response: Result<Message, Status>) -> Result<(), Closed> {
-        let mut messages = Vec::with_capacity(1);
-        let mut next = Some(response);
-        while let Some(response) = next {
-            match response {
-                Ok(response) => messages.push(response),
-                Err(status) => {
-                    self.send(messages).await?;
-                    return self.close(status).await;
+    async fn respond(&mut self, handled: Result<Handled, Status>) -> Result<(), Closed> {
+        let (mut next, mut is_awaited) = (Some(handled), false);
+        while let Some(handled) = next {
+            is_awaited |= matches!(handled, Ok(Handled::Respond(_)));
+            match handled {
+                Ok(Handled::Respond(response) | Handled::Defer(response)) => {
+                    self.unsent.push(response)
                 }
+                Ok(Handled::Done) => {}
+                Err(status) => return self.close(status).await,
             }
-            let has_room = messages.len() < BATCH_RESPONSES;
-            next = has_room.then(|| self.pending.next().now_or_never()?).flatten();
+            if self.unsent.len() >= BATCH_RESPONSES {
+                return self.flush().await;
+            }
+            next = self.pending.next().now_or_never().flatten();
         }
-        self.send(messages).await
+        if is_awaited { self.flush().await } else { Ok(()) }
     }
 
     /// Sends a request of this member.
     async fn call(&mut self, mut call: PeerCall) -> Result<(), Closed> {
         (call.request.from, call.request.to) = (self.handler.member.0, self.from.0);
-        let (request, _) = self.reverse_pending.insert(call);
-        self.send(vec![request]).await
+        self.unsent.push(self.reverse_pending.insert(call).0);
+        self.flush().await
     }
 
-    async fn send(&mut self, messages: Vec<Message>) -> Result<(), Closed> {
-        let mut batch = MessageBatch { messages };
+    /// Sends a batch, even an empty one.
+    async fn flush(&mut self) -> Result<(), Closed> {
+        let mut batch = MessageBatch { messages: std::mem::take(&mut self.unsent) };
         self.counts.send(&mut batch);
         self.metrics.sent_bytes.add(batch.encoded_len() as u64);
-        self.responses.send(Ok(batch)).await.map_err(|_| Closed)
+        self.stream.outgoing.send(Ok(batch)).await.map_err(|_| Closed)?;
+        self.last_sent = Instant::now();
+        Ok(())
     }
 
     /// Ends the stream with an error.
     async fn close(&mut self, status: Status) -> Result<(), Closed> {
+        self.flush().await?;
         // The other member may have closed it already.
-        let _ = self.responses.send(Err(status)).await;
+        let _ = self.stream.outgoing.send(Err(status)).await;
         Err(Closed)
     }
+}
+
+async fn handle_request<M: StateMachine>(
+    handler: Arc<MessageHandler<M>>,
+    request: Message,
+) -> Result<Handled, Status> {
+    let is_one_way = request.r#type == MessageType::MsgApp as i32 && request.sequence == 0;
+    let is_deferrable = request.context == DEFERRABLE;
+    let response = handler.respond(request).await?;
+    Ok(if is_one_way {
+        Handled::Done
+    } else if is_deferrable && !response.reject {
+        Handled::Defer(response)
+    } else {
+        Handled::Respond(response)
+    })
 }
 
 fn has_entries(batch: &MessageBatch) -> bool {

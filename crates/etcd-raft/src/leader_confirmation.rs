@@ -7,8 +7,10 @@ use etcd_proto::raftpb::MessageType;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use openraft::ReadPolicy;
+use tokio::time::Instant;
 
 use crate::network::{Peers, Purpose};
+use crate::openraft_metrics::OpenRaftMetrics;
 use crate::openraft_types::{AppendEntriesRequest, RaftState};
 use crate::state_machine_adapter::OpenRaft;
 use crate::{Position, StateMachine, codec};
@@ -27,7 +29,7 @@ pub(crate) async fn confirm_leader<M: StateMachine>(
     let has_distant_members = peers.round_trip() >= LONG_ROUND_TRIP;
     tokio::select! {
         biased;
-        confirmed = read_index(raft, ReadPolicy::ReadIndex) => confirmed,
+        confirmed = confirm_by_openraft(raft, peers) => confirmed,
         Some(confirmed) = confirm_directly(raft, peers), if has_distant_members => Some(confirmed),
         () = tokio::time::sleep(TIMEOUT) => None,
     }
@@ -39,10 +41,33 @@ async fn read_index<M: StateMachine>(raft: &OpenRaft<M>, policy: ReadPolicy) -> 
     Some(Position::of(Some(*linearizer.read_log_id().log_id())))
 }
 
+/// Shares heartbeats with other callers. Openraft may count a response that was sent before this call.
+async fn confirm_by_openraft<M: StateMachine>(
+    raft: &OpenRaft<M>,
+    peers: &Peers,
+) -> Option<Position> {
+    let started = Instant::now();
+    let position = read_index(raft, ReadPolicy::ReadIndex).await?;
+    let confirmed = OpenRaftMetrics::of(raft)
+        .with(|metrics| peers.confirmations().by_quorum(position.term, metrics));
+    if confirmed >= Some(started) {
+        return Some(position);
+    }
+    send_heartbeats(raft, peers, position).await
+}
+
 /// Takes the read index, and then sends heartbeats of its own. The result does not depend on the
 /// leader's lease: that policy only makes openraft return the index at once.
 async fn confirm_directly<M: StateMachine>(raft: &OpenRaft<M>, peers: &Peers) -> Option<Position> {
-    let position = read_index(raft, ReadPolicy::LeaseRead).await?;
+    send_heartbeats(raft, peers, read_index(raft, ReadPolicy::LeaseRead).await?).await
+}
+
+/// Returns `position` once a quorum has accepted a new heartbeat of its term.
+async fn send_heartbeats<M: StateMachine>(
+    raft: &OpenRaft<M>,
+    peers: &Peers,
+    position: Position,
+) -> Option<Position> {
     let state = |state: &RaftState| (*state.vote_ref(), state.membership_state.effective().clone());
     let (vote, membership) = raft.with_raft_state(state).await.ok()?;
     if vote.leader_id.term != position.term {

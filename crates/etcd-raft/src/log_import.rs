@@ -5,7 +5,7 @@ use etcd_proto::raftpb::{self, ProposalBatch};
 use etcd_storage::{Log, LogOperation};
 use prost::Message as _;
 
-use crate::log_store::{committed_operation, encode_entry, purge_operations, vote_operation};
+use crate::log_records::{committed_operation, encode_entry, purge_operations, vote_operation};
 use crate::openraft_types::{Commands, LogId, RaftEntry, RaftPayload, Vote};
 use crate::{Entry, Error, HardState, Identity, Payload, Position};
 

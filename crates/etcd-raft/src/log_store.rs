@@ -8,38 +8,31 @@ use std::ops::{Bound, Range, RangeBounds};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use bytes::Bytes;
-use etcd_proto::raftpb::{self, EntryType, MembershipRecord};
 use etcd_storage::{Log, LogOperation};
 use futures_util::{Stream, stream};
 use openraft::storage::{IOFlushed, LogState, RaftLogReader, RaftLogStorage};
 use parking_lot::Mutex;
-use prost::Message as _;
 use tokio::sync::{Notify, oneshot};
 
 use crate::first_error::FirstError;
-use crate::openraft_types::{
-    Commands, LogId, Membership as OpenraftMembership, RaftEntry, RaftPayload, TypeConfig, Vote,
+use crate::log_records::{
+    COMMITTED, MESSAGE_BYTES, READ_ENTRIES, VOTE, committed_operation, decode_entry, decode_vote,
+    encode_entry, last_of, path, purge_operations, purged_of, vote_operation,
 };
+use crate::openraft_types::{Commands, LogId, RaftEntry, RaftPayload, TypeConfig, Vote};
 use crate::retention_pins::RetentionPins;
 use crate::tasks::TaskGuard;
-use crate::{Error, LogStats, Membership, Position};
+use crate::{Error, LogStats, Position};
 
 /// The most bytes of recent entries in memory, for replication and for the state machine.
 const TAIL_BYTES: usize = 16 << 20;
-/// The most bytes of entries in a replication message, unless a single entry is larger.
-const MESSAGE_BYTES: usize = 1 << 20;
-/// The most entries that are read at once.
-const READ_ENTRIES: u64 = 64;
 /// The next snapshot is due after so many appended bytes. This bounds the size of the log, and what a start applies
 /// again.
 const SNAPSHOT_BYTES: u64 = 32 << 20;
+/// Appends of committed entries up to this size wait to share a sync with later ones.
+const LINGER_BYTES: u64 = 32 << 10;
 /// The approximate memory of an entry without its data.
 const ENTRY_OVERHEAD: usize = 64;
-
-pub(crate) const VOTE: &str = "vote";
-const PURGED: &str = "purged";
-pub(crate) const COMMITTED: &str = "committed";
 
 /// The raft log of this member. Cheap to clone; clones share the log.
 #[derive(Clone)]
@@ -47,7 +40,7 @@ pub(crate) struct LogStore {
     shared: Arc<Shared>,
 }
 
-/// Access to a log's statistics that does not keep the log open. Cheap to clone.
+/// Access to a log that does not keep it open. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct LogView {
     shared: Weak<Shared>,
@@ -57,6 +50,13 @@ impl LogView {
     /// How long the current write has taken; zero if there is none, or the log is closed.
     pub(crate) fn writing_for(&self) -> Duration {
         self.shared.upgrade().map_or(Duration::ZERO, |shared| shared.log.writing_for())
+    }
+
+    /// Notes the leader's last committed entry. No quorum waits for this member to sync entries up to it.
+    pub(crate) fn set_leader_commit(&self, commit: Option<LogId>) {
+        if let Some(shared) = self.shared.upgrade() {
+            shared.tail.lock().leader_commit = commit;
+        }
     }
 
     /// `None` if the log is closed.
@@ -103,6 +103,7 @@ struct Tail {
     truncations: u64,
     last: Option<LogId>,
     purged: Option<LogId>,
+    leader_commit: Option<LogId>,
     vote: Option<Vote>,
     appended_since_snapshot: u64,
     /// Whether entries were removed because of their bytes, so that those before `entries` have more than the limit.
@@ -322,7 +323,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut records = Vec::new();
         let mut first_index = None;
         let mut end = 0;
-        let truncations;
+        let (truncations, may_linger);
         {
             let mut tail = self.shared.tail.lock();
             truncations = tail.truncations;
@@ -334,6 +335,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 tail.push(entry);
             }
             let appended = tail.appended_since_snapshot - before;
+            may_linger = tail.last <= tail.leader_commit && appended <= LINGER_BYTES;
             self.shared.retention_pins.record_appended(appended);
             if tail.appended_since_snapshot >= SNAPSHOT_BYTES {
                 tail.appended_since_snapshot = 0;
@@ -351,7 +353,11 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             }
             callback.io_completed(written.map_err(|error| first_error.record(error)));
         });
-        self.shared.log.submit(vec![LogOperation::Append { first_index, records }], Some(done));
+        let operations = vec![LogOperation::Append { first_index, records }];
+        match may_linger {
+            true => self.shared.log.submit_lingering(operations, done),
+            false => self.shared.log.submit(operations, Some(done)),
+        }
         Ok(())
     }
 
@@ -420,10 +426,6 @@ impl Tail {
     }
 }
 
-fn path(log: &Log) -> std::path::Display<'_> {
-    log.path().display()
-}
-
 fn bounds(range: &impl RangeBounds<u64>) -> Range<u64> {
     let start = match range.start_bound() {
         Bound::Included(start) => *start,
@@ -452,131 +454,10 @@ fn take_bytes(entries: impl Iterator<Item = RaftEntry>, limit: usize) -> Vec<Raf
     taken
 }
 
-fn entry_bytes(entry: &RaftEntry) -> usize {
+/// The approximate memory of an entry.
+pub(crate) fn entry_bytes(entry: &RaftEntry) -> usize {
     match &entry.payload {
         RaftPayload::Normal(Commands(data)) => data.len() + ENTRY_OVERHEAD,
         RaftPayload::Blank | RaftPayload::Membership(_) => ENTRY_OVERHEAD,
     }
-}
-
-/// Encodes an entry for the disk and for other members.
-pub(crate) fn entry_to_wire(entry: &RaftEntry) -> raftpb::Entry {
-    let position = Position::of(Some(entry.log_id));
-    let (kind, data) = match &entry.payload {
-        RaftPayload::Blank => (EntryType::EntryNormal, Bytes::new()),
-        RaftPayload::Normal(Commands(data)) => (EntryType::EntryNormal, data.clone()),
-        RaftPayload::Membership(membership) => {
-            let record = Membership::from_openraft(position, membership).record();
-            (EntryType::EntryConfChangeV2, Bytes::from(record.encode_to_vec()))
-        }
-    };
-    raftpb::Entry { r#type: kind.into(), term: position.term, index: position.index, data }
-}
-
-/// Decodes an entry.
-pub(crate) fn entry_from_wire(entry: raftpb::Entry) -> Result<RaftEntry, Error> {
-    let position = Position { term: entry.term, index: entry.index };
-    let damaged = |what: &str| Error::Damaged(format!("log entry {position}: {what}"));
-    let payload = match EntryType::try_from(entry.r#type) {
-        Ok(EntryType::EntryNormal) if entry.data.is_empty() => RaftPayload::Blank,
-        Ok(EntryType::EntryNormal) => RaftPayload::Normal(Commands(entry.data)),
-        Ok(EntryType::EntryConfChangeV2) => {
-            let record = MembershipRecord::decode(entry.data)
-                .map_err(|_| damaged("unreadable membership"))?;
-            let membership: OpenraftMembership = Membership::from_record(record).to_openraft();
-            RaftPayload::Membership(membership)
-        }
-        Ok(EntryType::EntryConfChange) | Err(_) => return Err(damaged("unknown kind")),
-    };
-    let log_id = position.log_id().ok_or_else(|| damaged("no index"))?;
-    Ok(RaftEntry { log_id, payload })
-}
-
-/// The last purged entry of a log.
-pub(crate) fn purged_of(log: &Log) -> Result<Option<LogId>, Error> {
-    let Some(bytes) = log.mark(PURGED) else { return Ok(None) };
-    let damaged = || Error::Damaged(format!("{}: unreadable mark {PURGED}", path(log)));
-    Ok(Position::from_bytes(&bytes).ok_or_else(damaged)?.log_id())
-}
-
-/// The last entry of a log. It may be purged.
-pub(crate) fn last_of(log: &Log) -> Result<Option<LogId>, Error> {
-    let indexes = log.indexes();
-    if indexes.is_empty() {
-        return purged_of(log);
-    }
-    let records = log.read(indexes.end - 1..indexes.end)?;
-    Ok(Some(decode_entry(records[0].clone())?.log_id))
-}
-
-/// The operations that purge a log up to this entry.
-pub(crate) fn purge_operations(log_id: LogId) -> [LogOperation; 2] {
-    let value = Bytes::copy_from_slice(&Position::of(Some(log_id)).to_bytes());
-    [LogOperation::Mark { name: PURGED, value }, LogOperation::PurgeThrough(log_id.index)]
-}
-
-/// The operation that saves the vote.
-pub(crate) fn vote_operation(vote: &Vote) -> LogOperation {
-    LogOperation::Mark { name: VOTE, value: Bytes::from(encode_vote(vote)) }
-}
-
-/// The operation that saves the last committed entry.
-pub(crate) fn committed_operation(committed: Option<LogId>) -> LogOperation {
-    let value = Bytes::copy_from_slice(&Position::of(committed).to_bytes());
-    LogOperation::Mark { name: COMMITTED, value }
-}
-
-/// The last entry and the last membership of a log that is not in use.
-pub(crate) struct LogEnd {
-    pub(crate) last: LogId,
-    pub(crate) membership: Option<Membership>,
-}
-
-impl LogEnd {
-    /// `None` if the log never had an entry.
-    pub(crate) fn read(log: &Log) -> Result<Option<LogEnd>, Error> {
-        let mut last = purged_of(log)?;
-        let mut membership = None;
-        let Range { mut start, end } = log.indexes();
-        while start < end {
-            let next = end.min(start + READ_ENTRIES);
-            for record in log.read_up_to(start..next, MESSAGE_BYTES)? {
-                let entry = decode_entry(record)?;
-                last = Some(entry.log_id);
-                if let RaftPayload::Membership(found) = &entry.payload {
-                    let position = Position::of(last);
-                    membership = Some(Membership::from_openraft(position, found));
-                }
-                start += 1;
-            }
-        }
-        Ok(last.map(|last| LogEnd { last, membership }))
-    }
-}
-
-pub(crate) fn encode_entry(entry: &RaftEntry) -> Bytes {
-    Bytes::from(entry_to_wire(entry).encode_to_vec())
-}
-
-pub(crate) fn decode_entry(record: Bytes) -> Result<RaftEntry, Error> {
-    let entry = raftpb::Entry::decode(record)
-        .map_err(|error| Error::Damaged(format!("unreadable log entry: {error}")))?;
-    entry_from_wire(entry)
-}
-
-fn encode_vote(vote: &Vote) -> Vec<u8> {
-    let mut bytes = vote.leader_id.term.to_be_bytes().to_vec();
-    bytes.extend_from_slice(&vote.leader_id.voted_for.to_be_bytes());
-    bytes.push(u8::from(vote.committed));
-    bytes
-}
-
-pub(crate) fn decode_vote(bytes: &[u8]) -> Result<Vote, Error> {
-    let damaged = || Error::Damaged("unreadable vote in the raft log".to_owned());
-    let (numbers, committed) = bytes.split_at_checked(16).ok_or_else(damaged)?;
-    // Two numbers, as in a position.
-    let numbers = Position::from_bytes(numbers).ok_or_else(damaged)?;
-    let mut vote = Vote::new(numbers.term, numbers.index);
-    vote.committed = committed == [1];
-    Ok(vote)
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_membership::{MemberId, Members};
-use etcd_proto::raftpb::{Message, MessageType, ProposalBatch};
+use etcd_proto::raftpb::{Entry, Message, MessageType, ProposalBatch};
 use openraft::raft::{StreamAppendError, TransferLeaderRequest};
 use prost::Message as _;
 use tokio::sync::{oneshot, watch};
@@ -14,6 +14,7 @@ use tonic::Status;
 use crate::channels::Channels;
 use crate::leader_confirmation::confirm_leader;
 use crate::leader_liveness::LeaderLiveness;
+use crate::log_store::LogView;
 use crate::network::Peers;
 use crate::openraft_types::{AppendEntriesRequest, LogId, RaftState, StreamAppendResult, Vote};
 use crate::peer_route::removed_status;
@@ -34,6 +35,7 @@ pub(crate) struct MessageHandler<M: StateMachine> {
     pub(crate) heartbeat_interval: Duration,
     /// Whether the log had entries when this member started.
     pub(crate) had_log: bool,
+    pub(crate) log: LogView,
     pub(crate) tasks: Tasks,
 }
 
@@ -47,19 +49,21 @@ impl<M: StateMachine> MessageHandler<M> {
         let sequence = message.sequence;
         let from = message.from;
         let kind = MessageType::try_from(message.r#type).unwrap_or(MessageType::MsgHup);
+        // Large futures are boxed, so that they do not enlarge that of every append.
         let response = match kind {
-            MessageType::MsgApp => self.append(message).await?,
-            MessageType::MsgHeartbeat => self.heartbeat(message).await?,
+            MessageType::MsgApp => self.append(append_request(message)?).await?,
+            MessageType::MsgHeartbeat => Box::pin(self.heartbeat(message)).await?,
             MessageType::MsgVote => {
-                let response = self.raft.vote(codec::vote_request_from_wire(&message)).await;
+                let response =
+                    Box::pin(self.raft.vote(codec::vote_request_from_wire(&message))).await;
                 codec::vote_response_to_wire(MessageType::MsgVoteResp, &response.map_err(stopped)?)
             }
-            MessageType::MsgPreVote => self.pre_vote(&message).await?,
-            MessageType::MsgTimeoutNow => self.transfer(&message).await?,
-            MessageType::MsgReadIndex => self.read_index().await,
-            MessageType::MsgProp => self.propose(message).await?,
+            MessageType::MsgPreVote => Box::pin(self.pre_vote(&message)).await?,
+            MessageType::MsgTimeoutNow => Box::pin(self.transfer(&message)).await?,
+            MessageType::MsgReadIndex => Box::pin(self.read_index()).await,
+            MessageType::MsgProp => self.propose(message.entries).await?,
             MessageType::MsgMemberChange => {
-                reconfiguration::respond(&self.channels.member_changes, &message).await?
+                Box::pin(reconfiguration::respond(&self.channels.member_changes, &message)).await?
             }
             MessageType::MsgGreeting => {
                 if message.reject {
@@ -99,8 +103,8 @@ impl<M: StateMachine> MessageHandler<M> {
         last.is_some_and(|last| last.elapsed() > self.heartbeat_interval * 3 / 2)
     }
 
-    async fn append(&self, message: Message) -> Result<Message, Status> {
-        let request = append_request(message)?;
+    async fn append(&self, request: AppendEntriesRequest) -> Result<Message, Status> {
+        self.log.set_leader_commit(request.leader_commit);
         let result = self.append_request(request).await?;
         Ok(codec::append_result_to_wire(MessageType::MsgAppResp, &result))
     }
@@ -190,9 +194,9 @@ impl<M: StateMachine> MessageHandler<M> {
         }
     }
 
-    async fn propose(&self, message: Message) -> Result<Message, Status> {
+    async fn propose(&self, entries: Vec<Entry>) -> Result<Message, Status> {
         let mut proposals = Vec::new();
-        for entry in message.entries {
+        for entry in entries {
             let batch = ProposalBatch::decode(entry.data)
                 .map_err(|error| Status::invalid_argument(error.to_string()))?;
             proposals.extend(batch.proposals);

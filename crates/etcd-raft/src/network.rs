@@ -25,10 +25,13 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::acknowledged_log::AcknowledgedLog;
+use crate::append_stream::{AppendStream, SentAppend};
 use crate::backoff::pause_after;
 use crate::codec;
+use crate::confirmations::Confirmations;
 use crate::connection_driver::{ConnectionOptions, RequestHandler};
 use crate::disk_space::DiskSpaces;
+use crate::message_stream::Connector;
 use crate::openraft_types::{Node, StreamAppendResult, TypeConfig, Vote};
 use crate::peer_call::CallError;
 use crate::peer_connection::PeerConnection;
@@ -38,9 +41,6 @@ use crate::snapshot::{self, Snapshot, SnapshotFiles};
 use crate::tasks::{TaskGuard, Tasks};
 use crate::timing::Timing;
 use crate::{Metrics, PeerMetrics};
-
-/// Unanswered append messages to one member.
-const APPENDS_IN_FLIGHT: usize = 64;
 
 /// After a failure the next snapshot is sent after this many times the time that the last one took: the other
 /// member's disk may be full for hours.
@@ -79,7 +79,8 @@ struct Shared {
     cluster: ClusterId,
     member: MemberId,
     version: &'static str,
-    connect: Connect,
+    connector: Connector,
+    confirmations: Confirmations,
     election_timeout: Duration,
     heartbeat_interval: Duration,
     metrics: Arc<Metrics>,
@@ -110,7 +111,7 @@ impl Peers {
         cluster: ClusterId,
         member: MemberId,
         version: &'static str,
-        connect: Connect,
+        connector: Connector,
         timing: Timing,
         metrics: Arc<Metrics>,
         tasks: Tasks,
@@ -120,7 +121,8 @@ impl Peers {
             cluster,
             member,
             version,
-            connect,
+            connector,
+            confirmations: Confirmations::default(),
             election_timeout,
             heartbeat_interval,
             metrics,
@@ -161,13 +163,17 @@ impl Peers {
             Purpose::Append | Purpose::Change => shared.election_timeout,
             Purpose::Control | Purpose::Propose => Duration::ZERO,
         };
+        // A leader would close the stream at a ping of a member that has just removed itself.
+        let may_ping = purpose != Purpose::Change;
         let options = ConnectionOptions {
             route: self.route(member, known.urls(member, urls)),
-            connect: shared.connect.clone(),
+            connector: Connector {
+                grpc: shared.connector.grpc.clone(),
+                framed: shared.connector.framed.clone().filter(|_| may_ping),
+            },
             response_timeout,
             keep_alive_timeout: shared.election_timeout,
-            // A leader would close the stream at a ping of a member that has just removed itself.
-            ping_interval: (purpose != Purpose::Change).then_some(shared.heartbeat_interval),
+            ping_interval: may_ping.then_some(shared.heartbeat_interval),
             reverse: shared.reverse.clone(),
             reverse_after,
             handler: (purpose == Purpose::Control).then(|| self.request_handler()),
@@ -212,6 +218,10 @@ impl Peers {
     /// The entries that a member has acknowledged to this one.
     pub(crate) fn acknowledged(&self, member: u64) -> AcknowledgedLog {
         self.shared.known.lock().acknowledged.entry(member).or_default().clone()
+    }
+
+    pub(crate) fn confirmations(&self) -> &Confirmations {
+        &self.shared.confirmations
     }
 
     /// The streams of other members on which this one may call them.
@@ -325,7 +335,7 @@ impl NetworkFactory {
                 Purpose::Append | Purpose::Propose | Purpose::Change => MessageType::MsgApp,
             },
             route: self.peers.route(target, urls),
-            connect: self.peers.shared.connect.clone(),
+            connect: self.peers.shared.connector.grpc.clone(),
             storage: self.storage.clone(),
             last_heartbeat: None,
             late_heartbeat: self.peers.shared.heartbeat_interval * 2,
@@ -364,6 +374,27 @@ impl Network {
         if last.is_some_and(|last| last.elapsed() > self.late_heartbeat) {
             self.metrics.late_heartbeats.increment();
         }
+    }
+
+    /// Notes what the response to an append or a heartbeat says, and converts it for openraft.
+    fn append_result(
+        &self,
+        sent: SentAppend,
+        response: &Message,
+    ) -> Result<StreamAppendResult, RPCError<TypeConfig>> {
+        let member = self.route.to;
+        if self.kind == MessageType::MsgHeartbeat {
+            let round_trip = sent.at.elapsed();
+            self.peer.round_trips.record_duration(round_trip);
+            *self.peers.shared.round_trip.lock() = round_trip;
+            self.peers.disk_spaces().record(member.0, &response.context);
+        }
+        let result = codec::append_result_from_wire(response);
+        let checked = self.acknowledged.check(member, &sent.vote, sent.acknowledged, result);
+        if matches!(checked, Ok(Ok(_) | Err(StreamAppendError::Conflict(_)))) {
+            self.peers.confirmations().record(member.0, sent.vote.leader_id.term, sent.at);
+        }
+        checked.map_err(|error| RPCError::Unreachable(Unreachable::from_string(error.to_string())))
     }
 
     async fn call(
@@ -420,38 +451,14 @@ impl RaftNetworkV2<TypeConfig> for Network {
     {
         // The connection has a timeout of its own.
         let _ = option;
-        let connection = self.entries.clone();
-        let (kind, acknowledged) = (self.kind, self.acknowledged.clone());
-        let (peers, member) = (self.peers.clone(), self.route.to.0);
-        let timed = (kind == MessageType::MsgHeartbeat).then(|| (self.peer.clone(), peers));
-        if timed.is_some() {
+        if self.kind == MessageType::MsgHeartbeat {
             self.record_heartbeat();
         }
-        let calls = input.map(move |request| {
-            // Queued here, in the order of the input. Only the responses are awaited concurrently.
-            let response = connection.call(codec::append_to_wire(kind, &request));
-            let timed = timed.clone().map(|heartbeat| (heartbeat, Instant::now()));
-            let (vote, before) = (request.vote, acknowledged.last());
-            async move {
-                let response = response.await.map_err(rpc_error)?;
-                if let Some(((peer, peers), started)) = timed {
-                    let round_trip = started.elapsed();
-                    peer.round_trips.record_duration(round_trip);
-                    *peers.shared.round_trip.lock() = round_trip;
-                    peers.disk_spaces().record(member, &response.context);
-                }
-                Ok::<_, RPCError<TypeConfig>>((
-                    vote,
-                    before,
-                    codec::append_result_from_wire(&response),
-                ))
-            }
-        });
-        let responses = calls.buffered(APPENDS_IN_FLIGHT).map(move |response| {
-            let (vote, before, result) = response?;
-            let checked = self.acknowledged.check(MemberId(member), &vote, before, result);
-            checked
-                .map_err(|error| RPCError::Unreachable(Unreachable::from_string(error.to_string())))
+        let appends =
+            AppendStream::new(input, self.kind, self.entries.clone(), self.acknowledged.clone());
+        let responses = appends.map(move |response| {
+            let (sent, response) = response.map_err(rpc_error)?;
+            self.append_result(sent, &response)
         });
         let responses: BoxStream<'s, _> = Box::pin(responses);
         Box::pin(async move { Ok(responses) })

@@ -22,23 +22,29 @@ pub(crate) fn ping_request() -> Message {
     Message { r#type: MessageType::MsgGreeting.into(), ..Message::default() }
 }
 
+/// The `context` of a forwarded proposal whose sender does not wait for the news of its success.
+pub(crate) const DEFERRABLE: &[u8] = b"Deferrable";
+
 /// The result of a request.
 pub(crate) type CallResult = Result<Message, CallError>;
 
 /// A request, and the sender of its result.
 pub(crate) struct PeerCall {
     pub(crate) request: Message,
-    pub(crate) result: oneshot::Sender<CallResult>,
+    /// `None` for a one-way request.
+    pub(crate) result: Option<oneshot::Sender<CallResult>>,
 }
 
 impl PeerCall {
     pub(crate) fn new(request: Message) -> (PeerCall, oneshot::Receiver<CallResult>) {
         let (result, receiver) = oneshot::channel();
-        (PeerCall { request, result }, receiver)
+        (PeerCall { request, result: Some(result) }, receiver)
     }
 
     /// Fails the call. The caller may be gone.
     pub(crate) fn fail(self, error: CallError) {
-        let _ = self.result.send(Err(error));
+        if let Some(result) = self.result {
+            let _ = result.send(Err(error));
+        }
     }
 }

@@ -107,6 +107,12 @@ impl PeerConnection {
         }
     }
 
+    /// Queues a request that needs no response, and may get lost.
+    pub(crate) fn send_one_way(&self, request: Message) {
+        // The connection may be closed.
+        let _ = self.calls.send(PeerCall { request, result: None });
+    }
+
     /// Sends a request that has no effect. It opens the stream if there is none.
     pub(crate) fn ping(&self) -> impl Future<Output = CallResult> + Send + use<> {
         let (call, result) = PeerCall::new(ping_request());

@@ -20,10 +20,11 @@ pub(crate) struct PeerLog {
 }
 
 impl PeerLog {
-    pub(crate) fn connected(&mut self, route: &Route) {
+    pub(crate) fn connected(&mut self, route: &Route, is_framed: bool) {
         self.is_active = true;
         self.errors.clear();
-        tracing::info!(peer_id = %route.to, "peer became active");
+        let protocol = if is_framed { "framed" } else { "gRPC" };
+        tracing::info!(peer_id = %route.to, protocol, "peer became active");
     }
 
     /// Logs that the stream broke, or a new reason why it cannot be opened.

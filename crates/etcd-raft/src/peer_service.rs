@@ -1,9 +1,10 @@
-//! The gRPC service for the messages of other members.
+//! The service for the messages of other members.
 
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Router;
 use etcd_membership::{ClusterId, MemberId};
 use etcd_proto::raftpb::peer_server::{Peer, PeerServer};
 use etcd_proto::raftpb::{Message, MessageBatch, SnapshotChunk};
@@ -12,22 +13,19 @@ use futures_util::Stream;
 use futures_util::future::FutureExt as _;
 use openraft::storage::Snapshot;
 use parking_lot::RwLock;
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::metadata::MetadataValue;
+use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Extensions, Request, Response, Status, Streaming};
 
 use crate::connection_driver::RequestHandler;
+use crate::framing::UPGRADE;
 use crate::incoming_stream::IncomingStream;
 use crate::message_handler::MessageHandler;
+use crate::message_stream::MessageStream;
 use crate::openraft_types::SnapshotMeta;
 use crate::peer_route::{MAX_MESSAGE_BYTES, header};
 use crate::reverse_calls::ReverseCalls;
 use crate::{Metrics, StateMachine, codec, snapshot};
-
-/// gRPC messages in the queue of a stream.
-const BATCHES_IN_FLIGHT: usize = 4;
 
 /// The service. Cheap to clone.
 pub(crate) struct PeerService<M: StateMachine> {
@@ -56,6 +54,28 @@ impl<M: StateMachine> PeerService<M> {
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES);
         Routes::new(server)
+    }
+
+    /// The route of the framed protocol.
+    pub(crate) fn upgrade_route(&self) -> Router {
+        let service = self.clone();
+        UPGRADE.route(move |headers, connection| {
+            let shared = service.shared().ok()?;
+            let request =
+                Request::from_parts(MetadataMap::from_headers(headers), Extensions::new(), ());
+            // A refused member tries gRPC next, where the reason is logged and returned.
+            if !shared.accepts(&request) {
+                return None;
+            }
+            let (from, accepts_requests) = (sender(&request), accepts_requests(&request));
+            let serving = shared.clone();
+            shared.handler.tasks.spawn_connection(async move {
+                if let Some(connection) = connection.await {
+                    serving.serve(from, accepts_requests, MessageStream::framed(connection)).await;
+                }
+            });
+            Some(shared.stream_metadata().into_headers())
+        })
     }
 
     /// Handles requests that other members send on streams of this one.
@@ -90,6 +110,33 @@ impl<M: StateMachine> Clone for PeerService<M> {
 }
 
 impl<M: StateMachine> Shared<M> {
+    /// Handles the messages of a stream until it ends.
+    fn serve(
+        &self,
+        from: MemberId,
+        accepts_requests: bool,
+        stream: MessageStream,
+    ) -> impl Future<Output = ()> + Send + use<M> {
+        let reverse = accepts_requests.then(|| self.reverse.register(from.0));
+        IncomingStream::new(self.handler.clone(), from, self.metrics.peer(from), stream, reverse)
+            .run(self.keep_alive_interval)
+    }
+
+    /// The metadata with which a stream is accepted.
+    fn stream_metadata(&self) -> MetadataMap {
+        let mut metadata = MetadataMap::new();
+        metadata.insert(header::KEEP_ALIVE, (self.keep_alive_interval.as_millis() as u64).into());
+        metadata
+    }
+
+    /// As [`Shared::check_metadata`], without a reason or a log line.
+    fn accepts<T>(&self, request: &Request<T>) -> bool {
+        let has = |name, value: String| request.metadata().get(name).is_some_and(|it| *it == value);
+        has(header::CLUSTER, self.cluster.to_string())
+            && has(header::TO, self.handler.member.to_string())
+            && self.handler.check_removed(sender(request)).is_ok()
+    }
+
     /// Refuses streams of other clusters, and those for other members.
     fn check_metadata<T>(&self, request: &Request<T>) -> Result<(), Status> {
         let text = |name| {
@@ -127,6 +174,11 @@ fn sender<T>(request: &Request<T>) -> MemberId {
     MemberId(from.and_then(|from| u64::from_str_radix(from, 16).ok()).unwrap_or_default())
 }
 
+/// Whether the member that opened a stream accepts requests on it.
+fn accepts_requests<T>(request: &Request<T>) -> bool {
+    request.metadata().contains_key(header::REVERSE)
+}
+
 #[tonic::async_trait]
 impl<M: StateMachine> Peer for PeerService<M> {
     type MessagesStream = Pin<Box<dyn Stream<Item = Result<MessageBatch, Status>> + Send>>;
@@ -137,23 +189,10 @@ impl<M: StateMachine> Peer for PeerService<M> {
     ) -> Result<Response<Self::MessagesStream>, Status> {
         let shared = self.shared()?;
         shared.check_metadata(&request)?;
-        let (responses, stream) = mpsc::channel(BATCHES_IN_FLIGHT);
-        let from = sender(&request);
-        let accepts_requests = request.metadata().contains_key(header::REVERSE);
-        let incoming = IncomingStream::new(
-            shared.handler.clone(),
-            from,
-            shared.metrics.peer(from),
-            responses,
-            accepts_requests.then(|| shared.reverse.register(from.0)),
-        );
-        let keep_alive = shared.keep_alive_interval;
-        shared.handler.tasks.spawn_connection(incoming.run(request.into_inner(), keep_alive));
-        let mut response: Response<Self::MessagesStream> =
-            Response::new(Box::pin(ReceiverStream::new(stream)));
-        let keep_alive = MetadataValue::from(keep_alive.as_millis() as u64);
-        response.metadata_mut().insert(header::KEEP_ALIVE, keep_alive);
-        Ok(response)
+        let (from, accepts_requests) = (sender(&request), accepts_requests(&request));
+        let (stream, body) = MessageStream::accept(request.into_inner());
+        shared.handler.tasks.spawn_connection(shared.serve(from, accepts_requests, stream));
+        Ok(Response::from_parts(shared.stream_metadata(), Box::pin(body), Extensions::new()))
     }
 
     async fn snapshot(

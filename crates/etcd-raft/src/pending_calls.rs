@@ -28,9 +28,14 @@ impl PendingCalls {
         PendingCalls { next_sequence: first_sequence, ..PendingCalls::default() }
     }
 
-    /// Adds a call. Returns its request with a sequence number, and the bytes of the request.
+    /// Adds a call. Returns its request with a sequence number, and the bytes of the request. A one-way
+    /// request gets no number.
     pub(crate) fn insert(&mut self, call: PeerCall) -> (Message, usize) {
         let PeerCall { mut request, result } = call;
+        let Some(result) = result else {
+            let bytes = request.encoded_len();
+            return (request, bytes);
+        };
         request.sequence = self.next_sequence;
         self.next_sequence += 1;
         let bytes = request.encoded_len();

@@ -20,7 +20,7 @@ use crate::disk_space::{DiskSpace, DiskSpaces};
 use crate::leader::{Leader, LeaderWatch};
 use crate::network::{Peers, Purpose};
 use crate::openraft_types::Commands;
-use crate::peer_call::CallError;
+use crate::peer_call::{CallError, DEFERRABLE};
 use crate::proposal_queue::ProposalQueue;
 use crate::state_machine_adapter::OpenRaft;
 use crate::state_proposal::StateProposal;
@@ -36,6 +36,10 @@ const BATCH_BYTES: usize = 512 << 10;
 const QUEUE: usize = 16 << 10;
 /// The pause before refused commands are proposed again, unless a new leader is known earlier.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
+
+/// The leader may defer its response to a forwarded batch of up to so many commands: this member sees
+/// them in its log. Larger batches are a sign of full load, where the log is applied later.
+const DEFERRABLE_COMMANDS: usize = 16;
 
 /// The id of commands without a waiting caller.
 const NO_CALLER: u64 = 0;
@@ -98,6 +102,8 @@ struct Finished {
 enum Outcome {
     /// Committed in the entry at this index. The callers get their replies when it is applied here.
     Appended(u64),
+    /// Applied here before the leader's response.
+    Applied,
     /// In no log: the member does not lead, or is transferring leadership.
     Refused,
     /// In no log: the leader lacks disk space for some commands.
@@ -185,7 +191,7 @@ impl<M: StateMachine> Proposer<M> {
     /// leader.
     fn dispatch(&mut self) -> Leader {
         let leader = self.leader.current();
-        while self.window.is_open()
+        while self.window.is_open(self.waiting_commands())
             && !self.is_state_proposal_in_flight
             && self.retry_at.is_none()
             && !(self.local.is_empty()
@@ -213,6 +219,10 @@ impl<M: StateMachine> Proposer<M> {
             }
         }
         leader
+    }
+
+    fn waiting_commands(&self) -> usize {
+        self.local.len() + self.forwarded.iter().map(|(batch, _)| batch.len()).sum::<usize>()
     }
 
     /// Appends a batch to this member's log.
@@ -310,10 +320,13 @@ impl<M: StateMachine> Proposer<M> {
             return;
         }
         let connection = self.peers.connection(member, urls, Purpose::Propose);
+        let applied = self.waiters.applied(batch[0].id);
+        let context = if batch.len() <= DEFERRABLE_COMMANDS { DEFERRABLE } else { b"" };
         let entry = raftpb::Entry { data: encode(batch), ..raftpb::Entry::default() };
         let message = Message {
             r#type: MessageType::MsgProp.into(),
             entries: vec![entry],
+            context: Bytes::from_static(context),
             ..Message::default()
         };
         let response = connection.call(message);
@@ -322,6 +335,8 @@ impl<M: StateMachine> Proposer<M> {
         self.window.send();
         self.in_flight.push(Box::pin(async move {
             let outcome = tokio::select! {
+                biased;
+                Ok(()) = applied => Outcome::Applied,
                 response = response => match response {
                     Ok(response) if response.reject && response.context == NO_DISK_SPACE => {
                         Outcome::NoDiskSpace
@@ -354,14 +369,14 @@ impl<M: StateMachine> Proposer<M> {
         // The commands of a state proposal are alone in flight.
         self.is_state_proposal_in_flight = false;
         match finished.outcome {
-            Outcome::Appended(_) => self.window.commit(),
+            Outcome::Appended(_) | Outcome::Applied => self.window.commit(),
             _ => self.window.discard(),
         }
         let result = match finished.outcome {
             Outcome::Appended(index) => Some(ForwardResult::Appended(index)),
             Outcome::Refused => Some(ForwardResult::Refused),
             Outcome::NoDiskSpace => Some(ForwardResult::NoDiskSpace),
-            Outcome::Unknown => None,
+            Outcome::Applied | Outcome::Unknown => None,
         };
         for sender in finished.forwarded {
             // Without a result the other member waits until its own log has the commands.
@@ -372,7 +387,7 @@ impl<M: StateMachine> Proposer<M> {
                 let ids = finished.local.iter().map(|proposal| proposal.id);
                 self.waiters.committed(ids, index);
             }
-            Outcome::Unknown => {}
+            Outcome::Applied | Outcome::Unknown => {}
             Outcome::Refused => self.retry(finished.local),
             Outcome::NoDiskSpace => {
                 let needs_disk_space = |proposal: &Proposal| M::needs_disk_space(&proposal.command);

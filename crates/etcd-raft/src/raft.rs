@@ -2,18 +2,21 @@
 
 mod starting;
 mod members;
+mod listening;
+mod reading;
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Router;
 use bytes::Bytes;
 use etcd_membership::{ClusterId, MemberId, Members};
 use etcd_proto::raftpb::Proposal;
 use etcd_storage::Log;
+use etcd_transport::Dialer;
 use futures_util::future::BoxFuture;
 use openraft::RaftMetrics;
-use tokio::runtime::Handle;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::service::Routes;
 
@@ -43,8 +46,8 @@ use crate::{
 pub use members::Progress;
 pub use starting::check_state;
 use starting::{
-    StartedTasks, bootstrap, config, first_proposal_id, open_log, peer_service, peers, start_on,
-    start_tasks, timing,
+    StartedTasks, bootstrap, config, first_proposal_id, open_log, peer_service, peers, runtime,
+    start_on, start_tasks, timing,
 };
 
 /// The options of a member.
@@ -116,6 +119,7 @@ trait Core: Send + Sync {
         tasks: &'c Tasks,
     ) -> BoxFuture<'c, Result<(), TransferError>>;
     fn confirm_leader<'c>(&'c self, peers: &'c Peers) -> BoxFuture<'c, Option<Position>>;
+    fn upgrade_route(&self) -> Router;
     fn shutdown(&self) -> BoxFuture<'_, ()>;
 }
 
@@ -139,6 +143,10 @@ impl<M: StateMachine> Core for CoreOf<M> {
         Box::pin(confirm_leader(&self.raft, peers))
     }
 
+    fn upgrade_route(&self) -> Router {
+        self.service.upgrade_route()
+    }
+
     fn shutdown(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.service.close();
@@ -159,9 +167,19 @@ impl<R: Send + 'static> Raft<R> {
         options: Options,
         machine: M,
     ) -> Result<Raft<R>, Error> {
-        let thread = Thread::start().map_err(|error| Error::Stopped(error.to_string()))?;
-        let tasks = Tasks::new(thread.handle().clone(), Handle::current());
-        Raft::start_with(options, machine, tasks, Some(thread)).await
+        Raft::start_with(options, machine, None, None).await
+    }
+
+    /// As [`Raft::start`], but sends messages in the framed protocol where it can, which costs less than gRPC.
+    ///
+    /// # Errors
+    /// As [`Raft::start`].
+    pub async fn start_with_dialer<M: StateMachine<Reply = R>>(
+        options: Options,
+        machine: M,
+        dialer: Dialer,
+    ) -> Result<Raft<R>, Error> {
+        Raft::start_with(options, machine, Some(dialer), None).await
     }
 
     /// As [`Raft::start`] for a deterministic simulation. The member starts no thread: its tasks run on the current
@@ -174,18 +192,19 @@ impl<R: Send + 'static> Raft<R> {
         machine: M,
         executor: BlockingExecutor,
     ) -> Result<Raft<R>, Error> {
-        Raft::start_with(options, machine, Tasks::simulated(executor), None).await
+        Raft::start_with(options, machine, None, Some(executor)).await
     }
 
     async fn start_with<M: StateMachine<Reply = R>>(
         options: Options,
         machine: M,
-        tasks: Tasks,
-        thread: Option<Thread>,
+        dialer: Option<Dialer>,
+        executor: Option<BlockingExecutor>,
     ) -> Result<Raft<R>, Error> {
+        let (tasks, thread) = runtime(executor)?;
         let (config, timing) = (config(&options)?.into(), timing(&options));
         let (first_error, metrics) = (FirstError::default(), Arc::<Metrics>::default());
-        let peers = peers(&options, &metrics, &tasks);
+        let peers = peers(&options, dialer, &metrics, &tasks);
         let applied = Applied::load(machine.storage())?;
         let log = open_log(options.log, &applied, first_error.clone(), tasks.guard()).await?;
         let waiters = Arc::new(Waiters::new(first_proposal_id(options.member)));
@@ -220,7 +239,8 @@ impl<R: Send + 'static> Raft<R> {
         let started = start_tasks(context.clone(), &waiters, &tasks);
         tasks.spawn(purge_log(raft.clone(), log.clone(), peers.clone(), options.catch_up_entries));
         let files = (storage, metrics.clone());
-        let service = peer_service(options.cluster, files, !is_new, context, &started, &tasks);
+        let service =
+            peer_service(options.cluster, files, (!is_new, log.view()), context, &started, &tasks);
         let StartedTasks { leader, leader_loss, channels, .. } = started;
         let handle = Inner {
             member: options.member,
@@ -312,40 +332,6 @@ impl<R: Send + 'static> Raft<R> {
         };
         let applied = tokio::time::timeout_at(deadline, applied).await;
         applied.unwrap_or(Err(ProposeError::Unknown))
-    }
-
-    /// Waits until this member's state includes everything that was committed before the call. Then a local read is
-    /// linearizable.
-    ///
-    /// # Errors
-    /// No leader confirmed a read index in time, or this member did not apply the log up to there in time. After
-    /// `LeaderChanged` the caller should try again at once.
-    pub async fn wait_for_read_index(&self, deadline: Instant) -> Result<(), ReadError> {
-        let (request, result) = oneshot::channel();
-        let shared = &self.shared;
-        let applied = async {
-            shared.channels.reads.send(request).await.map_err(|_| ReadError::Stopped)?;
-            result.await.unwrap_or(Err(ReadError::Stopped))
-        };
-        tokio::select! {
-            applied = applied => applied,
-            () = tokio::time::sleep_until(deadline) => Err(ReadError::TimedOut),
-            () = shared.tasks.stopping() => Err(ReadError::Stopped),
-        }
-    }
-
-    /// Asks a quorum whether this member still leads. Returns its term and the read index; `None` if this member does
-    /// not lead, or the quorum is silent for long.
-    ///
-    /// Each call sends messages. Concurrent callers should share one.
-    pub async fn confirm_leader(&self) -> Option<Position> {
-        self.shared.core.confirm_leader(&self.shared.peers).await
-    }
-
-    /// When this member sent the latest message by which a quorum confirmed it as the leader; now if it is the only
-    /// voter. `None` if there is none yet in this term.
-    pub fn leader_confirmed(&self) -> Option<Instant> {
-        self.shared.leader.confirmed()
     }
 
     /// Metrics since the start.
@@ -562,17 +548,6 @@ impl<R: Send + 'static> Raft<R> {
         let failed = shared.leader.metrics.with(|metrics| metrics.running_state.clone().err());
         let reason = failed.map_or_else(|| "its task ended".to_owned(), |f| f.to_string());
         Error::Stopped(shared.first_error.text().unwrap_or(reason))
-    }
-
-    /// The gRPC service for the peer listeners.
-    pub fn peer_routes(&self) -> Routes {
-        self.shared.routes.clone()
-    }
-
-    /// The thread of the consensus. The peer listeners should run there: then messages pass no other thread between
-    /// the network and the log.
-    pub fn thread(&self) -> &Handle {
-        self.shared.tasks.consensus()
     }
 }
 

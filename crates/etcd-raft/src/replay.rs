@@ -2,7 +2,7 @@
 
 use etcd_storage::Log;
 
-use crate::log_store::{decode_entry, last_of};
+use crate::log_records::{decode_entry, last_of};
 use crate::state_machine_adapter::entry_from_openraft;
 use crate::{Applied, Error, Position, StateMachine};
 

@@ -4,9 +4,10 @@ use std::any::Any;
 use std::io;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::thread::JoinHandle;
 
 use futures_util::{FutureExt, TryFutureExt};
-use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::runtime::{Builder, Handle};
 use tokio::sync::{SetOnce, oneshot};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFuture};
 use tokio_util::task::TaskTracker;
@@ -30,37 +31,38 @@ const THREAD_NAME: &str = "raft";
 /// Their tasks wake each other several times for every entry, which costs little on one thread. And no heartbeat
 /// waits for a request, or for a command that is applied.
 pub(crate) struct Thread {
+    runtime: Handle,
+    stop: CancellationToken,
     /// Invariant: `Some` until the drop.
-    runtime: Option<Runtime>,
+    thread: Option<JoinHandle<()>>,
 }
 
 impl Thread {
     pub(crate) fn start() -> io::Result<Thread> {
-        let runtime = Builder::new_multi_thread()
-            .worker_threads(1)
-            .thread_name(THREAD_NAME)
-            .enable_all()
-            .build()?;
-        Ok(Thread { runtime: Some(runtime) })
+        let runtime =
+            Builder::new_current_thread().thread_name(THREAD_NAME).enable_all().build()?;
+        let (handle, stop) = (runtime.handle().clone(), CancellationToken::new());
+        let stopped = stop.clone().cancelled_owned();
+        let thread = std::thread::Builder::new().name(THREAD_NAME.to_owned());
+        let thread = thread.spawn(move || runtime.block_on(stopped))?;
+        Ok(Thread { runtime: handle, stop, thread: Some(thread) })
     }
 
     pub(crate) fn handle(&self) -> &Handle {
-        self.runtime.as_ref().expect("it is `Some` until the drop").handle()
+        &self.runtime
     }
 }
 
 impl Drop for Thread {
     fn drop(&mut self) {
-        let Some(runtime) = self.runtime.take() else { return };
-        if std::thread::current().name() == Some(THREAD_NAME) {
-            // A thread cannot wait for its own end.
-            runtime.shutdown_background();
-            return;
+        self.stop.cancel();
+        // A thread of the runtime cannot wait for its own end.
+        if std::thread::current().name() != Some(THREAD_NAME)
+            && let Some(thread) = self.thread.take()
+        {
+            // When this returns, the tasks and their files are closed.
+            thread.join().expect("the runtime catches the panics of its tasks");
         }
-        // When this returns, the tasks and their files are closed. The drop may happen in an async task, where tokio
-        // forbids to wait for a runtime: so another thread does.
-        let ended = std::thread::spawn(move || drop(runtime)).join();
-        ended.expect("dropping a runtime does not panic");
     }
 }
 

@@ -22,6 +22,8 @@ pub(crate) struct Waiters<R> {
 
 struct Waiting<R> {
     callers: HashMap<u64, Waiter<R>>,
+    /// The first proposal of each forwarded batch in flight, and whom to tell when it is applied.
+    batches: Vec<(u64, oneshot::Sender<()>)>,
     /// No deadline is before it.
     due: Option<Instant>,
     /// The index of the last installed snapshot.
@@ -47,7 +49,12 @@ impl<R> Waiters<R> {
         Waiters {
             reads: PendingReads::default(),
             next_id: AtomicU64::new(first_id),
-            waiting: Mutex::new(Waiting { callers: HashMap::new(), due: None, snapshot_index: 0 }),
+            waiting: Mutex::new(Waiting {
+                callers: HashMap::new(),
+                batches: Vec::new(),
+                due: None,
+                snapshot_index: 0,
+            }),
             wait_until_empty: Notify::new(),
             due_earlier: Notify::new(),
         }
@@ -113,6 +120,15 @@ impl<R> Waiters<R> {
         });
     }
 
+    /// Completes when this proposal is applied here, even if its caller is gone by then.
+    pub(crate) fn applied(&self, id: u64) -> oneshot::Receiver<()> {
+        let (sender, applied) = oneshot::channel();
+        let batches = &mut self.waiting.lock().batches;
+        batches.retain(|(_, sender)| !sender.is_closed());
+        batches.push((id, sender));
+        applied
+    }
+
     pub(crate) fn is_waiting(&self, id: u64) -> bool {
         self.waiting.lock().callers.contains_key(&id)
     }
@@ -168,7 +184,14 @@ impl<R> Waiters<R> {
     /// Removes the proposals, and returns their callers in the same order; `None` for those of other members.
     pub(crate) fn take(&self, ids: impl Iterator<Item = u64>) -> Vec<Option<ReplySender<R>>> {
         let mut waiting = self.waiting.lock();
-        let taken = ids.map(|id| waiting.callers.remove(&id).map(|waiter| waiter.reply)).collect();
+        let take = |id| {
+            if let Some(at) = waiting.batches.iter().position(|(first, _)| *first == id) {
+                // The leader's response may have come first.
+                let _ = waiting.batches.swap_remove(at).1.send(());
+            }
+            waiting.callers.remove(&id).map(|waiter| waiter.reply)
+        };
+        let taken = ids.map(take).collect();
         self.notify_if_empty(&waiting.callers);
         taken
     }

@@ -113,7 +113,8 @@ impl Server {
         let options =
             settings::raft_options(&member, &clustering, &tuning, bootstrapped, log, &dialer);
         let Tracers { spans, recent } = spans::start(&tracing, &logging);
-        let raft = Raft::start(options, TracedApplier::new(applier, spans.as_ref())).await?;
+        let applier = TracedApplier::new(applier, spans.as_ref());
+        let raft = Raft::start_with_dialer(options, applier, dialer.clone()).await?;
         let request_timeout = BASE_REQUEST_TIMEOUT + member.election_timeout * 2;
         let registry = Registry::new();
         let metrics = Metrics::new(&registry, settings::detail(&monitoring));

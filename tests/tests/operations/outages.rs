@@ -25,6 +25,18 @@ fn logged_leader(cluster: &Cluster) -> usize {
 }
 
 #[test]
+fn members_connect_in_the_framed_protocol_with_and_without_tls() {
+    if !server_is_ours() {
+        return;
+    }
+    for config in [ClusterConfig::loopback(2), ClusterConfig::loopback(2).tls()] {
+        for member in &Cluster::start(&config).members {
+            assert_eq!(wait_for(member, &["peer became active"])["protocol"], "framed");
+        }
+    }
+}
+
+#[test]
 fn a_survivor_logs_the_loss_of_two_leaders_and_the_recovery() {
     let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let ids: Vec<String> = cluster.members.iter().map(id).collect();

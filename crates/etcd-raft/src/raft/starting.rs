@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use etcd_membership::{ClusterId, MemberId};
 use etcd_storage::{Log, Storage};
+use etcd_transport::Dialer;
 use openraft::errors::Fatal;
 use openraft::{Config, SnapshotPolicy};
 use tokio::runtime::Handle;
@@ -17,9 +18,11 @@ use crate::leader::LeaderWatch;
 use crate::leader_failure::LeaderFailure;
 use crate::leader_liveness::LeaderLiveness;
 use crate::leader_loss::LeaderLoss;
-use crate::log_store::{LogStore, purged_of};
+use crate::log_records::purged_of;
+use crate::log_store::{LogStore, LogView};
 use crate::member_log;
 use crate::message_handler::MessageHandler;
+use crate::message_stream::Connector;
 use crate::network::Peers;
 use crate::openraft_types::TypeConfig;
 use crate::peer_service::{PeerService, Shared};
@@ -27,7 +30,7 @@ use crate::proposer::Proposer;
 use crate::read_index::ReadIndexLoop;
 use crate::reconfiguration::{Context, Reconfiguration};
 use crate::state_machine_adapter::OpenRaft;
-use crate::tasks::{TaskGuard, Tasks};
+use crate::tasks::{BlockingExecutor, TaskGuard, Tasks, Thread};
 use crate::timers;
 use crate::timing::Timing;
 use crate::unreachable_leader;
@@ -43,6 +46,17 @@ pub(super) struct StartedTasks {
     pub(super) leader: LeaderWatch,
     pub(super) leader_loss: LeaderLoss,
     pub(super) channels: Channels,
+}
+
+/// Starts the thread of the consensus, unless the member is simulated and has an `executor`.
+pub(super) fn runtime(
+    executor: Option<BlockingExecutor>,
+) -> Result<(Tasks, Option<Thread>), Error> {
+    if let Some(executor) = executor {
+        return Ok((Tasks::simulated(executor), None));
+    }
+    let thread = Thread::start().map_err(|error| Error::Stopped(error.to_string()))?;
+    Ok((Tasks::new(thread.handle().clone(), Handle::current()), Some(thread)))
 }
 
 /// Starts the tasks beside openraft.
@@ -108,7 +122,7 @@ pub(super) fn start_tasks<M: StateMachine>(
 pub(super) fn peer_service<M: StateMachine>(
     cluster: ClusterId,
     (storage, metrics): (Storage, Arc<Metrics>),
-    had_log: bool,
+    (had_log, log): (bool, LogView),
     context: Context<M>,
     started: &StartedTasks,
     tasks: &Tasks,
@@ -123,6 +137,7 @@ pub(super) fn peer_service<M: StateMachine>(
         peers: peers.clone(),
         heartbeat_interval: timing.heartbeat_interval,
         had_log,
+        log,
         tasks: tasks.clone(),
     };
     let service = PeerService::new(Shared {
@@ -138,12 +153,17 @@ pub(super) fn peer_service<M: StateMachine>(
 }
 
 /// The connections to the other members.
-pub(super) fn peers(options: &Options, metrics: &Arc<Metrics>, tasks: &Tasks) -> Peers {
+pub(super) fn peers(
+    options: &Options,
+    dialer: Option<Dialer>,
+    metrics: &Arc<Metrics>,
+    tasks: &Tasks,
+) -> Peers {
     Peers::new(
         options.cluster,
         options.member,
         options.version,
-        options.connect.clone(),
+        Connector { grpc: options.connect.clone(), framed: dialer },
         timing(options),
         metrics.clone(),
         tasks.clone(),

@@ -110,3 +110,30 @@ fn the_first_write_after_a_snapshot_gets_its_reply() {
         assert_eq!(tokio::join!(write, heal).0, Ok(800));
     });
 }
+
+#[test]
+fn responses_from_before_a_read_do_not_confirm_the_leader() {
+    check(2, async {
+        let cluster = Cluster::new(Config { members: 3, ..PAIR }).await;
+        let leader = cluster.member(cluster.leader()).expect("it runs");
+        let followers = &cluster.ids() - &[leader.id].into();
+        let pause = || sleep(Duration::from_millis(50));
+        pause().await;
+        // The followers acknowledge an entry, but their responses are delayed.
+        cluster.network.change(|it| it.cut.extend(followers.iter().map(|id| (*id, leader.id))));
+        leader.spawn(|leader| leader.write());
+        pause().await;
+        // From now on they hear nothing, so they could have another leader.
+        cluster.network.change(|it| it.cut.extend(followers.iter().map(|id| (leader.id, *id))));
+        let cut_at = tokio::time::Instant::now();
+        pause().await;
+        let deliver = async {
+            for id in &followers {
+                pause().await;
+                cluster.network.change(|it| it.cut.remove(&(*id, leader.id)));
+            }
+        };
+        assert_eq!(tokio::join!(leader.raft.confirm_leader(), deliver).0, None);
+        assert!(leader.raft.leader_confirmed() <= Some(cut_at));
+    });
+}

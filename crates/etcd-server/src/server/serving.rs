@@ -87,6 +87,7 @@ impl Server {
         let routes = etcd_api::add_peer_routes(api.clone(), self.raft.peer_routes());
         let grpc = routes.prepare();
         let http = etcd_gateway::peer_routes(state, etcd_api::promoter(api));
+        let http = http.merge(self.raft.peer_upgrade_route());
         let serving = listener.serve(grpc, http, self.peers.clone());
         self.peer_tasks.spawn_on(serving, self.raft.thread());
     }

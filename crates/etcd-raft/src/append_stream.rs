@@ -1,0 +1,121 @@
+//! Sends openraft's append requests to one follower, and yields the responses in order.
+
+use std::collections::VecDeque;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use etcd_proto::raftpb::{Message, MessageType};
+use futures_util::future::{BoxFuture, FutureExt as _};
+use futures_util::{Stream, StreamExt as _};
+use tokio::time::{Instant, Sleep, sleep_until};
+
+use crate::acknowledged_log::AcknowledgedLog;
+use crate::codec;
+use crate::openraft_types::{AppendEntriesRequest, LogId, Vote};
+use crate::peer_call::{CallError, CallResult};
+use crate::peer_connection::PeerConnection;
+use crate::thrifty::ThriftyQueue;
+
+/// No more requests are taken while so many are unanswered.
+const APPENDS_IN_FLIGHT: usize = 64;
+
+/// What is known of a request when its response arrives.
+#[derive(Clone, Copy)]
+pub(crate) struct SentAppend {
+    pub(crate) vote: Vote,
+    pub(crate) at: Instant,
+    /// The last entry that the follower had acknowledged by then.
+    pub(crate) acknowledged: Option<LogId>,
+}
+
+/// The responses to a stream of requests. Requests that only announce a commit may get none.
+pub(crate) struct AppendStream<S> {
+    /// `None` after the last request.
+    requests: Option<S>,
+    queue: ThriftyQueue,
+    /// Runs until the deadline of `queue`.
+    timer: Option<Pin<Box<Sleep>>>,
+    calls: Calls,
+}
+
+struct Calls {
+    kind: MessageType,
+    connection: PeerConnection,
+    acknowledged: AcknowledgedLog,
+    in_flight: VecDeque<(SentAppend, BoxFuture<'static, CallResult>)>,
+    /// Whether the follower has accepted a request of this stream. Before that, a request without
+    /// entries is a heartbeat or a probe, which needs its response.
+    is_matched: bool,
+}
+
+impl Calls {
+    fn send(&mut self, request: &AppendEntriesRequest) {
+        let message = codec::append_to_wire(self.kind, request);
+        if request.entries.is_empty() && self.is_matched && self.connection.is_connected() {
+            // If it is lost, the next heartbeat announces the commit.
+            return self.connection.send_one_way(message);
+        }
+        let acknowledged = self.acknowledged.last();
+        let sent = SentAppend { vote: request.vote, at: Instant::now(), acknowledged };
+        self.in_flight.push_back((sent, self.connection.call(message).boxed()));
+    }
+}
+
+impl<S: Stream<Item = AppendEntriesRequest> + Unpin> AppendStream<S> {
+    /// `kind` is `MsgApp` or `MsgHeartbeat`.
+    pub(crate) fn new(
+        requests: S,
+        kind: MessageType,
+        connection: PeerConnection,
+        acknowledged: AcknowledgedLog,
+    ) -> AppendStream<S> {
+        let in_flight = VecDeque::new();
+        let calls = Calls { kind, connection, acknowledged, in_flight, is_matched: false };
+        AppendStream {
+            requests: Some(requests),
+            queue: ThriftyQueue::default(),
+            timer: None,
+            calls,
+        }
+    }
+
+    /// Sends all requests that are due.
+    fn poll_requests(&mut self, cx: &mut Context<'_>) {
+        while self.calls.in_flight.len() < APPENDS_IN_FLIGHT
+            && let Some(requests) = &mut self.requests
+            && let Poll::Ready(next) = requests.poll_next_unpin(cx)
+        {
+            match next {
+                Some(request) => self.queue.push(request, |due| self.calls.send(&due)),
+                None => self.requests = None,
+            }
+        }
+        let deadline = self.queue.deadline();
+        if self.timer.as_ref().map(|timer| timer.deadline()) != deadline {
+            self.timer = deadline.map(|deadline| Box::pin(sleep_until(deadline)));
+        }
+        let is_late = self.timer.as_mut().is_some_and(|timer| timer.poll_unpin(cx).is_ready());
+        if is_late || self.requests.is_none() {
+            self.queue.release(|due| self.calls.send(&due));
+        }
+    }
+}
+
+impl<S: Stream<Item = AppendEntriesRequest> + Unpin> Stream for AppendStream<S> {
+    type Item = Result<(SentAppend, Message), CallError>;
+
+    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let this = self.get_mut();
+        this.poll_requests(cx);
+        let Some((sent, response)) = this.calls.in_flight.front_mut() else {
+            return if this.requests.is_none() { Poll::Ready(None) } else { Poll::Pending };
+        };
+        let (sent, response) = (*sent, ready!(response.poll_unpin(cx)));
+        this.calls.in_flight.pop_front();
+        if let Ok(Ok(matching)) = response.as_ref().map(codec::append_result_from_wire) {
+            this.calls.is_matched = true;
+            this.queue.acknowledge(matching);
+        }
+        Poll::Ready(Some(response.map(|response| (sent, response))))
+    }
+}

@@ -1,0 +1,25 @@
+//! What the peer listeners need of a member.
+
+use axum::Router;
+use tokio::runtime::Handle;
+use tonic::service::Routes;
+
+use super::Raft;
+
+impl<R: Send + 'static> Raft<R> {
+    /// The gRPC service for the peer listeners.
+    pub fn peer_routes(&self) -> Routes {
+        self.shared.routes.clone()
+    }
+
+    /// The HTTP route on which other members switch to the framed protocol. Without it they use gRPC.
+    pub fn peer_upgrade_route(&self) -> Router {
+        self.shared.core.upgrade_route()
+    }
+
+    /// The thread of the consensus. The peer listeners should run there: then messages pass no other thread between
+    /// the network and the log.
+    pub fn thread(&self) -> &Handle {
+        self.shared.tasks.consensus()
+    }
+}

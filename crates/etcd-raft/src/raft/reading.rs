@@ -1,0 +1,46 @@
+//! What linearizable reads need of a member.
+
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use super::Raft;
+use crate::{Position, ReadError};
+
+impl<R: Send + 'static> Raft<R> {
+    /// Waits until this member's state includes everything that was committed before the call. Then a local read is
+    /// linearizable.
+    ///
+    /// # Errors
+    /// No leader confirmed a read index in time, or this member did not apply the log up to there in time. After
+    /// `LeaderChanged` the caller should try again at once.
+    pub async fn wait_for_read_index(&self, deadline: Instant) -> Result<(), ReadError> {
+        let (request, result) = oneshot::channel();
+        let shared = &self.shared;
+        let applied = async {
+            shared.channels.reads.send(request).await.map_err(|_| ReadError::Stopped)?;
+            result.await.unwrap_or(Err(ReadError::Stopped))
+        };
+        tokio::select! {
+            applied = applied => applied,
+            () = tokio::time::sleep_until(deadline) => Err(ReadError::TimedOut),
+            () = shared.tasks.stopping() => Err(ReadError::Stopped),
+        }
+    }
+
+    /// Asks a quorum whether this member still leads. Returns its term and the read index; `None` if this member does
+    /// not lead, or the quorum is silent for long.
+    ///
+    /// Each call sends messages. Concurrent callers should share one.
+    pub async fn confirm_leader(&self) -> Option<Position> {
+        self.shared.core.confirm_leader(&self.shared.peers).await
+    }
+
+    /// When this member sent the latest message by which a quorum confirmed it as the leader; now if it is the only
+    /// voter. `None` if there is none yet in this term.
+    pub fn leader_confirmed(&self) -> Option<Instant> {
+        let (leader, confirmations) = (&self.shared.leader, self.shared.peers.confirmations());
+        let exact =
+            leader.metrics.with(|metrics| confirmations.by_quorum(metrics.current_term, metrics));
+        leader.confirmed().min(exact)
+    }
+}
