@@ -4,7 +4,7 @@ use crate::data_loss::corrupt_file;
 use crate::workload;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Cluster, ClusterConfig, Signal};
+use etcd_tests::{Cluster, ClusterConfig, Scrape, Signal};
 
 /// Data that the leader cannot read itself must not spread: no follower may accept it as valid.
 #[test]
@@ -22,7 +22,13 @@ fn a_follower_keeps_its_state_when_the_leaders_snapshot_is_damaged() {
     workload::run(&cluster.members[healthy].client());
     cluster.wait_for_same_revision();
     cluster.members[lagging].stop(Signal::KILL);
+    let metric = |name| Scrape::of(&cluster.members[leader].client_url).value(name);
+    let last_index = metric("etcd_raft_log_last_index");
     let record = workload::run(&cluster.members[healthy].client());
+    eventually(workload::TIMEOUT, "a log purged past the member's last index", || {
+        cluster.members[healthy].client().put("more", "").ok()?;
+        (metric("etcd_raft_log_first_index") > last_index + 1.0).then_some(())
+    });
     corrupt_file(&cluster.members[leader].data_dir.join("member/state/00000001"), "revisions-");
 
     cluster.members[lagging].start();
