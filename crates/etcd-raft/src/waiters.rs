@@ -143,8 +143,12 @@ impl<R> Waiters<R> {
         }
     }
 
-    /// Notes that the leader has committed these proposals in the entry at `index`.
+    /// Notes that the leader has committed these proposals in the entry at `index`. Zero means that it did not
+    /// say where, like every leader of the first release.
     pub(crate) fn committed(&self, ids: impl Iterator<Item = u64>, index: u64) {
+        if index == 0 {
+            return;
+        }
         let mut waiting = self.waiting.lock();
         for id in ids {
             if let Some(waiter) = waiting.callers.get_mut(&id) {
@@ -241,6 +245,7 @@ mod tests {
         let register = || waiters.register(Instant::now() + Duration::from_secs(600));
         let [(early, early_reply), (late, late_reply), (next, mut next_reply)] =
             std::array::from_fn(|_| register());
+        waiters.committed([next].into_iter(), 0);
         waiters.committed([early].into_iter(), 10);
         waiters.snapshot_installed(12);
         assert_eq!(early_reply.await, Ok(Err(ProposeError::Unknown)));
