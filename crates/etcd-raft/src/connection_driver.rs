@@ -22,11 +22,9 @@ use crate::message_stream::{Connector, MessageSink, MessageStream};
 use crate::peer_call::{CallError, PeerCall, ping_request};
 use crate::peer_log::PeerLog;
 use crate::peer_route::{Route, header, with_metadata};
-use crate::pending_calls::PendingCalls;
+use crate::pending_calls::{BATCH_BYTES, PendingCalls};
 use crate::reverse_calls::{ReverseCalls, is_reverse};
 
-/// Bytes of waiting requests that one batch carries.
-const BATCH_BYTES: usize = 1 << 20;
 /// Waiting requests that one batch carries.
 const BATCH_REQUESTS: usize = 256;
 
@@ -77,6 +75,8 @@ pub(crate) struct ConnectionDriver {
     /// Requests of the other member that are handled.
     reverse: FuturesUnordered<BoxFuture<'static, Option<Message>>>,
     failed_attempts: Option<FailedAttempts>,
+    /// Counts all failed attempts. After each the next URL comes first, since a silent one takes a whole attempt.
+    failures: usize,
     /// Of the connections to a member, only the one for heartbeats logs whether it can be reached.
     log: Option<PeerLog>,
 }
@@ -133,6 +133,7 @@ impl ConnectionDriver {
             pending: PendingCalls::new(1),
             reverse: FuturesUnordered::new(),
             failed_attempts: None,
+            failures: 0,
         }
     }
 
@@ -198,6 +199,7 @@ impl ConnectionDriver {
         while let Ok(next) = self.calls.try_recv() {
             next.fail(error.clone());
         }
+        self.failures += 1;
         let last = Instant::now();
         let first = self.failed_attempts.as_ref().map_or(last, |failed| failed.first);
         self.failed_attempts = Some(FailedAttempts { first, last, error });
@@ -209,7 +211,9 @@ impl ConnectionDriver {
         if self.options.handler.is_some() {
             metadata.insert(header::REVERSE, "1".parse().expect("ASCII"));
         }
-        let (urls, limit) = (route.urls.current(), self.options.keep_alive_timeout);
+        let (mut urls, limit) = (route.urls.current().to_vec(), self.options.keep_alive_timeout);
+        let first_url = self.failures.checked_rem(urls.len()).unwrap_or(0);
+        urls.rotate_left(first_url);
         let (stream, metadata) = connector.open(&urls, metadata, limit).await?;
         if let Some(log) = &mut self.log {
             log.connected(route, stream.is_framed);
@@ -340,22 +344,24 @@ mod tests {
     const HEARTBEAT: Duration = Duration::from_millis(100);
 
     #[tokio::test(start_paused = true)]
-    async fn a_dead_member_is_dialed_rarely_until_it_opens_a_stream() {
+    async fn a_dead_member_is_dialed_rarely_and_at_each_url_until_it_opens_a_stream() {
         let attempts = Arc::<AtomicUsize>::default();
         let (counter, reverse) = (attempts.clone(), ReverseCalls::new(HEARTBEAT));
+        let last_url = parking_lot::Mutex::new(String::new());
         let options = ConnectionOptions {
             route: Route {
                 cluster: ClusterId(1),
                 from: MemberId(1),
                 to: MemberId(2),
-                urls: PeerUrls::new(&[]),
+                urls: PeerUrls::new(&["0".to_owned(), "1".to_owned()]),
                 version: "",
                 removed: Default::default(),
             },
             connector: Connector {
                 framed: None,
-                grpc: Arc::new(move |_| {
+                grpc: Arc::new(move |urls| {
                     counter.fetch_add(1, Ordering::Relaxed);
+                    assert_ne!(std::mem::replace(&mut *last_url.lock(), urls[0].clone()), urls[0]);
                     Err("down".to_owned())
                 }),
             },

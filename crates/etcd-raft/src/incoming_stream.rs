@@ -9,6 +9,7 @@ use futures_util::SinkExt as _;
 use futures_util::future::{BoxFuture, FutureExt as _};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use prost::Message as _;
+use tokio::task::unconstrained;
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
@@ -156,7 +157,9 @@ impl<M: StateMachine> IncomingStream<M> {
             if is_reverse(&message) {
                 self.reverse_pending.complete(message);
             } else {
-                self.pending.push(handle_request(self.handler.clone(), message).boxed());
+                // If tokio's budget ran out, it would resume the requests in reverse order.
+                self.pending
+                    .push(unconstrained(handle_request(self.handler.clone(), message)).boxed());
             }
         }
     }

@@ -58,7 +58,8 @@ impl KeepAlive {
             return (self.last_response + IDLE_PING_INTERVAL, action);
         }
         // A large request needs its time on the network.
-        let transfer = Duration::from_millis(pending.bytes() as u64 * 1000 / MIN_BANDWIDTH);
+        let transfer =
+            Duration::from_millis(pending.bytes_before_response() as u64 * 1000 / MIN_BANDWIDTH);
         let timeout = self.response_timeout + transfer;
         let deadline = self.last_response + timeout;
         match self.ping_interval.map(|interval| self.last_ping + interval) {

@@ -86,9 +86,16 @@ impl Connector {
         if let Some(dialer) = &self.framed {
             let dialing = UPGRADE.dial(dialer, urls, metadata.clone().into_headers());
             let dialed = timeout(limit, dialing).await.map_err(late)?;
-            let upgraded = dialed.map_err(|error| Status::from_error(error.into()))?;
-            if let Some((headers, connection)) = upgraded {
-                return Ok((MessageStream::framed(connection), MetadataMap::from_headers(headers)));
+            match dialed.map_err(|error| Status::from_error(error.into())) {
+                Ok(Some((headers, connection))) => {
+                    return Ok((
+                        MessageStream::framed(connection),
+                        MetadataMap::from_headers(headers),
+                    ));
+                }
+                Err(status) if Dialer::is_refused(&status) => return Err(status),
+                // A proxy for HTTP/2 may fail the TLS handshake of HTTP/1.1.
+                Ok(None) | Err(_) => {}
             }
         }
         let (outgoing, body) = mpsc::channel(BATCHES_IN_FLIGHT);

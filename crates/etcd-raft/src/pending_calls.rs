@@ -8,6 +8,9 @@ use tokio::sync::oneshot;
 
 use crate::peer_call::{CallError, CallResult, PeerCall};
 
+/// A batch takes no further request once it has so many bytes.
+pub(crate) const BATCH_BYTES: usize = 1 << 20;
+
 /// Pending calls by sequence number.
 #[derive(Default)]
 pub(crate) struct PendingCalls {
@@ -15,6 +18,8 @@ pub(crate) struct PendingCalls {
     next_sequence: u64,
     /// Invariant: the bytes of the requests in `calls`.
     bytes: usize,
+    /// No request in `calls` has more bytes.
+    largest: usize,
 }
 
 struct Pending {
@@ -39,6 +44,7 @@ impl PendingCalls {
         request.sequence = self.next_sequence;
         self.next_sequence += 1;
         let bytes = request.encoded_len();
+        self.largest = if self.calls.is_empty() { bytes } else { self.largest.max(bytes) };
         self.calls.insert(request.sequence, Pending { result, bytes });
         self.bytes += bytes;
         (request, bytes)
@@ -64,15 +70,25 @@ impl PendingCalls {
         self.calls.is_empty()
     }
 
-    /// The bytes of all requests without a response.
-    pub(crate) fn bytes(&self) -> usize {
-        self.bytes
+    /// The most bytes that the other member must receive before it can respond: one batch.
+    pub(crate) fn bytes_before_response(&self) -> usize {
+        self.bytes.min(BATCH_BYTES + self.largest)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_one_batch_counts_towards_the_timeout() {
+        let mut pending = PendingCalls::new(1);
+        let request = Message { context: vec![0; BATCH_BYTES / 2].into(), ..Message::default() };
+        for _ in 0..64 {
+            pending.insert(PeerCall::new(request.clone()).0);
+        }
+        assert!((BATCH_BYTES..2 * BATCH_BYTES).contains(&pending.bytes_before_response()));
+    }
 
     #[test]
     fn a_response_completes_its_own_call() {
@@ -83,10 +99,10 @@ mod tests {
         assert_eq!(pending.insert(second).0.sequence, 6);
         pending.complete(Message { sequence: 6, ..Message::default() });
         pending.complete(Message { sequence: 7, ..Message::default() });
-        assert!(first_result.try_recv().is_err() && pending.bytes() > 0);
+        assert!(first_result.try_recv().is_err() && pending.bytes_before_response() > 0);
         assert!(second_result.try_recv().is_ok_and(|result| result.is_ok()));
         pending.fail("closed");
         assert!(first_result.try_recv().is_ok_and(|result| result.is_err()));
-        assert!(pending.is_empty() && pending.bytes() == 0);
+        assert!(pending.is_empty() && pending.bytes_before_response() == 0);
     }
 }
