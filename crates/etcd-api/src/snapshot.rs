@@ -15,6 +15,9 @@ use crate::{Api, Error};
 
 /// The maximum number of bytes of the file in a message (etcd: 32 KiB).
 const CHUNK_BYTES: usize = 32 << 10;
+/// The same for files of at least `LARGE_FILE_BYTES`. Fewer messages save time on both sides.
+const LARGE_CHUNK_BYTES: usize = 256 << 10;
+const LARGE_FILE_BYTES: u64 = 64 << 20;
 /// The maximum number of messages that wait for a slow client.
 const MESSAGE_QUEUE: usize = 4;
 
@@ -94,6 +97,7 @@ struct Chunks<'s> {
     header: ResponseHeader,
     /// Bytes of the file that are not sent yet.
     remaining: u64,
+    chunk_bytes: usize,
     version: String,
     digest: Sha256,
     buffer: BytesMut,
@@ -107,7 +111,9 @@ impl<'s> Chunks<'s> {
         version: String,
     ) -> Chunks<'s> {
         let digest = Sha256::new();
-        Chunks { sender, header, remaining, version, digest, buffer: BytesMut::new() }
+        let chunk_bytes =
+            if remaining < LARGE_FILE_BYTES { CHUNK_BYTES } else { LARGE_CHUNK_BYTES };
+        Chunks { sender, header, remaining, chunk_bytes, version, digest, buffer: BytesMut::new() }
     }
 
     /// Sends the rest of the file, and its digest in a message of its own.
@@ -137,10 +143,10 @@ impl<'s> Chunks<'s> {
 
 impl io::Write for Chunks<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.buffer.reserve(CHUNK_BYTES - self.buffer.len());
-        let taken = bytes.len().min(CHUNK_BYTES - self.buffer.len());
+        self.buffer.reserve(self.chunk_bytes - self.buffer.len());
+        let taken = bytes.len().min(self.chunk_bytes - self.buffer.len());
         self.buffer.extend_from_slice(&bytes[..taken]);
-        if self.buffer.len() == CHUNK_BYTES {
+        if self.buffer.len() == self.chunk_bytes {
             self.send_buffer()?;
         }
         Ok(taken)

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
+use std::sync::OnceLock;
 
 use etcd_bolt::{BoltWriter, Layout};
 use etcd_raft::{Applied, Membership};
 use etcd_storage::{Table, View};
 
 use crate::cluster::VERSION;
+use crate::key_pages::KeyPages;
 use crate::{Error, Version};
 
 /// etcd's buckets by name.
@@ -40,6 +42,8 @@ pub struct Buckets<'v> {
     view: &'v View<'v>,
     applied: Applied,
     storage_version: Option<String>,
+    /// Set by measuring; `None` if the bucket `key` is small.
+    key_pages: OnceLock<Option<KeyPages>>,
 }
 
 /// Receives the buckets in name order, each followed by its pairs in key order.
@@ -55,7 +59,12 @@ impl<'v> Buckets<'v> {
         let storage_version =
             version.as_deref().and_then(Version::parse).and_then(Version::of_storage);
         let storage_version = storage_version.map(|version| version.to_string());
-        Ok(Buckets { view, applied: Applied::load_view(view)?, storage_version })
+        Ok(Buckets {
+            view,
+            applied: Applied::load_view(view)?,
+            storage_version,
+            key_pages: OnceLock::new(),
+        })
     }
 
     /// The storage version, such as "3.7.0". `None` until the cluster has a version.
@@ -70,7 +79,7 @@ impl<'v> Buckets<'v> {
     /// Fails if the storage cannot be read.
     pub fn hash(&self) -> Result<u32, Error> {
         let mut hasher = Hasher { crc: 0 };
-        self.visit(&mut hasher)?;
+        self.visit(&mut hasher, |hasher| self.visit_rows(Table::Key, hasher))?;
         Ok(hasher.crc)
     }
 
@@ -79,7 +88,15 @@ impl<'v> Buckets<'v> {
     /// # Errors
     /// Fails if the storage cannot be read.
     pub fn measure(&self) -> Result<Layout, Error> {
-        Layout::measure(|writer| self.visit(writer))
+        Layout::measure(|writer| {
+            self.visit(writer, |writer| {
+                let measured = KeyPages::measure(self.view, |run| writer.measure_leaves(run))?;
+                match self.key_pages.get_or_init(|| measured) {
+                    Some(_) => Ok(()),
+                    None => self.visit_rows(Table::Key, writer),
+                }
+            })
+        })
     }
 
     /// Writes everything as a bbolt file that etcd can read, from front to back.
@@ -87,19 +104,37 @@ impl<'v> Buckets<'v> {
     /// # Errors
     /// Fails if the storage cannot be read, or with `File` if writing to the sink fails.
     pub fn write(&self, layout: Layout, sink: &mut dyn std::io::Write) -> Result<(), Error> {
-        layout.write(sink, |writer| self.visit(writer))
+        if self.key_pages.get().is_none() {
+            self.measure()?;
+        }
+        layout.write(sink, |writer| {
+            self.visit(writer, |writer| match self.key_pages.get() {
+                Some(Some(pages)) => pages.write(self.view, writer),
+                _ => self.visit_rows(Table::Key, writer),
+            })
+        })
     }
 
-    fn visit(&self, visitor: &mut impl Visitor) -> Result<(), Error> {
+    /// Visits all buckets. `keys` supplies the pairs of the bucket `key`.
+    fn visit<V: Visitor>(
+        &self,
+        visitor: &mut V,
+        keys: impl Fn(&mut V) -> Result<(), Error>,
+    ) -> Result<(), Error> {
         for table in BUCKETS {
             visitor.bucket(table)?;
             match table {
                 Table::Meta => self.visit_merged(table, self.meta(), visitor)?,
                 Table::Auth => self.visit_merged(table, first_auth(), visitor)?,
-                table => self.visit_table(table, |key, value| visitor.pair(table, key, value))?,
+                Table::Key => keys(visitor)?,
+                table => self.visit_rows(table, visitor)?,
             }
         }
         Ok(())
+    }
+
+    fn visit_rows(&self, table: Table, visitor: &mut impl Visitor) -> Result<(), Error> {
+        self.visit_table(table, |key, value| visitor.pair(table, key, value))
     }
 
     fn visit_table(

@@ -4,7 +4,7 @@ use std::io::Write as _;
 
 use etcd_bolt::{BoltReader, Content};
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
-use etcd_proto::etcdserverpb::{AlarmRequest, CompactionRequest, InternalRaftRequest};
+use etcd_proto::etcdserverpb::{AlarmRequest, CompactionRequest, InternalRaftRequest, PutRequest};
 use etcd_proto::membershippb::ClusterVersionSetRequest;
 
 use super::*;
@@ -147,4 +147,54 @@ fn all_buckets_are_read_at_the_same_moment() {
         .expect("the storage works");
     assert_eq!(before, during);
     assert_ne!(hash(&harness.views), before);
+}
+
+/// Has about 6 MB of rows, with all sizes from a few bytes to more than a run.
+fn large_state() -> Harness {
+    let mut harness = Harness::new();
+    let sizes = [1, 100, 2100, 4000, 12_300, 12_300].into_iter().cycle().take(1000);
+    for (size, byte) in sizes.chain([700_000, 5]).zip((0..=u8::MAX).cycle()) {
+        let put =
+            PutRequest { key: "k".into(), value: vec![byte; size].into(), ..Default::default() };
+        harness.apply(InternalRaftRequest { put: Some(put), ..Default::default() }).expect("a put");
+    }
+    harness
+}
+
+/// Calls a function with every write.
+struct Sink<F>(F);
+
+impl<F: FnMut(&[u8]) -> std::io::Result<()>> std::io::Write for Sink<F> {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        self.0(bytes).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+#[test]
+fn a_large_state_gives_the_same_file_with_and_without_workers() {
+    let harness = large_state();
+    let rows = harness.rows().into_iter().filter(|(table, ..)| *table == Table::Key);
+    let rows =
+        rows.map(|(_, key, value)| format!("{} = {}", key.escape_ascii(), value.escape_ascii()));
+    let lines = file(&harness.views).into_iter().skip_while(|line| line != "key:").skip(1);
+    assert!(lines.take_while(|line| line != "lease:").eq(rows));
+
+    let layout = harness.views.buckets(|buckets| buckets.measure()).expect("the storage works");
+    let write =
+        |sink: &mut dyn std::io::Write| harness.views.buckets(|all| all.write(layout, sink));
+    let mut too_small = vec![0; 1 << 20];
+    write(&mut &mut too_small[..]).expect_err("the workers end when the sink fails");
+    let (mut first, mut concurrent) = (Vec::new(), Vec::new());
+    let mut sink = Sink(|bytes: &[u8]| {
+        if first.len() > 1 << 20 && concurrent.is_empty() {
+            write(&mut concurrent).expect("the storage works");
+        }
+        first.write_all(bytes)
+    });
+    write(&mut sink).expect("the storage works");
+    assert!(first == concurrent);
 }

@@ -37,6 +37,7 @@ mod reply;
 mod command;
 mod alarm_checks;
 mod permission_checks;
+mod key_pages;
 mod buckets;
 mod quota;
 mod slow;

@@ -26,7 +26,7 @@ impl Layout {
     pub fn measure<E: From<Error>>(
         fill: impl FnOnce(&mut BoltWriter<'_>) -> Result<(), E>,
     ) -> Result<Layout, E> {
-        run(&mut std::io::sink(), fill)
+        run(None, fill)
     }
 
     /// The size of the file in bytes.
@@ -49,7 +49,7 @@ impl Layout {
             let meta = Meta { page_size, root: self.root, pages: self.pages, transaction };
             sink.write_all(&meta.encode_page(id)).map_err(Error::from)?;
         }
-        if run(sink, fill)? != self {
+        if run(Some(sink), fill)? != self {
             return Err(Error::Changed.into());
         }
         Ok(())
@@ -57,7 +57,7 @@ impl Layout {
 }
 
 fn run<E: From<Error>>(
-    sink: &mut dyn Write,
+    sink: Option<&mut dyn Write>,
     fill: impl FnOnce(&mut BoltWriter<'_>) -> Result<(), E>,
 ) -> Result<Layout, E> {
     let mut writer = BoltWriter::new(Pages::new(sink, FIRST_PAGE));

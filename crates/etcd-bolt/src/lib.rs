@@ -3,6 +3,7 @@
 //! - [`Layout`] computes the size of a file, and then writes it from front to back. So the sink
 //!   need not seek, and the receiver can get the size first.
 //! - [`BoltWriter`] takes buckets in name order and their pairs in key order.
+//! - [`LeafRun`] builds the pages of many pairs on any thread, and [`RunLayout`] measures them.
 //! - [`BoltReader`] opens a file, and [`Entries`] iterates over a bucket. Any damage of a file is
 //!   an error, and never a panic or an endless loop.
 //!
@@ -15,6 +16,7 @@ mod error;
 mod page;
 mod meta;
 mod node;
+mod leaf_run;
 mod tree_builder;
 mod writer;
 mod layout;
@@ -24,6 +26,7 @@ mod entries;
 pub use entries::{Content, Entries, Entry};
 pub use error::Error;
 pub use layout::Layout;
+pub use leaf_run::{LeafRun, RunLayout};
 pub use page::PAGE_SIZE;
 pub use reader::{BoltReader, Bucket};
 pub use writer::BoltWriter;

@@ -2,16 +2,17 @@
 
 use std::io::Write;
 
-use crate::Error;
 use crate::node::{Node, bucket_value};
 use crate::page::{Kind, PAGE_SIZE};
+use crate::{Error, RunLayout};
 
 /// The minimum number of elements in a branch, as in bbolt.
 const BRANCH_MINIMUM: usize = 2;
 
 /// Numbers pages and writes them in that order.
 pub(crate) struct Pages<'s> {
-    sink: &'s mut dyn Write,
+    /// `None` while the file is measured.
+    sink: Option<&'s mut dyn Write>,
     next: u64,
     /// The page being written. Its allocation is reused.
     buffer: Vec<u8>,
@@ -19,7 +20,7 @@ pub(crate) struct Pages<'s> {
 
 impl<'s> Pages<'s> {
     /// The first page that is written has the number `next`.
-    pub(crate) fn new(sink: &'s mut dyn Write, next: u64) -> Pages<'s> {
+    pub(crate) fn new(sink: Option<&'s mut dyn Write>, next: u64) -> Pages<'s> {
         Pages { sink, next, buffer: Vec::new() }
     }
 
@@ -28,12 +29,26 @@ impl<'s> Pages<'s> {
         self.next
     }
 
+    /// Writes whole pages that have their numbers.
+    pub(crate) fn write_encoded(&mut self, pages: &[u8]) -> Result<(), Error> {
+        self.next += (pages.len() / PAGE_SIZE) as u64;
+        Ok(self.sink.as_mut().map_or(Ok(()), |sink| sink.write_all(pages))?)
+    }
+
+    /// Counts pages of so many bytes.
+    pub(crate) fn skip(&mut self, bytes: usize) -> Result<(), Error> {
+        self.next += (bytes / PAGE_SIZE) as u64;
+        if self.sink.is_some() && bytes > 0 { Err(Error::Changed) } else { Ok(()) }
+    }
+
     fn write(&mut self, node: &Node) -> Result<u64, Error> {
         let id = self.next;
         self.buffer.clear();
         node.encode(id, &mut self.buffer)?;
         self.buffer.resize(self.buffer.len().next_multiple_of(PAGE_SIZE), 0);
-        self.sink.write_all(&self.buffer)?;
+        if let Some(sink) = &mut self.sink {
+            sink.write_all(&self.buffer)?;
+        }
         self.next += 1 + u64::from(node.overflow()?);
         // Values of megabytes are rare, so a large buffer is not kept.
         self.buffer.shrink_to(16 * PAGE_SIZE);
@@ -75,6 +90,35 @@ impl Tree {
         self.leaf.push(u64::from(flags), key, value)
     }
 
+    /// Must be called before the pages of a run are written.
+    pub(crate) fn begin_run(
+        &mut self,
+        run: &RunLayout,
+        pages: &mut Pages<'_>,
+    ) -> Result<(), Error> {
+        let Some(first) = run.leaves.first() else { return Ok(()) };
+        if first.first_key <= self.last_key {
+            return Err(Error::Unordered);
+        }
+        self.last_key.clone_from(&run.last_key);
+        self.write_leaf(pages)
+    }
+
+    /// Appends the leaves of a run, which were written from page `first` on.
+    pub(crate) fn end_run(
+        &mut self,
+        run: &RunLayout,
+        first: u64,
+        pages: &mut Pages<'_>,
+    ) -> Result<(), Error> {
+        let mut id = first;
+        for leaf in &run.leaves {
+            self.push_branch(0, &leaf.first_key, id, pages)?;
+            id += leaf.pages() as u64;
+        }
+        Ok(())
+    }
+
     /// Writes the remaining pages, and returns the bucket's value for the parent tree.
     pub(crate) fn finish(mut self, pages: &mut Pages<'_>) -> Result<Vec<u8>, Error> {
         if self.branches.is_empty() && self.leaf.is_inline() {
@@ -96,10 +140,19 @@ impl Tree {
             self.write_branch(level, pages)?;
             level += 1;
         }
-        pages.write(&self.branches[level])
+        let root = &mut self.branches[level];
+        if root.len() < BRANCH_MINIMUM
+            && let Some((_, only_leaf)) = root.pop()
+        {
+            return Ok(only_leaf);
+        }
+        pages.write(root)
     }
 
     fn write_leaf(&mut self, pages: &mut Pages<'_>) -> Result<(), Error> {
+        if self.leaf.len() == 0 {
+            return Ok(());
+        }
         let id = pages.write(&self.leaf)?;
         let first_key = self.leaf.first_key().to_vec();
         self.leaf.clear();

@@ -1,8 +1,8 @@
 //! Streams sorted buckets and pairs into pages.
 
-use crate::Error;
 use crate::page::BUCKET_FLAG;
 use crate::tree_builder::{Pages, Tree};
+use crate::{Error, LeafRun, RunLayout};
 
 /// Takes the contents of a file in order. [`Layout`](crate::Layout) makes one.
 ///
@@ -55,6 +55,30 @@ impl<'s> BoltWriter<'s> {
     pub fn pair(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error> {
         let bucket = self.bucket.as_mut().ok_or(Error::NoBucket)?;
         bucket.tree.push(0, key, value, &mut self.pages)
+    }
+
+    /// Appends the pairs of a run to the bucket.
+    ///
+    /// # Errors
+    /// As [`BoltWriter::pair`].
+    pub fn leaves(&mut self, mut run: LeafRun) -> Result<(), Error> {
+        let bucket = self.bucket.as_mut().ok_or(Error::NoBucket)?;
+        bucket.tree.begin_run(&run.layout, &mut self.pages)?;
+        let first = self.pages.end();
+        self.pages.write_encoded(run.finish(first)?)?;
+        bucket.tree.end_run(&run.layout, first, &mut self.pages)
+    }
+
+    /// Takes the place of [`BoltWriter::leaves`] while a file is measured.
+    ///
+    /// # Errors
+    /// As [`BoltWriter::pair`], and `Changed` while the file is written.
+    pub fn measure_leaves(&mut self, run: &RunLayout) -> Result<(), Error> {
+        let bucket = self.bucket.as_mut().ok_or(Error::NoBucket)?;
+        bucket.tree.begin_run(run, &mut self.pages)?;
+        let first = self.pages.end();
+        self.pages.skip(run.byte_size())?;
+        bucket.tree.end_run(run, first, &mut self.pages)
     }
 
     /// Writes the remaining pages. Returns the root page and the number of pages.

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{Read as _, Seek as _, Write as _};
 
-use etcd_bolt::{BoltReader, BoltWriter, Bucket, Content, Error, Layout, PAGE_SIZE};
+use etcd_bolt::{
+    BoltReader, BoltWriter, Bucket, Content, Error, Layout, LeafRun, PAGE_SIZE, RunLayout,
+};
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 
@@ -271,4 +273,68 @@ fn a_file_on_disk_is_opened_by_its_path() {
     on_disk.reopen().expect("it exists").read_to_end(&mut bytes).expect("readable");
     assert_eq!(bytes, write(&large()));
     assert!(matches!(BoltReader::open(&on_disk.path().join("none")), Err(Error::Io(_))));
+}
+
+/// Writes groups of values with these lengths, as runs or as single pairs, and reads them back. Returns the size.
+fn check_runs(groups: &[(bool, Vec<usize>)]) -> u64 {
+    let fill = |writer: &mut BoltWriter<'_>, is_measuring: bool| {
+        writer.bucket(b"key")?;
+        let mut keys = (0_u32..).map(u32::to_be_bytes);
+        for (is_run, lengths) in groups {
+            let (mut run, mut layout) = (LeafRun::with_capacity(0), RunLayout::default());
+            for (&length, key) in lengths.iter().zip(&mut keys) {
+                match (is_run, is_measuring) {
+                    (false, _) => writer.pair(&key, &vec![key[3]; length])?,
+                    (true, false) => run.pair(&key, &vec![key[3]; length])?,
+                    (true, true) => layout.pair(&key, length)?,
+                }
+            }
+            writer.leaves(run)?;
+            writer.measure_leaves(&layout)?;
+        }
+        Ok::<_, Error>(())
+    };
+    let layout = Layout::measure(|writer| fill(writer, true)).expect("ordered");
+    let mut file = tempfile::tempfile().expect("a file");
+    layout.write(&mut file, |writer| fill(writer, false)).expect("as measured");
+    assert_eq!(file.metadata().expect("a file").len(), layout.byte_size());
+    let reader = BoltReader::of(file).expect("valid");
+    let bucket = reader.entries(&reader.root()).next().expect("a bucket").expect("valid");
+    let Content::Bucket(bucket) = bucket.content else { panic!("no bucket") };
+    let mut entries = reader.entries(&bucket);
+    for (&length, key) in
+        groups.iter().flat_map(|group| &group.1).zip((0_u32..).map(u32::to_be_bytes))
+    {
+        let entry = entries.next().expect("a pair").expect("valid");
+        assert_eq!(entry.key[..], key);
+        assert!(matches!(entry.content, Content::Value(value) if value == vec![key[3]; length]));
+    }
+    assert!(entries.next().is_none());
+    layout.byte_size()
+}
+
+#[test]
+fn runs_of_leaves_mix_with_pairs_and_need_little_padding() {
+    check_runs(&[(true, vec![])]);
+    check_runs(&[(true, vec![1])]);
+    let mixed = vec![0, 4060, 4061, 70_000, 3, 900, 900, 900, 900, 900];
+    check_runs(&[(false, vec![1]), (true, mixed.clone()), (true, mixed), (false, vec![2])]);
+    let bytes = check_runs(&vec![(true, vec![12_300; 100]); 10]);
+    assert!(bytes < 1000 * 12_300 * 11 / 10, "{bytes}");
+}
+
+#[test]
+fn a_run_must_be_in_order_and_have_its_values() {
+    let mut run = RunLayout::default();
+    run.pair(b"b", 1).expect("the first");
+    assert!(matches!(run.pair(b"b", 1), Err(Error::Unordered)));
+    let fill = |writer: &mut BoltWriter<'_>, before: &[u8]| {
+        writer.bucket(b"key")?;
+        writer.pair(before, b"")?;
+        writer.measure_leaves(&run)
+    };
+    assert!(matches!(Layout::measure(|writer| fill(writer, b"b")), Err(Error::Unordered)));
+    let layout = Layout::measure(|writer| fill(writer, b"a")).expect("ordered");
+    let written = layout.write(&mut Vec::new(), |writer| fill(writer, b"a"));
+    assert!(matches!(written, Err(Error::Changed)));
 }

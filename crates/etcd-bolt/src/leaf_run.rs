@@ -1,0 +1,122 @@
+//! Builds consecutive leaves of a bucket apart from the file, so that several threads can share the work.
+
+use crate::Error;
+use crate::node::Node;
+use crate::page::{ELEMENT_BYTES, HEADER_BYTES, Kind, PAGE_SIZE};
+
+/// A leaf gets overflow pages until it has so many pairs; bbolt does not split such a leaf either. The pairs share
+/// the padding of one page.
+const LEAF_PAIRS_MIN: usize = 4;
+/// A leaf of this size gets no more overflow pages, since its padding hardly counts.
+const LARGE_LEAF_BYTES: usize = 16 * PAGE_SIZE;
+
+/// The leaf pages of consecutive pairs, for [`BoltWriter::leaves`](crate::BoltWriter::leaves).
+#[derive(Debug)]
+pub struct LeafRun {
+    pub(crate) layout: RunLayout,
+    /// All leaves but the last, with 0 as their page number.
+    pages: Vec<u8>,
+    last: Node,
+}
+
+/// The leaves that a [`LeafRun`] of the same pairs has. It needs only the lengths of the values.
+#[derive(Debug, Default)]
+pub struct RunLayout {
+    pub(crate) leaves: Vec<Leaf>,
+    pub(crate) last_key: Vec<u8>,
+    bytes: usize,
+}
+
+#[derive(Debug)]
+pub(crate) struct Leaf {
+    pub(crate) first_key: Vec<u8>,
+    pairs: usize,
+    /// Without padding.
+    bytes: usize,
+}
+
+impl LeafRun {
+    /// Allocates so many bytes for pages.
+    pub fn with_capacity(bytes: usize) -> LeafRun {
+        let (pages, last) = (Vec::with_capacity(bytes), Node::new(Kind::Leaf));
+        LeafRun { layout: RunLayout::default(), pages, last }
+    }
+
+    /// Appends a pair.
+    ///
+    /// # Errors
+    /// `Unordered` for a key that is empty or not greater than the last, `TooLarge` for 2 GiB and more.
+    pub fn pair(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error> {
+        let leaves = self.layout.leaves.len();
+        self.layout.pair(key, value.len())?;
+        if self.layout.leaves.len() > leaves {
+            self.encode_last()?;
+        }
+        self.last.push(0, key, value)
+    }
+
+    /// Returns the pages, numbered from `first` on.
+    pub(crate) fn finish(&mut self, first: u64) -> Result<&[u8], Error> {
+        self.encode_last()?;
+        let mut page = 0;
+        for leaf in &self.layout.leaves {
+            // A header starts with the number of its page.
+            let id = (first + page as u64).to_le_bytes();
+            self.pages[page * PAGE_SIZE..][..id.len()].copy_from_slice(&id);
+            page += leaf.pages();
+        }
+        Ok(&self.pages)
+    }
+
+    fn encode_last(&mut self) -> Result<(), Error> {
+        if self.last.len() > 0 {
+            self.last.encode(0, &mut self.pages)?;
+            self.pages.resize(self.pages.len().next_multiple_of(PAGE_SIZE), 0);
+            self.last.clear();
+        }
+        Ok(())
+    }
+}
+
+impl RunLayout {
+    /// Appends a pair whose value has so many bytes.
+    ///
+    /// # Errors
+    /// As [`LeafRun::pair`].
+    pub fn pair(&mut self, key: &[u8], value_bytes: usize) -> Result<(), Error> {
+        if key <= self.last_key.as_slice() {
+            return Err(Error::Unordered);
+        }
+        let bytes = key.len().saturating_add(value_bytes);
+        if bytes > i32::MAX as usize {
+            return Err(Error::TooLarge { bytes });
+        }
+        key.clone_into(&mut self.last_key);
+        let added = ELEMENT_BYTES + bytes;
+        if !self.leaves.last().is_some_and(|leaf| leaf.takes(added)) {
+            self.bytes = self.byte_size() + HEADER_BYTES;
+            self.leaves.push(Leaf { first_key: key.to_vec(), pairs: 0, bytes: HEADER_BYTES });
+        }
+        let leaf = self.leaves.last_mut().expect("one was added");
+        leaf.pairs += 1;
+        leaf.bytes += added;
+        self.bytes += added;
+        Ok(())
+    }
+
+    /// The size of the pages.
+    pub fn byte_size(&self) -> usize {
+        self.bytes.next_multiple_of(PAGE_SIZE)
+    }
+}
+
+impl Leaf {
+    pub(crate) fn pages(&self) -> usize {
+        self.bytes.div_ceil(PAGE_SIZE)
+    }
+
+    fn takes(&self, bytes: usize) -> bool {
+        self.bytes + bytes <= self.pages() * PAGE_SIZE
+            || (self.pairs < LEAF_PAIRS_MIN && self.bytes < LARGE_LEAF_BYTES)
+    }
+}
