@@ -56,16 +56,9 @@ fn main() {
 fn sample(members: &[Member]) -> Sample {
     let mut sum = Sample::default();
     for process in members.iter().filter(|member| member.is_started()).map(Member::process) {
-        sum.cpu += cpu_time(process.id());
+        sum.cpu += process.cpu_time();
         sum.lines += process.lines().len();
         sum.files += Resources::of(process).files;
     }
     sum
-}
-
-/// `utime` and `stime` of proc_pid_stat(5), which count hundredths of a second.
-fn cpu_time(process: u32) -> Duration {
-    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).expect("the member runs");
-    let ticks = stat.split(' ').skip(13).take(2).map(|text| text.parse::<u64>().expect("a number"));
-    Duration::from_millis(ticks.sum::<u64>() * 10)
 }

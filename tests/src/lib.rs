@@ -9,7 +9,8 @@
 //! - [`StalledDisk`] blocks syncs, [`VolatileDisk`] simulates a power failure, and
 //!   [`FaultyDisk`](faulty_disk::FaultyDisk) fails one chosen call.
 //! - [`PeerLatency`](peer_latency::PeerLatency) adds latency between members;
-//!   [`PeerProxies`](peer_proxies::PeerProxies) stall or drop the traffic to one member.
+//!   [`PeerProxies`](peer_proxies::PeerProxies) stall or drop the traffic to one member, and
+//!   [`PeerThrottle`](peer_throttle::PeerThrottle) breaks a connection after a number of bytes.
 //! - [`History`] runs writers and records which puts were acknowledged; [`Churn`] changes keys and
 //!   leases at random.
 //! - [`WatchRecorder`] records watch events across member failures; [`lease_expiry`] bounds the
@@ -50,6 +51,7 @@ pub mod fixture;
 mod peer_proxy;
 pub mod peer_latency;
 pub mod peer_proxies;
+pub mod peer_throttle;
 pub mod stalled_disk;
 pub mod faulty_disk;
 pub mod volatile_disk;

@@ -120,6 +120,19 @@ impl Process {
         std::fs::read_dir(directory).expect("the process runs").count()
     }
 
+    /// `utime` and `stime` of proc_pid_stat(5), which count hundredths of a second.
+    ///
+    /// # Panics
+    ///
+    /// If the process has exited.
+    pub fn cpu_time(&self) -> Duration {
+        let stat =
+            std::fs::read_to_string(format!("/proc/{}/stat", self.id())).expect("the member runs");
+        let ticks =
+            stat.split(' ').skip(13).take(2).map(|text| text.parse::<u64>().expect("a number"));
+        Duration::from_millis(ticks.sum::<u64>() * 10)
+    }
+
     /// What the process has logged so far.
     pub fn lines(&self) -> Vec<String> {
         self.log.lock().lines.clone()

@@ -50,6 +50,7 @@ mod confirmations;
 mod thrifty;
 mod append_stream;
 mod snapshot;
+mod snapshot_transfer;
 mod state_machine_adapter;
 mod replay;
 mod openraft_metrics;

@@ -59,6 +59,13 @@ impl LogView {
         }
     }
 
+    /// Sets the free bytes on the log's disk.
+    pub(crate) fn set_free_bytes(&self, bytes: u64) {
+        if let Some(shared) = self.shared.upgrade() {
+            shared.retention_pins.set_free_bytes(bytes);
+        }
+    }
+
     /// `None` if the log is closed.
     pub(crate) fn stats(&self) -> Option<LogStats> {
         let Shared { log, tail, .. } = &*self.shared.upgrade()?;

@@ -37,7 +37,8 @@ use crate::peer_call::CallError;
 use crate::peer_connection::PeerConnection;
 use crate::peer_route::{Connect, PeerUrls, Route};
 use crate::reverse_calls::ReverseCalls;
-use crate::snapshot::{self, Snapshot, SnapshotFiles};
+use crate::snapshot::{Snapshot, SnapshotFiles};
+use crate::snapshot_transfer;
 use crate::tasks::{TaskGuard, Tasks};
 use crate::timing::Timing;
 use crate::{Metrics, PeerMetrics};
@@ -45,7 +46,6 @@ use crate::{Metrics, PeerMetrics};
 /// After a failure the next snapshot is sent after this many times the time that the last one took: the other
 /// member's disk may be full for hours.
 const SNAPSHOT_BACKOFF: u32 = 9;
-const SNAPSHOT_BACKOFF_MAX: Duration = Duration::from_secs(10);
 
 /// What a connection is for. Each purpose has its own, so a large append never delays a heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -510,7 +510,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
         }
         let started = Instant::now();
         let tasks = &self.peers.shared.tasks;
-        let sending = snapshot::send(&self.storage, &vote, &self.route, &self.connect, tasks);
+        let sending =
+            snapshot_transfer::send(&self.storage, &vote, &self.route, &self.connect, tasks);
         let sending = self.peer.snapshots_sent.count(sending);
         let sent = async {
             let error = match sending.await {
@@ -525,7 +526,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
             tracing::warn!(peer = %self.route.to, %error, "failed to send database snapshot");
             // Unpins the log entries after it: the next snapshot ends at a later entry.
             drop(snapshot);
-            tokio::time::sleep((started.elapsed() * SNAPSHOT_BACKOFF).min(SNAPSHOT_BACKOFF_MAX))
+            tokio::time::sleep((started.elapsed() * SNAPSHOT_BACKOFF).min(error.max_backoff()))
                 .await;
             Err(StreamingError::Unreachable(Unreachable::from_string(error.to_string())))
         };

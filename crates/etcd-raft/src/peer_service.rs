@@ -7,12 +7,14 @@ use std::time::Duration;
 use axum::Router;
 use etcd_membership::{ClusterId, MemberId};
 use etcd_proto::raftpb::peer_server::{Peer, PeerServer};
-use etcd_proto::raftpb::{Message, MessageBatch, SnapshotChunk};
+use etcd_proto::raftpb::snapshots_server::{Snapshots, SnapshotsServer};
+use etcd_proto::raftpb::{Message, MessageBatch, SnapshotChunk, TransferMessage};
 use etcd_storage::Storage;
 use futures_util::Stream;
 use futures_util::future::FutureExt as _;
 use openraft::storage::Snapshot;
 use parking_lot::RwLock;
+use tokio::sync::watch;
 use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
 use tonic::{Extensions, Request, Response, Status, Streaming};
@@ -25,7 +27,12 @@ use crate::message_stream::MessageStream;
 use crate::openraft_types::SnapshotMeta;
 use crate::peer_route::{MAX_MESSAGE_BYTES, header};
 use crate::reverse_calls::ReverseCalls;
-use crate::{Metrics, StateMachine, codec, snapshot};
+use crate::snapshot::{self, SnapshotFiles};
+use crate::snapshot_transfer::{self, Duplex, SnapshotReceiver};
+use crate::{Applied, Metrics, Position, StateMachine, codec};
+
+/// The limit of a message of a snapshot transfer. The largest lists the files, with about 100 bytes for each.
+const MAX_OFFER_BYTES: usize = 16 << 20;
 
 /// The service. Cheap to clone.
 pub(crate) struct PeerService<M: StateMachine> {
@@ -38,6 +45,8 @@ pub(crate) struct Shared<M: StateMachine> {
     pub(crate) cluster: ClusterId,
     pub(crate) handler: Arc<MessageHandler<M>>,
     pub(crate) storage: Storage,
+    pub(crate) snapshots: SnapshotReceiver,
+    pub(crate) applied: watch::Receiver<Position>,
     pub(crate) reverse: ReverseCalls,
     pub(crate) keep_alive_interval: Duration,
     pub(crate) metrics: Arc<Metrics>,
@@ -53,7 +62,9 @@ impl<M: StateMachine> PeerService<M> {
         let server = PeerServer::new(self.clone())
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES);
-        Routes::new(server)
+        let snapshots =
+            SnapshotsServer::new(self.clone()).max_decoding_message_size(MAX_OFFER_BYTES);
+        Routes::new(server).add_service(snapshots)
     }
 
     /// The route of the framed protocol.
@@ -166,6 +177,36 @@ impl<M: StateMachine> Shared<M> {
         }
         self.handler.check_removed(sender(request))
     }
+
+    /// Receives a snapshot and installs it. Returns the response for its sender.
+    async fn install_snapshot(
+        &self,
+        sender: MemberId,
+        receiving: impl Future<Output = Result<(Message, Applied, SnapshotFiles), Status>>,
+    ) -> Result<Message, Status> {
+        let peer = self.metrics.peer(sender);
+        let received = peer.snapshots_received.count(receiving).await;
+        let (header, applied, files) = received.inspect_err(|status| {
+            let error = status.message();
+            tracing::warn!(peer = %sender, error, "failed to receive database snapshot");
+        })?;
+        tracing::info!(
+            local_member_id = %self.handler.member, remote_snapshot_sender_id = %sender,
+            incoming_snapshot_index = applied.position.index, "received and saved database snapshot"
+        );
+        let meta = SnapshotMeta {
+            last_log_id: applied.position.log_id(),
+            last_membership: applied.membership.to_stored(),
+        };
+        let snapshot = Snapshot { meta, snapshot: files };
+        let vote = codec::vote(&header);
+        let installed = self.handler.raft.install_full_snapshot(vote, snapshot).await;
+        let response = installed.map_err(|error| Status::unavailable(error.to_string()))?;
+        if response.vote == vote {
+            self.handler.record_leader(&vote);
+        }
+        Ok(codec::snapshot_response_to_wire(&response.vote))
+    }
 }
 
 /// The member that opened a stream.
@@ -202,29 +243,36 @@ impl<M: StateMachine> Peer for PeerService<M> {
         let shared = self.shared()?;
         shared.check_metadata(&request)?;
         let sender = sender(&request);
-        let peer = shared.metrics.peer(sender);
         let (chunks, tasks) = (request.into_inner(), &shared.handler.tasks);
         let receiving = snapshot::receive(&shared.storage, &shared.metrics, chunks, tasks);
-        let received = peer.snapshots_received.count(receiving).await;
-        let (header, applied, files) = received.inspect_err(|status| {
-            let error = status.message();
-            tracing::warn!(peer = %sender, error, "failed to receive database snapshot");
-        })?;
-        tracing::info!(
-            local_member_id = %shared.handler.member, remote_snapshot_sender_id = %sender,
-            incoming_snapshot_index = applied.position.index, "received and saved database snapshot"
-        );
-        let meta = SnapshotMeta {
-            last_log_id: applied.position.log_id(),
-            last_membership: applied.membership.to_stored(),
-        };
-        let snapshot = Snapshot { meta, snapshot: files };
-        let vote = codec::vote(&header);
-        let installed = shared.handler.raft.install_full_snapshot(vote, snapshot).await;
-        let response = installed.map_err(|error| Status::unavailable(error.to_string()))?;
-        if response.vote == vote {
-            shared.handler.record_leader(&vote);
-        }
-        Ok(Response::new(codec::snapshot_response_to_wire(&response.vote)))
+        shared.install_snapshot(sender, receiving).await.map(Response::new)
+    }
+}
+
+#[tonic::async_trait]
+impl<M: StateMachine> Snapshots for PeerService<M> {
+    type TransferStream = Pin<Box<dyn Stream<Item = Result<TransferMessage, Status>> + Send>>;
+
+    async fn transfer(
+        &self,
+        request: Request<Streaming<TransferMessage>>,
+    ) -> Result<Response<Self::TransferStream>, Status> {
+        let shared = self.shared()?;
+        shared.check_metadata(&request)?;
+        let sender = sender(&request);
+        let (sent, responses) = snapshot_transfer::outgoing();
+        let duplex = Duplex::new(sent, request.into_inner());
+        // A complete snapshot is installed even if the connection breaks.
+        shared.handler.tasks.clone().spawn_connection(async move {
+            let mut attempt = shared.snapshots.attempt(duplex);
+            let response = shared.install_snapshot(sender, attempt.receive()).await;
+            let mut applied = shared.applied.clone();
+            let applied = |index| async move {
+                // An error means that the member has stopped.
+                let _ = applied.wait_for(|applied| applied.index >= index).await;
+            };
+            attempt.finish(response, applied).await;
+        });
+        Ok(Response::new(Box::pin(responses)))
     }
 }

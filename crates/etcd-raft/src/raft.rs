@@ -1,5 +1,6 @@
 //! The handle of a member's consensus.
 
+mod disk;
 mod starting;
 mod members;
 mod listening;

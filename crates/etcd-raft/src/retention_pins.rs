@@ -8,9 +8,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// The most bytes of entries that are kept after a snapshot. If more are appended while a member installs it, the
-/// member gets another snapshot: unpinned the log could fill the disk.
-const MAX_PINNED_BYTES: u64 = 1 << 30;
+/// So many bytes of entries are kept after a snapshot of any size.
+const MIN_LIMIT_BYTES: u64 = 1 << 30;
 
 /// The pins of one log. Indexes start at 0, as openraft's. Cheap to clone; clones share the pins.
 ///
@@ -25,6 +24,10 @@ pub(crate) struct RetentionPins {
 struct Shared {
     /// Bytes of entries appended since the start.
     appended: AtomicU64,
+    /// The size of the state at the last snapshot.
+    state_bytes: AtomicU64,
+    /// The free space on the log's disk.
+    free_bytes: AtomicU64,
     pins: Mutex<Pins>,
 }
 
@@ -69,6 +72,23 @@ impl RetentionPins {
         self.shared.appended.fetch_add(bytes, Ordering::Relaxed);
     }
 
+    pub(crate) fn set_state_bytes(&self, bytes: u64) {
+        self.shared.state_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    pub(crate) fn set_free_bytes(&self, bytes: u64) {
+        self.shared.free_bytes.store(bytes, Ordering::Relaxed);
+    }
+
+    /// The most bytes of entries that are kept after a snapshot. A larger state takes longer to send, but the entries
+    /// must leave as much free space as they take. If more are appended, the member gets another snapshot, of which
+    /// it has most files.
+    fn limit(&self) -> u64 {
+        let Shared { state_bytes, free_bytes, .. } = &*self.shared;
+        let bytes = state_bytes.load(Ordering::Relaxed).min(free_bytes.load(Ordering::Relaxed));
+        bytes.max(MIN_LIMIT_BYTES)
+    }
+
     /// Keeps the entries after index `after`.
     pub(crate) fn pin(&self, after: u64) -> RetentionPin {
         let start = Start { after, appended: self.shared.appended.load(Ordering::Relaxed) };
@@ -88,10 +108,12 @@ impl RetentionPins {
         matched: impl Fn(u64, Duration) -> Option<u64>,
     ) -> u64 {
         let appended = self.shared.appended.load(Ordering::Relaxed);
-        let is_affordable = |start: &Start| appended - start.appended <= MAX_PINNED_BYTES;
+        let limit = self.limit();
+        let is_affordable = |start: &Start| appended - start.appended <= limit;
         let mut first = unpinned;
         let mut pins = self.shared.pins.lock();
-        for start in pins.in_progress.values().filter(|start| is_affordable(start)) {
+        pins.in_progress.retain(|_, start| is_affordable(start));
+        for start in pins.in_progress.values() {
             first = first.min(start.after + 1);
         }
         pins.installed.retain(|member, Installed { start, took }| {
@@ -112,7 +134,10 @@ impl RetentionPin {
     /// them.
     pub(crate) fn installed_by(self, member: u64) {
         let installed = Installed { start: self.start, took: self.created_at.elapsed() };
-        self.retention_pins.shared.pins.lock().installed.insert(member, installed);
+        let mut pins = self.retention_pins.shared.pins.lock();
+        if pins.in_progress.contains_key(&self.id) {
+            pins.installed.insert(member, installed);
+        }
     }
 }
 
@@ -160,11 +185,27 @@ mod tests {
     }
 
     #[test]
+    fn a_large_state_pins_up_to_its_size_and_the_free_space() {
+        for (state_gib, free_gib, first_kept) in [(30, 50, 41), (4, 50, 90), (30, 4, 90)] {
+            let retention_pins = RetentionPins::default();
+            retention_pins.set_state_bytes(state_gib << 30);
+            retention_pins.set_free_bytes(free_gib << 30);
+            let pin = retention_pins.pin(40);
+            retention_pins.record_appended(5 << 30);
+            assert_eq!(retention_pins.first_kept(90, all_have(0)), first_kept);
+            // A purge frees space, but brings no entry back.
+            retention_pins.set_free_bytes(50 << 30);
+            pin.installed_by(7);
+            assert_eq!(retention_pins.first_kept(90, all_have(0)), first_kept);
+        }
+    }
+
+    #[test]
     fn more_than_the_most_bytes_are_not_pinned() {
         let retention_pins = RetentionPins::default();
         retention_pins.record_appended(5);
         let first = retention_pins.pin(40);
-        retention_pins.record_appended(MAX_PINNED_BYTES);
+        retention_pins.record_appended(MIN_LIMIT_BYTES);
         assert_eq!(retention_pins.first_kept(90, all_have(0)), 41);
         retention_pins.record_appended(1);
         assert_eq!(retention_pins.first_kept(90, all_have(0)), 90);

@@ -1,9 +1,11 @@
-//! Sends the whole state to a member that needs entries which are purged.
+//! The files of a snapshot, and the transfer of all of them in one stream, to and from members of earlier releases.
+//! Other members use the module `snapshot_transfer`.
 
 use std::io::{ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_figures::Stopwatch;
@@ -40,7 +42,7 @@ pub(crate) enum SnapshotFiles {
 
 /// A directory that is removed on drop, unless it was moved before.
 #[derive(Debug)]
-pub(crate) struct ScratchDirectory(PathBuf);
+pub(crate) struct ScratchDirectory(pub(crate) PathBuf);
 
 impl ScratchDirectory {
     pub(crate) fn path(&self) -> &Path {
@@ -64,6 +66,18 @@ pub(crate) enum SendError {
     Io(#[from] std::io::Error),
     #[error("{}", .0.message())]
     Peer(#[from] Status),
+}
+
+impl SendError {
+    /// The longest pause before the next attempt. A broken connection may work again at once, but a disk may be full
+    /// for hours.
+    pub(crate) fn max_backoff(&self) -> Duration {
+        let broken = [Code::Unavailable, Code::Unknown, Code::Cancelled];
+        match self {
+            SendError::Peer(status) if broken.contains(&status.code()) => Duration::from_secs(1),
+            _ => Duration::from_secs(10),
+        }
+    }
 }
 
 /// Makes a checkpoint of the state and sends it. Returns the response of the member, which it sends when the snapshot
@@ -181,13 +195,6 @@ pub(crate) async fn receive(
         _ => return Err(Status::invalid_argument("a snapshot starts with its header")),
     };
     let directory = scratch_directory(storage, "receiving");
-    let failed = |error: std::io::Error| {
-        let text = format!("cannot write a snapshot to {}: {error}", directory.display());
-        match error.kind() {
-            ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Status::resource_exhausted(text),
-            _ => Status::internal(text),
-        }
-    };
     let (parts, received) = mpsc::channel::<Part>(CHUNKS_IN_FLIGHT);
     let writing =
         tokio::spawn(write_files(directory.clone(), received, metrics.clone(), tasks.clone()));
@@ -200,8 +207,26 @@ pub(crate) async fn receive(
     }
     drop(parts);
     let written = writing.await.map_err(|error| Status::internal(error.to_string()))?;
-    let scratch = written.map_err(failed)?;
+    let scratch = written.map_err(|error| write_error(&directory, &error))?;
     metrics.snapshot_saves.record_duration(started.elapsed());
+    let (applied, files) = verify(scratch, tasks).await?;
+    Ok((header, applied, files))
+}
+
+/// The status for a snapshot that could not be written to `directory`.
+pub(crate) fn write_error(directory: &Path, error: &std::io::Error) -> Status {
+    let text = format!("cannot write a snapshot to {}: {error}", directory.display());
+    match error.kind() {
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Status::resource_exhausted(text),
+        _ => Status::internal(text),
+    }
+}
+
+/// Verifies the contents of a received snapshot, and reads its position.
+pub(crate) async fn verify(
+    scratch: ScratchDirectory,
+    tasks: &Tasks,
+) -> Result<(Applied, SnapshotFiles), Status> {
     let checked = tasks.run_blocking(move || {
         // Damage on the sender's disk must be found before this replaces the member's own state.
         Storage::verify_checkpoint(&scratch.0).map_err(crate::Error::from)?;
@@ -210,7 +235,7 @@ pub(crate) async fn receive(
     let (applied, scratch) = checked.await?.map_err(|error| {
         Status::data_loss(format!("the snapshot arrived intact, but is unusable: {error}"))
     })?;
-    Ok((header, applied, SnapshotFiles::Received(scratch)))
+    Ok((applied, SnapshotFiles::Received(scratch)))
 }
 
 /// Writes parts until their sender is gone. An incomplete snapshot is removed on a blocking thread.
@@ -304,12 +329,12 @@ impl Writer {
     }
 }
 
-fn invalid(what: &str) -> std::io::Error {
+pub(crate) fn invalid(what: &str) -> std::io::Error {
     std::io::Error::new(std::io::ErrorKind::InvalidData, format!("the snapshot has {what}"))
 }
 
 /// A directory that no other snapshot uses.
-fn scratch_directory(storage: &Storage, what: &str) -> PathBuf {
+pub(crate) fn scratch_directory(storage: &Storage, what: &str) -> PathBuf {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     let number = NEXT.fetch_add(1, Ordering::Relaxed);
     storage.scratch_directory(&format!("{what}-{number}"))

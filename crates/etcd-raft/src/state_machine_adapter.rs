@@ -337,8 +337,10 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         let pin = self.retention_pins.pin(last);
         let storage = self.storage.clone();
         // The flush goes on if openraft's task is cancelled.
-        let flushed = self.tasks.run_blocking(move || storage.flush()).await?;
-        flushed.map_err(|error| self.first_error.record(error))?;
+        let flushed =
+            self.tasks.run_blocking(move || storage.flush().map(|()| storage.sizes())).await?;
+        let sizes = flushed.map_err(|error| self.first_error.record(error))?;
+        self.retention_pins.set_state_bytes(sizes.total);
         let position = Position::of(self.meta.last_log_id);
         tracing::info!(index = position.index, term = position.term, "saved snapshot");
         Ok(Snapshot { meta: self.meta.clone(), snapshot: SnapshotFiles::Deferred(pin) })

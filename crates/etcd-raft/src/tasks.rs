@@ -138,6 +138,27 @@ impl Tasks {
         result.await.map_err(io::Error::other)
     }
 
+    /// Runs a future, and the tasks that it spawns, on a thread of their own. They may block it, and are cancelled
+    /// when this call is.
+    pub(crate) async fn run_on_own_thread<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> io::Result<T> {
+        if self.executor.is_some() {
+            return Ok(work.await);
+        }
+        let cancel = self.stop.child_token();
+        let _cancel_on_drop = cancel.clone().drop_guard();
+        let running = self.run_blocking(move || {
+            let runtime = Builder::new_current_thread().enable_all().build()?;
+            let result = runtime.block_on(cancel.run_until_cancelled(work));
+            // The lookup of a name may still be running.
+            runtime.shutdown_background();
+            result.ok_or_else(|| io::Error::other("the member is stopping"))
+        });
+        running.await?
+    }
+
     fn until_stop(
         &self,
         task: impl Future<Output = ()> + Send + 'static,

@@ -69,6 +69,7 @@ pub(crate) async fn monitor(raft: Raft<Reply>, directories: Vec<PathBuf>) {
             );
         }
         raft.set_disk_space(space);
+        raft.set_free_bytes(disk.free);
     }
 }
 

@@ -3,6 +3,7 @@
 
 mod compaction;
 mod snapshot_install;
+mod snapshot_transfer;
 mod transaction;
 mod watch;
 

@@ -9,7 +9,7 @@ use prost::Message;
 use prost_types::FileDescriptorSet;
 
 /// The files that no other file imports. The rest are compiled as their imports.
-const ROOTS: [&str; 11] = [
+const ROOTS: [&str; 12] = [
     "etcdserverpb/raft_internal.proto",
     "etcdserverpb/v2_request.proto",
     "grpc/health/v1/health.proto",
@@ -17,6 +17,7 @@ const ROOTS: [&str; 11] = [
     "leasepb/waiting_keys.proto",
     "membershippb/promotion.proto",
     "raftpb/log.proto",
+    "raftpb/snapshot.proto",
     "snappb/snap.proto",
     "v3electionpb/election.proto",
     "v3lockpb/lock.proto",

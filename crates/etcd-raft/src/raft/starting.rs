@@ -29,6 +29,7 @@ use crate::peer_service::{PeerService, Shared};
 use crate::proposer::Proposer;
 use crate::read_index::ReadIndexLoop;
 use crate::reconfiguration::{Context, Reconfiguration};
+use crate::snapshot_transfer::SnapshotReceiver;
 use crate::state_machine_adapter::OpenRaft;
 use crate::tasks::{BlockingExecutor, TaskGuard, Tasks, Thread};
 use crate::timers;
@@ -127,7 +128,7 @@ pub(super) fn peer_service<M: StateMachine>(
     started: &StartedTasks,
     tasks: &Tasks,
 ) -> PeerService<M> {
-    let Context { member, raft, peers, members, timing, .. } = context;
+    let Context { member, raft, peers, members, applied, timing, .. } = context;
     let handler = MessageHandler {
         member,
         raft,
@@ -143,6 +144,8 @@ pub(super) fn peer_service<M: StateMachine>(
     let service = PeerService::new(Shared {
         cluster,
         handler: Arc::new(handler),
+        snapshots: SnapshotReceiver::new(storage.clone(), metrics.clone(), tasks.clone()),
+        applied,
         storage,
         reverse: peers.reverse().clone(),
         keep_alive_interval: timing.heartbeat_interval,

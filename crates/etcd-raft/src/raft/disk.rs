@@ -1,0 +1,11 @@
+//! The disk space that the log may use.
+
+use super::Raft;
+
+impl<R> Raft<R> {
+    /// Sets the free bytes on the log's disk. While a member receives a snapshot, the log keeps the entries after it:
+    /// up to 1 GiB, or else no more than these bytes and than the size of the state.
+    pub fn set_free_bytes(&self, bytes: u64) {
+        self.shared.log.set_free_bytes(bytes);
+    }
+}

@@ -1,0 +1,179 @@
+//! Snapshots of a large store: `etcdctl snapshot save`, and a member that joins while puts go on.
+//!
+//! `ETCD_SERVER=PATH cargo run --release -p etcd-tests --example large_snapshot -- --gigabytes 30 --join`
+
+#![expect(clippy::print_stdout, reason = "it is a program for people")]
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, LazyLock};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use clap::Parser;
+use etcd_proto::etcdserverpb::TxnRequest;
+use etcd_tests::cluster::eventually;
+use etcd_tests::process::command_without_etcd_env;
+use etcd_tests::{Client, Cluster, ClusterConfig, Latencies, Member, Resources, churn};
+use rand::distr::{Alphanumeric, SampleString};
+
+const VALUE_BYTES: usize = 12_000;
+const PUTS_PER_TXN: usize = 64;
+const FILLERS: usize = 4;
+const WRITERS: u32 = 20;
+/// How long puts are timed before and after the join.
+const CALM: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(3600);
+const QUOTA: &str = "--quota-backend-bytes=1099511627776";
+
+/// Fills a cluster in $TMPDIR with values of 12 KB that compress to a quarter, and times snapshots of it.
+#[derive(Parser)]
+struct Arguments {
+    /// The size of all values.
+    #[arg(long, default_value_t = 4.7)]
+    gigabytes: f64,
+    /// The members before the join.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..))]
+    members: u8,
+    /// The pause after the fill, in which files are compressed.
+    #[arg(long, default_value_t = 0)]
+    rest_seconds: u64,
+    /// Saves a snapshot with this etcdctl. May be repeated.
+    #[arg(long, value_name = "ETCDCTL")]
+    save: Vec<PathBuf>,
+    /// Adds a member.
+    #[arg(long, required_unless_present = "save")]
+    join: bool,
+    /// Puts of 12 KB a second during the join.
+    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..))]
+    rate: u32,
+}
+
+fn main() {
+    let arguments = Arguments::parse();
+    let config = ClusterConfig::loopback(arguments.members.into());
+    let cluster = Cluster::start(&config.flag(QUOTA));
+    let leader = &cluster.members[cluster.leader()];
+    fill(&leader.client_url, (arguments.gigabytes * 1e9) as usize);
+    thread::sleep(Duration::from_secs(arguments.rest_seconds));
+    for etcdctl in &arguments.save {
+        save(leader, etcdctl, &cluster.home.path().join("snapshot.db"));
+    }
+    if arguments.join {
+        join(&cluster, leader, arguments.rate);
+    }
+}
+
+/// A third is random text, and the rest repeats it.
+fn value() -> String {
+    static TEXT: LazyLock<String> =
+        LazyLock::new(|| Alphanumeric.sample_string(&mut rand::rng(), 8 << 20));
+    let start = rand::random_range(0..TEXT.len() - VALUE_BYTES);
+    TEXT[start..][..VALUE_BYTES / 3].repeat(3)
+}
+
+fn fill(url: &str, bytes: usize) {
+    let started = Instant::now();
+    thread::scope(|scope| {
+        for filler in 0..FILLERS {
+            scope.spawn(move || {
+                let client = Client::new(url).with_deadline(TIMEOUT);
+                for txn in (filler..bytes / VALUE_BYTES / PUTS_PER_TXN).step_by(FILLERS) {
+                    let put = |number| churn::put(&format!("/pods/{txn}/{number}"), &value());
+                    let success = (0..PUTS_PER_TXN).map(put).collect();
+                    client.txn(TxnRequest { success, ..TxnRequest::default() }).expect("a txn");
+                }
+            });
+        }
+    });
+    println!("filled in {:.1?}", started.elapsed());
+}
+
+fn save(member: &Member, etcdctl: &Path, file: &Path) {
+    let memory_mib = || Resources::of(member.process()).memory_kib >> 10;
+    let (started, before, cpu) = (Instant::now(), memory_mib(), member.process().cpu_time());
+    let mut command = command_without_etcd_env(etcdctl);
+    command.args(["--endpoints", &member.client_url, "snapshot", "save"]).arg(file);
+    let mut peak = before;
+    let output = thread::scope(|scope| {
+        let saving = scope.spawn(|| command.output().expect("etcdctl starts"));
+        eventually(TIMEOUT, "a snapshot", || {
+            peak = peak.max(memory_mib());
+            saving.is_finished().then_some(())
+        });
+        saving.join().expect("etcdctl has run")
+    });
+    assert!(output.status.success(), "{output:?}");
+    println!(
+        "saved {} MB in {:.1?}; the member used {:.2?} of CPU, and grew from {before} to {peak} MiB",
+        file.metadata().expect("a snapshot").len() / 1_000_000,
+        started.elapsed(),
+        member.process().cpu_time() - cpu,
+    );
+    std::fs::remove_file(file).expect("a snapshot");
+}
+
+fn join(cluster: &Cluster, leader: &Member, rate: u32) {
+    let mut new = Member::standalone(cluster.home.path());
+    new.set_flag(
+        "--initial-cluster",
+        &format!("{},{}={}", cluster.initial_cluster(), new.name, new.peer_url),
+    );
+    new.set_flag("--initial-cluster-state", "existing");
+    new.arguments.push(QUOTA.to_owned());
+    let [client, new_client] = [leader, &new].map(|member| member.client().with_deadline(TIMEOUT));
+    let url = &leader.client_url;
+    println!("puts before: {}", put_during(url, rate, || thread::sleep(CALM)));
+    let during = put_during(url, rate, || {
+        // A second voter would cost etcd its quorum.
+        let id = client.add_learner(&new.peer_url).expect("a learner").member.expect("its id").id;
+        let started = Instant::now();
+        new.start();
+        new.process().wait_for_line("ready to serve client requests", TIMEOUT);
+        println!("the new member served after {:.1?}", started.elapsed());
+        let revision = |client: &Client| Some(client.status().ok()?.header?.revision);
+        eventually(TIMEOUT, "a member that lags by less than 0.1 s", || {
+            (revision(&client)? - revision(&new_client)? <= i64::from(rate / 10)).then_some(())
+        });
+        eventually(TIMEOUT, "a promotion", || client.promote_member(id).ok());
+        println!("it had caught up and voted after {:.1?}", started.elapsed());
+    });
+    println!("puts during the join: {during}");
+    println!("puts after: {}", put_during(url, rate, || thread::sleep(CALM)));
+    for line in leader.process().lines().iter().filter(|line| line.contains("database snapshot")) {
+        println!("{line}");
+    }
+    let revision = new_client.put("end", "").expect("a put");
+    let [old, new] = [client, new_client]
+        .map(|client| eventually(TIMEOUT, "a hash", || client.hash_kv(revision).ok()).hash);
+    assert_eq!(old, new, "the members differ");
+    println!("HashKV is equal");
+}
+
+/// Puts at a fixed rate while `work` runs. A latency counts from the time at which its put was due.
+fn put_during(url: &str, rate: u32, work: impl FnOnce()) -> Latencies {
+    let (started, interval) = (Instant::now(), Duration::from_secs(1) / rate);
+    thread::scope(|scope| {
+        // The writers end when it is dropped, also by a panic.
+        let running = Arc::new(());
+        let writers = (0..WRITERS).map(|writer| {
+            let running = Arc::downgrade(&running);
+            scope.spawn(move || {
+                let (client, mut latencies) = (Client::new(url), Latencies::default());
+                let mut due = started + interval * writer;
+                while running.strong_count() > 0 {
+                    thread::sleep(due.saturating_duration_since(Instant::now()));
+                    client.put(&format!("/updated/{writer}"), &value()).expect("no put fails");
+                    latencies.add(due.elapsed());
+                    due += interval * WRITERS;
+                }
+                latencies
+            })
+        });
+        let writers: Vec<_> = writers.collect();
+        work();
+        drop(running);
+        let mut all = Latencies::default();
+        writers.into_iter().for_each(|writer| all.append(writer.join().expect("no put fails")));
+        all
+    })
+}
