@@ -26,6 +26,7 @@ pub struct Batch {
     pub(crate) counts: ChangeCounts,
     /// The length of a key that is too long for [`Table::Key`](crate::Table::Key).
     pub(crate) invalid_key_len: Option<usize>,
+    pub(crate) defers_reclaim: bool,
 }
 
 /// A change in RocksDB. Keys include the prefix of their table.
@@ -113,6 +114,12 @@ impl Batch {
             let (start, end) = (table.row(range.start), table.range_end(range.end));
             self.other_changes.push(Change::DeleteRange(start, end));
         }
+    }
+
+    /// Leaves the space of the deleted rows to [`Storage::reclaim`](crate::Storage::reclaim), so that
+    /// a series of deletions rewrites each file only once.
+    pub fn defer_reclaim(&mut self) {
+        self.defers_reclaim = true;
     }
 
     /// Whether the batch changes nothing.

@@ -15,7 +15,9 @@ use rustix::fs::statvfs;
 
 use crate::batch::Change;
 use crate::column_families::{self, Family};
-use crate::revisions::{Appender, Contents, ReclaimPolicy, Revisions, RowLocation};
+use crate::revisions::{
+    Appender, Contents, IndexedFile, ReclaimPolicy, Replacement, Revisions, RowLocation,
+};
 use crate::sizes::InUse;
 use crate::{Batch, Error, Sizes, StateMetrics, StorageOptions};
 
@@ -194,10 +196,10 @@ impl Generation {
     pub(crate) fn commit(&self, batch: Batch) -> Result<Maintenance, Error> {
         self.check_failure()?;
         let started = Stopwatch::start();
-        let Batch { rows, other_changes, mut deletions, counts, .. } = batch;
+        let Batch { rows, other_changes, mut deletions, counts, defers_reclaim, .. } = batch;
         let deletion_lock = (!deletions.is_empty()).then(|| self.revisions.lock_deletions());
         let deleted = match deletion_lock {
-            Some(_) => self.revisions.find(&mut deletions)?,
+            Some(_) => self.record_damage(self.revisions.find(&mut deletions))?,
             None => Vec::new(),
         };
         let mut appender = self.revisions.appender();
@@ -209,21 +211,8 @@ impl Generation {
         let unflushed = self.unflushed_bytes.fetch_add(bytes, Ordering::Relaxed);
         self.in_use.count(counts);
         self.metrics.commits.record_duration(started.elapsed());
-        if deletion_lock.is_some() {
-            match self.revisions.reclaim(ReclaimPolicy::HalfDeleted) {
-                // The old files are still in use, and the next deletion tries again.
-                Err(Error::NoSpace { path }) => {
-                    tracing::warn!(
-                        path,
-                        "no space to rewrite files of revisions without deleted rows"
-                    );
-                }
-                reclaimed => reclaimed?,
-            }
-            drop(deletion_lock);
-            if self.revisions.appender().obsolete_files() >= OBSOLETE_FILES_MAX {
-                self.flush()?;
-            }
+        if deletion_lock.is_some() && !defers_reclaim {
+            while self.reclaim_if_space()? {}
         }
         Ok(match unflushed / self.unflushed_limit.max(1) {
             0 if unsynced < UNSYNCED_BYTES => Maintenance::None,
@@ -231,6 +220,68 @@ impl Generation {
             1..STALL_FACTOR => Maintenance::Flush,
             STALL_FACTOR.. => Maintenance::FlushNow,
         })
+    }
+
+    /// See [`Storage::reclaim`](crate::Storage::reclaim).
+    pub(crate) fn reclaim(&self) -> Result<bool, Error> {
+        self.check_failure()?;
+        let _deleting = self.revisions.lock_deletions();
+        if self.reclaim_if_space()? {
+            return Ok(true);
+        }
+        if !self.revisions.appender().has_space_to_free() {
+            return Ok(false);
+        }
+        // This may also make room for a rewrite that has failed.
+        self.flush().map(|()| true)
+    }
+
+    fn reclaim_if_space(&self) -> Result<bool, Error> {
+        match self.reclaim_next(ReclaimPolicy::MostDeleted) {
+            // The old files are still in use, and the next deletion tries again.
+            Err(Error::NoSpace { path }) if self.failure.get().is_none() => {
+                tracing::warn!(path, "no space to rewrite files of revisions without deleted rows");
+                Ok(false)
+            }
+            reclaimed => reclaimed,
+        }
+    }
+
+    /// Returns whether a file was rewritten or dropped. The caller must hold the lock for deletions.
+    fn reclaim_next(&self, policy: ReclaimPolicy) -> Result<bool, Error> {
+        let is_reclaimed = self.record_damage(self.revisions.reclaim_next(policy))?;
+        if self.revisions.appender().obsolete_files() >= OBSOLETE_FILES_MAX {
+            self.flush()?;
+        }
+        Ok(is_reclaimed)
+    }
+
+    /// Writes the index file of a closed file, if there is a summarizer.
+    pub(crate) fn write_index(&self, file: &IndexedFile) -> Result<(), Error> {
+        let Some(summarize) = self.revisions.summarizer.get() else { return Ok(()) };
+        let index = file.build_index(*summarize)?;
+        self.unless_obsolete(file, || file.write_index(&index))
+    }
+
+    /// Replaces a closed file by its other form.
+    pub(crate) fn replace_file(&self, file: &IndexedFile, new: Replacement) -> Result<(), Error> {
+        self.unless_obsolete(file, || {
+            let new = Arc::new(new.install(&file.file)?);
+            self.revisions.appender().replace_form(&new);
+            Ok(())
+        })
+    }
+
+    /// Calls `change` while no flush removes the file and no checkpoint links it.
+    fn unless_obsolete(
+        &self,
+        file: &IndexedFile,
+        change: impl FnOnce() -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let _flushing = self.flushing.lock();
+        self.check_failure()?;
+        let is_used = self.revisions.closed().iter().any(|it| it.file.number == file.file.number);
+        if is_used { change() } else { Ok(()) }
     }
 
     /// Writes the changes of a batch. Returns about how many bytes they add to the memtable.
@@ -278,7 +329,7 @@ impl Generation {
         let started = Stopwatch::start();
         let _compacting = self.metrics.compacting.hold();
         let deletion_lock = self.revisions.lock_deletions();
-        self.revisions.reclaim(ReclaimPolicy::AnyDeleted)?;
+        while self.reclaim_next(ReclaimPolicy::AnyDeleted)? {}
         drop(deletion_lock);
         let mut flushing = self.flushing.lock();
         self.flush_locked(&mut flushing, ActiveFile::KeepOpen)?;
@@ -320,7 +371,10 @@ impl Generation {
     /// Passes on the result of a read, and remembers the error if it is damage.
     pub(crate) fn record_damage<T>(&self, read: Result<T, Error>) -> Result<T, Error> {
         read.inspect_err(|error| {
-            if matches!(error, Error::Damaged { .. }) {
+            if let Error::Damaged { path, .. } = error {
+                if self.is_writable {
+                    Revisions::remove_index(&self.path, Path::new(path));
+                }
                 // Only the first damage is kept.
                 let _ = self.damage.set(error.clone());
             }

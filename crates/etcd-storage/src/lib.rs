@@ -23,7 +23,9 @@ mod batch;
 mod generation;
 mod generations;
 mod view;
+mod summaries;
 mod state;
+mod maintainer;
 mod log;
 mod deprecated;
 
@@ -33,11 +35,14 @@ pub use deprecated::{Done, Engine, Leap, LogFigures, StateFigures};
 pub use engine_stats::EngineStats;
 pub use error::Error;
 pub use log::{Log, LogOperation, LogOptions, OnWritten, SimulatedLogWriter};
+pub use maintainer::{Compression, Maintainer};
 pub use metrics::{LogMetrics, StateMetrics};
 pub use options::StorageOptions;
+pub use revisions::{RowSummary, Summarizer};
 pub use scan::Seek;
 pub use sizes::Sizes;
 pub use state::Storage;
+pub use summaries::Summaries;
 pub use table::{Table, TableId};
 pub use view::View;
 

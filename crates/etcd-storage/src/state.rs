@@ -13,7 +13,8 @@ use rocksdb::ReadOptions;
 use crate::column_families::{self, Family};
 use crate::generation::{Generation, Maintenance};
 use crate::generations::Generations;
-use crate::revisions::Revisions;
+use crate::revisions::{self, Replacement, Revisions, Summarizer};
+use crate::summaries::Summaries;
 use crate::{
     Batch, EngineStats, Error, Seek, Sizes, StateMetrics, StorageOptions, TableId, View, scan,
 };
@@ -140,6 +141,10 @@ impl Storage {
         Ok(self.shared.current.load())
     }
 
+    pub(crate) fn generation(&self) -> Arc<Generation> {
+        self.shared.current.load_full()
+    }
+
     /// The value of `key` in `table`.
     pub fn get(&self, table: impl Into<TableId>, key: &[u8]) -> Result<Option<Bytes>, Error> {
         let generation = self.shared.current.load();
@@ -206,6 +211,26 @@ impl Storage {
         generation.record_damage(scanned.map_err(|error| generation.error(&error)))
     }
 
+    /// The current rows of [`Table::Key`](crate::Table::Key), for scans that need no values.
+    pub fn summaries(&self) -> Summaries {
+        let generation = self.generation();
+        Summaries { contents: generation.revisions.contents(), generation }
+    }
+
+    /// Sets what index files keep of each value, until the next [`install`](Storage::install). All
+    /// users of a state must set the same.
+    pub fn set_summarizer(&self, summarizer: Summarizer) {
+        self.generation().revisions.summarizer.get_or_init(|| summarizer);
+    }
+
+    /// Writes the missing index files, for a program that runs no [`Maintainer`](crate::Maintainer).
+    pub fn write_indexes(&self) -> Result<(), Error> {
+        let generation = Guard::into_inner(self.writable()?);
+        let files = generation.revisions.closed();
+        let mut missing = files.iter().filter(|file| file.is_large() && !file.file.has_index());
+        generation.record_damage(missing.try_for_each(|file| generation.write_index(file)))
+    }
+
     /// The row with the greatest key of `table`.
     pub fn last(&self, table: impl Into<TableId>) -> Result<Option<(Bytes, Bytes)>, Error> {
         let generation = self.shared.current.load_full();
@@ -261,7 +286,7 @@ impl Storage {
     /// Applies all changes of `batch` atomically. They are durable after the next [`flush`].
     ///
     /// A batch that deletes rows of [`Table::Key`](crate::Table::Key) may take tens of
-    /// milliseconds, as it also rewrites files of which half is deleted. Other batches can be
+    /// milliseconds, as it also rewrites files with many deleted rows. Other batches can be
     /// committed meanwhile.
     ///
     /// # Errors
@@ -282,6 +307,39 @@ impl Storage {
             Maintenance::Flush => self.run_in_background(Generation::flush),
             Maintenance::FlushNow => generation.flush(),
         }
+    }
+
+    /// Takes one step to give the space of deleted rows of [`Table::Key`](crate::Table::Key) back to
+    /// the file system: writes at most one file. Returns whether to call it again.
+    pub fn reclaim(&self) -> Result<bool, Error> {
+        Guard::into_inner(self.writable()?).reclaim()
+    }
+
+    /// Decompresses all files, so that the first release can open the state. Returns their number.
+    /// No [`Maintainer`](crate::Maintainer) may run.
+    ///
+    /// # Errors
+    /// `NoSpace`, `Damaged` or `Io`. Nothing is lost, and another call continues.
+    pub fn decompress(&self) -> Result<usize, Error> {
+        let generation = Guard::into_inner(self.writable()?);
+        let next =
+            || generation.revisions.closed().iter().find(|it| it.file.is_compressed()).cloned();
+        let mut count = 0;
+        while let Some(file) = next() {
+            generation.replace_file(&file, Replacement::plain(&file.file)?)?;
+            count += 1;
+        }
+        let synced = std::fs::File::open(&generation.path).and_then(|it| it.sync_all());
+        synced.map(|()| count).map_err(|error| Error::from_io(&generation.path, &error))
+    }
+
+    /// Decompresses the files of a checkpoint of this state, so that the first release can read it.
+    /// The state's own files do not change.
+    ///
+    /// # Errors
+    /// `NoSpace`, `Damaged` or `Io`.
+    pub fn decompress_checkpoint(&self, checkpoint: &Path) -> Result<(), Error> {
+        self.generation().record_damage(revisions::decompress_directory(checkpoint))
     }
 
     /// Makes everything durable that was committed before the call.

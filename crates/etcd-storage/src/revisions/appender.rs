@@ -11,7 +11,7 @@ use parking_lot::RwLock;
 use super::block::{BLOCK_BYTES, Rows};
 use super::block_builder::BlockBuilder;
 use super::contents::{Contents, RowLocation};
-use super::indexed_file::IndexedFile;
+use super::indexed_file::{IndexedFile, LARGE_FILE_BYTES};
 use super::row_file::{FILE_BYTES, RowFile};
 use super::row_key::RowKey;
 use crate::Error;
@@ -34,6 +34,10 @@ pub(crate) struct Appender {
     pub(super) obsolete_files: Vec<Arc<RowFile>>,
     /// The number of appends and deletions since the state was created.
     pub(super) changes: u64,
+    /// The length of all rows that were appended since the state was opened.
+    pub(crate) appended_bytes: u64,
+    /// The length of the obsolete files.
+    obsolete_bytes: u64,
 }
 
 /// What was written since the last sync.
@@ -80,6 +84,8 @@ impl Appender {
             changed_files: BTreeSet::new(),
             obsolete_files: Vec::new(),
             changes,
+            appended_bytes: 0,
+            obsolete_bytes: 0,
         })
     }
 
@@ -94,6 +100,7 @@ impl Appender {
         }
         self.check_order(rows)?;
         self.changes += 1;
+        self.appended_bytes += rows.len() as u64;
         let mut left = rows;
         while !left.is_empty() {
             left = self.append_to_file(left)?;
@@ -221,10 +228,26 @@ impl Appender {
             self.unsynced.add(&file.file, usize::try_from(file.bytes).unwrap_or(usize::MAX));
             self.changed_files.insert(file.file.number);
         }
-        let old = closed.splice(first..first + numbers.len(), rewritten);
-        self.obsolete_files.extend(old.map(|file| file.file));
+        for old in closed.splice(first..first + numbers.len(), rewritten) {
+            self.obsolete_bytes += u64::from(old.bytes);
+            self.obsolete_files.push(old.file);
+        }
         self.changed_files.retain(|number| !numbers.contains(number));
         self.newest_key = self.newest_key.filter(|_| contents.files().next().is_some());
+    }
+
+    /// Makes readers use the other form of a closed file, unless the file is obsolete.
+    pub(crate) fn replace_form(&mut self, new: &Arc<RowFile>) {
+        let mut contents = self.contents.write();
+        let mut closed = Arc::make_mut(&mut contents.closed).iter_mut();
+        if let Some(old) = closed.find(|old| old.file.number == new.number) {
+            old.file = new.clone();
+        }
+    }
+
+    /// Whether the obsolete files are worth a flush.
+    pub(crate) fn has_space_to_free(&self) -> bool {
+        self.obsolete_bytes >= u64::from(LARGE_FILE_BYTES)
     }
 
     pub(crate) fn contents(&self) -> Contents {
@@ -233,6 +256,7 @@ impl Appender {
 
     /// Takes the files that may be removed once a flush is complete.
     pub(crate) fn take_obsolete_files(&mut self) -> Vec<Arc<RowFile>> {
+        self.obsolete_bytes = 0;
         std::mem::take(&mut self.obsolete_files)
     }
 
@@ -255,7 +279,8 @@ impl Contents {
     fn close_active_file(&mut self) {
         // The deletion bitmap of this file already counts the buffered rows.
         assert!(self.buffer.is_empty(), "the buffered rows belong to the file that is closed");
-        if let Some(active) = self.active.take_if(|active| !active.blocks.is_empty()) {
+        if let Some(mut active) = self.active.take_if(|active| !active.blocks.is_empty()) {
+            Arc::make_mut(&mut active.blocks).shrink_to_fit();
             Arc::make_mut(&mut self.closed).push(active);
         }
     }

@@ -1,5 +1,6 @@
 //! Reads blocks from files, and reads ahead for scans.
 
+use super::block::HEADER_LEN;
 use super::indexed_file::IndexedFile;
 use crate::Error;
 
@@ -38,13 +39,23 @@ impl BlockReader {
 
     /// The rows of a block.
     pub(super) fn read(&mut self, file: &IndexedFile, block: usize) -> Result<&[u8], Error> {
+        Ok(&self.read_with_header(file, block)?[HEADER_LEN..])
+    }
+
+    /// A whole block, verified.
+    pub(super) fn read_with_header(
+        &mut self,
+        file: &IndexedFile,
+        block: usize,
+    ) -> Result<&[u8], Error> {
         let (start, end) = (file.blocks[block].offset, file.block_end(block));
         let is_same_file = self.file == file.file.number;
         let is_sequential = is_same_file && block == self.block + 1;
         let is_loaded =
             is_same_file && start >= self.offset && (end - self.offset) as usize <= self.len;
         if !is_loaded {
-            self.readahead = if is_sequential {
+            // To decompress a block in vain costs more than a system call.
+            self.readahead = if is_sequential && !file.file.is_compressed() {
                 (self.readahead * 2).clamp(end - start, READ_BYTES.max(end - start))
             } else {
                 end - start
@@ -53,7 +64,8 @@ impl BlockReader {
         }
         self.block = block;
         let at = (start - self.offset) as usize;
-        file.file.verify_block(&self.bytes[at..at + (end - start) as usize], start)
+        let bytes = &self.bytes[at..at + (end - start) as usize];
+        file.file.verify_block(bytes, start).map(|_| bytes)
     }
 
     /// Reads a block, and as many of those after it as fit into `readahead`.

@@ -15,7 +15,7 @@ use crate::Error;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Contents {
     /// Files to which no row is added.
-    pub(super) closed: Arc<Vec<IndexedFile>>,
+    pub(crate) closed: Arc<Vec<IndexedFile>>,
     /// The file to which rows are added.
     pub(super) active: Option<IndexedFile>,
     /// The newest rows: too few for a block, they wait in memory for the next write to the active
@@ -59,6 +59,8 @@ impl<'r> BlockRows<'r> {
 pub(crate) struct RowLocation {
     /// The number of its file.
     pub(super) file: u64,
+    /// The index of its file, which only a rewrite changes.
+    file_index: usize,
     /// The row's number in the file.
     pub(super) row: u32,
     /// The row's encoded length.
@@ -150,18 +152,22 @@ impl Contents {
         reader: &mut BlockReader,
     ) -> Result<Option<RowLocation>, Error> {
         let location = self.seek(key);
-        let file = match location {
-            BlockLocation::Block { file, .. } => self.file(file),
-            BlockLocation::Buffer | BlockLocation::End => self.active.as_ref(),
+        let (file_index, block) = match location {
+            BlockLocation::Block { file, block } => (file, Some(block)),
+            BlockLocation::Buffer | BlockLocation::End => (self.closed.len(), None),
         };
-        let Some(file) = file.map(|file| file.file.number) else { return Ok(None) };
+        let Some(indexed) = self.file(file_index) else { return Ok(None) };
+        let file = indexed.file.number;
+        if let Some((row, len)) = block.and_then(|block| indexed.only_row(block, key)) {
+            return Ok(Some(RowLocation { file, file_index, row, len }));
+        }
         let Some(BlockRows { rows, first_row, .. }) = self.rows(location, reader)? else {
             return Ok(None);
         };
         let found = find_row(rows, key);
         Ok(found.map(|(row, index)| {
             let len = row.encoded_len();
-            RowLocation { file, row: first_row + index, len }
+            RowLocation { file, file_index, row: first_row + index, len }
         }))
     }
 
@@ -201,20 +207,15 @@ impl Contents {
     /// Marks rows as deleted. Rows of the same file must be neighbours in `rows`.
     pub(super) fn mark_deleted(&mut self, rows: &[RowLocation]) {
         for rows in rows.chunk_by(|a, b| a.file == b.file) {
-            let number = rows[0].file;
-            let mark = |file: &mut IndexedFile| {
-                let deleted = Arc::make_mut(&mut file.deleted);
-                rows.iter().for_each(|row| deleted.insert(row.row, row.len));
+            let RowLocation { file: number, file_index, .. } = rows[0];
+            let file = match file_index < self.closed.len() {
+                true => Arc::make_mut(&mut self.closed).get_mut(file_index),
+                false => self.active.as_mut(),
             };
-            let has_number = |file: &&mut IndexedFile| file.file.number == number;
-            match self.active.as_mut().filter(has_number) {
-                Some(active) => mark(active),
-                None => Arc::make_mut(&mut self.closed)
-                    .iter_mut()
-                    .find(has_number)
-                    .into_iter()
-                    .for_each(mark),
-            }
+            let file = file.filter(|file| file.file.number == number);
+            let file = file.expect("no file is rewritten under the lock for deletions");
+            let deleted = Arc::make_mut(&mut file.deleted);
+            rows.iter().for_each(|row| deleted.insert(row.row, row.len));
         }
     }
 

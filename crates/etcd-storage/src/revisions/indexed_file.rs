@@ -1,23 +1,30 @@
 //! A revision file with its in-memory block index and deletion bitmap.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
 use super::block::{BlockHandle, BlockHeader, HEADER_LEN, ROW_HEADER_LEN, Rows, find_row};
 use super::deletion_bitmap::DeletionBitmap;
+use super::index_file::IndexFile;
 use super::row_file::RowFile;
 use super::row_key::RowKey;
 use crate::Error;
 
+/// Smaller files are neither indexed nor compressed.
+pub(super) const LARGE_FILE_BYTES: u32 = 1 << 20;
+/// With smaller rows, a lookup in a compressed file would decompress many times what it needs.
+const LARGE_ROW_BYTES: u32 = 512;
+
 /// One of the files that hold the rows. All its rows come after those of the files before it.
 #[derive(Debug, Clone)]
-pub(super) struct IndexedFile {
-    pub(super) file: Arc<RowFile>,
+pub(crate) struct IndexedFile {
+    pub(crate) file: Arc<RowFile>,
     pub(super) blocks: Arc<Vec<BlockHandle>>,
     pub(super) deleted: Arc<DeletionBitmap>,
     /// Length of the written blocks.
-    pub(super) bytes: u32,
+    pub(crate) bytes: u32,
     /// Number of rows in the written blocks, deleted ones included.
     pub(super) rows: u32,
 }
@@ -28,8 +35,8 @@ impl IndexedFile {
         IndexedFile { file, blocks, deleted, bytes: 0, rows: 0 }
     }
 
-    /// Builds the block index of an existing file from the headers of its blocks. `bytes`, `rows`
-    /// and `deleted` are what the manifest says of the file.
+    /// Loads the block index of an existing file from its index file, or else from the headers of
+    /// its blocks. `bytes`, `rows` and `deleted` are what the manifest says of the file.
     ///
     /// # Errors
     /// `Damaged` if the file does not match them.
@@ -43,6 +50,11 @@ impl IndexedFile {
         let len = file.len()?;
         if len < u64::from(bytes) {
             return Err(damaged(format!("expected {bytes} bytes, found {len}")));
+        }
+        if let Some(blocks) = (IndexFile { file: &file, bytes, rows }).read_blocks() {
+            file.set_has_index(true);
+            let (file, blocks, deleted) = (file.into(), blocks.into(), deleted.into());
+            return Ok(IndexedFile { file, blocks, deleted, bytes, rows });
         }
         let mut blocks: Vec<BlockHandle> = Vec::new();
         let (mut offset, mut first_row) = (0, 0_u32);
@@ -61,6 +73,32 @@ impl IndexedFile {
         }
         let (file, blocks, deleted) = (file.into(), blocks.into(), deleted.into());
         Ok(IndexedFile { file, blocks, deleted, bytes, rows })
+    }
+
+    pub(super) fn index_file(&self) -> IndexFile<'_> {
+        IndexFile { file: &self.file, bytes: self.bytes, rows: self.rows }
+    }
+
+    pub(crate) fn is_large(&self) -> bool {
+        self.bytes >= LARGE_FILE_BYTES
+    }
+
+    pub(crate) fn has_large_rows(&self) -> bool {
+        self.bytes / LARGE_ROW_BYTES >= self.rows
+    }
+
+    /// The numbers of the rows of a block.
+    pub(super) fn row_numbers(&self, block: usize) -> Range<u32> {
+        let end = self.blocks.get(block + 1).map_or(self.rows, |next| next.first_row);
+        self.blocks[block].first_row..end
+    }
+
+    /// The number and the encoded length of the row with this key, if it is the only one of `block`.
+    pub(super) fn only_row(&self, block: usize, key: &[u8]) -> Option<(u32, usize)> {
+        let BlockHandle { first_key, offset, first_row } = self.blocks[block];
+        let len = (self.block_end(block) - offset) as usize - HEADER_LEN;
+        (self.row_numbers(block).len() == 1 && first_key.as_bytes() == key)
+            .then_some((first_row, len))
     }
 
     pub(super) fn first_key(&self) -> Option<&[u8]> {

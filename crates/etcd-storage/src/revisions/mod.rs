@@ -5,15 +5,18 @@
 //! as a whole. The first key of each block is in memory: a lookup reads one block, and a scan reads
 //! neighbouring blocks with few, long reads.
 //!
-//! A deleted row is only marked in its file's deletion bitmap. Once half of a file is deleted, the
-//! file is rewritten without these rows.
+//! A deleted row is only marked in its file's deletion bitmap. Files with many deleted rows are
+//! rewritten without them. A closed file may be compressed, and may have an index file.
 //!
 //! A manifest in RocksDB lists the files. A flush first syncs them, and then writes the manifest
 //! together with all other tables, so that after a crash all tables are of the same moment.
 
 mod row_key;
 mod block;
+mod file_names;
+mod compressed;
 mod row_file;
+mod index_file;
 mod deletion_bitmap;
 mod indexed_file;
 mod block_builder;
@@ -21,6 +24,9 @@ mod block_reader;
 mod block_cache;
 mod contents;
 mod scan;
+mod crc_combine;
+mod summary;
+mod conversion;
 mod appender;
 mod manifest;
 mod recovery;
@@ -30,6 +36,9 @@ mod reclaim;
 pub(crate) use appender::Appender;
 pub(crate) use block::{Rows, push_row};
 pub(crate) use contents::{Contents, RowLocation};
+pub(crate) use conversion::{Replacement, decompress_directory};
+pub(crate) use indexed_file::IndexedFile;
 pub(crate) use reclaim::ReclaimPolicy;
 pub(crate) use row_key::RowKey;
 pub(crate) use store::{Deletions, Revisions};
+pub use summary::{RowSummary, Summarizer};

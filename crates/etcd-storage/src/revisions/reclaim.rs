@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use super::block::Row;
+use super::block::{Row, Rows};
 use super::block_builder::BlockBuilder;
 use super::block_reader::BlockReader;
 use super::contents::Contents;
+use super::conversion::Replacement;
 use super::indexed_file::IndexedFile;
 use super::row_file::{FILE_BYTES, RowFile};
 use super::store::Revisions;
@@ -14,26 +15,31 @@ use crate::Error;
 /// Finished blocks are written once their total size reaches this.
 const WRITE_BYTES: usize = 1 << 20;
 
+/// Deleted rows may take this many percent of what the live ones take. To reclaim less would copy
+/// more than three bytes for each one that it frees.
+const DELETED_PERCENT_MAX: u64 = 30;
+
 /// Which files are rewritten. Two neighbours that fit into one file are joined in any case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReclaimPolicy {
-    /// Files in which at least half of the bytes are deleted.
-    HalfDeleted,
+    /// Files in which at least half of the bytes are deleted, and then those with the greatest share
+    /// of deleted bytes while all files together exceed `DELETED_PERCENT_MAX`.
+    MostDeleted,
     /// Files with any deleted row.
     AnyDeleted,
 }
 
 impl Revisions {
-    /// Rewrites files until the policy selects no more. The caller must hold the lock for
-    /// deletions. The next flush removes the old files.
-    pub(crate) fn reclaim(&self, policy: ReclaimPolicy) -> Result<(), Error> {
+    /// Rewrites or drops the next files that the policy selects, and returns whether there were any.
+    /// The caller must hold the lock for deletions. The next flush removes the old files.
+    pub(crate) fn reclaim_next(&self, policy: ReclaimPolicy) -> Result<bool, Error> {
         self.close_active_file(policy)?;
-        while let Some(files) = pick_files(&self.contents(), policy) {
-            let rewritten = self.rewrite(&files)?;
-            let numbers: Vec<_> = files.iter().map(|file| file.file.number).collect();
-            self.appender().replace(&numbers, rewritten);
-        }
-        Ok(())
+        let closed = self.closed();
+        let Some(files) = pick_files(&closed, policy) else { return Ok(false) };
+        let rewritten = self.rewrite(files)?;
+        let numbers: Vec<_> = files.iter().map(|file| file.file.number).collect();
+        self.appender().replace(&numbers, rewritten);
+        Ok(true)
     }
 
     /// Closes the active file if it should be rewritten, because only closed files are rewritten.
@@ -54,11 +60,10 @@ impl Revisions {
             return Ok(None);
         }
         let target = Arc::new(self.appender().create_file()?);
-        let contents = Contents { closed: Arc::new(files.to_vec()), ..Contents::default() };
-        let copied = copy_live_rows(&contents, target.clone()).and_then(|copy| {
+        let copied = copy_live_rows(files, target.clone()).and_then(|copy| {
             let live: u32 = files.iter().map(|file| file.rows - file.deleted.rows()).sum();
             if copy.rows == live {
-                return Ok(Some(copy));
+                return self.finish_like(copy, files).map(Some);
             }
             let reason = format!("expected {live} live rows, found {}", copy.rows);
             Err(Error::damaged(&files[0].file.path, reason))
@@ -66,33 +71,72 @@ impl Revisions {
         // The new file is not part of the contents yet.
         copied.inspect_err(|_| target.remove())
     }
+
+    /// Indexes and compresses a new file if its sources were. It is not synced yet, so its plain form
+    /// need never reach the disk.
+    fn finish_like(
+        &self,
+        mut new: IndexedFile,
+        sources: &[IndexedFile],
+    ) -> Result<IndexedFile, Error> {
+        if !new.is_large() {
+            return Ok(new);
+        }
+        if let Some(summarize) = self.summarizer.get()
+            && sources.iter().any(|source| source.file.has_index())
+        {
+            new.write_index(&new.build_index(*summarize)?)?;
+        }
+        if sources.iter().any(|source| source.file.is_compressed())
+            && let Some(compressed) = Replacement::compressed(&new)?
+        {
+            new.file = Arc::new(compressed.install(&new.file)?);
+        }
+        Ok(new)
+    }
 }
 
-fn copy_live_rows(contents: &Contents, target: Arc<RowFile>) -> Result<IndexedFile, Error> {
-    let mut writer = FileWriter::new(target);
-    let (mut reader, mut location) = (BlockReader::default(), contents.seek(&[]));
-    while let Some(rows) = contents.rows(location, &mut reader)? {
-        rows.live().try_for_each(|row| writer.add(row))?;
-        location = contents.next(location);
+/// Does not read blocks that have only deleted rows.
+fn copy_live_rows(files: &[IndexedFile], target: Arc<RowFile>) -> Result<IndexedFile, Error> {
+    let (mut writer, mut reader) = (FileWriter::new(target), BlockReader::default());
+    for file in files {
+        let is_live = |number: u32| !file.deleted.contains(number);
+        for block in (0..file.blocks.len()).filter(|block| file.row_numbers(*block).any(is_live)) {
+            let rows = file.row_numbers(block).zip(Rows::new(reader.read(file, block)?));
+            rows.filter(|(number, _)| is_live(*number)).try_for_each(|(_, row)| writer.add(row))?;
+        }
     }
     writer.finish()
 }
 
-/// Picks the next closed files to rewrite as one: a file that the policy selects, or else two
-/// neighbours that fit into one file.
-fn pick_files(contents: &Contents, policy: ReclaimPolicy) -> Option<Vec<IndexedFile>> {
-    let closed = &contents.closed[..];
-    let is_picked = |file: &&IndexedFile| match policy {
-        ReclaimPolicy::HalfDeleted => {
-            file.deleted.bytes() * 2 >= u64::from(file.bytes) || file.is_all_deleted()
+/// Picks the next closed files to rewrite as one. Files without live rows come first, as they free
+/// space without needing any.
+fn pick_files(closed: &[IndexedFile], policy: ReclaimPolicy) -> Option<&[IndexedFile]> {
+    if let Some(empty) = closed.iter().position(IndexedFile::is_all_deleted) {
+        return Some(&closed[empty..=empty]);
+    }
+    let live_bytes = |files: &[IndexedFile]| files.iter().map(IndexedFile::live_bytes).sum::<u64>();
+    let fit = |files: &[IndexedFile]| live_bytes(files) <= u64::from(FILE_BYTES);
+    let picked = match policy {
+        ReclaimPolicy::AnyDeleted => closed.iter().position(|file| file.deleted.rows() > 0),
+        ReclaimPolicy::MostDeleted => {
+            let percent =
+                |at: &usize| closed[*at].deleted.bytes() * 100 / u64::from(closed[*at].bytes);
+            let deleted: u64 = closed.iter().map(|file| file.deleted.bytes()).sum();
+            let is_too_much = deleted * 100 > live_bytes(closed) * DELETED_PERCENT_MAX;
+            (0..closed.len()).max_by_key(percent).filter(|at| is_too_much || percent(at) >= 50)
         }
-        ReclaimPolicy::AnyDeleted => file.deleted.rows() > 0,
     };
-    let fit_together = |pair: &&[IndexedFile]| {
-        pair.iter().map(IndexedFile::live_bytes).sum::<u64>() <= u64::from(FILE_BYTES)
-    };
-    let single = closed.iter().find(is_picked).map(|file| vec![file.clone()]);
-    single.or_else(|| closed.windows(2).find(fit_together).map(<[IndexedFile]>::to_vec))
+    let mut first = picked.or_else(|| closed.windows(2).position(fit))?;
+    // Neighbours that fit are taken along, or a join would copy the rows a second time.
+    let mut last = first;
+    while first > 0 && fit(&closed[first - 1..=last]) {
+        first -= 1;
+    }
+    while closed.get(first..=last + 1).is_some_and(fit) {
+        last += 1;
+    }
+    Some(&closed[first..=last])
 }
 
 /// Writes rows to a new file, and indexes it on the way.
@@ -126,6 +170,7 @@ impl FileWriter {
 
     fn finish(mut self) -> Result<IndexedFile, Error> {
         self.write()?;
+        Arc::make_mut(&mut self.file.blocks).shrink_to_fit();
         Ok(self.file)
     }
 }

@@ -1,15 +1,21 @@
 //! Opens the revision files at a start, as the last flush left them.
 
-use std::path::{Path, PathBuf};
+use std::collections::HashMap;
+use std::path::Path;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rocksdb::{ColumnFamily, DB};
 
 use super::contents::Contents;
-use super::indexed_file::IndexedFile;
+use super::file_names::{self, FileKind};
+use super::indexed_file::{IndexedFile, LARGE_FILE_BYTES};
 use super::manifest::{FileEntry, Manifest};
-use super::row_file::{self, RowFile};
+use super::row_file::RowFile;
 use crate::Error;
+
+/// How many files are opened at a time. With a cold file cache the threads mostly wait.
+const OPENING_THREADS: usize = 8;
 
 /// The result of [`recover`].
 pub(super) struct Recovered {
@@ -41,12 +47,7 @@ pub(super) fn recover(
         );
         return Err(Error::damaged(directory, reason));
     }
-    let mut files = Vec::with_capacity(manifest.files.len());
-    for entry in manifest.files {
-        let FileEntry { number, bytes, rows, deleted } = entry;
-        let file = RowFile::open(directory, number)?;
-        files.push(IndexedFile::open(file, bytes, rows, deleted)?);
-    }
+    let mut files = open_files(directory, manifest.files)?;
     // The order of the numbers is not that of the rows: a rewritten file has a greater number than
     // the files after it.
     files.sort_by_key(|file| file.blocks.first().map(|block| block.first_key));
@@ -59,31 +60,47 @@ pub(super) fn recover(
     Ok(Recovered { contents, next_file, changes: manifest.changes })
 }
 
+/// Opens files on several threads, and returns them in any order.
+fn open_files(directory: &Path, entries: Vec<FileEntry>) -> Result<Vec<IndexedFile>, Error> {
+    let large = entries.iter().filter(|entry| entry.bytes >= LARGE_FILE_BYTES).count();
+    let entries = Mutex::new(entries);
+    let open = || -> Result<Vec<_>, Error> {
+        let own = std::iter::from_fn(|| entries.lock().pop());
+        own.map(|FileEntry { number, bytes, rows, deleted }| {
+            IndexedFile::open(RowFile::open(directory, number)?, bytes, rows, deleted)
+        })
+        .collect()
+    };
+    std::thread::scope(|scope| {
+        let start = |_| std::thread::Builder::new().spawn_scoped(scope, open).ok();
+        let helpers: Vec<_> = (1..large.min(OPENING_THREADS)).map_while(start).collect();
+        let mut files = open()?;
+        for helper in helpers {
+            files.append(&mut helper.join().expect("opening a file does not panic")?);
+        }
+        Ok(files)
+    })
+}
+
 fn is_before(one: &IndexedFile, other: &IndexedFile) -> bool {
     let last_block = one.blocks.last().map(|block| block.first_key);
     last_block < other.blocks.first().map(|block| block.first_key)
 }
 
 /// Removes everything that was written after the last flush: the tails of listed files, and files
-/// that are not listed.
+/// that are not listed. Also removes temporary files, and index files that are not usable.
 pub(super) fn remove_unflushed(directory: &Path, contents: &Contents) -> Result<(), Error> {
     contents.files().try_for_each(|file| file.file.truncate(file.bytes))?;
-    let listed: Vec<_> = contents.files().map(|file| file.file.number).collect();
-    for (path, number) in files(directory) {
-        if !listed.contains(&number)
-            && let Err(error) = std::fs::remove_file(&path)
-        {
-            tracing::warn!(path = %path.display(), %error, "could not remove old revisions");
+    let listed: HashMap<_, _> = contents.files().map(|it| (it.file.number, &it.file)).collect();
+    for (path, kind, number) in file_names::list(directory) {
+        let is_used = listed.get(&number).is_some_and(|file| match kind {
+            FileKind::Rows => true,
+            FileKind::Index => file.has_index(),
+            FileKind::Temporary => false,
+        });
+        if !is_used {
+            file_names::remove(&path);
         }
     }
     Ok(())
-}
-
-/// The paths and numbers of all revision files in a directory.
-pub(super) fn files(directory: &Path) -> impl Iterator<Item = (PathBuf, u64)> {
-    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
-    entries.filter_map(|entry| {
-        let number = row_file::parse_file_name(entry.file_name().to_str()?)?;
-        Some((entry.path(), number))
-    })
 }

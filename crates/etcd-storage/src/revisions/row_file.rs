@@ -2,23 +2,30 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind};
+use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::block;
+use super::compressed::{self, Compressed};
+use super::file_names::{self, FileKind};
 use crate::Error;
 
 /// The target size of a file: once it is reached, the file is closed and the next one created.
 pub(super) const FILE_BYTES: u32 = 32 << 20;
 
-const PREFIX: &str = "revisions-";
-
-/// An open file. Its number is unique within one state.
+/// An open file. Its number is unique within one state. Offsets and lengths are those of the plain
+/// form, also if the file is compressed.
 #[derive(Debug)]
 pub(crate) struct RowFile {
-    pub(super) number: u64,
-    pub(super) path: PathBuf,
+    pub(crate) number: u64,
+    pub(crate) path: PathBuf,
     file: File,
+    compressed: Option<Compressed>,
+    /// Whether it has an index file that is complete, and not known to be damaged.
+    has_index: AtomicBool,
+    read_bytes: AtomicU64,
 }
 
 impl RowFile {
@@ -38,10 +45,70 @@ impl RowFile {
             ErrorKind::NotFound => Error::damaged(&path, "the file is missing"),
             _ => Error::from_io(&path, &error),
         })?;
-        Ok(RowFile { number, path, file })
+        RowFile::new(number, path, file)
+    }
+
+    /// Finds out which form an open file has.
+    pub(super) fn new(number: u64, path: PathBuf, file: File) -> Result<RowFile, Error> {
+        let compressed = file.metadata().and_then(|metadata| {
+            let mut header = [0; compressed::HEADER_LEN];
+            if metadata.len() >= header.len() as u64 {
+                file.read_exact_at(&mut header, 0)?;
+            }
+            Compressed::open(&header, metadata.len())
+        });
+        let compressed = compressed.map_err(|error| read_error(&path, &error))?;
+        let (has_index, read_bytes) = Default::default();
+        Ok(RowFile { number, path, file, compressed, has_index, read_bytes })
+    }
+
+    /// The same file, without anything that was remembered of it.
+    pub(super) fn reopen(&self) -> Result<RowFile, Error> {
+        let file = self.file.try_clone().map_err(|error| Error::from_io(&self.path, &error))?;
+        RowFile::new(self.number, self.path.clone(), file)
+    }
+
+    /// The path of a file that belongs to this one.
+    pub(super) fn path_of(&self, kind: FileKind) -> PathBuf {
+        self.path.with_file_name(kind.name(self.number))
+    }
+
+    pub(crate) fn is_compressed(&self) -> bool {
+        self.compressed.is_some()
+    }
+
+    pub(crate) fn has_index(&self) -> bool {
+        self.has_index.load(Ordering::Acquire)
+    }
+
+    pub(super) fn set_has_index(&self, has_index: bool) {
+        self.has_index.store(has_index, Ordering::Release);
+    }
+
+    /// How many bytes were read since the last call.
+    pub(crate) fn take_read_bytes(&self) -> u64 {
+        self.read_bytes.swap(0, Ordering::Relaxed)
+    }
+
+    /// The header of the first block, whose checksum tells this file from others.
+    pub(super) fn first_header(&self) -> Result<[u8; block::HEADER_LEN], Error> {
+        let mut header = [0; block::HEADER_LEN];
+        match &self.compressed {
+            Some(compressed) => Ok(compressed.first_header),
+            None => self.read(&mut header, 0).map(|()| header),
+        }
+    }
+
+    /// Where the blocks of a compressed file are.
+    pub(super) fn compressed_blocks(&self) -> Result<Vec<Range<u32>>, Error> {
+        let compressed = self.compressed.as_ref().expect("the caller has checked the form");
+        compressed.blocks(&self.file).map_err(|error| read_error(&self.path, &error))
     }
 
     pub(super) fn len(&self) -> Result<u64, Error> {
+        if let Some(compressed) = &self.compressed {
+            return Ok(compressed.plain_len().into());
+        }
         let metadata = self.file.metadata().map_err(|error| Error::from_io(&self.path, &error))?;
         Ok(metadata.len())
     }
@@ -51,12 +118,14 @@ impl RowFile {
         written.map_err(|error| Error::from_io(&self.path, &error))
     }
 
+    /// Reads from the start of a block on.
     pub(super) fn read(&self, bytes: &mut [u8], offset: u32) -> Result<(), Error> {
-        let read = self.file.read_exact_at(bytes, u64::from(offset));
-        read.map_err(|error| match error.kind() {
-            ErrorKind::UnexpectedEof => Error::damaged(&self.path, "the file is truncated"),
-            _ => Error::from_io(&self.path, &error),
-        })
+        self.read_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+        let read = match &self.compressed {
+            Some(compressed) => compressed.read(&self.file, bytes, offset),
+            None => self.file.read_exact_at(bytes, u64::from(offset)),
+        };
+        read.map_err(|error| read_error(&self.path, &error))
     }
 
     pub(super) fn sync(&self) -> Result<(), Error> {
@@ -64,8 +133,14 @@ impl RowFile {
     }
 
     /// Creates a hard link to the file in another directory, or a copy if the file system has no
-    /// links.
+    /// links. Does the same with its index file.
     pub(super) fn link(&self, directory: &Path) -> Result<(), Error> {
+        if self.has_index() {
+            let from = self.path_of(FileKind::Index);
+            let to = directory.join(FileKind::Index.name(self.number));
+            // The copy is complete without it.
+            let _ = fs::hard_link(&from, &to).or_else(|_| copy(&from, &to));
+        }
         let path = directory.join(file_name(self.number));
         let linked = fs::hard_link(&self.path, &path).or_else(|error| match error.kind() {
             // NFS may create the link, lose the response and try again: then the link exists
@@ -74,7 +149,7 @@ impl RowFile {
             ErrorKind::CrossesDevices
             | ErrorKind::PermissionDenied
             | ErrorKind::Unsupported
-            | ErrorKind::TooManyLinks => self.copy(&path),
+            | ErrorKind::TooManyLinks => copy(&self.path, &path),
             _ => Err(error),
         });
         linked.map_err(|error| Error::from_io(&path, &error))
@@ -87,15 +162,11 @@ impl RowFile {
         matches!((own, other), (Ok(own), Ok(other)) if own == other)
     }
 
-    /// Copies the file to a new one. Fails if `path` exists, so that no file is ever overwritten.
-    fn copy(&self, path: &Path) -> io::Result<()> {
-        let mut copy = File::create_new(path)?;
-        io::copy(&mut File::open(&self.path)?, &mut copy)?;
-        copy.sync_all()
-    }
-
-    /// Cuts off everything after the first `bytes`.
+    /// Cuts off everything after the first `bytes`. In a compressed file it stays, and is not read.
     pub(super) fn truncate(&self, bytes: u32) -> Result<(), Error> {
+        if self.is_compressed() {
+            return Ok(());
+        }
         let len = self.file.metadata().map(|metadata| metadata.len());
         let truncated = len.and_then(|len| match len > u64::from(bytes) {
             true => self.file.set_len(u64::from(bytes)),
@@ -104,11 +175,10 @@ impl RowFile {
         truncated.map_err(|error| Error::from_io(&self.path, &error))
     }
 
-    /// Removes the file from its directory. Readers that have it open are not affected.
+    /// Removes the file and its index file. Readers that have it open are not affected.
     pub(crate) fn remove(&self) {
-        if let Err(error) = fs::remove_file(&self.path) {
-            tracing::warn!(path = %self.path.display(), %error, "could not remove old revisions");
-        }
+        file_names::remove(&self.path_of(FileKind::Index));
+        file_names::remove(&self.path);
     }
 
     /// Verifies a block that was read at `offset`, and returns its rows.
@@ -119,13 +189,23 @@ impl RowFile {
     }
 }
 
-pub(super) fn file_name(number: u64) -> String {
-    format!("{PREFIX}{number:016x}")
+fn file_name(number: u64) -> String {
+    FileKind::Rows.name(number)
 }
 
-/// The number in the name of a revision file; `None` for other names.
-pub(super) fn parse_file_name(name: &str) -> Option<u64> {
-    u64::from_str_radix(name.strip_prefix(PREFIX)?, 16).ok()
+/// Copies a file to a new one. Fails if `to` exists, so that no file is ever overwritten.
+fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    let (mut from, mut to) = (File::open(from)?, File::create_new(to)?);
+    io::copy(&mut from, &mut to)?;
+    to.sync_all()
+}
+
+fn read_error(path: &Path, error: &io::Error) -> Error {
+    match error.kind() {
+        ErrorKind::UnexpectedEof => Error::damaged(path, "the file is truncated"),
+        ErrorKind::InvalidData => Error::damaged(path, error.to_string()),
+        _ => Error::from_io(path, error),
+    }
 }
 
 #[cfg(test)]
@@ -148,9 +228,9 @@ mod tests {
         let conflicting = RowFile::create(&own, 8).expect("a new file");
         fs::write(other.join(file_name(8)), "others").expect("written");
         conflicting.link(&other).expect_err("the name is taken");
-        conflicting.copy(&other.join(file_name(8))).expect_err("the name is taken");
+        copy(&conflicting.path, &other.join(file_name(8))).expect_err("the name is taken");
         assert_eq!(fs::read(other.join(file_name(8))).expect("the file exists"), b"others");
-        file.copy(&other.join(file_name(9))).expect("copied");
+        copy(&file.path, &other.join(file_name(9))).expect("copied");
         assert_eq!(fs::read(other.join(file_name(9))).expect("a copy"), b"rows");
     }
 }

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::ops::Range;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard, RwLock};
@@ -13,9 +13,12 @@ use super::appender::Appender;
 use super::block_cache::BlockCache;
 use super::block_reader::BlockReader;
 use super::contents::{BlockLocation, Contents, RowLocation};
+use super::file_names::{self, FileKind};
+use super::indexed_file::IndexedFile;
 use super::recovery::{self, Recovered};
 use super::row_key::RowKey;
 use super::scan;
+use super::summary::Summarizer;
 use crate::column_families::Family;
 use crate::{Error, Seek};
 
@@ -31,6 +34,8 @@ pub(crate) struct Revisions {
     appender: Mutex<Appender>,
     /// Held while rows are deleted or files rewritten. Lock order: before `appender`.
     deleting: Mutex<()>,
+    /// Without it no index files are written.
+    pub(crate) summarizer: OnceLock<Summarizer>,
 }
 
 /// The rows of revisions that a batch deletes.
@@ -55,18 +60,32 @@ impl Revisions {
         let contents = Arc::new(RwLock::new(contents));
         let appender = Appender::new(directory, contents.clone(), next_file, changes)?;
         let (appender, deleting) = (Mutex::new(appender), Mutex::default());
-        Ok(Revisions { contents, cache: BlockCache::new(cache_bytes), appender, deleting })
+        let (cache, summarizer) = (BlockCache::new(cache_bytes), OnceLock::new());
+        Ok(Revisions { contents, cache, appender, deleting, summarizer })
     }
 
     /// Whether a directory has revision files.
     pub(crate) fn exist_in(directory: &Path) -> bool {
-        recovery::files(directory).next().is_some()
+        file_names::list(directory).next().is_some()
     }
 
     /// Removes from `directory` what was written after the last flush. Must be called before any
     /// change.
     pub(crate) fn remove_unflushed(&self, directory: &Path) -> Result<(), Error> {
         recovery::remove_unflushed(directory, &self.contents())
+    }
+
+    /// Removes from `directory` the index file of a damaged revision file. The next start then reads
+    /// the values, and finds the damage before it serves.
+    pub(crate) fn remove_index(directory: &Path, damaged: &Path) {
+        if let Some((_, number)) = file_names::parse(damaged) {
+            file_names::remove(&directory.join(FileKind::Index.name(number)));
+        }
+    }
+
+    /// The closed files, in the order of their rows.
+    pub(crate) fn closed(&self) -> Arc<Vec<IndexedFile>> {
+        self.contents.read().closed.clone()
     }
 
     /// The value of `key`.

@@ -1,0 +1,247 @@
+//! Background work on closed revision files: indexes, compresses and verifies them, one at a time.
+
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
+use crate::generation::Generation;
+use crate::revisions::{IndexedFile, Replacement};
+use crate::{Error, Storage};
+
+/// This much of the newest closed files stays plain: watchers read it, and much is compacted soon.
+const YOUNG_BYTES: u64 = 32 << 20;
+/// A file is hot if it is read this many times over within `HEAT_WINDOW`.
+const HOT_READS: u64 = 4;
+const HEAT_WINDOW: Duration = Duration::from_secs(10);
+/// How long a file stays plain after it was hot.
+const HOT_FOR: Duration = Duration::from_secs(600);
+/// One of this many files may be hot, but at least `HOT_FILES_MIN`.
+const FILES_PER_HOT_FILE: usize = 32;
+const HOT_FILES_MIN: usize = 8;
+
+/// The state is busy while more bytes than this are appended in a second.
+const BUSY_BYTES: f64 = 2e6;
+/// While it is busy, conversions take one part in this many of the time.
+const BUSY_SHARE: u32 = 16;
+/// The pause when there is no work, and the period over which appended bytes are counted.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The time between the verifications of two files, and between two of the same file.
+const SCRUB_PAUSE: Duration = Duration::from_secs(2);
+const SCRUB_PERIOD: Duration = Duration::from_secs(24 * 3600);
+/// How long all work rests after an error such as a full disk.
+const RETRY_PAUSE: Duration = Duration::from_secs(30);
+
+/// Whether files may be compressed. The first release cannot read compressed files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Compression {
+    /// Files are compressed unless they are young or often read.
+    Allowed,
+    /// No further files are compressed.
+    Suspended,
+}
+
+/// Does the background work of one state, of which it must be the only maintainer. The state is
+/// correct without it, but starts more slowly and takes more space.
+#[derive(Debug)]
+pub struct Maintainer {
+    storage: Storage,
+    /// The generation that `files` are of.
+    generation: u64,
+    files: HashMap<u64, FileState>,
+    is_busy: bool,
+    /// When the appended bytes were last counted, and how many they were.
+    appended: (Instant, u64),
+    heat_counted: Instant,
+    /// When the next conversion is due if the state is busy.
+    next_conversion: Instant,
+    next_scrub: Instant,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct FileState {
+    verified: Option<Instant>,
+    hot_until: Option<Instant>,
+    is_incompressible: bool,
+    is_damaged: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Task {
+    Index,
+    Compress,
+    Decompress,
+    Verify,
+}
+
+impl Maintainer {
+    /// A maintainer that has verified no file yet.
+    pub fn new(storage: Storage) -> Maintainer {
+        let now = Instant::now();
+        Maintainer {
+            storage,
+            generation: 0,
+            files: HashMap::new(),
+            is_busy: false,
+            appended: (now, 0),
+            heat_counted: now,
+            next_conversion: now,
+            next_scrub: now,
+        }
+    }
+
+    /// Whether any file is large enough to be worked on. Does not block.
+    pub fn has_files(&self) -> bool {
+        self.storage.generation().revisions.closed().iter().any(IndexedFile::is_large)
+    }
+
+    /// Whether a file waits for [`Compression::Allowed`]. Does not block.
+    pub fn wants_compression(&self) -> bool {
+        self.next_to_compress(&self.storage.generation().revisions.closed()).is_some()
+    }
+
+    /// Works on at most one file, and returns how long to pause before the next call. Damage is
+    /// reported by [`Storage::damage`]; other errors are logged, and lose nothing.
+    pub fn step(&mut self, now: Instant, compression: Compression) -> Duration {
+        let generation = self.storage.generation();
+        if !generation.is_writable {
+            return POLL_INTERVAL;
+        }
+        let Some((task, file)) = self.pick(&generation, now, compression) else {
+            return if self.is_busy { POLL_INTERVAL / 4 } else { POLL_INTERVAL };
+        };
+        let started = Instant::now();
+        let state = self.files.entry(file.file.number).or_default();
+        let done = generation.record_damage(run(task, &generation, &file, state, now));
+        let (took, path) = (started.elapsed(), file.file.path.display());
+        match done {
+            Ok(()) => tracing::debug!(?task, %path, ?took, "maintained a file of revisions"),
+            Err(Error::Damaged { .. }) => state.is_damaged = true,
+            Err(error) => {
+                tracing::warn!(?task, %error, "could not maintain a file of revisions; will retry");
+                // The failure of one file must not keep the others from being verified.
+                state.verified = state.verified.max((task == Task::Verify).then_some(now));
+                return RETRY_PAUSE;
+            }
+        }
+        match task {
+            Task::Index => {}
+            Task::Compress | Task::Decompress => self.next_conversion = now + took * BUSY_SHARE,
+            Task::Verify => self.next_scrub = now + SCRUB_PAUSE.max(took * BUSY_SHARE),
+        }
+        took
+    }
+
+    fn pick(
+        &mut self,
+        generation: &Generation,
+        now: Instant,
+        compression: Compression,
+    ) -> Option<(Task, IndexedFile)> {
+        let files = generation.revisions.closed();
+        self.observe(generation, &files, now);
+        let find = |task, is_due: &dyn Fn(&IndexedFile, FileState) -> bool| {
+            let mut large = files.iter().filter(|file| file.is_large());
+            let found = large.find(|file| {
+                let state = self.state(file);
+                !state.is_damaged && is_due(file, state)
+            });
+            found.map(|file| (task, file.clone()))
+        };
+        let can_index = generation.revisions.summarizer.get().is_some();
+        // An index of small rows costs the most and saves the least, so it can wait.
+        let index = find(Task::Index, &|file, _| {
+            can_index && !file.file.has_index() && (file.has_large_rows() || !self.is_busy)
+        });
+        let verify = || {
+            find(Task::Verify, &|_, state| {
+                now >= self.next_scrub && state.verified.is_none_or(|at| now >= at + SCRUB_PERIOD)
+            })
+        };
+        let urgent = index.or_else(verify);
+        if urgent.is_some() || self.is_busy && now < self.next_conversion {
+            return urgent;
+        }
+        let compress =
+            self.next_to_compress(&files).filter(|_| compression == Compression::Allowed);
+        compress.map(|file| (Task::Compress, file.clone())).or_else(|| {
+            find(Task::Decompress, &|file, state| {
+                state.hot_until.is_some() && file.file.is_compressed()
+            })
+        })
+    }
+
+    /// Updates what is known about the load, and forgets files that are gone.
+    fn observe(&mut self, generation: &Generation, files: &[IndexedFile], now: Instant) {
+        if std::mem::replace(&mut self.generation, generation.number) != generation.number {
+            self.files.clear();
+        }
+        let (since, before) = self.appended;
+        if now >= since + POLL_INTERVAL {
+            let bytes = generation.revisions.appender().appended_bytes;
+            self.is_busy =
+                bytes.saturating_sub(before) as f64 > BUSY_BYTES * (now - since).as_secs_f64();
+            self.appended = (now, bytes);
+        }
+        if now < self.heat_counted + HEAT_WINDOW {
+            return;
+        }
+        self.heat_counted = now;
+        let hot = self.files.values().filter(|state| state.hot_until.is_some()).count();
+        let mut room = HOT_FILES_MIN.max(files.len() / FILES_PER_HOT_FILE).saturating_sub(hot);
+        let states = files.iter().map(|file| {
+            let mut state = self.state(file);
+            let is_hot = file.file.take_read_bytes() >= HOT_READS * u64::from(file.bytes);
+            if is_hot && file.is_large() && (state.hot_until.is_some() || room > 0) {
+                room -= usize::from(state.hot_until.is_none());
+                state.hot_until = Some(now + HOT_FOR);
+            }
+            state.hot_until.take_if(|until| *until <= now);
+            (file.file.number, state)
+        });
+        self.files = states.collect();
+    }
+
+    /// The oldest file that should be compressed.
+    fn next_to_compress<'f>(&self, files: &'f [IndexedFile]) -> Option<&'f IndexedFile> {
+        let mut newer_bytes: u64 = files.iter().map(|file| u64::from(file.bytes)).sum();
+        let mut old = files.iter().take_while(|file| {
+            newer_bytes -= u64::from(file.bytes);
+            newer_bytes >= YOUNG_BYTES
+        });
+        old.find(|file| {
+            let is_exempt =
+                |it: FileState| it.is_incompressible || it.is_damaged || it.hot_until.is_some();
+            !file.file.is_compressed()
+                && file.is_large()
+                && file.has_large_rows()
+                && !is_exempt(self.state(file))
+        })
+    }
+
+    fn state(&self, file: &IndexedFile) -> FileState {
+        self.files.get(&file.file.number).copied().unwrap_or_default()
+    }
+}
+
+fn run(
+    task: Task,
+    generation: &Generation,
+    file: &IndexedFile,
+    state: &mut FileState,
+    now: Instant,
+) -> Result<(), Error> {
+    match task {
+        Task::Index => generation.write_index(file)?,
+        Task::Verify => file.verify()?,
+        Task::Decompress => generation.replace_file(file, Replacement::plain(&file.file)?)?,
+        Task::Compress => {
+            let Some(compressed) = Replacement::compressed(file)? else {
+                state.is_incompressible = true;
+                return Ok(());
+            };
+            generation.replace_file(file, compressed)?;
+        }
+    }
+    // Each task has read all blocks.
+    state.verified = Some(now);
+    Ok(())
+}

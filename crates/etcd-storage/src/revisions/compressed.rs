@@ -1,0 +1,239 @@
+//! The compressed form of a revision file. It reads as the same bytes as the plain form, so offsets,
+//! checksums, the manifest and the index file hold for both.
+//!
+//! | part | what |
+//! |---|---|
+//! | header | `MAGIC`, the header of the first block, the numbers of `Layout`, a CRC-32C |
+//! | frames | one zstd frame for each block |
+//! | trailer | the dictionary; then where each frame starts and the last one ends, in both forms |
+//!
+//! All numbers have four bytes and are little-endian.
+
+use std::cell::RefCell;
+use std::fs::File;
+use std::io::{self, BufWriter, ErrorKind, Write};
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::sync::OnceLock;
+
+use bytes::Buf;
+use zstd_safe::{CCtx, CDict, DCtx};
+
+use super::block;
+
+/// No plain file starts like this: its first block would have 4 GiB.
+const MAGIC: &[u8; 8] = b"zst1\xff\xff\xff\xff";
+pub(super) const HEADER_LEN: usize = MAGIC.len() + block::HEADER_LEN + 6 * 4;
+/// zstd's compression level.
+const LEVEL: i32 = 1;
+
+thread_local! {
+    static DECOMPRESSOR: RefCell<DCtx<'static>> = RefCell::new(DCtx::create());
+}
+
+/// Reads a compressed file. Errors of the kind `InvalidData` mean damage.
+#[derive(Debug)]
+pub(super) struct Compressed {
+    pub(super) first_header: [u8; block::HEADER_LEN],
+    layout: Layout,
+    /// Loaded by the first read, as a start does not need it.
+    trailer: OnceLock<Trailer>,
+}
+
+#[derive(Debug)]
+struct Layout {
+    plain_len: u32,
+    trailer_offset: u32,
+    trailer_len: u32,
+    dictionary_len: u32,
+    trailer_checksum: u32,
+}
+
+#[derive(Debug)]
+struct Trailer {
+    dictionary: Vec<u8>,
+    /// One more than there are frames.
+    bounds: Vec<Bound>,
+}
+
+/// The offset of a block in the plain form, and that of its frame.
+#[derive(Debug, Clone, Copy)]
+struct Bound {
+    plain: u32,
+    stored: u32,
+}
+
+impl Compressed {
+    /// Decodes the start of a file of `len` bytes; `None` if the file is plain.
+    pub(super) fn open(header: &[u8; HEADER_LEN], len: u64) -> io::Result<Option<Compressed>> {
+        let Some(mut fields) = header.strip_prefix(MAGIC) else { return Ok(None) };
+        let mut first_header = [0; block::HEADER_LEN];
+        fields.copy_to_slice(&mut first_header);
+        let layout = Layout {
+            plain_len: fields.get_u32_le(),
+            trailer_offset: fields.get_u32_le(),
+            trailer_len: fields.get_u32_le(),
+            dictionary_len: fields.get_u32_le(),
+            trailer_checksum: fields.get_u32_le(),
+        };
+        if fields.get_u32_le() != crc32c::crc32c(&header[..HEADER_LEN - 4]) {
+            return Err(invalid("its header is unreadable"));
+        }
+        if len < u64::from(layout.trailer_offset) + u64::from(layout.trailer_len) {
+            return Err(ErrorKind::UnexpectedEof.into());
+        }
+        Ok(Some(Compressed { first_header, layout, trailer: OnceLock::new() }))
+    }
+
+    pub(super) fn plain_len(&self) -> u32 {
+        self.layout.plain_len
+    }
+
+    /// Where the blocks are in the plain form.
+    pub(super) fn blocks(&self, file: &File) -> io::Result<Vec<Range<u32>>> {
+        Ok(self.trailer(file)?.bounds.windows(2).map(|pair| pair[0].plain..pair[1].plain).collect())
+    }
+
+    /// Fills `target` with the plain form from `offset` on, where a block must start.
+    pub(super) fn read(&self, file: &File, mut target: &mut [u8], offset: u32) -> io::Result<()> {
+        let Trailer { dictionary, bounds } = self.trailer(file)?;
+        let unreadable = |at: u32| invalid(&format!("the record at byte {at} is unreadable"));
+        let first = bounds.binary_search_by_key(&offset, |bound| bound.plain);
+        let bounds = &bounds[first.map_err(|_| unreadable(offset))?..];
+        let last = bounds.iter().position(|bound| (bound.plain - offset) as usize >= target.len());
+        let last = last.ok_or(ErrorKind::UnexpectedEof)?;
+        let start = bounds[0].stored;
+        let mut frames = vec![0; (bounds[last].stored - start) as usize];
+        file.read_exact_at(&mut frames, u64::from(start))?;
+        for pair in bounds[..=last].windows(2) {
+            let frame = (pair[0].stored - start) as usize..(pair[1].stored - start) as usize;
+            let fill = |block: &mut [u8]| {
+                decompress(&frames[frame], dictionary, block)
+                    .ok_or_else(|| unreadable(pair[0].plain))
+            };
+            let len = (pair[1].plain - pair[0].plain) as usize;
+            if len <= target.len() {
+                fill(&mut target[..len])?;
+                target = &mut target[len..];
+            } else {
+                let mut block = vec![0; len];
+                fill(&mut block)?;
+                target.copy_from_slice(&block[..target.len()]);
+            }
+        }
+        Ok(())
+    }
+
+    fn trailer(&self, file: &File) -> io::Result<&Trailer> {
+        if let Some(trailer) = self.trailer.get() {
+            return Ok(trailer);
+        }
+        let mut bytes = vec![0; self.layout.trailer_len as usize];
+        file.read_exact_at(&mut bytes, u64::from(self.layout.trailer_offset))?;
+        let (dictionary, bounds) = bytes
+            .split_at_checked(self.layout.dictionary_len as usize)
+            .filter(|_| crc32c::crc32c(&bytes) == self.layout.trailer_checksum)
+            .ok_or_else(|| invalid("its table of frames is unreadable"))?;
+        let decode = |mut it: &[u8]| Bound { plain: it.get_u32_le(), stored: it.get_u32_le() };
+        let bounds = bounds.as_chunks::<8>().0.iter().map(|bound| decode(bound)).collect();
+        Ok(self.trailer.get_or_init(|| Trailer { dictionary: dictionary.to_vec(), bounds }))
+    }
+}
+
+/// Decompresses a frame; `None` unless it fills `target` exactly.
+pub(super) fn decompress(frame: &[u8], dictionary: &[u8], target: &mut [u8]) -> Option<()> {
+    let len =
+        DECOMPRESSOR.with_borrow_mut(|it| it.decompress_using_dict(target, frame, dictionary));
+    (len == Ok(target.len())).then_some(())
+}
+
+/// Makes zstd frames with one dictionary.
+pub(super) struct Compressor {
+    context: CCtx<'static>,
+    dictionary: Vec<u8>,
+    prepared: CDict<'static>,
+    frame: Vec<u8>,
+}
+
+impl Compressor {
+    /// `dictionary` is a sample of the data, and may be empty.
+    pub(super) fn new(dictionary: Vec<u8>) -> Compressor {
+        let prepared = CDict::create(&dictionary, LEVEL);
+        Compressor { context: CCtx::create(), dictionary, prepared, frame: Vec::new() }
+    }
+
+    pub(super) fn compress(&mut self, bytes: &[u8]) -> &[u8] {
+        self.frame.resize(self.frame.len().max(zstd_safe::compress_bound(bytes.len())), 0);
+        let len = match self.dictionary.is_empty() {
+            true => self.context.compress(&mut self.frame[..], bytes, LEVEL),
+            false => self.context.compress_using_cdict(&mut self.frame[..], bytes, &self.prepared),
+        };
+        &self.frame[..len.expect("the buffer has room for any frame")]
+    }
+}
+
+/// Writes a compressed file block by block.
+pub(super) struct CompressedWriter<'f> {
+    file: BufWriter<&'f File>,
+    compressor: Compressor,
+    header: Vec<u8>,
+    trailer: Vec<u8>,
+    end: Bound,
+    decompressed: Vec<u8>,
+}
+
+impl<'f> CompressedWriter<'f> {
+    pub(super) fn new(file: &'f File, compressor: Compressor) -> io::Result<CompressedWriter<'f>> {
+        let mut file = BufWriter::with_capacity(1 << 20, file);
+        file.write_all(&[0; HEADER_LEN])?;
+        let (header, trailer) = (MAGIC.to_vec(), compressor.dictionary.clone());
+        let end = Bound { plain: 0, stored: HEADER_LEN as u32 };
+        Ok(CompressedWriter { file, compressor, header, trailer, end, decompressed: Vec::new() })
+    }
+
+    /// Adds the next block, with its header.
+    pub(super) fn add(&mut self, block: &[u8]) -> io::Result<()> {
+        if self.end.plain == 0 {
+            self.header.extend_from_slice(&block[..block::HEADER_LEN]);
+        }
+        self.push_bound();
+        let dictionary = &self.trailer[..self.compressor.dictionary.len()];
+        let frame = self.compressor.compress(block);
+        // The frame becomes the only copy of the block.
+        self.decompressed.resize(block.len(), 0);
+        if decompress(frame, dictionary, &mut self.decompressed).is_none()
+            || self.decompressed != block
+        {
+            return Err(io::Error::other("a compressed block differs from the original"));
+        }
+        self.end.plain += len_of(block);
+        self.end.stored += len_of(frame);
+        self.file.write_all(frame)
+    }
+
+    pub(super) fn finish(mut self) -> io::Result<()> {
+        self.push_bound();
+        let CompressedWriter { mut file, compressor, mut header, trailer, end, .. } = self;
+        file.write_all(&trailer)?;
+        file.flush()?;
+        let (dictionary_len, checksum) = (len_of(&compressor.dictionary), crc32c::crc32c(&trailer));
+        for number in [end.plain, end.stored, len_of(&trailer), dictionary_len, checksum] {
+            header.extend(number.to_le_bytes());
+        }
+        header.extend(crc32c::crc32c(&header).to_le_bytes());
+        file.get_ref().write_all_at(&header, 0)
+    }
+
+    fn push_bound(&mut self) {
+        self.trailer.extend(self.end.plain.to_le_bytes());
+        self.trailer.extend(self.end.stored.to_le_bytes());
+    }
+}
+
+pub(super) fn len_of(bytes: &[u8]) -> u32 {
+    u32::try_from(bytes.len()).expect("files are bounded")
+}
+
+fn invalid(reason: &str) -> io::Error {
+    io::Error::new(ErrorKind::InvalidData, reason)
+}

@@ -1,0 +1,136 @@
+//! Converts a closed revision file between its plain and its compressed form.
+//!
+//! The other form is written to a temporary file, synced, and renamed over the original. Both read
+//! the same, so it does not matter which one a crash leaves.
+
+use std::fs::{self, File};
+use std::io::{BufWriter, Write};
+use std::path::{Path, PathBuf};
+
+use super::block::HEADER_LEN;
+use super::block_reader::BlockReader;
+use super::compressed::{CompressedWriter, Compressor};
+use super::file_names::{self, FileKind};
+use super::indexed_file::IndexedFile;
+use super::row_file::RowFile;
+use crate::Error;
+
+/// The length of a dictionary. It stays in memory once its file was read.
+const DICTIONARY_BYTES: usize = 48 << 10;
+/// How many blocks are sampled, for the dictionary and for the trial of it.
+const SAMPLES: usize = 12;
+/// A file is compressed only if the samples shrink by this factor.
+const RATIO_MIN: usize = 2;
+/// A conversion leaves this much of the disk free, so that it does not make other writes fail.
+const FREE_BYTES_MIN: u64 = 64 << 20;
+
+/// The other form of a file, under a temporary name. It is removed unless it is installed.
+pub(crate) struct Replacement {
+    path: PathBuf,
+    file: File,
+}
+
+impl Drop for Replacement {
+    fn drop(&mut self) {
+        file_names::remove(&self.path);
+    }
+}
+
+impl Replacement {
+    /// Compresses a plain file; `None` if that would save too little.
+    pub(crate) fn compressed(source: &IndexedFile) -> Result<Option<Replacement>, Error> {
+        let Some(compressor) = sample(source)? else { return Ok(None) };
+        let target = Replacement::create(&source.file)?;
+        let failed = |error| Error::from_io(&target.path, &error);
+        let mut writer = CompressedWriter::new(&target.file, compressor).map_err(failed)?;
+        let mut reader = BlockReader::default();
+        for block in 0..source.blocks.len() {
+            writer.add(reader.read_with_header(source, block)?).map_err(failed)?;
+        }
+        writer.finish().and_then(|()| target.file.sync_data()).map_err(failed)?;
+        Ok(Some(target))
+    }
+
+    /// Decompresses a compressed file.
+    pub(crate) fn plain(source: &RowFile) -> Result<Replacement, Error> {
+        let target = Replacement::create(source)?;
+        let failed = |error| Error::from_io(&target.path, &error);
+        let (mut writer, mut block) = (BufWriter::with_capacity(1 << 20, &target.file), Vec::new());
+        for range in source.compressed_blocks()? {
+            block.resize(range.len(), 0);
+            source.read(&mut block, range.start)?;
+            source.verify_block(&block, range.start)?;
+            writer.write_all(&block).map_err(failed)?;
+        }
+        writer.flush().and_then(|()| target.file.sync_data()).map_err(failed)?;
+        drop(writer);
+        Ok(target)
+    }
+
+    fn create(source: &RowFile) -> Result<Replacement, Error> {
+        let path = source.path_of(FileKind::Temporary);
+        check_free_space(path.parent().unwrap_or(&path), source.len()?)?;
+        let file = File::options().create_new(true).read(true).write(true).open(&path);
+        Ok(Replacement { file: file.map_err(|error| Error::from_io(&path, &error))?, path })
+    }
+
+    /// Takes the name of `original`, whose readers are not affected.
+    pub(crate) fn install(self, original: &RowFile) -> Result<RowFile, Error> {
+        let failed = |error| Error::from_io(&self.path, &error);
+        let file = self.file.try_clone().map_err(failed)?;
+        let new = RowFile::new(original.number, original.path.clone(), file)?;
+        fs::rename(&self.path, &original.path).map_err(failed)?;
+        new.set_has_index(original.has_index());
+        Ok(new)
+    }
+}
+
+/// Makes a dictionary of some blocks, and tries it on others; `None` if they shrink too little.
+fn sample(file: &IndexedFile) -> Result<Option<Compressor>, Error> {
+    let (mut reader, mut dictionary) = (BlockReader::default(), Vec::new());
+    let block = |half_steps: usize| half_steps * file.blocks.len() / (2 * SAMPLES);
+    // In this order the first few are spread over the file too.
+    for sample in (0..SAMPLES).map(|sample| sample * 5 % SAMPLES) {
+        // Rows start with the length of a short key, and so not with the magic number of zstd's
+        // structured dictionaries.
+        let rows = reader.read(file, block(2 * sample))?;
+        let room = (DICTIONARY_BYTES - dictionary.len()).min(DICTIONARY_BYTES / 3);
+        dictionary.extend_from_slice(&rows[..rows.len().min(room)]);
+    }
+    let mut compressor = Compressor::new(dictionary);
+    let (mut plain, mut compressed) = (0, 0);
+    for sample in 0..SAMPLES {
+        let rows = reader.read(file, block(2 * sample + 1))?;
+        plain += rows.len();
+        compressed += HEADER_LEN + compressor.compress(rows).len();
+    }
+    Ok((compressed * RATIO_MIN <= plain).then_some(compressor))
+}
+
+/// Decompresses all revision files of a checkpoint. Does not begin unless there is space for all.
+pub(crate) fn decompress_directory(directory: &Path) -> Result<(), Error> {
+    let (mut numbers, mut bytes) = (Vec::new(), 0);
+    for (_, _, number) in file_names::list(directory).filter(|file| file.1 == FileKind::Rows) {
+        let file = RowFile::open(directory, number)?;
+        if file.is_compressed() {
+            numbers.push(number);
+            bytes += file.len()?;
+        }
+    }
+    if bytes > 0 {
+        check_free_space(directory, bytes)?;
+    }
+    numbers.into_iter().try_for_each(|number| {
+        let file = RowFile::open(directory, number)?;
+        Replacement::plain(&file)?.install(&file).map(drop)
+    })
+}
+
+fn check_free_space(directory: &Path, bytes: u64) -> Result<(), Error> {
+    let disk =
+        rustix::fs::statvfs(directory).map_err(|error| Error::from_io(directory, &error.into()))?;
+    if disk.f_bavail.saturating_mul(disk.f_frsize) < bytes + FREE_BYTES_MIN {
+        return Err(Error::NoSpace { path: directory.display().to_string() });
+    }
+    Ok(())
+}

@@ -1,0 +1,269 @@
+//! Index files and compressed files: what they save, and what crashes and damage do to them.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use etcd_storage::{Batch, Compression, Error, Maintainer, Storage, StorageOptions, Table};
+
+/// The rows of the first file, and those of a full one.
+const OLD_ROWS: u32 = 200;
+const FULL_ROWS: u32 = 2800;
+const FIRST: &str = "revisions-0000000000000001";
+const FIRST_INDEX: &str = "revisions-f000000000000001";
+
+fn value(row: u32) -> Vec<u8> {
+    // Some of the old rows share blocks.
+    row.to_le_bytes().repeat(if row < OLD_ROWS && row % 10 < 3 { 20 } else { 3000 })
+}
+
+fn summarize(value: &[u8], summary: &mut Vec<u8>) {
+    summary.extend_from_slice(&value[..4]);
+}
+
+fn open(root: &Path) -> Result<Storage, Error> {
+    Storage::open(root, StorageOptions::default())
+        .inspect(|storage| storage.set_summarizer(summarize))
+}
+
+fn put(storage: &Storage, rows: std::ops::Range<u32>) {
+    let mut batch = Batch::new();
+    rows.for_each(|row| batch.put(Table::Key, &row.to_be_bytes(), &value(row)));
+    storage.commit(batch).expect("written");
+}
+
+fn path(root: &Path, name: &str) -> PathBuf {
+    root.join("00000001").join(name)
+}
+
+fn len(root: &Path, name: &str) -> u64 {
+    fs::metadata(path(root, name)).expect("it exists").len()
+}
+
+fn names(root: &Path) -> BTreeSet<String> {
+    let entries = fs::read_dir(path(root, "")).expect("a directory").flatten();
+    let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
+    names.filter(|name| name.starts_with("revisions-")).collect()
+}
+
+/// Lets a maintainer work for half a minute of its own time.
+fn work(maintainer: &mut Maintainer, from: Instant, compression: Compression) {
+    for step in 1..=15 {
+        maintainer.step(from + Duration::from_secs(2 * step), compression);
+    }
+}
+
+fn maintain(storage: &Storage) {
+    work(&mut Maintainer::new(storage.clone()), Instant::now(), Compression::Allowed);
+}
+
+/// A state with a small old file, and a full young one that is not flushed.
+fn filled(root: &Path) -> Storage {
+    let storage = open(root).expect("a state");
+    put(&storage, 0..OLD_ROWS);
+    storage.flush().expect("flushed");
+    drop(storage);
+    let storage = open(root).expect("a state");
+    put(&storage, OLD_ROWS..OLD_ROWS + FULL_ROWS);
+    storage
+}
+
+/// A closed state with one file, which is compressed and indexed.
+fn compressed() -> tempfile::TempDir {
+    let root = tempfile::tempdir().expect("a directory");
+    maintain(&filled(root.path()));
+    drop(open(root.path()).expect("a state"));
+    assert_eq!(names(root.path()), [FIRST, FIRST_INDEX].map(str::to_owned).into());
+    assert!(len(root.path(), FIRST) < 100_000);
+    root
+}
+
+/// Checks the rows by summaries and by a scan. Returns how many values the summaries have read.
+fn check(storage: &Storage, rows: impl Iterator<Item = u32> + Clone) -> Result<usize, Error> {
+    let (summaries, mut expected, mut read) = (storage.summaries(), rows.clone(), 0);
+    for part in 0..summaries.parts() {
+        summaries.scan(part, |found| {
+            let row = expected.next().expect("no extra row");
+            assert_eq!(
+                (found.key, &found.summary[..4]),
+                (&row.to_be_bytes()[..], &row.to_le_bytes()[..])
+            );
+            if row < OLD_ROWS {
+                assert_eq!(
+                    found.append_to_crc(7),
+                    crc32c::crc32c_append(7, &[found.key, &value(row)].concat())
+                );
+            }
+            read += usize::from(found.summary.len() > 4);
+            ControlFlow::Continue(())
+        })?;
+    }
+    assert_eq!(expected.next(), None);
+    let mut expected = rows;
+    storage.scan(Table::Key, &[]..&[], |_, found| {
+        assert!(found == value(expected.next().expect("no extra row")));
+        ControlFlow::Continue(())
+    })?;
+    assert_eq!(expected.next(), None);
+    Ok(read)
+}
+
+#[test]
+fn compression_waits_for_permission_and_is_undone_byte_for_byte() {
+    let directory = tempfile::tempdir().unwrap();
+    let (root, storage) = (directory.path(), filled(directory.path()));
+    let (plain, sizes) = (fs::read(path(root, FIRST)).unwrap(), storage.sizes());
+    work(&mut Maintainer::new(storage.clone()), Instant::now(), Compression::Suspended);
+    assert_eq!(len(root, FIRST), plain.len() as u64);
+    maintain(&storage);
+    assert_eq!(storage.sizes(), sizes, "the quota counts plain bytes");
+    let copy = storage.scratch_directory("copy");
+    storage.checkpoint(&copy).unwrap();
+    assert!(copy.join(FIRST_INDEX).exists());
+    storage.decompress_checkpoint(&copy).unwrap();
+    assert!(fs::read(copy.join(FIRST)).unwrap() == plain);
+    assert!(len(root, FIRST) < 100_000);
+    for row in 0..OLD_ROWS {
+        assert!(storage.get(Table::Key, &row.to_be_bytes()).unwrap().unwrap() == value(row));
+    }
+    assert_eq!(storage.decompress().unwrap(), 1, "the young file is plain");
+    assert!(fs::read(path(root, FIRST)).unwrap() == plain);
+}
+
+#[test]
+fn a_crash_takes_a_compressed_file_back_to_the_last_flush() {
+    let directory = tempfile::tempdir().unwrap();
+    let (root, storage) = (directory.path(), open(directory.path()).unwrap());
+    put(&storage, 0..OLD_ROWS);
+    storage.flush().unwrap();
+    put(&storage, OLD_ROWS..OLD_ROWS + 2 * FULL_ROWS);
+    maintain(&storage);
+    assert!(len(root, FIRST) < 1_000_000);
+    drop(storage);
+    fs::write(path(root, "revisions-e000000000000001"), "half a file").unwrap();
+    let storage = open(root).unwrap();
+    assert_eq!(names(root), [FIRST.to_owned()].into(), "its index file is stale");
+    put(&storage, OLD_ROWS..OLD_ROWS + 5);
+    check(&storage, 0..OLD_ROWS + 5).unwrap();
+    storage.decompress().unwrap();
+    check(&storage, 0..OLD_ROWS + 5).unwrap();
+}
+
+/// Copies of `bytes` with one flipped bit each, and truncated ones.
+fn damaged(bytes: &[u8]) -> impl Iterator<Item = Vec<u8>> {
+    let len = bytes.len();
+    let flipped = [0, 7, 21, 50, len / 20, len / 2, len - 1].map(|at| {
+        let mut bytes = bytes.to_vec();
+        bytes[at] ^= 0x40;
+        bytes
+    });
+    flipped.into_iter().chain([0, len - 1].map(|len| bytes[..len].to_vec()))
+}
+
+#[test]
+fn a_damaged_index_file_is_ignored_and_written_again() {
+    let root = compressed();
+    let index = path(root.path(), FIRST_INDEX);
+    let original = fs::read(&index).unwrap();
+    for bytes in damaged(&original) {
+        fs::write(&index, bytes).unwrap();
+        let storage = open(root.path()).unwrap();
+        assert_eq!(check(&storage, 0..OLD_ROWS).unwrap(), OLD_ROWS as usize);
+        maintain(&storage);
+        assert!(fs::read(&index).unwrap() == original && storage.damage().is_none());
+    }
+    assert_eq!(check(&open(root.path()).unwrap(), 0..OLD_ROWS).unwrap(), 0);
+}
+
+#[test]
+fn the_index_file_of_another_state_with_the_same_lengths_is_ignored() {
+    let [one, other] = [1000, 2000].map(|first| {
+        let root = tempfile::tempdir().unwrap();
+        let storage = open(root.path()).unwrap();
+        put(&storage, first..first + 100);
+        storage.checkpoint(&storage.scratch_directory("closes-the-file")).unwrap();
+        storage.write_indexes().unwrap();
+        root
+    });
+    fs::copy(path(other.path(), FIRST_INDEX), path(one.path(), FIRST_INDEX)).unwrap();
+    assert_eq!(check(&open(one.path()).unwrap(), 1000..1100).unwrap(), 100);
+}
+
+#[test]
+fn damaged_values_are_found_without_a_read_and_fail_the_next_start() {
+    let root = compressed();
+    let [file, index] = [FIRST, FIRST_INDEX].map(|name| path(root.path(), name));
+    let [original, original_index] = [&file, &index].map(|path| fs::read(path).unwrap());
+    let start = || {
+        let storage = open(root.path())?;
+        storage.summaries().scan(0, |_| ControlFlow::Continue(())).map(|()| storage)
+    };
+    let mut started = 0;
+    for bytes in damaged(&original) {
+        fs::write(&file, bytes).unwrap();
+        fs::write(&index, &original_index).unwrap();
+        if let Ok(storage) = start() {
+            started += 1;
+            maintain(&storage);
+            assert!(storage.damage().is_some());
+            assert!(matches!(check(&storage, 0..OLD_ROWS), Err(Error::Damaged { .. })));
+        }
+        assert!(matches!(start(), Err(Error::Damaged { path, .. }) if Path::new(&path) == file));
+    }
+    assert!(started > 0, "a start does not read the first block");
+}
+
+#[test]
+fn a_rewrite_waits_until_it_pays_and_keeps_index_and_compression() {
+    let root = compressed();
+    let storage = open(root.path()).unwrap();
+    let before = names(root.path());
+    for deleted in [0..30, 30..60] {
+        let mut batch = Batch::new();
+        batch.defer_reclaim();
+        deleted.clone().for_each(|row: u32| batch.delete(Table::Key, &row.to_be_bytes()));
+        storage.commit(batch).unwrap();
+        assert_eq!(names(root.path()), before);
+        while storage.reclaim().unwrap() {}
+        assert_eq!(check(&storage, deleted.end..OLD_ROWS).unwrap(), 0);
+    }
+    let after = names(root.path());
+    assert!(after.len() == 2 && after.is_disjoint(&before), "{after:?}");
+    assert!(after.iter().all(|name| len(root.path(), name) < 100_000));
+    drop(storage);
+    assert_eq!(check(&open(root.path()).unwrap(), 60..OLD_ROWS).unwrap(), 0);
+}
+
+#[test]
+fn a_file_is_plain_while_it_is_read_often() {
+    let root = tempfile::tempdir().unwrap();
+    let storage = filled(root.path());
+    let (mut maintainer, begin) = (Maintainer::new(storage.clone()), Instant::now());
+    let mut is_plain_at = |minutes: u64| {
+        work(&mut maintainer, begin + Duration::from_secs(60 * minutes), Compression::Allowed);
+        len(root.path(), FIRST) > 1_000_000
+    };
+    assert!(!is_plain_at(0));
+    for _ in 0..1000 {
+        storage.get(Table::Key, &5_u32.to_be_bytes()).unwrap();
+    }
+    assert_eq!([1, 5, 15].map(is_plain_at), [true, true, false]);
+}
+
+#[test]
+fn a_conversion_that_cannot_write_loses_nothing_and_is_tried_again() {
+    let root = tempfile::tempdir().unwrap();
+    let storage = filled(root.path());
+    let obstacle = path(root.path(), "revisions-e000000000000001");
+    fs::create_dir(&obstacle).unwrap();
+    let (mut maintainer, begin) = (Maintainer::new(storage.clone()), Instant::now());
+    work(&mut maintainer, begin, Compression::Allowed);
+    assert!(maintainer.wants_compression());
+    fs::remove_dir(obstacle).unwrap();
+    work(&mut maintainer, begin + Duration::from_secs(60), Compression::Allowed);
+    assert!(len(root.path(), FIRST) < 100_000);
+    storage.flush().unwrap();
+    check(&storage, 0..OLD_ROWS + FULL_ROWS).unwrap();
+}
