@@ -14,10 +14,13 @@ use crate::schedule::{Job, JobHistory, Pause};
 use crate::store::Store;
 use crate::{Error, Revision};
 
+/// Hashing the summary of a record is cheaper than removing it, so this many batches share a pause.
+const HASHED_BATCHES: usize = 4;
+
 /// Options of the compactor.
 #[derive(Debug, Clone)]
 pub struct CompactorOptions {
-    /// The maximum number of records that are read or removed between two pauses.
+    /// The maximum number of records that are removed between two pauses.
     pub batch_limit: usize,
     /// The length of a pause.
     pub sleep_interval: Duration,
@@ -28,7 +31,8 @@ pub struct CompactorOptions {
 /// Whether compactions compute hashes for [`Mvcc::hash_kv`](crate::Mvcc::hash_kv).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Hashing {
-    /// Each compaction reads all records up to its revision, and caches their hash, as in etcd.
+    /// Each compaction hashes all records up to its revision, and caches the hash, as in etcd. It
+    /// reads only their checksums where storage has index files.
     On,
     /// Compactions read no records, and cost only as much as what they remove.
     Off,
@@ -115,22 +119,25 @@ impl Compactor {
         // finished.
         let mut hasher = Hasher::for_compaction(&self.store, job.previous, job.revision);
         let end = Revision::first_of(job.revision + 1).put_key();
-        let mut from = Some(Vec::new());
-        while let Some(start) = from.take() {
-            let mut rows = 0;
-            let mut outcome = Ok(());
-            self.store.storage().scan(Table::Key, &start..&end, |key, value| {
-                if rows == self.options.batch_limit {
-                    from = Some(key.to_vec());
-                    return ControlFlow::Break(());
-                }
+        let summaries = self.store.storage().summaries();
+        let batch_rows = self.options.batch_limit.saturating_mul(HASHED_BATCHES);
+        let (mut rows, mut stopped) = (0_usize, None);
+        for part in 0..summaries.parts() {
+            summaries.scan(part, |row| {
                 rows += 1;
-                outcome = hasher.add_row(&self.store.index.read(), key, value);
-                if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+                stopped = if row.key >= &end[..] {
+                    Some(Ok(Pause::Resumed))
+                } else if rows.is_multiple_of(batch_rows) && self.pause(epoch) == Pause::Abandoned {
+                    Some(Ok(Pause::Abandoned))
+                } else {
+                    hasher.add_row(&self.store.index.read(), row).err().map(Err)
+                };
+                if stopped.is_none() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
             })?;
-            outcome?;
-            if self.pause(epoch) == Pause::Abandoned {
-                return Ok(Pause::Abandoned);
+            match stopped.take().transpose()? {
+                None => {}
+                Some(Pause::Resumed) => break,
+                Some(Pause::Abandoned) => return Ok(Pause::Abandoned),
             }
         }
         Ok(self.store.cache_hash(hasher.finish(), epoch))
@@ -160,7 +167,7 @@ impl Compactor {
             dropped.clear();
             stopwatch = Stopwatch::start();
         }
-        if self.store.schedule.pause(epoch, Duration::ZERO) == Pause::Abandoned {
+        if self.reclaim(epoch)? == Pause::Abandoned {
             return Ok(None);
         }
         let mut batch = Batch::default();
@@ -169,8 +176,23 @@ impl Compactor {
         Ok(Some(removed))
     }
 
+    /// Frees the space of the removed records. While clients write, it rests as long as it works.
+    fn reclaim(&self, epoch: u64) -> Result<Pause, Error> {
+        loop {
+            let (started, revision) = (Stopwatch::start(), self.store.visible());
+            let has_more = self.store.storage().reclaim()?;
+            let must_rest = has_more && self.store.visible() != revision;
+            let rest = if must_rest { started.elapsed() } else { Duration::ZERO };
+            let pause = self.store.schedule.pause(epoch, rest);
+            if !has_more || pause == Pause::Abandoned {
+                return Ok(pause);
+            }
+        }
+    }
+
     fn delete(&self, dropped: &[(Revision, Kind)]) -> Result<(), Error> {
         let mut batch = Batch::default();
+        batch.defer_reclaim();
         for &(revision, kind) in dropped {
             batch.delete(Table::Key, &RecordKey { revision, kind }.encode());
         }

@@ -7,7 +7,7 @@
 
 use std::ops::ControlFlow;
 
-use etcd_storage::Table;
+use etcd_storage::{RowSummary, Table};
 
 use crate::cursor::STEP_KEYS;
 use crate::hash_cache::KeyValueHash;
@@ -59,12 +59,13 @@ impl Hasher {
     }
 
     /// Adds the next row, which must not be newer than the hash's revision.
-    pub(crate) fn add_row(&mut self, index: &Index, key: &[u8], value: &[u8]) -> Result<(), Error> {
+    pub(crate) fn add_row(&mut self, index: &Index, stored: RowSummary<'_>) -> Result<(), Error> {
+        let key = stored.key;
         let damaged = |reason| Error::damaged(key, reason);
         let row = RecordKey::decode(key).ok_or_else(|| damaged("its key is not a revision"))?;
         let main = row.revision.main;
         if main <= self.compacted {
-            let record = Record::parse(value).map_err(damaged)?;
+            let record = Record::parse(stored.summary).map_err(damaged)?;
             let keeps = |history: &KeyHistory| match self.keep {
                 Keep::LiveKeys => history
                     .kept_at(self.revision)
@@ -78,8 +79,7 @@ impl Hasher {
         if main == self.compacted && row.kind == Kind::Tombstone {
             return Ok(());
         }
-        self.crc = crc32c::crc32c_append(self.crc, key);
-        self.crc = crc32c::crc32c_append(self.crc, value);
+        self.crc = stored.append_to_crc(self.crc);
         Ok(())
     }
 
@@ -114,7 +114,7 @@ pub(crate) fn compute(store: &Store, requested: i64) -> Result<KeyValueHash, Err
     let mut outcome = Ok(());
     let end = Revision::first_of(revision + 1).put_key();
     storage.scan(Table::Key, &[]..&end, |key, value| {
-        outcome = hasher.add_row(&store.index.read(), key, value);
+        outcome = hasher.add_row(&store.index.read(), RowSummary::whole(key, value));
         if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })?;
     outcome?;

@@ -29,7 +29,7 @@ pub struct Mvcc {
 }
 
 impl Mvcc {
-    /// Opens the store in `storage`. Reads all records to build the index.
+    /// Opens the store in `storage`. Reads the keys of all records to build the index.
     ///
     /// If an earlier process has left a compaction unfinished, its compact revision applies at
     /// once, and a [`Compactor`] continues it.

@@ -78,6 +78,15 @@ pub(crate) fn encode(record: &Record<'_>, buffer: &mut Vec<u8>) {
     encode_number(LEASE, lease, buffer);
 }
 
+/// Appends what the index needs of a stored record. An invalid one is kept whole, so that the reader
+/// reports it. Index files store the result, so it must not change.
+pub(crate) fn summarize(stored: &[u8], summary: &mut Vec<u8>) {
+    match Record::parse(stored) {
+        Ok(record) => encode(&Record { value: &[], mod_revision: 0, ..record }, summary),
+        Err(_) => summary.extend_from_slice(stored),
+    }
+}
+
 /// The encoded record of a tombstone. It has only the key.
 pub(crate) fn tombstone(key: &[u8]) -> Bytes {
     let mut buffer = Vec::new();

@@ -13,8 +13,8 @@ use std::ops::ControlFlow;
 pub use key_history::KeyState;
 pub(crate) use key_history::{Change, KeyHistory};
 use live_changes::{LiveChangeKind, LiveChanges};
-pub(crate) use tree::Changed;
 use tree::Tree;
+pub(crate) use tree::{Changed, TreeBuilder};
 
 use crate::revision::Kind;
 use crate::{KeyRange, Revision};
@@ -32,28 +32,22 @@ pub(crate) struct Index {
 }
 
 impl Index {
+    /// The index of stored changes. `last` is the current main revision.
+    pub(crate) fn loaded(tree: TreeBuilder, last: i64) -> Index {
+        let (tree, keys) = tree.finish();
+        Index { tree, live_changes: LiveChanges::starting_after(last), keys }
+    }
+
     /// Adds a change of a key. It must be newer than all earlier changes.
     pub(crate) fn change(&mut self, key: &[u8], revision: Revision, change: Change) -> Changed {
-        let changed = self.load(key, revision, change);
+        let changed = self.tree.change(key, revision, change);
+        self.keys += usize::from(changed.is_new);
         match (changed.before.is_some(), changed.after.is_some()) {
             (false, true) => self.live_changes.push(revision.main, LiveChangeKind::Created, key),
             (true, false) => self.live_changes.push(revision.main, LiveChangeKind::Deleted, key),
             _ => {}
         }
         changed
-    }
-
-    /// Adds a change while the index is built from storage. There are no readers yet whose counts
-    /// need it in `live_changes`.
-    pub(crate) fn load(&mut self, key: &[u8], revision: Revision, change: Change) -> Changed {
-        let changed = self.tree.change(key, revision, change);
-        self.keys += usize::from(changed.is_new);
-        changed
-    }
-
-    /// Must be called after the last [`load`](Index::load), with the current main revision.
-    pub(crate) fn finish_loading(&mut self, last: i64) {
-        self.live_changes = LiveChanges::starting_after(last);
     }
 
     /// The history of a key.

@@ -172,9 +172,30 @@ fn a_key_with_one_revision_costs_little_memory() {
         let scattered = (mixed ^ mixed >> 29).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let key = format!("/registry/pods/{scattered:016x}");
         key_bytes += key.len();
-        index.load(key.as_bytes(), Revision::first_of(2), Change::Put { lease: 0 });
+        index.change(key.as_bytes(), Revision::first_of(2), Change::Put { lease: 0 });
     }
     let overhead = (index.tree.heap_bytes() - key_bytes) / count;
     assert!(overhead <= 70, "{overhead} bytes of overhead per key");
     assert_eq!(index.tree.check(), count);
+}
+
+#[test]
+fn a_tree_that_is_built_from_sorted_changes_can_be_searched_and_changed() {
+    let key = |number: i64| format!("k{number:06}").into_bytes();
+    for count in [0, 1, 63, 64, 63 * 63, 63 * 63 + 1, 9000] {
+        let mut tree = super::TreeBuilder::default();
+        for sub in 0..count {
+            tree.push(&key(sub * 2), Revision { main: 2, sub }, Change::Put { lease: 0 });
+            if sub % 2 == 0 {
+                tree.push(&key(sub * 2), Revision { main: 3, sub }, Change::Tombstone);
+            }
+        }
+        let mut index = Index::loaded(tree, 3);
+        assert_eq!((index.tree.check(), index.live()), (count as usize, count as u64 / 2));
+        for sub in 0..count {
+            assert!(index.get(&key(sub * 2)).is_some());
+            index.change(&key(sub * 2 + 1), Revision { main: 4, sub }, Change::Put { lease: 0 });
+        }
+        assert_eq!([index.tree.check(), index.keys()], [count as usize * 2; 2]);
+    }
 }

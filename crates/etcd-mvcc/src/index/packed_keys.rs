@@ -80,6 +80,21 @@ impl PackedKeys {
         self.set_prefix_len(prefix_len);
     }
 
+    /// Appends the greatest key. The list cannot be searched, but only [taken](PackedKeys::take).
+    pub(super) fn push(&mut self, key: &[u8]) {
+        self.bytes.extend_from_slice(key);
+        self.slots.push(Slot { head: 0, end: offset(self.bytes.len()) });
+    }
+
+    /// Moves all keys to a list without spare capacity.
+    pub(super) fn take(&mut self) -> PackedKeys {
+        let mut keys = PackedKeys::default();
+        keys.append(self);
+        self.bytes.clear();
+        self.slots.clear();
+        keys
+    }
+
     pub(super) fn remove(&mut self, index: usize) {
         let (start, end) = (self.start(index), self.slots[index].end);
         self.bytes.drain(start..end as usize);

@@ -274,12 +274,7 @@ impl Leaf {
         let keys = self.keys.split_off(middle);
         let histories = self.histories.split_off(middle);
         self.histories.shrink_to_fit();
-        let last = self.keys.get(self.keys.len() - 1);
-        let first = keys.get(0);
-        // The shortest prefix that separates the two leaves, as it takes less memory than a whole
-        // key.
-        let common = last.iter().zip(first).take_while(|(a, b)| a == b).count();
-        let separator = first[..=common].to_vec();
+        let separator = separator(self.keys.get(self.keys.len() - 1), keys.get(0));
         Split { separator, right: Node::Leaf(Leaf { keys, histories }) }
     }
 
@@ -372,6 +367,59 @@ impl Branch {
         self.separators.remove(at);
         self.children[at].merge(&separator, right);
     }
+}
+
+/// Builds a tree of full nodes from sorted changes, from the leaves up.
+#[derive(Debug, Default)]
+pub(crate) struct TreeBuilder {
+    /// The finished leaves, each with the separator after it.
+    leaves: Vec<(Node, Vec<u8>)>,
+    unfinished: Leaf,
+}
+
+impl TreeBuilder {
+    /// Adds the next change in the order of key and revision.
+    pub(crate) fn push(&mut self, key: &[u8], revision: Revision, change: Change) {
+        let Leaf { keys, histories } = &mut self.unfinished;
+        if let Some(history) = histories.last_mut() {
+            let last = keys.get(keys.len() - 1);
+            if last == key {
+                return history.push(revision, change);
+            }
+            if keys.len() == FANOUT {
+                let separator = separator(last, key);
+                let histories = std::mem::replace(histories, Vec::with_capacity(FANOUT + 1));
+                self.leaves.push((Node::Leaf(Leaf { keys: keys.take(), histories }), separator));
+            }
+        }
+        keys.push(key);
+        histories.push(KeyHistory::new(revision, change));
+    }
+
+    /// The tree, and the number of its keys.
+    pub(super) fn finish(self) -> (Tree, usize) {
+        let TreeBuilder { leaves: mut level, unfinished: Leaf { mut keys, histories } } = self;
+        let count = level.len() * FANOUT + keys.len();
+        level.push((Node::Leaf(Leaf { keys: keys.take(), histories }), Vec::new()));
+        while level.len() > 1 {
+            let mut nodes = level.into_iter();
+            let parents = std::iter::from_fn(|| {
+                let (children, mut after): (Vec<_>, Vec<_>) = nodes.by_ref().take(FANOUT).unzip();
+                let last = after.pop()?;
+                after.iter().for_each(|separator| keys.push(separator));
+                let live = children.iter().map(Node::live).collect();
+                Some((Node::Branch(Branch { separators: keys.take(), children, live }), last))
+            });
+            level = parents.collect();
+        }
+        (Tree { root: level.remove(0).0 }, count)
+    }
+}
+
+/// The shortest prefix of `first` that is greater than `last`. It takes less memory than a whole key.
+fn separator(last: &[u8], first: &[u8]) -> Vec<u8> {
+    let common = last.iter().zip(first).take_while(|(a, b)| a == b).count();
+    first[..=common].to_vec()
 }
 
 fn count_live(histories: &[KeyHistory]) -> u64 {

@@ -144,3 +144,42 @@ fn a_negative_revision_covers_nothing() {
     store.put("foo", "bar");
     check(&store, -4, 1_084_519_789, -1, -4);
 }
+
+#[test]
+fn index_files_give_the_same_keys_and_hashes_as_the_records() {
+    let [from_records, from_indexes] = [false, true].map(|is_indexed| {
+        let mut store = TestStore::new();
+        for number in 0..300 {
+            let key = format!("k{}", number * 7 % 40);
+            let lease = etcd_mvcc::LeaseChange::Set(number as i64 % 3 - 1);
+            let value = "v".repeat(number * 70);
+            let put = crate::support::put(&key, &value);
+            store.txn(|txn| drop(txn.put(etcd_mvcc::PutArgs { lease, ..put }).unwrap()));
+            if number % 9 == 0 {
+                store.delete(&key, "");
+            }
+        }
+        store = store.restarted();
+        if is_indexed {
+            etcd_mvcc::write_indexes(&store.storage).unwrap();
+        }
+        store = store.restarted();
+        let scanned = store.storage.summaries().scan(0, |row| {
+            assert!(!is_indexed || row.summary.len() < 40);
+            std::ops::ControlFlow::Continue(())
+        });
+        scanned.unwrap();
+        for revision in [100, 200, 320] {
+            store.compact(revision).unwrap();
+            store.run_compactions();
+        }
+        let leased = store.mvcc.leased_keys().unwrap();
+        // The new records get their versions and create revisions from the index.
+        for key in 0..40 {
+            store.put(&format!("k{key}"), "");
+        }
+        (leased, store.mvcc.compaction_hashes(), store.mvcc.hash_now().unwrap())
+    });
+    assert_eq!(from_indexes.1.len(), 3);
+    assert_eq!(from_indexes, from_records);
+}
