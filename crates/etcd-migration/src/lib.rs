@@ -28,6 +28,7 @@ mod replace;
 mod source;
 mod hash_kv;
 mod defrag;
+mod decompress;
 mod storage_version;
 mod status;
 mod snapshot_digest;
@@ -35,6 +36,7 @@ mod v2_members;
 mod restore;
 
 pub use bootstrap::{Bootstrap, LocalMember};
+pub use decompress::decompress;
 pub use defrag::{DatabaseSize, Defragmentation};
 pub use error::Error;
 pub use export::{Exported, export};

@@ -52,6 +52,8 @@ pub(crate) fn create(
             let batch: Batch = batch?;
             progress.add(batch.byte_size());
             storage.commit(batch)?;
+            // At once, while a finished file is in the file cache.
+            etcd_mvcc::write_indexes(&storage)?;
         }
         Ok::<_, Error>(())
     })?;

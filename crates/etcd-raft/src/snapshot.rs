@@ -94,6 +94,8 @@ pub(crate) async fn send(
     let checkpoint = tasks.run_blocking(move || {
         let scratch = ScratchDirectory(directory);
         from.checkpoint(&scratch.0).map_err(crate::Error::from)?;
+        // The receiver may run the first release.
+        from.decompress_checkpoint(&scratch.0).map_err(crate::Error::from)?;
         let applied = Applied::load_checkpoint(&scratch.0)?;
         Ok::<_, SendError>((scratch, applied))
     });

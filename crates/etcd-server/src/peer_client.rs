@@ -29,6 +29,7 @@ struct VersionBody {
     etcdserver: String,
     #[serde(default)]
     etcdcluster: String,
+    build: Option<String>,
 }
 
 /// Asks all `peers` for their clusters, and returns the responses.
@@ -72,6 +73,15 @@ pub(crate) async fn fetch_first_cluster(
 /// The server version of a member, such as "3.7.4".
 pub(crate) async fn version(dialer: &Dialer, peer: &Member, timeout: Duration) -> Option<String> {
     Some(versions(dialer, peer, timeout).await?.etcdserver)
+}
+
+/// Whether a member runs the first release of this server, which reports no version of its own.
+pub(crate) async fn runs_first_release(
+    dialer: &Dialer,
+    peer: &Member,
+    timeout: Duration,
+) -> Option<bool> {
+    Some(versions(dialer, peer, timeout).await?.build.is_none())
 }
 
 /// The cluster version that a member reports: "3.7.0", or other text if there is none yet.

@@ -3,6 +3,7 @@
 mod data_loader;
 mod compactor_thread;
 mod damage;
+mod file_maintenance;
 mod background;
 mod serving;
 

@@ -8,6 +8,7 @@ pub(crate) enum Task {
     SnapshotRestore,
     SnapshotStatus,
     HashKv,
+    Decompress,
     Defrag,
     Migrate,
     Export,
@@ -36,6 +37,22 @@ const ROOT: Command<Task> = Command {
     subcommands: &[
         Command::COMPLETE,
         Command::COMPLETION,
+        Command {
+            name: "decompress",
+            synopsis: "decompress --data-dir {data dir} [flags]",
+            about: "Makes a data directory readable for the first release of this server",
+            action: Action::Run(Task::Decompress),
+            is_hidden: true,
+            flags: &[Flag::new(
+                "data-dir",
+                Kind::Text,
+                "",
+                "Required. The data directory of a stopped member.",
+            )
+            .required()
+            .candidates(Candidates::Directories)],
+            ..Command::EMPTY
+        },
         Command {
             name: "defrag",
             synopsis: "defrag [flags]",

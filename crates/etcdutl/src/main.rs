@@ -45,6 +45,7 @@ fn run(args: &[String]) -> Result<String, Failure> {
         Task::SnapshotRestore => snapshot::restore(&parsed),
         Task::SnapshotStatus => snapshot::status(&parsed),
         Task::HashKv => hash_kv::hash_kv(&parsed),
+        Task::Decompress => data_dir::decompress(&parsed),
         Task::Defrag => data_dir::defrag(&parsed),
         Task::Migrate => data_dir::migrate(&parsed),
         Task::Export => export::export(&parsed),

@@ -2,6 +2,7 @@
 //! effect. One test instead partitions a member during a watch.
 
 mod compaction;
+mod rewrite;
 mod snapshot_install;
 mod snapshot_transfer;
 mod transaction;

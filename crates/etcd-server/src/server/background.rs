@@ -9,7 +9,7 @@ use etcd_membership::MemberId;
 use etcd_transport::Dialer;
 use futures_util::FutureExt;
 
-use super::Server;
+use super::{Server, file_maintenance};
 use crate::cluster_version::VersionMonitor;
 use crate::corruption::CorruptionChecker;
 use crate::{
@@ -106,6 +106,8 @@ impl Server {
             self.views.clone(),
             dialer.clone(),
         ));
+        let (views, tasks) = (self.views.clone(), self.client_tasks.clone());
+        self.spawn_until_stop(file_maintenance::run(api.member_id, views, dialer.clone(), tasks));
         self.spawn_until_stop(slow_disk::monitor(self.raft.clone()));
         self.spawn_until_stop(stalled_disk::monitor(self.raft.clone()));
         self.spawn_until_stop(etcd_api::expire_leases(api.clone()));

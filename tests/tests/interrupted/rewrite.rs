@@ -1,0 +1,142 @@
+//! A member is killed while it compresses files of revisions, and while a compaction rewrites them.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use etcd_proto::etcdserverpb::CompactionRequest;
+use etcd_tests::cluster::eventually;
+use etcd_tests::process::{built_program, server_is_ours};
+use etcd_tests::random::{rng, rounds};
+use etcd_tests::{Client, Cluster, ClusterConfig, Member, Signal};
+use rand::RngExt as _;
+use rand::rngs::StdRng;
+
+/// Together enough for files that are old enough to be compressed.
+const KEYS: usize = 140;
+const VALUE_BYTES: usize = 500_000;
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// How the names of revision files start, those of their unfinished replacements and of index files.
+const ROWS: &str = "revisions-0";
+const TEMPORARY: &str = "revisions-e";
+const INDEX: &str = "revisions-f";
+
+/// Each round has one kill of each kind. The first member is never killed.
+#[test]
+fn kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file() {
+    if !server_is_ours() {
+        return;
+    }
+    let (mut cluster, mut random) = (Cluster::start(&ClusterConfig::loopback(3)), rng());
+    let writer = client(&cluster.members[0]);
+    let put = |key: usize, round: usize| {
+        let value = format!("{key:04} {round:04} ").repeat(VALUE_BYTES / 10);
+        eventually(TIMEOUT, "a put", || writer.put(&format!("k{key}"), &value).ok())
+    };
+    for key in 0..KEYS {
+        put(key, 0);
+    }
+    for round in 1..=rounds(2) {
+        let victim = 1 + round % 2;
+        let member = &mut cluster.members[victim];
+        // With plain files again the member has work to do.
+        decompress(member);
+        member.start();
+        kill_after(member, &mut random, |member| {
+            !files(member, TEMPORARY).is_empty() || has_compressed(member)
+        });
+        member.start();
+        wait_until_ready(member);
+
+        let updated = (0..KEYS).filter(|key| key % 2 == round % 2);
+        let revision = updated.map(|key| put(key, round)).max().expect("some keys");
+        eventually(TIMEOUT, "the puts", || {
+            (client(member).status().ok()?.header?.revision >= revision).then_some(())
+        });
+        let before = files(member, ROWS);
+        eventually(TIMEOUT, "a compaction", || {
+            let failure = writer.compact(CompactionRequest { revision, physical: false }).err();
+            failure.is_none_or(|failure| failure.code == tonic::Code::OutOfRange).then_some(())
+        });
+        kill_after(member, &mut random, |member| !files(member, ROWS).keys().eq(before.keys()));
+        member.start();
+        wait_until_ready(member);
+
+        // At the compact revision a member may answer from its cache; at a later one it reads.
+        let revision = eventually(TIMEOUT, "a put", || writer.put("round", "").ok());
+        let [expected, found] = [0, victim].map(|index| {
+            let client = client(&cluster.members[index]);
+            let hash = eventually(TIMEOUT, "a hash", || client.hash_kv(revision).ok());
+            (hash.hash, hash.compact_revision)
+        });
+        assert_eq!(found, expected, "round {round}");
+        check_files(&cluster.members[victim]);
+    }
+}
+
+fn client(member: &Member) -> Client {
+    member.client().with_deadline(TIMEOUT)
+}
+
+fn wait_until_ready(member: &Member) {
+    member.process().wait_for_line("ready to serve", TIMEOUT);
+}
+
+/// Kills the member at a random moment soon after its work has begun.
+fn kill_after(member: &mut Member, random: &mut StdRng, has_begun: impl Fn(&Member) -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !has_begun(member) {
+        assert!(Instant::now() < deadline, "the work did not begin: {:?}", files(member, ""));
+        std::thread::sleep(Duration::from_millis(2));
+    }
+    // Delays of all magnitudes, as an optimized server is many times faster.
+    let longest = 4 << random.random_range(0..7);
+    std::thread::sleep(Duration::from_millis(random.random_range(0..longest)));
+    member.stop(Signal::KILL);
+}
+
+fn decompress(member: &mut Member) {
+    member.stop(Signal::TERM);
+    let mut command = Command::new(built_program("etcdutl"));
+    let output = command.args(["decompress", "--data-dir"]).arg(&member.data_dir).output();
+    assert!(output.as_ref().is_ok_and(|output| output.status.success()), "{output:?}");
+    assert!(!has_compressed(member));
+}
+
+/// Waits until the files hold no more than the member counts, and that is little more than is live.
+fn check_files(member: &Member) {
+    assert!(!member.data_dir.join("member.damaged").exists(), "it got its data from the others");
+    eventually(TIMEOUT, "the removal of all unused files", || {
+        let (rows, size) = (files(member, ROWS), client(member).status().ok()?.db_size as u64);
+        let bytes = rows
+            .values()
+            .map(|path| compressed_len(path).or_else(|| Some(path.metadata().ok()?.len())));
+        let is_clean = files(member, TEMPORARY).is_empty()
+            && files(member, INDEX).keys().all(|number| rows.contains_key(number))
+            && bytes.sum::<Option<u64>>()? <= size;
+        (is_clean && size < (KEYS * VALUE_BYTES * 3 / 2) as u64).then_some(())
+    });
+}
+
+fn has_compressed(member: &Member) -> bool {
+    files(member, ROWS).values().any(|path| compressed_len(path).is_some())
+}
+
+/// The plain length in the header of a compressed file; `None` for other files.
+fn compressed_len(path: &std::path::Path) -> Option<u64> {
+    let mut header = [0; 24];
+    std::io::Read::read_exact(&mut std::fs::File::open(path).ok()?, &mut header).ok()?;
+    header.starts_with(b"zst1").then_some(u32::from_le_bytes(*header.last_chunk()?).into())
+}
+
+/// The files of the state whose names start with `prefix`, by the rest of their names.
+fn files(member: &Member, prefix: &str) -> BTreeMap<String, PathBuf> {
+    let list = |directory: PathBuf| directory.read_dir().into_iter().flatten().flatten();
+    let files = list(member.data_dir.join("member/state")).flat_map(|entry| list(entry.path()));
+    files
+        .filter_map(|file| {
+            Some((file.file_name().to_str()?.strip_prefix(prefix)?.to_owned(), file.path()))
+        })
+        .collect()
+}
