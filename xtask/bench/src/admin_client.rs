@@ -8,7 +8,7 @@ use etcd_proto::etcdserverpb::kv_client::KvClient;
 use etcd_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_proto::etcdserverpb::{
     AuthEnableRequest, AuthUserAddRequest, AuthUserGrantRoleRequest, CompactionRequest, PutRequest,
-    RangeRequest, StatusRequest, StatusResponse,
+    RangeRequest, SnapshotRequest, StatusRequest, StatusResponse,
 };
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
@@ -63,6 +63,14 @@ impl AdminClient {
     pub(crate) async fn compact(&self, revision: i64, wait: Wait) -> Result<()> {
         let request = CompactionRequest { revision, physical: wait == Wait::UntilPhysical };
         KvClient::new(self.0.clone()).compact(request).await?;
+        Ok(())
+    }
+
+    /// Receives a snapshot, and discards it.
+    pub(crate) async fn read_snapshot(&self) -> Result<()> {
+        let response = MaintenanceClient::new(self.0.clone()).snapshot(SnapshotRequest {}).await?;
+        let mut chunks = response.into_inner();
+        while chunks.message().await?.is_some() {}
         Ok(())
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use clap::{Parser, ValueEnum};
 
+use crate::pods::Pods;
 use crate::program::Program;
 use crate::run_config::{Purpose, RunConfig};
 use crate::scenario::Scenario;
@@ -37,9 +38,15 @@ pub(crate) struct Arguments {
     /// Number of keys in the large store.
     #[arg(long, default_value_t = 1_000_000)]
     keys: u64,
-    /// Number of keys at which `growth` stops: 10,000, 100,000, 1,000,000 or 10,000,000.
+    /// Number of keys at which `growth` stops: a power of ten from 10,000 to 100,000,000.
     #[arg(long, default_value_t = 1_000_000)]
     growth_to: u64,
+    /// Number of pods that `size` stores.
+    #[arg(long, default_value_t = 390_000, value_parser = clap::value_parser!(u64).range(10..1_000_000_000))]
+    pods: u64,
+    /// Size of a pod in bytes.
+    #[arg(long, default_value_t = 12_000)]
+    pod_size: usize,
     /// Value size in bytes.
     #[arg(long, default_value_t = 256)]
     value_size: usize,
@@ -125,6 +132,7 @@ impl Arguments {
             value_bytes: self.value_size,
             keys: self.keys,
             growth_to: self.growth_to,
+            pods: Pods { count: self.pods, bytes: self.pod_size },
             scratch: self.scratch.clone(),
             loads: self.load.clone(),
             purpose,

@@ -16,7 +16,7 @@ use crate::resource_usage::{Usage, resident_bytes};
 use crate::tonic_connection::TonicConnection;
 use crate::{kv_requests, syncs};
 
-const START_TIMEOUT: Duration = Duration::from_secs(120);
+const START_TIMEOUT: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -26,6 +26,13 @@ pub(crate) enum Tracing {
     Off,
     /// strace logs each disk sync, which slows the syncs down.
     Syncs,
+}
+
+/// Whether the files of the members are in the kernel's cache at a start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FileCache {
+    Kept,
+    Evicted,
 }
 
 /// Running members. They are killed and their files removed when it is dropped.
@@ -79,7 +86,7 @@ impl Cluster {
                 format!("--initial-advertise-peer-urls={peer}"),
                 format!("--initial-cluster={initial}"),
                 "--log-level=warn".to_owned(),
-                "--quota-backend-bytes=8589934592".to_owned(),
+                "--quota-backend-bytes=274877906944".to_owned(),
             ];
             let trace = match tracing {
                 Tracing::Off => None,
@@ -101,6 +108,22 @@ impl Cluster {
             kill_process(process, Signal::TERM)?;
             member.process.wait()?;
         }
+        self.start_again().await
+    }
+
+    /// Like [`Cluster::restart`], but with SIGKILL.
+    pub(crate) async fn kill_and_start(&mut self, cache: FileCache) -> Result<Duration> {
+        for member in &mut self.members {
+            member.process.kill()?;
+            member.process.wait()?;
+            if cache == FileCache::Evicted {
+                evict(&member.data)?;
+            }
+        }
+        self.start_again().await
+    }
+
+    async fn start_again(&mut self) -> Result<Duration> {
         let start = Instant::now();
         for member in &mut self.members {
             let trace = member.trace.as_deref();
@@ -252,6 +275,17 @@ fn free_ports(count: usize) -> Result<Vec<u16>> {
         .iter()
         .map(|listener| Ok(listener.local_addr()?.port()))
         .collect::<Result<_, std::io::Error>>()?)
+}
+
+/// Drops the contents of all files under `path` from the kernel's cache.
+fn evict(path: &Path) -> Result<()> {
+    if path.is_dir() {
+        return fs::read_dir(path)?.try_for_each(|entry| evict(&entry?.path()));
+    }
+    let file = File::open(path)?;
+    // Dirty pages would stay.
+    file.sync_data()?;
+    Ok(rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed)?)
 }
 
 fn directory_bytes(directory: &Path) -> Result<u64> {

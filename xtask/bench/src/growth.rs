@@ -19,8 +19,13 @@ use crate::scenario_run::{Effect, ScenarioRun};
 use crate::workloads::{Gets, Lists, Puts};
 
 /// The key counts at which the loads are measured, with their labels.
-const STEPS: [(u64, &str); 4] =
-    [(10_000, "10 k"), (100_000, "100 k"), (1_000_000, "1 M"), (10_000_000, "10 M")];
+const STEPS: [(u64, &str); 5] = [
+    (10_000, "10 k"),
+    (100_000, "100 k"),
+    (1_000_000, "1 M"),
+    (10_000_000, "10 M"),
+    (100_000_000, "100 M"),
+];
 /// The loads that run at each step.
 pub(crate) const LOADS: [&str; 5] = ["page", "one page", "get", "txn", "put"];
 /// Values are small, because the scenario is about the number of keys.
@@ -61,6 +66,16 @@ pub(crate) async fn run(
         kept = compare(first, &current);
     }
     run.record("growth", kept);
+    if config.loads.is_empty()
+        && let Some((keys, _)) = steps(config.growth_to).last()
+    {
+        let mut start = Figures::default();
+        start.set("start ms", run.cluster.restart().await?.as_secs_f64() * 1000.0);
+        // The allocator takes a moment to return what only the start has needed.
+        tokio::time::sleep(config.duration).await;
+        start.set("resident bytes/key", run.cluster.resident_bytes()? as f64 / keys as f64);
+        run.record("start after growth", start);
+    }
     Ok(run.finish())
 }
 

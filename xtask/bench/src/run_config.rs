@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::load::LoadConfig;
+use crate::pods::Pods;
 
 #[derive(Debug, Clone)]
 pub(crate) struct RunConfig {
@@ -19,6 +20,8 @@ pub(crate) struct RunConfig {
     pub(crate) keys: u64,
     /// The number of keys at which the `growth` scenario stops.
     pub(crate) growth_to: u64,
+    /// The contents of the store in the `size` scenario.
+    pub(crate) pods: Pods,
     /// Where members keep their data.
     pub(crate) scratch: PathBuf,
     /// The names of the loads to run. Empty means all.

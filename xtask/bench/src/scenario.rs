@@ -19,7 +19,7 @@ use crate::scenario_run::{Effect, ScenarioRun};
 use crate::workloads::{Gets, GuardedPuts, Lists, Puts, StreamedLists};
 use crate::{
     compaction, control_plane, etcd_benchmark, growth, lease_keep_alive, load_curve, ordinary_day,
-    overload, soak, watch_fanout,
+    overload, size, soak, watch_fanout,
 };
 
 /// The value size in the large store.
@@ -57,6 +57,8 @@ pub(crate) enum Scenario {
     EtcdsTool,
     /// One member: the same loads on a growing store. Opt-in.
     Growth,
+    /// One member with gigabytes of pods: disk, reads, snapshot, compaction, start. Opt-in.
+    Size,
     /// Three members: latency against offered load. Opt-in.
     LoadCurve,
     /// Three members: full load for the whole duration, with compactions. Opt-in.
@@ -85,6 +87,7 @@ impl Scenario {
             Scenario::Compaction => compaction::run(program, config, progress).await?.into(),
             Scenario::EtcdsTool => etcd_benchmark::run(program, config, progress).await?,
             Scenario::Growth => growth::run(program, config, progress).await?,
+            Scenario::Size => size::run(program, config, progress).await?,
             Scenario::LoadCurve => load_curve::run(program, config, progress).await?,
             Scenario::Soak => soak::run(program, config, progress).await?,
             Scenario::Overload => overload::run(program, config, progress).await?,
@@ -101,7 +104,11 @@ impl Scenario {
     pub(crate) fn runs_by_default(self) -> bool {
         !matches!(
             self,
-            Scenario::Growth | Scenario::LoadCurve | Scenario::Soak | Scenario::Overload
+            Scenario::Growth
+                | Scenario::Size
+                | Scenario::LoadCurve
+                | Scenario::Soak
+                | Scenario::Overload
         )
     }
 
@@ -117,6 +124,7 @@ impl Scenario {
             Scenario::Large => LARGE.to_vec(),
             Scenario::Puts => PUTS.iter().map(|(name, ..)| *name).collect(),
             Scenario::Growth => growth::LOADS.to_vec(),
+            Scenario::Size => size::LOADS.to_vec(),
             Scenario::LoadCurve => load_curve::LOADS.to_vec(),
             Scenario::EtcdsTool => etcd_benchmark::LOADS.to_vec(),
             Scenario::Idle
@@ -157,6 +165,7 @@ impl Scenario {
             Scenario::Growth => growth::steps(config.growth_to)
                 .map(|(keys, _)| fill(keys) + config.load_duration() * loads)
                 .sum(),
+            Scenario::Size => fill(config.pods.count) * (8 + 3 * loads),
             Scenario::LoadCurve => {
                 config.load_duration() * loads * (1 + load_curve::PERCENT.len() as u32)
             }
