@@ -2,9 +2,6 @@
 
 use std::net::{SocketAddr, ToSocketAddrs};
 
-use hickory_resolver::TokioResolver;
-use hickory_resolver::proto::rr::RData;
-
 use crate::Error;
 
 /// The flags that both proxies have.
@@ -55,14 +52,12 @@ impl Addresses {
         if self.discovery_srv.is_empty() {
             return Ok(Vec::new());
         }
-        let secure = self.look_up("https", "etcd-client-ssl").await;
-        let insecure = self.look_up("http", "etcd-client").await;
-        if let (Err(secure), Err(insecure)) = (&secure, &insecure) {
-            return Err(Error::Discovery(format!("{secure} and {insecure}")));
-        }
-        let mut endpoints = secure.unwrap_or_default();
-        for endpoint in insecure.unwrap_or_default() {
-            if self.insecure_discovery {
+        let records = etcd_srv::clients(&self.discovery_srv, &self.discovery_srv_name).await;
+        let mut endpoints = Vec::new();
+        for record in records.map_err(|error| Error::Discovery(error.to_string()))? {
+            let endpoint =
+                Endpoint { url: record.url(), priority: record.priority, weight: record.weight };
+            if record.scheme == "https" || self.insecure_discovery {
                 endpoints.push(endpoint);
             } else {
                 let error = format!("{:?} is insecure", endpoint.url);
@@ -101,25 +96,6 @@ impl Addresses {
             }
         }
         Ok(endpoints)
-    }
-
-    async fn look_up(&self, scheme: &str, service: &str) -> Result<Vec<Endpoint>, String> {
-        let domain = &self.discovery_srv;
-        let name = match &*self.discovery_srv_name {
-            "" => format!("_{service}._tcp.{domain}"),
-            suffix => format!("_{service}-{suffix}._tcp.{domain}"),
-        };
-        let resolver = TokioResolver::builder_tokio().map_err(|error| error.to_string())?;
-        let resolver = resolver.build().map_err(|error| error.to_string())?;
-        let response = resolver.srv_lookup(&*name).await;
-        let response = response.map_err(|error| format!("lookup {name}: {error}"))?;
-        let endpoints = response.answers().iter().filter_map(|record| {
-            let RData::SRV(srv) = &record.data else { return None };
-            let host = srv.target.to_ascii();
-            let url = format!("{scheme}://{}:{}", host.trim_end_matches('.'), srv.port);
-            Some(Endpoint { url, priority: srv.priority, weight: srv.weight })
-        });
-        Ok(endpoints.collect())
     }
 }
 

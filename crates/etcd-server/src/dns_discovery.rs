@@ -5,21 +5,9 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::ops::RangeFrom;
 
 use etcd_config::Url;
-use hickory_resolver::TokioResolver;
-use hickory_resolver::proto::rr::RData;
-use hickory_resolver::system_conf::read_system_conf;
+use etcd_srv::{Record, Service};
 
 use crate::Error;
-
-/// The schemes and services to look up. As in etcd, the one with TLS comes first.
-const SERVICES: &[(&str, &str)] = &[("https", "etcd-server-ssl"), ("http", "etcd-server")];
-
-/// The target of an SRV record.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Target {
-    host: String,
-    port: u16,
-}
 
 /// Builds the initial cluster from the SRV records of a domain, in the format `name=url,name=url`.
 /// The names of the other members are unknown, so they are numbered.
@@ -36,14 +24,11 @@ pub(crate) async fn initial_cluster(
     let (mut entries, mut errors) = (Vec::new(), Vec::new());
     // Shared by both services, since entries with one name are one member.
     let mut numbers = 0..;
-    for (scheme, service) in SERVICES {
-        let service = match suffix {
-            "" => (*service).to_owned(),
-            suffix => format!("{service}-{suffix}"),
-        };
-        match look_up(&format!("_{service}._tcp.{domain}")).await {
-            Ok(targets) => {
-                let found = entries_of(scheme, name, &own, &targets, &mut numbers, &mut errors);
+    for service in Service::variants("etcd-server", suffix) {
+        let (records, service) = (service.look_up(domain).await, service.name);
+        match records {
+            Ok(records) => {
+                let found = entries_of(name, &own, &records, &mut numbers, &mut errors);
                 tracing::info!(
                     service,
                     domain,
@@ -89,41 +74,16 @@ fn own_addresses(advertised: &[Url]) -> Result<BTreeMap<SocketAddr, String>, Err
     Ok(own)
 }
 
-/// Looks a name up through the search list of resolv.conf, unless it ends in a dot.
-async fn look_up(service: &str) -> Result<Vec<Target>, String> {
-    let (mut config, options) = read_system_conf().map_err(|error| error.to_string())?;
-    // The resolver would try the domain of this machine's name before the list.
-    if !config.search.is_empty() {
-        config.domain = None;
-    }
-    let resolver =
-        TokioResolver::builder_with_config(config, Default::default()).with_options(options);
-    let resolver = resolver.build().map_err(|error| error.to_string())?;
-    let response = resolver.srv_lookup(service).await.map_err(|error| error.to_string())?;
-    let mut records: Vec<_> = response
-        .answers()
-        .iter()
-        .filter_map(|record| match &record.data {
-            RData::SRV(srv) => Some((srv.priority, srv.target.to_ascii(), srv.port)),
-            _ => None,
-        })
-        .collect();
-    records.sort();
-    let target = |(_, host, port): (u16, String, u16)| Target { host, port };
-    Ok(records.into_iter().map(target).collect())
-}
-
 /// Returns the entries of the initial cluster for these records, and appends failures to `errors`.
 fn entries_of(
-    scheme: &str,
     name: &str,
     own: &BTreeMap<SocketAddr, String>,
-    targets: &[Target],
+    records: &[Record],
     numbers: &mut RangeFrom<usize>,
     errors: &mut Vec<String>,
 ) -> Vec<String> {
     let mut entries = Vec::new();
-    for Target { host, port } in targets {
+    for record @ Record { scheme, host, port, .. } in records {
         let address = (host.as_str(), *port).to_socket_addrs();
         let address = match address.map(|mut addresses| addresses.next()) {
             Ok(Some(address)) => address,
@@ -133,7 +93,7 @@ fn entries_of(
                 continue;
             }
         };
-        let url = format!("{scheme}://{}:{port}", host.trim_end_matches('.'));
+        let url = record.url();
         match own.get(&address) {
             None => entries.push(format!("{}={url}", numbers.next().unwrap_or_default())),
             Some(expected) if expected.starts_with(&format!("{scheme}:")) => {
@@ -151,8 +111,8 @@ fn entries_of(
 mod tests {
     use super::*;
 
-    fn target(host: &str, port: u16) -> Target {
-        Target { host: host.to_owned(), port }
+    fn record(scheme: &'static str, port: u16) -> Record {
+        Record { scheme, host: "127.0.0.1".to_owned(), port, ..Record::default() }
     }
 
     #[test]
@@ -161,18 +121,18 @@ mod tests {
             "127.0.0.1:2".parse().expect("an address"),
             "http://127.0.0.1:2".to_owned(),
         )]);
-        let targets = [target("127.0.0.1", 1), target("127.0.0.1", 2), target("127.0.0.1", 3)];
+        let records = [1, 2, 3].map(|port| record("http", port));
         let (mut numbers, mut errors) = (0.., Vec::new());
-        let entries = entries_of("http", "me", &own, &targets, &mut numbers, &mut errors);
+        let entries = entries_of("me", &own, &records, &mut numbers, &mut errors);
         let expected = ["0=http://127.0.0.1:1", "me=http://127.0.0.1:2", "1=http://127.0.0.1:3"];
         assert_eq!(entries, expected);
         assert!(errors.is_empty(), "{errors:?}");
         assert_eq!(
-            entries_of("https", "me", &own, &targets[1..2], &mut numbers, &mut errors),
+            entries_of("me", &own, &[record("https", 2)], &mut numbers, &mut errors),
             [""; 0]
         );
         assert_eq!(errors.len(), 1, "its URL has another scheme");
-        let with_tls = entries_of("https", "me", &own, &targets[..1], &mut numbers, &mut errors);
+        let with_tls = entries_of("me", &own, &[record("https", 1)], &mut numbers, &mut errors);
         assert_eq!(with_tls, ["2=https://127.0.0.1:1"]);
     }
 }

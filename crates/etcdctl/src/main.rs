@@ -10,7 +10,6 @@ mod words;
 mod child;
 mod client;
 mod output;
-mod discovery;
 mod environment;
 mod settings;
 mod commands;

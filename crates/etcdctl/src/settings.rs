@@ -10,7 +10,7 @@ use crate::client::config::{Config, Credentials};
 use crate::client::method::Unary;
 use crate::output::{Printer, Report};
 use crate::terminal::ask_password;
-use crate::{Result, discovery, environment};
+use crate::{Result, environment};
 
 pub(crate) const GLOBAL_FLAGS: &[Flag] = &[
     Flag::new(
@@ -160,7 +160,12 @@ async fn endpoints(args: &ParsedArgs) -> Result<Vec<String>> {
     let domain = args.text("discovery-srv");
     let mut found = Vec::new();
     if !domain.is_empty() {
-        for url in discovery::endpoints(&domain, &args.text("discovery-srv-name")).await? {
+        let records = etcd_srv::clients(&domain, &args.text("discovery-srv-name")).await;
+        for record in
+            records.map_err(|error| Failure::error(format!("dns lookup errors: {error}")))?
+        {
+            // etcdctl prints hosts with their final dot.
+            let url = format!("{}://{}:{}", record.scheme, record.host, record.port);
             if url.starts_with("http://") && !args.is_true("insecure-discovery") {
                 print_error(&format!("ignoring discovered insecure endpoint {}\n", quote(url)));
             } else {

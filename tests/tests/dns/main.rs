@@ -13,7 +13,7 @@ mod server;
 mod etc_override;
 
 mod peers;
-mod gateway;
+mod clients;
 
 use etc_override::EtcOverride;
 use server::Server;
