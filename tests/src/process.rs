@@ -1,6 +1,6 @@
 //! A server process: starts it, captures its log, and stops it.
 
-use rustix::process::Pid;
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
@@ -196,6 +196,18 @@ impl Process {
     pub fn signal(&self, signal: Signal) {
         rustix::process::kill_process(self.pid(), signal)
             .unwrap_or_else(|error| panic!("{}: signal {signal:?}: {error}", self.name));
+    }
+
+    /// Sends SIGSTOP, and waits until all threads have stopped.
+    ///
+    /// # Panics
+    ///
+    /// When the process is gone.
+    #[track_caller]
+    pub fn pause(&self) {
+        self.signal(Signal::STOP);
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
+        waitid(WaitId::Pid(self.pid()), options).expect("a child can be waited for");
     }
 
     /// Waits until the process exits.

@@ -20,6 +20,7 @@ use tower::service_fn;
 use crate::caller::Caller;
 use crate::codec::decode;
 use crate::connector::{Connector, DIAL_TIMEOUT};
+use crate::key_owner::KeyOwner;
 use crate::services::Services;
 use crate::upstream::Upstream;
 use crate::{http_routes, methods};
@@ -72,7 +73,7 @@ impl GrpcProxy {
         });
         let metrics = metrics_listener
             .map(|listener| listener.serve(routes.clone(), routes.clone(), shutdown.clone()));
-        let Services { upstream, renewals, member_list, .. } = &*services;
+        let Services { upstream, kv, renewals, member_list, .. } = &*services;
         let registration =
             member_list.as_ref().map(|list| list.stay_registered(upstream, renewals));
         tracing::info!(address, "started gRPC proxy");
@@ -81,8 +82,12 @@ impl GrpcProxy {
             OptionFuture::from(metrics),
             shutdown.run_until_cancelled(OptionFuture::from(registration)),
             shutdown.run_until_cancelled(sync_endpoints(upstream, sync_interval)),
+            shutdown.run_until_cancelled(OptionFuture::from(kv.owner.as_ref().map(KeyOwner::run))),
             stop.map(|()| shutdown.cancel()),
         );
+        if let Some(owner) = &kv.owner {
+            owner.release_all().await;
+        }
     }
 }
 

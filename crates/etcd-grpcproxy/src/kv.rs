@@ -19,6 +19,7 @@ use tonic::Status;
 use crate::cache::Cache;
 use crate::caller::Caller;
 use crate::codec::{Messages, decode, encode};
+use crate::key_owner::KeyOwner;
 use crate::key_range::KeyRange;
 use crate::metrics::Metrics;
 use crate::namespace::Namespace;
@@ -34,8 +35,8 @@ pub(crate) struct Kv {
     upstream: Arc<Upstream>,
     metrics: Arc<Metrics>,
     pub(crate) namespace: Namespace,
-    /// Where the owners of leased keys are recorded.
-    owners: Option<Namespace>,
+    /// Only with `--experimental-leasing-prefix`.
+    pub(crate) owner: Option<KeyOwner>,
     cache: Mutex<Cache>,
     /// With `--experimental-serializable-ordering`, the highest revision of any response, or zero.
     highest_revision: Option<AtomicI64>,
@@ -58,10 +59,11 @@ impl Kv {
     ) -> Kv {
         let (namespace, leasing) = (&flags.namespace, &flags.experimental_leasing_prefix);
         Kv {
+            owner: (!leasing.is_empty())
+                .then(|| KeyOwner::new(upstream.clone(), namespace, leasing)),
             upstream,
             metrics,
             namespace: Namespace::new(namespace),
-            owners: (!leasing.is_empty()).then(|| Namespace::new(&format!("{namespace}{leasing}"))),
             cache: Mutex::default(),
             highest_revision: flags.experimental_serializable_ordering.then(AtomicI64::default),
         }
@@ -72,6 +74,12 @@ impl Kv {
         caller: &Caller,
         request: RangeRequest,
     ) -> Result<Bytes, Status> {
+        if let Some(owner) = &self.owner
+            && let Some(response) = owner.read(caller, &request).await
+        {
+            self.record_revision(&response);
+            return Ok(response);
+        }
         let key = (caller.clone(), RangeRequest { serializable: true, ..request.clone() });
         let highest = self.highest_revision.as_ref().map(|highest| highest.load(Ordering::Acquire));
         // The first read is linearizable, so that the order also holds across a restart.
@@ -146,7 +154,7 @@ impl Kv {
         let compared =
             compared.map(|it| KeyRange { key: it.key.clone(), end: it.range_end.clone() });
         let _compared = self.invalidation(compared.collect());
-        if self.namespace.is_empty() && self.owners.is_none() {
+        if self.namespace.is_empty() && self.owner.is_none() {
             let _written = self.invalidation(KeyRange::written_by_txn(&txn));
             let response = self.upstream.call(caller, methods::TXN, &message).await?;
             self.record_revision(&response);
@@ -168,9 +176,9 @@ impl Kv {
     ) -> Result<Bytes, Status> {
         let invalidation = self.invalidation(KeyRange::written_by(&request));
         self.namespace.prefix_request(&mut request);
-        let mut response = match (&self.owners, &invalidation.1[..]) {
-            (Some(owners), written @ [_, ..]) => {
-                leasing::write(&self.upstream, caller, owners, written, request).await?
+        let mut response = match (&self.owner, &invalidation.1[..]) {
+            (Some(owner), written @ [_, ..]) => {
+                leasing::write(&self.upstream, caller, &owner.records, written, request).await?
             }
             _ => self.execute(caller, &request).await?,
         };

@@ -1,7 +1,7 @@
 //! `--experimental-leasing-prefix`: the writer's part of the leasing protocol of etcd's client.
 //!
 //! A client that has created the key `prefix + key` owns `key`, and serves linearizable reads of it
-//! from its memory. It gives up when that key gets the value `REVOKE`. This proxy owns no keys.
+//! from its memory. It gives up when that key gets the value `REVOKE`.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use crate::methods;
 use crate::namespace::Namespace;
 use crate::upstream::{Upstream, ended_early};
 
-const REVOKE: &str = "REVOKE";
+pub(crate) const REVOKE: &str = "REVOKE";
 /// Longer than the lease of an owner that has died, which is a minute.
 const MAX_WAIT: Duration = Duration::from_secs(90);
 /// The pauses between attempts. An owner that has given up may take the key again after two seconds.
@@ -70,7 +70,7 @@ fn revocation(KeyValue { key, create_revision, .. }: KeyValue) -> TxnRequest {
     TxnRequest { compare, success: vec![wrap(Request::RequestPut(put))], failure: Vec::new() }
 }
 
-fn created_at(range: KeyRange, revision: i64) -> Compare {
+pub(crate) fn created_at(range: KeyRange, revision: i64) -> Compare {
     Compare {
         result: CompareResult::Equal.into(),
         target: CompareTarget::Create.into(),
@@ -80,7 +80,7 @@ fn created_at(range: KeyRange, revision: i64) -> Compare {
     }
 }
 
-fn wrap(request: Request) -> RequestOp {
+pub(crate) fn wrap(request: Request) -> RequestOp {
     RequestOp { request: Some(request) }
 }
 

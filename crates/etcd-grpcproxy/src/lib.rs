@@ -16,6 +16,8 @@ mod key_range;
 mod namespace;
 mod cache;
 mod leasing;
+mod owned_keys;
+mod key_owner;
 mod kv;
 mod shared_map;
 mod renewals;

@@ -68,7 +68,7 @@ pub struct GrpcProxyFlags {
     /// ensure serializable reads have monotonically increasing store revisions across endpoints
     #[arg(long)]
     pub experimental_serializable_ordering: bool,
-    /// leasing metadata prefix: before a write, revoke the keys that other clients cache under it
+    /// leasing metadata prefix for disconnected linearized reads
     #[arg(long, default_value = "")]
     pub experimental_leasing_prefix: String,
     /// log all grpc requests and responses, without passwords and tokens

@@ -10,3 +10,4 @@ mod leases;
 mod reads;
 mod users;
 mod tls;
+mod silent_peers;

@@ -122,3 +122,62 @@ fn a_write_revokes_the_key_that_etcds_proxy_has_leased() {
     ours.client().delete_prefix("b").unwrap();
     assert_eq!((read("a"), read("b")), (Some("new".into()), None));
 }
+
+#[test]
+fn both_proxies_serve_leased_keys_without_a_member_until_the_other_revokes_them() {
+    let mut cluster = single();
+    let flags = ["--experimental-leasing-prefix=owners/", "--namespace=app/"];
+    let (mut ours, theirs) = (grpc_proxy(&cluster, &flags), go_proxy(&cluster, &flags));
+    let read = |proxy: &Member, key: &str| {
+        proxy.client().get(key, Linearizable).map(|kv| kv.unwrap_or_default().value)
+    };
+    let is_owned = |member: &Member, key| {
+        !member.client().get_prefix(&format!("app/owners/{key}")).unwrap().is_empty()
+    };
+    let owners = [(&ours, "a", &theirs), (&theirs, "b", &ours), (&ours, "c", &ours)];
+    for (owner, key, writer) in owners {
+        writer.client().put(key, "old").unwrap();
+        eventually(TIMEOUT, "an owner", || {
+            assert_eq!(read(owner, key).unwrap(), "old");
+            is_owned(&cluster.members[0], key).then_some(())
+        });
+    }
+    let lease = ours.client().grant(0, 600).unwrap();
+    ours.client().put_leased("expiring", "v", lease).unwrap();
+    assert_eq!(["expiring", "missing"].map(|key| read(&ours, key).unwrap()), ["v", ""]);
+    assert_eq!(
+        ["expiring", "missing"].map(|key| is_owned(&cluster.members[0], key)),
+        [false, true]
+    );
+
+    cluster.members[0].stop(Signal::KILL);
+    for (owner, key, _) in owners {
+        assert_eq!(read(owner, key).unwrap(), "old");
+    }
+    cluster.start_all();
+    for (owner, key, writer) in owners {
+        eventually(TIMEOUT, "a put", || writer.client().put(key, "new").ok());
+        assert_eq!(eventually(TIMEOUT, "a get", || read(owner, key).ok()), "new");
+    }
+    ours.process().signal(Signal::TERM);
+    assert!(ours.take_process().wait_for_exit(TIMEOUT).success());
+    eventually(TIMEOUT / 3, "a release before the lease expires", || {
+        (!is_owned(&cluster.members[0], "missing")).then_some(())
+    });
+}
+
+#[test]
+fn leased_keys_are_no_longer_served_when_authentication_is_enabled() {
+    let cluster = single();
+    let proxy = grpc_proxy(&cluster, &["--experimental-leasing-prefix=owners/"]);
+    let (client, member) = (proxy.client(), cluster.members[0].client());
+    eventually(TIMEOUT, "an owner", || {
+        client.get("k", Linearizable).unwrap();
+        member.get("owners/k", Linearizable).unwrap()
+    });
+    member.add_user("root", "pw").unwrap();
+    member.grant_role("root", "root").unwrap();
+    member.enable_auth().unwrap();
+    let refused = eventually(TIMEOUT / 3, "a refusal", || client.get("k", Linearizable).err());
+    assert_eq!(refused.message, "etcdserver: user name is empty");
+}

@@ -44,12 +44,12 @@ pub(crate) fn grpc_proxy(cluster: &Cluster, flags: &[&str]) -> Member {
     proxy
 }
 
-/// Waits until a gRPC proxy has made both of its connections to so many members.
+/// Waits until a gRPC proxy has made its four connections to so many members.
 pub(crate) fn wait_for_connections(proxy: &Member, members: usize) {
     eventually(TIMEOUT, "connections to the members", || {
         let lines = proxy.process().lines();
         let connections = lines.iter().filter(|line| line.contains("connected to endpoint"));
-        (connections.count() >= 2 * members).then_some(())
+        (connections.count() >= 4 * members).then_some(())
     });
 }
 

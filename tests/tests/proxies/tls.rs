@@ -4,7 +4,9 @@ use crate::setup::{TIMEOUT, grpc_proxy, prepare, single, start};
 use etcd_tests::cluster::client_tls_flags;
 use etcd_tests::{Certificates, Cluster, ClusterConfig, Etcdctl, Signal};
 use etcd_visitors::{Authority, Side};
+use std::fs::File;
 use std::net::Ipv4Addr;
+use std::process::Command;
 
 #[test]
 fn each_side_has_its_own_certificates_and_the_proxy_is_no_user() {
@@ -50,4 +52,36 @@ fn auto_tls_generates_a_certificate_in_the_data_directory() {
     let etcdctl = Etcdctl::newest().with_endpoints(&[proxy.client_url.replace("http", "https")]);
     let authority = format!("--cacert={home}/fixtures/proxy/cert.pem");
     etcdctl.succeed(&["put", "k", "v", &authority, "--dial-timeout=60s"]);
+}
+
+#[test]
+fn the_listener_refuses_revoked_certificates_and_other_cipher_suites() {
+    let cluster = single();
+    let home = cluster.home.path();
+    let authority = Authority::new(home, "clients");
+    let (own, list) = (authority.issue("proxy", &["127.0.0.1"]), home.join("list.crl"));
+    std::fs::write(&list, authority.revocation_list(77)).unwrap();
+    let mut proxy = prepare("grpc-proxy", home, &cluster.client_urls(), &[]);
+    proxy.set_flag("--cert-file", &own.certificate.to_string_lossy());
+    proxy.set_flag("--key-file", &own.key.to_string_lossy());
+    proxy.set_flag("--trusted-ca-file", &authority.file().to_string_lossy());
+    proxy.set_flag("--client-crl-file", &list.to_string_lossy());
+    proxy.set_flag("--listen-cipher-suites", "TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384");
+    proxy.set_flag("--tls-max-version", "TLS1.2");
+    let proxy = start(proxy);
+    let request = home.join("request");
+    std::fs::write(&request, "GET /proxy/metrics HTTP/1.0\r\n\r\n").unwrap();
+    let is_served = |serial, cipher| {
+        let client = authority.issue_numbered("client", serial);
+        let mut openssl = Command::new("openssl");
+        openssl.args(["s_client", "-quiet", "-cipher", cipher, "-connect"]);
+        openssl.arg(proxy.client_url.trim_start_matches("http://"));
+        openssl.arg("-cert").arg(client.certificate).arg("-key").arg(client.key);
+        let output = openssl.stdin(File::open(&request).unwrap()).output().unwrap();
+        output.stdout.starts_with(b"HTTP/1.0 200")
+    };
+    assert!(is_served(76, "ECDHE-ECDSA-AES256-GCM-SHA384"));
+    assert!(!is_served(77, "ECDHE-ECDSA-AES256-GCM-SHA384"));
+    proxy.process().wait_for_line("certificate serial 4d revoked", TIMEOUT);
+    assert!(!is_served(76, "ECDHE-ECDSA-AES128-GCM-SHA256"));
 }

@@ -1,0 +1,54 @@
+//! What the gRPC proxy does when a client or a member stops responding.
+
+use crate::setup::{TIMEOUT, grpc_proxy, single, wait_for_watchers};
+use crate::watch_stream::WatchStream;
+use etcd_proto::etcdserverpb::watch_request::RequestUnion;
+use etcd_proto::etcdserverpb::{WatchCancelRequest, WatchProgressRequest};
+use etcd_tests::Signal;
+use etcd_tests::cluster::eventually;
+
+#[test]
+fn keepalive_closes_the_connection_of_a_silent_client() {
+    let cluster = single();
+    let flags = ["--grpc-keepalive-interval=1s", "--grpc-keepalive-timeout=2s"];
+    let proxy = grpc_proxy(&cluster, &flags);
+    // It answers pings only while it is read.
+    let mut silent = WatchStream::open(&proxy, &[]);
+    assert!(silent.create("k", 0).created);
+    wait_for_watchers(&cluster, 0);
+    silent.next().expect_err("the connection is closed");
+}
+
+#[test]
+fn a_hung_member_fails_keepalive_and_suspends_progress_requests() {
+    let cluster = single();
+    let flags =
+        ["--dial-keepalive-time=10s", "--dial-keepalive-timeout=1s", "--permit-without-stream"];
+    let (pinging, proxy) = (grpc_proxy(&cluster, &flags), grpc_proxy(&cluster, &[]));
+    let mut stream = WatchStream::open(&proxy, &[]);
+    let [_, first, second] = [(); 3].map(|()| stream.create("k", 0).watch_id);
+    let member = cluster.members[0].process();
+    member.pause();
+    assert!(!reports_progress(&mut stream, first));
+    member.signal(Signal::CONT);
+    assert!(!reports_progress(&mut stream, second), "it backs off");
+    let revision = cluster.members[0].client().put("k", "v").unwrap();
+    assert_eq!(stream.revisions_until(revision), [revision]);
+
+    member.pause();
+    pinging.process().wait_for_line("cannot connect to endpoint", TIMEOUT);
+    assert!(!proxy.process().lines().concat().contains("cannot connect to endpoint"));
+    member.signal(Signal::CONT);
+    eventually(TIMEOUT, "a put", || pinging.client().put("other", "v").ok());
+    eventually(TIMEOUT, "the end of the back-off", || {
+        let spare = stream.create("k", 0).watch_id;
+        reports_progress(&mut stream, spare).then_some(())
+    });
+}
+
+/// Asks for progress, and then cancels a watcher. The proxy responds in this order.
+fn reports_progress(stream: &mut WatchStream, watch_id: i64) -> bool {
+    stream.send(RequestUnion::ProgressRequest(WatchProgressRequest {}));
+    stream.send(RequestUnion::CancelRequest(WatchCancelRequest { watch_id }));
+    !stream.next().expect("a response").canceled
+}
