@@ -1,10 +1,13 @@
 //! A peer that does not belong to the cluster is rejected with a logged reason, and the cluster
 //! keeps serving.
 
+use etcd_tests::cluster::eventually;
 use etcd_tests::cluster::peer_tls_flags;
 use etcd_tests::{
     Certificates, Cluster, ClusterConfig, History, Member, NetworkNamespace, Signal, ports,
 };
+use std::io::{ErrorKind, Read as _};
+use std::net::TcpListener;
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
@@ -133,4 +136,31 @@ fn a_member_that_lost_its_data_cannot_bootstrap_again() {
     assert_eq!(status.code(), Some(1));
     let record = fixture.history.finish();
     assert!(record.failures.is_empty(), "puts failed: {:?}", record.failures);
+}
+
+/// Members that start together have bound their ports, but do not answer yet.
+#[test]
+fn a_new_member_asks_all_its_silent_peers_at_once() {
+    if !etcd_tests::process::server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    // On a busy machine a request may time out before this test has looked.
+    eventually(Duration::from_secs(60), "two open requests at each peer", || {
+        let peers = [1, 2].map(|at| {
+            TcpListener::bind(cluster.members[at].peer_url.trim_start_matches("http://"))
+        });
+        let [Ok(first), Ok(second)] = peers else { return None };
+        let member = &mut cluster.members[0];
+        member.start();
+        let requests = [&first, &first, &second, &second].map(|peer| peer.accept().unwrap().0);
+        let are_open = requests.into_iter().all(|mut request| {
+            request.set_nonblocking(true).unwrap();
+            request.read_to_end(&mut Vec::new()).is_err_and(|it| it.kind() == ErrorKind::WouldBlock)
+        });
+        member.stop(Signal::KILL);
+        // It may have no data yet.
+        let _ = std::fs::remove_dir_all(&member.data_dir);
+        are_open.then_some(())
+    });
 }

@@ -95,10 +95,13 @@ async fn ensure_not_bootstrapped(
 ) -> Result<(), Error> {
     let others = members.iter().filter(|member| member.id != identity.member);
     let others: Vec<&Member> = others.collect();
-    peer_client::ensure_no_etcd(dialer, &others).await?;
-    for PeerCluster { cluster, members } in
-        peer_client::fetch_clusters(dialer, &others, NEW_CLUSTER_TIMEOUT).await
-    {
+    // Members that start together do not answer each other yet, so all requests share one wait.
+    let (no_etcd, clusters) = tokio::join!(
+        peer_client::ensure_no_etcd(dialer, &others),
+        peer_client::fetch_clusters(dialer, &others, NEW_CLUSTER_TIMEOUT),
+    );
+    no_etcd?;
+    for PeerCluster { cluster, members } in clusters {
         let known = members.iter().find(|member| member.id == identity.member);
         let started = known.is_some_and(|member| !member.client_urls.is_empty());
         if cluster == identity.cluster && started {

@@ -6,6 +6,7 @@ use axum::http::Response;
 use bytes::Bytes;
 use etcd_membership::{ClusterId, Member};
 use etcd_transport::Dialer;
+use futures_util::future::join_all;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use tokio::task::JoinSet;
@@ -32,15 +33,16 @@ struct VersionBody {
     build: Option<String>,
 }
 
-/// Asks all `peers` for their clusters, and returns the responses.
+/// Asks all `peers` at once for their clusters, and returns the responses.
 pub(crate) async fn fetch_clusters(
     dialer: &Dialer,
     peers: &[&Member],
     timeout: Duration,
 ) -> Vec<PeerCluster> {
     let mut responses = Vec::new();
-    for peer in peers {
-        match fetch_cluster(dialer, peer, timeout).await {
+    let requests: Vec<_> = peers.iter().map(|peer| fetch_cluster(dialer, peer, timeout)).collect();
+    for (peer, result) in peers.iter().zip(join_all(requests).await) {
+        match result {
             Ok(response) => responses.push(response),
             Err(reason) => {
                 tracing::debug!(urls = ?peer.peer_urls, reason, "could not ask peer for members");
