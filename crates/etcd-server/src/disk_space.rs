@@ -9,6 +9,7 @@ use rustix::fs::statvfs;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use crate::blocking::blocking;
+use crate::logging::REMINDER_INTERVAL;
 
 /// How often the disks are checked.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -38,6 +39,7 @@ pub(crate) async fn monitor(raft: Raft<Reply>, directories: Vec<PathBuf>) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut space = DiskSpace::Enough;
     let mut next_transfer_at = Instant::now();
+    let mut logged_at = Instant::now();
     loop {
         ticks.tick().await;
         let paths = directories.clone();
@@ -51,9 +53,9 @@ pub(crate) async fn monitor(raft: Raft<Reply>, directories: Vec<PathBuf>) {
         else {
             continue;
         };
-        if current != space {
+        if is_logged(space, current, logged_at.elapsed()) {
             log(current, disk, path);
-            space = current;
+            (space, logged_at) = (current, Instant::now());
         }
         // A member with more space can continue to accept writes.
         let now = Instant::now();
@@ -71,6 +73,10 @@ pub(crate) async fn monitor(raft: Raft<Reply>, directories: Vec<PathBuf>) {
         raft.set_disk_space(space);
         raft.set_free_bytes(disk.free);
     }
+}
+
+fn is_logged(before: DiskSpace, current: DiskSpace, since_last_line: Duration) -> bool {
+    current != before || current != DiskSpace::Enough && since_last_line >= REMINDER_INTERVAL
 }
 
 fn log(space: DiskSpace, disk: Disk, path: &Path) {
@@ -150,6 +156,13 @@ mod tests {
         assert_eq!(space(29, DiskSpace::Full), DiskSpace::Full);
         assert_eq!(space(30, DiskSpace::Full), DiskSpace::Low);
         assert_eq!(space(60, DiskSpace::Full), DiskSpace::Enough);
+    }
+
+    #[test]
+    fn only_a_lack_of_space_is_logged_again() {
+        assert!(is_logged(DiskSpace::Full, DiskSpace::Full, REMINDER_INTERVAL));
+        assert!(!is_logged(DiskSpace::Full, DiskSpace::Full, POLL_INTERVAL));
+        assert!(!is_logged(DiskSpace::Enough, DiskSpace::Enough, REMINDER_INTERVAL));
     }
 
     #[test]
