@@ -19,7 +19,6 @@ mod certificates;
 mod pod;
 mod systemd_unit;
 mod notify_socket;
-pub(crate) mod packages;
 mod stateful_set;
 mod static_pod;
 mod systemd_service;
@@ -27,6 +26,7 @@ mod kubernetes_programs;
 mod chart;
 mod command_blocks;
 mod scenarios;
+pub(crate) mod packages;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -152,6 +152,14 @@ pub(crate) const DIST_CHECK: &[Prerequisite] = &[
         purpose: "for a fresh Debian",
     },
     Prerequisite { kind: Kind::Program("umoci"), package: "umoci", purpose: "to unpack the image" },
+    Prerequisite { kind: Kind::Program("skopeo"), package: "skopeo", purpose: "to copy the image" },
+    Prerequisite { kind: Kind::Program("zsh"), package: "zsh", purpose: "to try completions" },
+    Prerequisite { kind: Kind::Program("fish"), package: "fish", purpose: "to try completions" },
+    Prerequisite {
+        kind: Kind::Program("systemd-sysusers"),
+        package: "systemd",
+        purpose: "to install the package",
+    },
 ];
 
 /// Needed by `profile`.

@@ -15,9 +15,8 @@ set_flags() {
 
 skipped README/the-image-1 "the usual check builds the image, or lays out its files"
 skipped UPGRADE/the-test-1 "it is a check of its own"
-for block in packages-1 debian-1 the-image-1 cargo-{1,2}; do
-  skipped PACKAGES/$block "it builds or installs a release; see dist-check"
-done
+for block in packages-1 cargo-{1,2}; do skipped PACKAGES/$block "it builds a release"; done
+for block in debian-1 the-image-1; do skipped PACKAGES/$block "dist-check runs it"; done
 
 # kubeadm
 
@@ -74,14 +73,8 @@ rm --recursive /var/lib/etcd
 
 # systemd
 
-setting() { sed -n "s/^$1=//p" /etc/systemd/system/etcd.service; }
-systemctl() {
-  [ "$*" != daemon-reload ] || return 0
-  [ "$*" = "enable --now etcd" ]
-  install --directory --owner "$(setting User)" "/var/lib/$(setting StateDirectory)"
-  env $(grep ^ETCD_ "$(setting EnvironmentFile)" | xargs) setpriv --reuid "$(setting User)" \
-    --regid "$(setting Group)" --clear-groups $(setting ExecStart) &> service.log &
-}
+unit=/etc/systemd/system/etcd.service
+source $CHECK/scripts/systemctl.sh
 
 issue tls /CN=etcd "$(printf IP:%s, 10.0.0.{1,2,3} 10.0.52.{13,14})IP:10.0.52.6"
 tls=(--{,peer-}{cert-file=tls/tls.crt,key-file=tls/tls.key,trusted-ca-file=ca.crt})

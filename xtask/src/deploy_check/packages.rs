@@ -10,12 +10,12 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use super::clear;
 use super::image::{IMAGE_PATH, RootFs, check_programs};
 use super::network::Network;
 use super::notify_socket::NotifySocket;
 use super::sandbox::{LaunchSpec, Role, SandboxedProcess};
 use super::systemd_unit::{Unit, environment};
+use super::{clear, scenarios};
 use crate::checkout::Checkout;
 use crate::host;
 use crate::subprocess::{output, run_checked};
@@ -34,6 +34,9 @@ pub(crate) struct Options {
     /// The Debian mirror, instead of debootstrap's default.
     #[arg(long, value_name = "URL")]
     mirror: Option<String>,
+    /// Leave out the fresh Debian, which takes most of the time.
+    #[arg(long)]
+    without_debootstrap: bool,
 }
 
 /// Checks the archive, the image and the Debian package.
@@ -53,6 +56,15 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     Timings::run_and_report(|timings| {
         timings.part("archive", || archive(&find(&dist, "tar.gz")?, &scratch))?;
         timings.part("image", || image(&find(&dist, "oci")?, &system("bundle/rootfs")))?;
+        // The page names the files for amd64.
+        if cfg!(target_arch = "x86_64") {
+            timings.part("commands", || {
+                scenarios::run_packages(checkout, &dist, &scratch.join("commands"))
+            })?;
+        }
+        if options.without_debootstrap {
+            return Ok(());
+        }
         timings.part("debootstrap", || debootstrap(&scratch.join("debian"), options))?;
         timings.part("package", || package(&find(&dist, "deb")?, &system("debian")))
     })?;

@@ -14,7 +14,7 @@ use crate::checkout::Checkout;
 use crate::host;
 use crate::timings::Timings;
 
-/// The files of `tests/deploy/scenarios`.
+/// The files of `tests/deploy/scenarios`, except the one that needs a release.
 pub(crate) const NAMES: [&str; 4] = ["hosts", "helm", "manifests", "scaling"];
 /// Ends a scenario in which a documented loop never does.
 const TIMEOUT: &str = "30m";
@@ -46,6 +46,17 @@ pub(crate) fn run(
         ensure!(blocks.is_empty(), "no scenario in tests/deploy covers the commands {blocks:?}");
     }
     Ok(())
+}
+
+/// Runs the scenario that installs the release in `dist` on a private copy of this machine.
+pub(super) fn run_packages(checkout: &Checkout, dist: &Path, directory: &Path) -> Result<()> {
+    let deploy = checkout.root.join("deploy");
+    write_blocks(&deploy, &directory.join("blocks"))?;
+    let mut copy = Command::new("cp");
+    run_checked(copy.args(["--archive", "/var/lib/dpkg"]).args([dist, &deploy, directory]))?;
+    let scripts = [checkout.root.join("tests/deploy"), directory.join("scripts")];
+    run_checked(Command::new("cp").arg("--archive").args(scripts))?;
+    run_scenario(directory, "packages")
 }
 
 /// Gathers all that the scenarios need. Their mounts may hide the originals.

@@ -73,9 +73,12 @@ pub(super) fn build(checkout: &Checkout) -> Result<Vec<PathBuf>> {
     rocksdb::provide(checkout)?;
     let mut arguments = vec!["build", "--release", "--locked"];
     arguments.extend(PACKAGES.iter().flat_map(|package| ["--package", package]));
-    cargo::run(&checkout.root, &arguments)?;
-    let mut directories = vec![checkout.target.join("release")];
     let arm = Target::linux("aarch64");
+    // jemalloc does not start on larger pages than it was built for, and arm64 has up to 64 KiB.
+    let large_pages = || ("JEMALLOC_SYS_WITH_LG_PAGE", "16".into());
+    let environment = BTreeMap::from_iter(arm.is_host.then(large_pages));
+    cargo::run_with(&checkout.root, &arguments, &environment)?;
+    let mut directories = vec![checkout.target.join("release")];
     if arm.is_host {
         return Ok(directories);
     }
@@ -88,8 +91,7 @@ pub(super) fn build(checkout: &Checkout) -> Result<Vec<PathBuf>> {
         ("ROCKSDB_LIB_DIR", library.into_os_string()),
         ("ROCKSDB_STATIC", "1".into()),
         ("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", arm.tool("gcc").into()),
-        // jemalloc does not start on larger pages than it was built for, and arm64 has up to 64 KiB.
-        ("JEMALLOC_SYS_WITH_LG_PAGE", "16".into()),
+        large_pages(),
     ]);
     arguments.extend(["--target", &arm.triple]);
     cargo::run_with(&checkout.root, &arguments, &environment)?;
