@@ -16,6 +16,7 @@
 //! - [`WatchRecorder`] records watch events across member failures; [`lease_expiry`] bounds the
 //!   expiry of a lease; [`MachineClock`] converts the timestamps of other processes.
 //! - [`stalled_clients`] opens streams and never reads them; [`Latencies`] prints percentiles.
+//! - [`Slowdown`] stretches limits of real time while other programs take the processors.
 //! - [`Release`] lists the versions of etcd whose data directories this project takes over.
 //! - [`Contents`] is the state that clients can read, for comparing two clusters.
 //! - [`http_client`] is a plain HTTP client.
@@ -33,6 +34,7 @@ pub mod random;
 pub mod ports;
 pub mod process;
 mod resources;
+mod slowdown;
 pub mod certificates;
 pub mod namespace;
 pub mod client;
@@ -89,6 +91,7 @@ pub use process::{Process, Signal};
 pub use raw_client::{Call, Outcome, RawClient};
 pub use release::Release;
 pub use resources::Resources;
+pub use slowdown::Slowdown;
 pub use stalled_disk::StalledDisk;
 pub use volatile_disk::VolatileDisk;
 pub use watch_recorder::WatchRecorder;

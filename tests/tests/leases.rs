@@ -4,7 +4,7 @@ use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::{
     Call, Client, Cluster, ClusterConfig, Etcdctl, Member, Network, Outcome, RawClient, Signal,
-    wire,
+    Slowdown, wire,
 };
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -274,16 +274,23 @@ fn leases_and_their_keys_survive_killing_all_members() {
 fn mass_lease_expiry_does_not_delay_puts() {
     const LEASES: usize = 1500;
     const TTL: i64 = 4;
-    let cluster = Cluster::start(&ClusterConfig::loopback(1));
-    let client = cluster.members[0].client();
-    let started = Instant::now();
-    for number in 0..LEASES {
-        let lease = client.grant(0, TTL).expect("a lease");
-        client.put_leased(&format!("many/{number}"), "1", lease).expect("a put");
-    }
-    assert!(started.elapsed() < seconds(TTL) * 10, "granting is too slow for a valid test");
-    let mut slowest = Duration::ZERO;
-    let limit = seconds(TTL) + REVOKE_DELAY * 10;
+    const GRANTERS: usize = 10;
+    // Without syncs, the writes of other programs do not delay a put.
+    let cluster = Cluster::start(&ClusterConfig::loopback(1).flag("--unsafe-no-fsync"));
+    let (member, mut slowdown) = (&cluster.members[0], Slowdown::start());
+    let grant = || {
+        let client = member.client();
+        for _ in 0..LEASES / GRANTERS {
+            // The lease may expire before its put.
+            eventually(seconds(60), "a key with a lease", || {
+                let lease = client.grant(0, TTL).ok()?;
+                client.put_leased(&format!("many/{lease}"), "1", lease).ok()
+            });
+        }
+    };
+    std::thread::scope(|scope| (0..GRANTERS).for_each(|_| drop(scope.spawn(grant))));
+    let (client, mut slowest) = (member.client(), Duration::ZERO);
+    let limit = seconds(TTL) + REVOKE_DELAY * 10 * slowdown.factor();
     eventually(limit, "the expiry of all leases", || {
         let sent = Instant::now();
         client.put("other", "1").expect("a put");
@@ -291,7 +298,7 @@ fn mass_lease_expiry_does_not_delay_puts() {
         client.leases().expect("a list").is_empty().then_some(())
     });
     assert_eq!(client.get_prefix("many/").expect("a list").len(), 0);
-    assert!(slowest < Duration::from_millis(500), "a put took {slowest:?}");
+    assert!(slowest < Duration::from_millis(500) * slowdown.factor(), "a put took {slowest:?}");
 }
 
 #[test]

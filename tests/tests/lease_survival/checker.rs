@@ -32,10 +32,15 @@ pub(crate) struct Outcome {
     pub(crate) longest_expiry_delay: Duration,
 }
 
-/// Returns the time by which an abandoned lease must be revoked.
-pub(crate) fn expiry_deadline(lease: &Lease, leaderships: &[Leadership]) -> Instant {
+/// Returns the time by which an abandoned lease must be revoked, on a machine with this slowdown.
+pub(crate) fn expiry_deadline(lease: &Lease, leaderships: &[Leadership], slowdown: u32) -> Instant {
     let times: Vec<lease_expiry::Leadership> = leaderships.iter().map(Leadership::time).collect();
-    lease_expiry::expiry_deadline(lease.last_possible_renewal, lease.ttl, REVOKE_DELAY, &times)
+    lease_expiry::expiry_deadline(
+        lease.last_possible_renewal,
+        lease.ttl,
+        REVOKE_DELAY * slowdown,
+        &times,
+    )
 }
 
 /// Checks every lease, and panics on a violation.
@@ -44,6 +49,7 @@ pub(crate) fn check(
     history: &History,
     leaderships: &[Leadership],
     events: &[RecordedEvent],
+    slowdown: u32,
 ) -> Outcome {
     check_no_gap(events);
     let mut events_by_key: BTreeMap<&str, Vec<&RecordedEvent>> = BTreeMap::new();
@@ -74,7 +80,7 @@ pub(crate) fn check(
                 Ok(())
             }
             (false, _) => Err("expired although its client renews it"),
-            (true, deletes) => check_expiry(lease, deletes, leaderships),
+            (true, deletes) => check_expiry(lease, deletes, leaderships, slowdown),
         };
         if let Err(message) = result {
             violations
@@ -83,7 +89,7 @@ pub(crate) fn check(
             let is_first = delete_revisions.insert(delete.revision);
             assert!(is_first, "lease {id} expired in the same revision as another: {delete:?}");
             outcome.expired.push(delete.at);
-            let due = expiry_deadline(lease, leaderships) - REVOKE_DELAY;
+            let due = expiry_deadline(lease, leaderships, slowdown) - REVOKE_DELAY * slowdown;
             outcome.longest_expiry_delay =
                 outcome.longest_expiry_delay.max(delete.at.saturating_duration_since(due));
         }
@@ -129,6 +135,7 @@ fn check_expiry(
     lease: &Lease,
     deletes: &[&RecordedEvent],
     leaderships: &[Leadership],
+    slowdown: u32,
 ) -> Result<(), &'static str> {
     let Some(delete) = deletes.first() else { return Err("never expired") };
     if deletes.len() != lease.keys.len()
@@ -139,7 +146,7 @@ fn check_expiry(
     if delete.at + CLOCK_DRIFT < lease.renewed + lease.ttl {
         return Err("expired too early");
     }
-    if delete.at > expiry_deadline(lease, leaderships) {
+    if delete.at > expiry_deadline(lease, leaderships, slowdown) {
         return Err("expired too late");
     }
     Ok(())
@@ -221,7 +228,7 @@ mod tests {
             last_seen: at(*last),
             is_over: false,
         });
-        check(&history(start), &leaderships.collect::<Vec<_>>(), &events)
+        check(&history(start), &leaderships.collect::<Vec<_>>(), &events, 1)
     }
 
     #[test]

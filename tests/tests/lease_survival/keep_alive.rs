@@ -22,6 +22,7 @@ const RENEWALS_PER_TTL: u32 = 3;
 /// A lease that a client will grant.
 pub(crate) struct LeaseSpec {
     pub(crate) ttl_seconds: i64,
+    /// The id of the lease is appended to each.
     pub(crate) keys: Vec<String>,
     /// See [`Lease::abandon_after`].
     pub(crate) abandon_after: Option<Duration>,
@@ -52,7 +53,7 @@ impl KeepAliveClient {
         }
     }
 
-    /// Grants the leases and puts their keys, which needs a healthy cluster, and keeps each alive
+    /// Grants the leases and puts their keys, and keeps each alive
     /// from its grant on. Signals `all_granted` after the last grant. Runs until the runtime stops.
     pub(crate) async fn run(mut self, specs: Vec<LeaseSpec>, all_granted: mpsc::Sender<()>) {
         let (granted_sender, mut granted) = mpsc::channel(specs.len().max(1));
@@ -62,7 +63,12 @@ impl KeepAliveClient {
             let channel = Endpoint::from_shared(url).expect("a URL").connect().await;
             let channel = channel.expect("a healthy member");
             for spec in specs {
-                let id = grant(&history, &channel, spec).await;
+                let id = loop {
+                    match grant(&history, &channel, &spec).await {
+                        Some(id) => break id,
+                        None => tokio::time::sleep(RETRY_DELAY).await,
+                    }
+                };
                 granted_sender.send(id).await.expect("the receiver outlives this task");
             }
             all_granted.send(()).await.expect("the test waits for the grants");
@@ -156,25 +162,26 @@ impl KeepAliveClient {
     }
 }
 
-/// Grants a lease and puts its keys.
-async fn grant(history: &History, channel: &Channel, spec: LeaseSpec) -> i64 {
+/// Grants a lease and puts its keys. What a failed attempt leaves behind expires.
+async fn grant(history: &History, channel: &Channel, spec: &LeaseSpec) -> Option<i64> {
     let sent = Instant::now();
     let request = pb::LeaseGrantRequest { id: 0, ttl: spec.ttl_seconds };
     let granted = LeaseClient::new(channel.clone()).lease_grant(request).await;
-    let granted = granted.expect("a healthy cluster").into_inner();
+    let granted = granted.ok()?.into_inner();
     assert_eq!(granted.ttl, spec.ttl_seconds);
-    for key in &spec.keys {
+    let keys: Vec<_> = spec.keys.iter().map(|key| format!("{key}/{}", granted.id)).collect();
+    for key in &keys {
         let put = pb::PutRequest {
             key: key.clone().into(),
             lease: granted.id,
             ..pb::PutRequest::default()
         };
-        KvClient::new(channel.clone()).put(put).await.expect("a healthy cluster");
+        KvClient::new(channel.clone()).put(put).await.ok()?;
     }
     let ttl_seconds = u64::try_from(granted.ttl).expect("the requested TTL is positive");
     let lease = Lease {
         ttl: Duration::from_secs(ttl_seconds),
-        keys: spec.keys,
+        keys,
         abandon_after: spec.abandon_after,
         renewed: sent,
         last_possible_renewal: Instant::now(),
@@ -183,7 +190,7 @@ async fn grant(history: &History, channel: &Channel, spec: LeaseSpec) -> i64 {
         longest_gap: Duration::ZERO,
     };
     history.add(granted.id, lease);
-    granted.id
+    Some(granted.id)
 }
 
 /// Awaits `call`, and maps an error or a timeout to [`StreamLost`].

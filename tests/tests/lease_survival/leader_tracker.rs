@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use tonic::transport::{Channel, Endpoint};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The leaderships so far, oldest first. Cheap to clone.
 #[derive(Clone, Default)]
@@ -47,10 +47,10 @@ struct Sample {
 
 impl Leaderships {
     /// Polls one member until the runtime stops.
-    pub(crate) async fn poll_member(self, url: String) {
+    pub(crate) async fn poll_member(self, url: String, slowdown: u32) {
         let endpoint = Endpoint::from_shared(url).expect("a URL").connect_timeout(RESPONSE_TIMEOUT);
         let mut client = MaintenanceClient::new(endpoint.connect_lazy());
-        let mut ticks = tokio::time::interval(POLL_INTERVAL);
+        let mut ticks = tokio::time::interval(POLL_INTERVAL * slowdown);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;

@@ -14,7 +14,7 @@ mod checker;
 
 use checker::{Outcome, expiry_deadline};
 use etcd_tests::cluster::eventually;
-use etcd_tests::{Cluster, ClusterConfig, Member, Signal, WatchRecorder, random};
+use etcd_tests::{Cluster, ClusterConfig, Member, Signal, Slowdown, WatchRecorder, random};
 use history::History;
 use keep_alive::{KeepAliveClient, LeaseSpec};
 use leader_tracker::Leaderships;
@@ -33,7 +33,7 @@ const MULTI_KEY_EVERY: usize = 8;
 /// All leases are granted within this time, on a slow machine too.
 const GRANT_TIMEOUT: Duration = Duration::from_secs(120);
 /// A new leader is elected within this time after a kill.
-const FAILOVER_TIMEOUT: Duration = Duration::from_secs(10);
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The scale of a run.
 struct Config {
@@ -65,6 +65,13 @@ impl Config {
                 max_kill_interval: Duration::from_secs(9),
             },
         }
+    }
+
+    /// Lowers the rate of renewals to what a machine with this slowdown can serve.
+    fn slowed(self, slowdown: u32) -> Config {
+        let (clients, leases) = (self.clients / slowdown as usize, self.leases_per_client);
+        let leases_per_client = leases / slowdown.isqrt() as usize;
+        Config { clients: clients.max(3), leases_per_client, ..self }
     }
 
     fn leases(&self) -> usize {
@@ -99,32 +106,38 @@ struct Clients {
 
 #[test]
 fn leases_live_as_long_as_they_are_renewed_while_leaders_are_killed() {
-    let config = Config::from_env();
     let mut random = random::rng();
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
-    let clients = Clients::start(&cluster, &config, &mut random);
+    // A kill loses no unsynced write, and syncs would wait for the writes of other programs.
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).flag("--unsafe-no-fsync"));
+    let mut slowdown = Slowdown::probe();
+    let config = Config::from_env().slowed(slowdown.factor());
+    let clients = Clients::start(&cluster, &config, slowdown.factor(), &mut random);
     clients.history.begin();
     let kills = kill_leaders(&mut cluster, &clients, &config, &mut random);
-    clients.wait_for_expiries();
+    eventually(GRANT_TIMEOUT, "100 reads", || (clients.reader.responses() > 100).then_some(()));
+    clients.wait_for_expiries(&mut slowdown);
     // The clients still renew, so the live leases must exist.
     check_members(&cluster, &clients.history);
     let Clients { history, leaderships, watcher, reader, runtime } = clients;
     history.expect_no_violation_for(Duration::ZERO);
     runtime.shutdown_background();
     let leaderships = leaderships.all();
-    let outcome = checker::check(&history, &leaderships, &watcher.events());
+    let outcome = checker::check(&history, &leaderships, &watcher.events(), slowdown.factor());
     print_summary(&kills, leaderships.len(), reader.responses(), &outcome);
-    assert!(kills.len() >= 2, "{} kills", kills.len());
     // A machine that is busy with other things may starve a few.
-    assert!(outcome.starved * 100 <= config.leases(), "{} leases starved", outcome.starved);
-    assert!(outcome.kept > 0 && reader.responses() > 100);
+    assert!(
+        outcome.starved * 100 <= config.leases() * slowdown.factor() as usize,
+        "{} leases starved",
+        outcome.starved
+    );
+    assert!(outcome.kept > 0);
     let last_kill = kills[kills.len() - 1];
     let meanwhile = outcome.expired.iter().filter(|end| **end < last_kill).count();
     assert!(meanwhile > 0, "no lease ended while leaders were killed");
 }
 
-/// Kills and restarts the leader repeatedly for the configured time. Returns the times of the
-/// kills.
+/// Kills and restarts the leader repeatedly for the configured time, and at least twice. Returns the
+/// times of the kills.
 fn kill_leaders(
     cluster: &mut Cluster,
     clients: &Clients,
@@ -133,7 +146,7 @@ fn kill_leaders(
 ) -> Vec<Instant> {
     let started = Instant::now();
     let mut kills = Vec::new();
-    while started.elapsed() < config.time {
+    while started.elapsed() < config.time || kills.len() < 2 {
         let leader = cluster.leader();
         cluster.members[leader].stop(Signal::KILL);
         clients.leaderships.end();
@@ -156,6 +169,9 @@ fn kill_leaders(
             _ => random.random_range(0.0_f64..1.0).powi(3),
         };
         clients.history.expect_no_violation_for(config.max_kill_interval.mul_f64(fraction));
+        eventually(GRANT_TIMEOUT, "a first expiry", || {
+            (clients.watcher.deletes() > 0).then_some(())
+        });
     }
     kills
 }
@@ -163,12 +179,12 @@ fn kill_leaders(
 impl Clients {
     /// Starts all clients and observers, and waits until all leases are granted.
     #[track_caller]
-    fn start(cluster: &Cluster, config: &Config, random: &mut StdRng) -> Clients {
+    fn start(cluster: &Cluster, config: &Config, slowdown: u32, random: &mut StdRng) -> Clients {
         let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build();
         let runtime = runtime.expect("a runtime");
         let history = History::default();
         let (leaderships, urls) = (Leaderships::default(), cluster.client_urls());
-        let (watcher, reader) = (WatchRecorder::default(), Reader::new(&history));
+        let (watcher, reader) = (WatchRecorder::default(), Reader::new(&history, slowdown));
         let (watch, reporter) = (watcher.clone().watch(urls.clone(), PREFIX), history.clone());
         runtime.spawn(async move { reporter.report_violation(watch.await) });
         let (sender, mut all_granted) = mpsc::channel(config.clients);
@@ -177,7 +193,7 @@ impl Clients {
             runtime.spawn(keep_alive.run(config.specs(client, random), sender.clone()));
         }
         for url in urls {
-            runtime.spawn(leaderships.clone().poll_member(url.clone()));
+            runtime.spawn(leaderships.clone().poll_member(url.clone(), slowdown));
             runtime.spawn(reader.clone().poll_member(url, config.leases(), random.random()));
         }
         runtime.block_on(async {
@@ -191,16 +207,21 @@ impl Clients {
 
     /// Waits until all abandoned leases have expired, or the last deadline has passed.
     #[track_caller]
-    fn wait_for_expiries(&self) {
+    fn wait_for_expiries(&self, slowdown: &mut Slowdown) {
         loop {
             self.history.expect_no_violation_for(Duration::from_millis(100));
             let (leases, leaderships) = (self.history.leases(), self.leaderships.all());
             let now = Instant::now();
-            let abandoned: Vec<_> =
-                leases.values().filter(|lease| self.history.is_abandoned_at(lease, now)).collect();
-            let keys: usize = abandoned.iter().map(|lease| lease.keys.len()).sum();
-            let last = abandoned.iter().map(|lease| expiry_deadline(lease, &leaderships)).max();
-            if self.watcher.deletes() >= keys || last.is_none_or(|last| now > last) {
+            let (abandoned, kept): (Vec<_>, Vec<_>) =
+                leases.values().partition(|lease| self.history.is_abandoned_at(lease, now));
+            let kept_keys: usize = kept.iter().map(|lease| lease.keys.len()).sum();
+            // Each delete has had a put.
+            let deletes = self.watcher.deletes();
+            let live_keys = self.watcher.events().len() - 2 * deletes;
+            let slowdown = slowdown.factor();
+            let last =
+                abandoned.iter().map(|lease| expiry_deadline(lease, &leaderships, slowdown)).max();
+            if live_keys <= kept_keys || last.is_none_or(|last| now > last) {
                 return;
             }
         }

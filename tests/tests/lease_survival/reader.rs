@@ -19,12 +19,17 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive(Clone)]
 pub(crate) struct Reader {
     history: History,
+    interval: Duration,
     responses: Arc<AtomicU64>,
 }
 
 impl Reader {
-    pub(crate) fn new(history: &History) -> Reader {
-        Reader { history: history.clone(), responses: Arc::default() }
+    pub(crate) fn new(history: &History, slowdown: u32) -> Reader {
+        Reader {
+            history: history.clone(),
+            interval: POLL_INTERVAL * slowdown,
+            responses: Arc::default(),
+        }
     }
 
     /// Returns the number of responses received.
@@ -37,7 +42,7 @@ impl Reader {
         let mut random = StdRng::seed_from_u64(seed);
         let endpoint = Endpoint::from_shared(url).expect("a URL").connect_timeout(RESPONSE_TIMEOUT);
         let channel = endpoint.connect_lazy();
-        let mut ticks = tokio::time::interval(POLL_INTERVAL);
+        let mut ticks = tokio::time::interval(self.interval);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
@@ -73,7 +78,9 @@ impl Reader {
         let mut keys: Vec<&[u8]> = response.keys.iter().map(|key| &key[..]).collect();
         keys.sort_unstable();
         let expected: Vec<&[u8]> = lease.keys.iter().map(String::as_bytes).collect();
-        if response.ttl <= 0 || response.granted_ttl != granted || keys != expected {
+        // The remaining TTL is rounded down.
+        let least = i64::from(lease.renewed.elapsed() + Duration::from_secs(1) < lease.ttl);
+        if response.ttl < least || response.granted_ttl != granted || keys != expected {
             self.history.report_violation(format!("{lease:?} got {response:?}"));
         }
     }
