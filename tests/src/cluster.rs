@@ -1,9 +1,9 @@
-//! A cluster of server processes. A test process runs only one cluster at a time.
+//! A cluster of server processes.
 
 use crate::member::{Member, NetworkNamespace};
 use crate::{Certificates, Network, ports};
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
@@ -19,14 +19,22 @@ pub const ADDRESSES: [Ipv4Addr; 3] =
 /// A process-wide lock on running servers. Tests take turns, because they check timing and the
 /// machine may be small.
 pub struct ServerLock {
-    _guard: MutexGuard<'static, ()>,
+    _exclusive: Option<RwLockWriteGuard<'static, ()>>,
+    _shared: Option<RwLockReadGuard<'static, ()>>,
 }
+
+static SERVER_LOCK: RwLock<()> = RwLock::new(());
 
 impl ServerLock {
     /// Waits for the lock.
     pub fn take() -> ServerLock {
-        static SERVER_LOCK: Mutex<()> = Mutex::new(());
-        ServerLock { _guard: SERVER_LOCK.lock().unwrap_or_else(PoisonError::into_inner) }
+        let guard = SERVER_LOCK.write().unwrap_or_else(PoisonError::into_inner);
+        ServerLock { _exclusive: Some(guard), _shared: None }
+    }
+
+    fn share() -> ServerLock {
+        let guard = SERVER_LOCK.read().unwrap_or_else(PoisonError::into_inner);
+        ServerLock { _exclusive: None, _shared: Some(guard) }
     }
 }
 
@@ -37,6 +45,7 @@ pub struct ClusterConfig {
     flags: Vec<String>,
     layout: Layout,
     security: Security,
+    is_concurrent: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,12 +71,20 @@ impl ClusterConfig {
             flags: Vec::new(),
             layout: Layout::Loopback,
             security: Security::Plain,
+            is_concurrent: false,
         }
     }
 
     /// Three members, each in a network namespace of its own, without TLS.
     pub fn namespaces() -> ClusterConfig {
         ClusterConfig { layout: Layout::Namespaces, ..ClusterConfig::loopback(ADDRESSES.len()) }
+    }
+
+    /// Lets the cluster run beside others with this setting: for tests that mostly wait, and whose
+    /// time limits are generous.
+    #[must_use]
+    pub fn concurrent(self) -> ClusterConfig {
+        ClusterConfig { is_concurrent: true, ..self }
     }
 
     /// Adds a flag to every member.
@@ -123,7 +140,8 @@ impl Cluster {
     ///
     /// When its files or its network cannot be made.
     pub fn prepare(config: &ClusterConfig) -> Cluster {
-        let server_lock = ServerLock::take();
+        let server_lock =
+            if config.is_concurrent { ServerLock::share() } else { ServerLock::take() };
         let home = TempDir::with_prefix("etcd-test-").expect("a temporary directory");
         let network = match config.layout {
             Layout::Loopback => None,

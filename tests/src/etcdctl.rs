@@ -82,6 +82,14 @@ impl Etcdctl {
         self
     }
 
+    /// Replaces the default timeouts of two and five seconds, which a busy machine exceeds.
+    #[must_use]
+    pub fn with_long_timeouts(mut self) -> Etcdctl {
+        let names = ["ETCDCTL_DIAL_TIMEOUT", "ETCDCTL_COMMAND_TIMEOUT"];
+        self.environment.extend(names.map(|name| (name, "60s".to_owned())));
+        self
+    }
+
     /// Trusts the CA of `certificates`.
     #[must_use]
     pub fn with_authority(mut self, certificates: &Certificates) -> Etcdctl {

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
 use std::time::SystemTime;
 
 /// Builds a package as `target/etcdctl/NAME`, unless that file exists. A local package of
@@ -20,6 +21,9 @@ pub fn build(package: &str, name: &str) -> PathBuf {
 ///
 /// When Go is not installed or cannot build it.
 pub fn build_in(module: &str, package: &str, name: &str) -> PathBuf {
+    // The threads of a process would write the same unfinished file.
+    static BUILDING: Mutex<()> = Mutex::new(());
+    let _building = BUILDING.lock();
     let directory = target_folder().join("etcdctl");
     let program = directory.join(name);
     let module = Path::new(env!("CARGO_MANIFEST_DIR")).join("go").join(module);

@@ -6,8 +6,9 @@ use std::net::Ipv4Addr;
 use std::os::fd::AsFd;
 use std::path::Path;
 use std::process::Command;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// A namespace's name is this prefix, the process id and its role.
+/// A namespace's name is this prefix, the process id, the number of its network, and its role.
 const PREFIX: &str = "etcd-test-";
 
 /// The host number of the bridge, from which the tests connect to the members.
@@ -38,7 +39,9 @@ impl Network {
         );
         remove_leftovers();
         let outside = File::open("/proc/thread-self/ns/net").expect("the thread's namespace");
-        let name = |of: &str| format!("{PREFIX}{}-{of}", std::process::id());
+        static NETWORKS: AtomicUsize = AtomicUsize::new(0);
+        let serial = NETWORKS.fetch_add(1, Ordering::Relaxed);
+        let name = |of: &str| format!("{PREFIX}{}-{serial}-{of}", std::process::id());
         let mut network = Network {
             bridge: name("bridge"),
             members: Vec::new(),

@@ -4,7 +4,7 @@ use etcd_proto::etcdserverpb::CompactionRequest;
 use etcd_tests::cluster::eventually;
 use etcd_tests::history::Record;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Client, Cluster, ClusterConfig, History, Signal, VolatileDisk, random};
+use etcd_tests::{Client, Cluster, ClusterConfig, History, Member, Signal, VolatileDisk, random};
 use rand::RngExt;
 use std::time::Duration;
 
@@ -31,7 +31,7 @@ enum Victim {
 fn every_acknowledged_put_survives_members_that_are_killed_and_restarted() {
     let rounds = random::rounds(ROUNDS);
     let mut random = random::rng();
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::start(&loopback(3));
     let history = History::start(&cluster.client_urls(), 4, PREFIX);
     for round in 0..rounds {
         history.wait_for_more(PROGRESS, Duration::from_secs(20));
@@ -55,7 +55,7 @@ fn every_acknowledged_put_survives_members_that_are_killed_and_restarted() {
 
 #[test]
 fn a_member_partitioned_beyond_log_retention_catches_up_by_snapshot() {
-    let config = ClusterConfig::namespaces().flag("--snapshot-count=100");
+    let config = ClusterConfig::namespaces().concurrent().flag("--snapshot-count=100");
     let cluster = Cluster::start(&config.flag("--snapshot-catchup-entries=20"));
     let network = cluster.network.as_ref().expect("the members have namespaces");
     let leader = cluster.leader();
@@ -83,7 +83,7 @@ fn a_member_partitioned_beyond_log_retention_catches_up_by_snapshot() {
 
 #[test]
 fn a_member_a_few_entries_behind_catches_up_from_the_log_though_the_others_were_restarted() {
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::start(&loopback(3));
     let history = History::start(&cluster.client_urls(), 1, PREFIX);
     history.wait_for_more(PROGRESS, Duration::from_secs(20));
     let lagging = (cluster.leader() + 1) % 3;
@@ -106,7 +106,7 @@ fn a_member_a_few_entries_behind_catches_up_from_the_log_though_the_others_were_
 
 #[test]
 fn an_installed_snapshot_survives_a_kill() {
-    let config = ClusterConfig::loopback(3).flag("--snapshot-count=100");
+    let config = loopback(3).flag("--snapshot-count=100");
     let mut cluster = Cluster::start(&config.flag("--snapshot-catchup-entries=20"));
     let lagging = (cluster.leader() + 1) % 3;
     cluster.members[lagging].stop(Signal::KILL);
@@ -137,7 +137,7 @@ fn acknowledged_puts_survive_power_failures_of_one_or_all_of_three_members() {
 #[test]
 fn acknowledged_puts_survive_power_failures_during_snapshot_catch_up() {
     let mut random = random::rng();
-    let config = ClusterConfig::loopback(3).flag("--snapshot-count=100");
+    let config = loopback(3).flag("--snapshot-count=100");
     let (mut cluster, disks) = with_volatile_disks(&config.flag("--snapshot-catchup-entries=20"));
     let history = History::start(&cluster.client_urls(), 4, PREFIX);
     let mut snapshots = 0;
@@ -155,6 +155,10 @@ fn acknowledged_puts_survive_power_failures_during_snapshot_catch_up() {
     assert!(snapshots > 0, "no member caught up by snapshot");
     history.wait_for_more(PROGRESS, Duration::from_secs(20));
     check(&cluster, &history.finish());
+}
+
+fn loopback(size: usize) -> ClusterConfig {
+    ClusterConfig::loopback(size).concurrent()
 }
 
 /// Starts a cluster in which each member has its own volatile disk.
@@ -178,13 +182,11 @@ fn lose_power(cluster: &mut Cluster, disks: &[VolatileDisk], victims: &[usize]) 
 /// of what they write.
 fn cut_power_repeatedly(size: usize) {
     let mut random = random::rng();
-    let (mut cluster, disks) =
-        with_volatile_disks(&ClusterConfig::loopback(size).flag("--snapshot-count=200"));
+    let (mut cluster, disks) = with_volatile_disks(&loopback(size).flag("--snapshot-count=60"));
     let history = History::start(&cluster.client_urls(), 4, PREFIX);
     for round in 0..random::rounds(POWER_CUTS) {
         history.wait_for_more(PROGRESS, Duration::from_secs(20));
-        let client = cluster.members[random.random_range(0..size)].client();
-        overwrite(&client, random.random_range(10..400));
+        overwrite(&cluster.members[random.random_range(0..size)], random.random_range(10..400));
         let victims: Vec<usize> = match round % 3 {
             0 => (0..size).collect(),
             _ => vec![random.random_range(0..size)],
@@ -198,16 +200,24 @@ fn cut_power_repeatedly(size: usize) {
 
 /// Overwrites a few large values repeatedly and compacts their old revisions. Errors are ignored,
 /// because a member may briefly have no leader.
-fn overwrite(client: &Client, times: usize) {
+fn overwrite(member: &Member, times: usize) {
+    // Their puts share syncs.
+    const WRITERS: usize = 5;
     let value = "x".repeat(32 << 10);
-    for time in 0..times {
-        let put = client.put(&format!("overwritten/{}", time % 10), &value);
-        if time % 50 == 49
-            && let Ok(revision) = put
-        {
-            let _ = client.compact(CompactionRequest { revision, physical: false });
+    let write = &|first: usize| {
+        let client = member.client();
+        for time in (first..times).step_by(WRITERS) {
+            let put = client.put(&format!("overwritten/{}", time % 10), &value);
+            if time % 50 == 49
+                && let Ok(revision) = put
+            {
+                let _ = client.compact(CompactionRequest { revision, physical: false });
+            }
         }
-    }
+    };
+    std::thread::scope(|scope| {
+        (0..WRITERS).for_each(|first| drop(scope.spawn(move || write(first))))
+    });
 }
 
 /// Searches only the lines that are already logged.
@@ -228,7 +238,7 @@ fn kill(cluster: &mut Cluster, victims: &[usize], signal: Signal) {
 fn check(cluster: &Cluster, record: &Record) {
     assert!(record.acknowledged > 0);
     let revision = cluster.wait_for_same_revision();
-    let clients: Vec<Client> = cluster.members.iter().map(etcd_tests::Member::client).collect();
+    let clients: Vec<Client> = cluster.members.iter().map(Member::client).collect();
     let mut hashes = Vec::new();
     for (member, client) in cluster.members.iter().zip(&clients) {
         let stored = client.get_prefix(PREFIX).expect("a serializable read needs no quorum");

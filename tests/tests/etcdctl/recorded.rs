@@ -23,6 +23,11 @@ const VARYING_COLUMNS: &[&str] = &[
 /// Substrings that identify output with a lease's remaining TTL.
 const TTL_MARKERS: &[&str] = &["remaining(", "\"granted-ttl\":", "\"GrantedTTL\" : "];
 
+/// No member crashes here, and a slow sync could change the leader in the middle of a script.
+fn three_members() -> ClusterConfig {
+    ClusterConfig::namespaces().concurrent().flag("--unsafe-no-fsync")
+}
+
 /// Runs all scripts of a directory against a new cluster, in name order.
 fn check(config: &ClusterConfig, etcdctl: &Etcdctl, directory: &str) {
     let cluster = Cluster::start(config);
@@ -31,20 +36,24 @@ fn check(config: &ClusterConfig, etcdctl: &Etcdctl, directory: &str) {
 }
 
 fn check_3_7(config: &ClusterConfig, directory: &str) {
-    for etcdctl in programs_3_7() {
-        check(config, &etcdctl, directory);
-    }
+    with_each_3_7(|etcdctl| check(config, etcdctl, directory));
 }
 
-/// etcd's program, and this project's unless the scripts are being recorded.
-fn programs_3_7() -> impl Iterator<Item = Etcdctl> {
-    let ours = std::env::var_os("UPDATE_SCRIPTS").is_none().then(Etcdctl::ours);
-    [Etcdctl::newest()].into_iter().chain(ours)
+/// Runs a check with etcd's program, and beside it with this project's, unless the scripts are being
+/// recorded.
+fn with_each_3_7(check: impl Fn(&Etcdctl) + Sync) {
+    let theirs = Etcdctl::newest();
+    std::thread::scope(|scope| {
+        if std::env::var_os("UPDATE_SCRIPTS").is_none() {
+            // A panic shows the name of its thread.
+            let thread = std::thread::Builder::new().name("this project's etcdctl".to_owned());
+            thread.spawn_scoped(scope, || check(&Etcdctl::ours())).expect("a thread");
+        }
+        check(&theirs);
+    });
 }
 
-#[expect(clippy::print_stdout, reason = "a failed test shows which program ran")]
 fn run(cluster: &Cluster, etcdctl: &Etcdctl, directory: &str, normalise: fn(&str) -> String) {
-    println!("running {}", etcdctl.program().display());
     // Always use the same member, because response headers contain its id.
     let etcdctl = connected_to(cluster, etcdctl, &cluster.advertised_urls()[..1]);
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts").join(directory);
@@ -62,7 +71,7 @@ fn run(cluster: &Cluster, etcdctl: &Etcdctl, directory: &str, normalise: fn(&str
 }
 
 fn connected_to(cluster: &Cluster, etcdctl: &Etcdctl, urls: &[String]) -> Etcdctl {
-    let etcdctl = etcdctl.clone().with_endpoints(urls);
+    let etcdctl = etcdctl.clone().with_endpoints(urls).with_long_timeouts();
     match &cluster.certificates {
         Some(certificates) => etcdctl.with_certificate(certificates),
         None => etcdctl,
@@ -72,7 +81,7 @@ fn connected_to(cluster: &Cluster, etcdctl: &Etcdctl, urls: &[String]) -> Etcdct
 /// Waits for the storage version, which a new cluster sets after it agrees on the cluster version.
 fn wait_for_versions(cluster: &Cluster) {
     let etcdctl = connected_to(cluster, &Etcdctl::newest(), &cluster.advertised_urls());
-    eventually(Duration::from_secs(15), "the storage's version", || {
+    eventually(Duration::from_secs(60), "the storage's version", || {
         let status = etcdctl.succeed(&["endpoint", "status", "-w", "fields"]);
         let ready = status.matches("\"StorageVersion\" : \"3.7.0\"").count();
         (ready == cluster.members.len()).then_some(())
@@ -81,43 +90,43 @@ fn wait_for_versions(cluster: &Cluster) {
 
 #[test]
 fn etcdctl_3_4_prints_the_same_without_tls() {
-    check(&ClusterConfig::namespaces(), &Etcdctl::debian(), "etcdctl-3.4");
+    check(&three_members(), &Etcdctl::debian(), "etcdctl-3.4");
 }
 
 #[test]
 fn etcdctl_3_4_prints_the_same_with_tls() {
-    check(&ClusterConfig::namespaces().client_tls(), &Etcdctl::debian(), "etcdctl-3.4");
+    check(&three_members().client_tls(), &Etcdctl::debian(), "etcdctl-3.4");
 }
 
 #[test]
 fn etcdctl_3_7_prints_the_same_without_tls() {
-    check_3_7(&ClusterConfig::namespaces(), "etcdctl-3.7");
+    check_3_7(&three_members(), "etcdctl-3.7");
 }
 
 #[test]
 fn etcdctl_3_7_prints_the_same_with_tls() {
-    check_3_7(&ClusterConfig::namespaces().client_tls(), "etcdctl-3.7");
+    check_3_7(&three_members().client_tls(), "etcdctl-3.7");
 }
 
 /// The old client sends the whole URL of the endpoint, scheme and all, as HTTP/2's `:authority`.
 #[test]
 fn etcdctl_3_4_prints_the_same_status_without_tls() {
-    check(&ClusterConfig::namespaces(), &Etcdctl::debian(), "etcdctl-3.4-status");
+    check(&three_members(), &Etcdctl::debian(), "etcdctl-3.4-status");
 }
 
 #[test]
 fn etcdctl_3_4_prints_the_same_status_with_tls() {
-    check(&ClusterConfig::namespaces().client_tls(), &Etcdctl::debian(), "etcdctl-3.4-status");
+    check(&three_members().client_tls(), &Etcdctl::debian(), "etcdctl-3.4-status");
 }
 
 #[test]
 fn etcdctl_3_7_streams_a_range() {
-    check_3_7(&ClusterConfig::namespaces(), "etcdctl-3.7-stream");
+    check_3_7(&three_members(), "etcdctl-3.7-stream");
 }
 
 /// A configuration with a low bcrypt cost, because every etcdctl command authenticates again.
 fn with_users() -> ClusterConfig {
-    ClusterConfig::namespaces().flag("--bcrypt-cost=4")
+    three_members().flag("--bcrypt-cost=4")
 }
 
 #[test]
@@ -132,17 +141,17 @@ fn etcdctl_3_7_manages_users_and_roles_without_tls() {
 
 #[test]
 fn etcdctl_3_7_validates_a_downgrade() {
-    check_3_7(&ClusterConfig::namespaces(), "etcdctl-3.7-downgrade");
+    check_3_7(&three_members(), "etcdctl-3.7-downgrade");
 }
 
 #[test]
 fn etcdctl_3_7_grants_inspects_and_revokes_leases() {
-    check_3_7(&ClusterConfig::namespaces(), "etcdctl-3.7-leases");
+    check_3_7(&three_members(), "etcdctl-3.7-leases");
 }
 
 #[test]
 fn etcdctl_3_7_locks_and_elects() {
-    check_3_7(&ClusterConfig::namespaces(), "etcdctl-3.7-locks");
+    check_3_7(&three_members(), "etcdctl-3.7-locks");
 }
 
 #[test]
@@ -163,7 +172,7 @@ fn etcdctl_3_7_is_authorized_as_anonymous_user_and_root() {
 #[test]
 fn etcdctl_3_7_lists_and_disarms_alarms() {
     // Even an empty database exceeds this quota.
-    let config = ClusterConfig::namespaces().flag("--quota-backend-bytes=1");
+    let config = three_members().flag("--quota-backend-bytes=1");
     check_3_7(&config, "etcdctl-3.7-alarms");
 }
 
@@ -174,17 +183,15 @@ fn a_certificate_names_the_user_of_etcdctl_3_7() {
 
 #[test]
 fn etcdctl_3_7_adds_moves_promotes_and_removes_members() {
-    for program in programs_3_7() {
-        check_members(&program);
-    }
+    with_each_3_7(check_members);
 }
 
 fn check_members(program: &Etcdctl) {
-    let cluster = Cluster::start(&ClusterConfig::namespaces());
+    let cluster = Cluster::start(&three_members());
     wait_for_versions(&cluster);
     // A cluster accepts new members only after its members have been connected for a while.
     let etcdctl = connected_to(&cluster, &Etcdctl::newest(), &cluster.advertised_urls()[..1]);
-    eventually(Duration::from_secs(20), "a cluster that accepts new members", || {
+    eventually(Duration::from_secs(60), "a cluster that accepts new members", || {
         let arguments =
             ["member", "add", "probe", "--peer-urls=http://10.0.52.90:2380", "-w", "json"];
         let output = etcdctl.run(&arguments, "");

@@ -26,7 +26,7 @@ fn members_on_two_continents_serve_with_fitting_flags() {
 
 fn check(round_trip: Duration, config: &ClusterConfig) {
     GoWorkload::build();
-    let mut cluster = Cluster::prepare(config);
+    let mut cluster = Cluster::prepare(&config.clone().concurrent());
     let _distance = PeerLatency::between(&mut cluster, round_trip);
     cluster.start_all();
     use_each(&cluster, "first");

@@ -14,7 +14,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 #[test]
 fn a_leader_is_elected_although_votes_are_synced_slowly() {
     GoWorkload::build();
-    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).concurrent());
     let disks = FaultyDisk::under_all(&mut cluster);
     cluster.start_all();
     disks.iter().for_each(|disk| disk.slow_down("sync", SYNC));
@@ -34,7 +34,8 @@ fn a_leader_is_elected_although_votes_are_synced_slowly() {
 /// Only the leader's state is on the slow disk. A snapshot flushes it after every few entries.
 #[test]
 fn a_slow_sync_of_the_state_does_not_cost_the_leader_its_term() {
-    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).flag("--snapshot-count=30"));
+    let mut cluster =
+        Cluster::prepare(&ClusterConfig::loopback(3).concurrent().flag("--snapshot-count=30"));
     let disks = FaultyDisk::under_all(&mut cluster);
     for member in &mut cluster.members {
         let log = cluster.home.path().join(format!("{}.wal", member.name));

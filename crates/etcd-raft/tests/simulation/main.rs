@@ -10,6 +10,10 @@ mod cluster;
 mod nemesis;
 mod scenarios;
 
+use std::num::NonZero;
+use std::thread;
+use std::time::Instant;
+
 use disk::Syncs;
 use nemesis::Fault;
 use process::{Simulator, seconds, setting};
@@ -28,11 +32,7 @@ fn random_faults_cause_no_violation() {
         return;
     }
     if let Some(rounds) = setting("ETCD_TEST_ROUNDS") {
-        for seed in (0..rounds).map(|_| rand::random::<u32>().into()) {
-            println!("simulating {} s with ETCD_TEST_SEED={seed}", seconds());
-            simulator.run(seed).assert_passed();
-        }
-        return;
+        return run_new_seeds(&simulator, rounds);
     }
     let traces = FIXED_SEEDS.map(|seed| simulator.run(seed).assert_passed()).concat();
     let faults = Fault::ALL.map(|fault| format!("fault={fault:?} "));
@@ -47,6 +47,25 @@ fn random_faults_cause_no_violation() {
     for event in faults.iter().map(String::as_str).chain(effects) {
         assert!(traces.contains(event), "no run had {event:?}");
     }
+}
+
+/// Runs them on all processors. Each stops at its first failure.
+#[allow(clippy::print_stdout, reason = "the progress is for a person")]
+fn run_new_seeds(simulator: &Simulator, rounds: u64) {
+    let (rounds, started) = (parking_lot::Mutex::new(0..rounds), Instant::now());
+    let work = || {
+        while rounds.lock().next().is_some() {
+            let seed = rand::random::<u32>().into();
+            simulator.run(seed).assert_passed();
+            println!(
+                "{:.1?}: simulated {} s with ETCD_TEST_SEED={seed}",
+                started.elapsed(),
+                seconds()
+            );
+        }
+    };
+    let processors = thread::available_parallelism().map_or(1, NonZero::get);
+    thread::scope(|scope| (0..processors).for_each(|_| drop(scope.spawn(work))));
 }
 
 #[test]
