@@ -88,7 +88,7 @@ fn measure(fault: Fault) -> (Duration, Duration) {
         Fault::LeaderPaused => cluster.members[leader].process().signal(Signal::STOP),
         Fault::LeaderUnreachable => set_traffic(leader, Traffic::Held),
         Fault::FollowerLostBytes => {
-            set_traffic(follower, Traffic::Dropped);
+            set_traffic(follower, Traffic::DroppedBothWays);
             sleep(Duration::from_millis(100));
             set_traffic(follower, Traffic::Forwarded);
         }

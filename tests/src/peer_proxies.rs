@@ -23,6 +23,8 @@ pub enum Traffic {
     Held,
     /// It drops the bytes that are sent to the member.
     Dropped,
+    /// It drops the member's responses too. Only this hits etcd, whose streams are responses.
+    DroppedBothWays,
     /// It pauses before each write, in both directions.
     Delayed,
 }
@@ -72,7 +74,10 @@ async fn forward(
         if current == Traffic::Delayed {
             tokio::time::sleep(DELAY).await;
         }
-        if current != Traffic::Dropped || direction == Direction::FromMember {
+        if !matches!(
+            (current, direction),
+            (Traffic::DroppedBothWays, _) | (Traffic::Dropped, Direction::ToMember)
+        ) {
             to.write_all(&bytes[..count]).await?;
         }
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use rustix::fs::{FallocateFlags, fallocate};
 
 use crate::Member;
+use crate::process::server_is_ours;
 
 /// A program that shuts a file system down without flushing its journal. xfs and ext4 offer this
 /// ioctl for tests.
@@ -109,8 +110,10 @@ impl VolatileDisk {
     }
 
     fn mount(&self) {
+        // etcd does not sync the rename of a received snapshot, and can lose data without `dirsync`.
+        let options = if server_is_ours() { "loop" } else { "loop,dirsync" };
         run(Command::new("mount")
-            .args(["-t", "ext4", "-o", "loop"])
+            .args(["-t", "ext4", "-o", options])
             .args([&self.image, &self.path]));
     }
 }

@@ -25,7 +25,7 @@ pub enum Fault {
     PartialPartition,
     /// The others cannot connect to the member, but it can connect to them.
     Unreachable,
-    /// Connections to the member lose their bytes for 0.1 s.
+    /// Connections to the member lose their bytes for 0.1 s, in both directions.
     LostBytes,
     /// Connections to the member are slow.
     Delay,

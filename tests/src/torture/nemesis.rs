@@ -41,6 +41,7 @@ impl Nemesis {
     /// Prepares a cluster for these faults. No member runs yet.
     pub(super) fn new(faults: &[Fault], defect: Option<Defect>) -> Nemesis {
         let config = ClusterConfig::namespaces()
+            .concurrent()
             .flag(&format!("--snapshot-count={SNAPSHOT_ENTRIES}"))
             .flag(&format!("--snapshot-catchup-entries={}", SNAPSHOT_ENTRIES / 10))
             .flag("--watch-progress-notify-interval=200ms");
@@ -102,7 +103,7 @@ impl Nemesis {
             Fault::OneWayPartition => self.partition(&inbound, duration),
             Fault::PartialPartition => self.partition(&[inbound[0], outbound[0]], duration),
             Fault::Unreachable => self.disturb(target, Traffic::Held, duration),
-            Fault::LostBytes => self.disturb(target, Traffic::Dropped, LOST_BYTES),
+            Fault::LostBytes => self.disturb(target, Traffic::DroppedBothWays, LOST_BYTES),
             Fault::Delay => self.disturb(target, Traffic::Delayed, duration),
             Fault::FullDisk => {
                 self.disks[target].fill_for(duration);
