@@ -96,7 +96,8 @@ fn check_kills(victim: Victim) {
                 scenario.check();
                 continue;
             }
-            std::thread::sleep(usual_time.mul_f64(random.random()));
+            // Later snapshots are larger than the first.
+            std::thread::sleep(usual_time.mul_f64(random.random_range(0.0..2.0)));
         }
         let was_applied = has_applied(&scenario.cluster.members[lagging]);
         let killed = match victim {
