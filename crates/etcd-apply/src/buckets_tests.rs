@@ -158,6 +158,11 @@ fn large_state() -> Harness {
             PutRequest { key: "k".into(), value: vec![byte; size].into(), ..Default::default() };
         harness.apply(InternalRaftRequest { put: Some(put), ..Default::default() }).expect("a put");
     }
+    // A checkpoint closes the file, which then gets an index file. The last row is in none.
+    let storage = &harness.views.storage;
+    storage.checkpoint(&storage.scratch_directory("copy")).expect("a checkpoint");
+    storage.write_indexes().expect("the disk has room");
+    harness.put("k", "last");
     harness
 }
 

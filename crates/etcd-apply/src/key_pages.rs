@@ -53,9 +53,7 @@ impl KeyPages {
             layout.pair(key, value_bytes)
         };
         let mut result = Ok(());
-        view.scan(Table::Key, &[]..&[], |key, value| {
-            until_error(&mut result, add(key, value.len()))
-        })?;
+        view.scan_lengths(|key, length| until_error(&mut result, add(key, length)))?;
         result?;
         if runs.is_empty() {
             return Ok(None);

@@ -43,6 +43,26 @@ impl<'s> View<'s> {
         Ok(self.generation.record_damage(value)?.map(Bytes::from))
     }
 
+    /// Passes the key and the length of the value of every row of [`Table::Key`](crate::Table::Key) to
+    /// `visit` in key order, until it breaks. Reads values only from files without an index file.
+    pub fn scan_lengths(
+        &self,
+        mut visit: impl FnMut(&[u8], usize) -> ControlFlow<()>,
+    ) -> Result<(), Error> {
+        for part in 0..=self.revisions.closed.len() {
+            let mut flow = ControlFlow::Continue(());
+            let scanned = self.revisions.scan_summaries(part, |row| {
+                flow = visit(row.key, row.value_len as usize);
+                flow
+            });
+            self.generation.record_damage(scanned)?;
+            if flow.is_break() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     /// Passes every row of `range` to `visit` in key order, until it breaks.
     ///
     /// An empty end means the end of the table. The scan does not fill the block cache.
