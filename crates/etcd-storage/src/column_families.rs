@@ -20,7 +20,7 @@ const DISABLE_COMPACTIONS: &str = "disable_auto_compactions";
 /// Bytes of rows that are copied in one write.
 const COPY_BATCH_BYTES: usize = 1 << 20;
 
-/// A column family. Format version 1 has these three.
+/// A column family. Format versions 1 and 2 have these three.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Family {
     /// Empty, but RocksDB requires it.

@@ -11,10 +11,11 @@ use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamily, DB, DBCompressionType, ReadOptions, WriteBatch,
     WriteOptions,
 };
-use rustix::fs::statvfs;
 
 use crate::batch::Change;
 use crate::column_families::{self, Family};
+use crate::conversion_pause::Pauses;
+use crate::free_space::{self, Reserve};
 use crate::revisions::{
     Appender, Contents, IndexedFile, ReclaimPolicy, Replacement, Revisions, RowLocation,
 };
@@ -51,6 +52,7 @@ pub(crate) struct Generation {
     /// Declared before `removal`: RocksDB is closed before its files are removed.
     pub(crate) db: DB,
     pub(crate) revisions: Arc<Revisions>,
+    pub(crate) pauses: Arc<Mutex<Pauses>>,
     removal: RemovalOnDrop,
     in_use: InUse,
     /// Held during a sync or a flush.
@@ -155,11 +157,11 @@ impl Generation {
     }
 
     /// Reopens a read-only generation for writes. Removes from its directory what a crash left:
-    /// rows after the last flush, and files of an interrupted compaction.
+    /// files that are newer than the last flush, and those of an interrupted compaction.
     pub(crate) fn open_to_write(&self, options: &StorageOptions) -> Result<Generation, Error> {
         let cache = Cache::new_lru_cache(options.block_cache_bytes / 4);
         let db = column_families::open(|_| rocksdb_options(options, false, &cache), &self.path)?;
-        self.revisions.remove_unflushed(&self.path)?;
+        self.revisions.remove_unlisted(&self.path);
         let (revisions, metrics) = (self.revisions.clone(), self.metrics.clone());
         let new = Generation::new(self.number, &self.path, db, revisions, options, metrics);
         Ok(Generation { is_writable: true, ..new })
@@ -181,6 +183,7 @@ impl Generation {
             in_use: InUse::of(&db),
             db,
             revisions,
+            pauses: Arc::default(),
             removal,
             flushing: Mutex::default(),
             failure: OnceLock::new(),
@@ -343,13 +346,13 @@ impl Generation {
 
     /// Fails with `NoSpace` unless the disk has room for a second copy of RocksDB's files.
     fn check_free_space(&self) -> Result<(), Error> {
-        let disk =
-            statvfs(&self.path).map_err(|error| Error::from_io(&self.path, &error.into()))?;
         let needed = self.in_use.sizes(&self.db).total + FREE_BYTES_MIN;
-        if disk.f_bavail.saturating_mul(disk.f_frsize) < needed {
-            return Err(Error::NoSpace { path: self.path.display().to_string() });
-        }
-        Ok(())
+        free_space::check(&self.path, needed, Reserve::None)
+    }
+
+    /// See [`Storage::check_space_to_flush`](crate::Storage::check_space_to_flush).
+    pub(crate) fn check_space_to_flush(&self) -> Result<(), Error> {
+        free_space::check(&self.path, self.unflushed_bytes.load(Ordering::Relaxed), Reserve::Small)
     }
 
     /// See [`Storage::checkpoint`](crate::Storage::checkpoint).

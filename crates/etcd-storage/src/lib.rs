@@ -11,6 +11,8 @@
 //! Never in this crate: what a key means, protobuf, raft's own types. No other crate names RocksDB.
 
 mod error;
+mod free_space;
+mod conversion_pause;
 mod metrics;
 mod engine_stats;
 mod table;
@@ -30,6 +32,7 @@ mod log;
 mod deprecated;
 
 pub use batch::Batch;
+pub use conversion_pause::ConversionPause;
 #[expect(deprecated, reason = "programs that use the earlier names still compile")]
 pub use deprecated::{Done, Engine, Leap, LogFigures, StateFigures};
 pub use engine_stats::EngineStats;

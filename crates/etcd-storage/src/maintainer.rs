@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
+use crate::free_space::Reserve;
 use crate::generation::Generation;
 use crate::revisions::{IndexedFile, Replacement};
 use crate::{Error, Storage};
@@ -157,7 +158,8 @@ impl Maintainer {
             })
         };
         let urgent = index.or_else(verify);
-        if urgent.is_some() || self.is_busy && now < self.next_conversion {
+        let is_paused = generation.pauses.lock().is_paused(now);
+        if urgent.is_some() || is_paused || self.is_busy && now < self.next_conversion {
             return urgent;
         }
         let compress =
@@ -232,9 +234,11 @@ fn run(
     match task {
         Task::Index => generation.write_index(file)?,
         Task::Verify => file.verify()?,
-        Task::Decompress => generation.replace_file(file, Replacement::plain(&file.file)?)?,
+        Task::Decompress => {
+            generation.replace_file(file, Replacement::plain(&file.file, file.bytes.into())?)?
+        }
         Task::Compress => {
-            let Some(compressed) = Replacement::compressed(file)? else {
+            let Some(compressed) = Replacement::compressed(file, Reserve::Small)? else {
                 state.is_incompressible = true;
                 return Ok(());
             };

@@ -16,7 +16,8 @@ use crate::generations::Generations;
 use crate::revisions::{self, Replacement, Revisions, Summarizer};
 use crate::summaries::Summaries;
 use crate::{
-    Batch, EngineStats, Error, Seek, Sizes, StateMetrics, StorageOptions, TableId, View, scan,
+    Batch, ConversionPause, EngineStats, Error, Seek, Sizes, StateMetrics, StorageOptions, TableId,
+    View, scan,
 };
 
 /// The number of the first generation.
@@ -125,6 +126,7 @@ impl Storage {
             }
             opened => opened?,
         };
+        writing.revisions.truncate_unflushed()?;
         generations.point_to(reading.number)?;
         generations.remove_others(reading.number);
         current.store(Arc::new(writing));
@@ -326,7 +328,7 @@ impl Storage {
             || generation.revisions.closed().iter().find(|it| it.file.is_compressed()).cloned();
         let mut count = 0;
         while let Some(file) = next() {
-            generation.replace_file(&file, Replacement::plain(&file.file)?)?;
+            generation.replace_file(&file, Replacement::plain(&file.file, file.bytes.into())?)?;
             count += 1;
         }
         let synced = std::fs::File::open(&generation.path).and_then(|it| it.sync_all());
@@ -340,6 +342,17 @@ impl Storage {
     /// `NoSpace`, `Damaged` or `Io`.
     pub fn decompress_checkpoint(&self, checkpoint: &Path) -> Result<(), Error> {
         self.generation().record_damage(revisions::decompress_directory(checkpoint))
+    }
+
+    /// Keeps the [`Maintainer`](crate::Maintainer) from changing the form of files.
+    pub fn pause_conversions(&self) -> ConversionPause {
+        ConversionPause::new(self.generation().pauses.clone())
+    }
+
+    /// Fails with `NoSpace` unless the disk has ample room for a flush or a checkpoint. One that runs
+    /// out of space makes all later writes fail.
+    pub fn check_space_to_flush(&self) -> Result<(), Error> {
+        self.generation().check_space_to_flush()
     }
 
     /// Makes everything durable that was committed before the call.

@@ -138,6 +138,7 @@ fn a_crash_takes_a_compressed_file_back_to_the_last_flush() {
     let (root, storage) = (directory.path(), open(directory.path()).unwrap());
     put(&storage, 0..OLD_ROWS);
     storage.flush().unwrap();
+    let flushed = len(root, FIRST);
     put(&storage, OLD_ROWS..OLD_ROWS + 2 * FULL_ROWS);
     maintain(&storage);
     assert!(len(root, FIRST) < 1_000_000);
@@ -148,6 +149,7 @@ fn a_crash_takes_a_compressed_file_back_to_the_last_flush() {
     put(&storage, OLD_ROWS..OLD_ROWS + 5);
     check(&storage, 0..OLD_ROWS + 5).unwrap();
     storage.decompress().unwrap();
+    assert_eq!(len(root, FIRST), flushed);
     check(&storage, 0..OLD_ROWS + 5).unwrap();
 }
 
@@ -266,4 +268,37 @@ fn a_conversion_that_cannot_write_loses_nothing_and_is_tried_again() {
     assert!(len(root.path(), FIRST) < 100_000);
     storage.flush().unwrap();
     check(&storage, 0..OLD_ROWS + FULL_ROWS).unwrap();
+}
+
+#[test]
+fn a_pause_delays_compression_but_not_for_ever() {
+    let root = tempfile::tempdir().unwrap();
+    let storage = filled(root.path());
+    let _pause = storage.pause_conversions();
+    let (mut maintainer, begin) = (Maintainer::new(storage), Instant::now());
+    let is_plain_at = |minutes: u64| {
+        work(&mut maintainer, begin + Duration::from_secs(60 * minutes), Compression::Allowed);
+        len(root.path(), FIRST) > 1_000_000
+    };
+    assert_eq!([0, 29, 31].map(is_plain_at), [true, true, false]);
+}
+
+#[test]
+fn an_install_does_not_truncate_a_file_of_the_replaced_state() {
+    let roots = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [sender, receiver] = roots.each_ref().map(|root| open(root.path()).unwrap());
+    for storage in [&sender, &receiver] {
+        put(storage, 0..10);
+        storage.flush().unwrap();
+    }
+    put(&receiver, 10..20);
+    receiver.flush().unwrap();
+    let snapshot = receiver.scratch_directory("snapshot");
+    sender.checkpoint(&snapshot).unwrap();
+    fs::remove_file(snapshot.join(FIRST)).unwrap();
+    fs::hard_link(path(roots[1].path(), FIRST), snapshot.join(FIRST)).unwrap();
+    let replaced = receiver.pinned();
+    receiver.install(&snapshot).unwrap();
+    check(&replaced, 0..20).unwrap();
+    check(&receiver, 0..10).unwrap();
 }

@@ -46,7 +46,7 @@ pub(crate) struct Unsynced {
     files: Vec<Arc<RowFile>>,
     /// The number of written bytes.
     pub(crate) bytes: usize,
-    /// The directory, if files were created in it.
+    /// The directory, if files were created or renamed in it.
     directory: Option<PathBuf>,
 }
 
@@ -225,6 +225,8 @@ impl Appender {
         let first = closed.iter().position(|old| old.file.number == numbers[0]);
         let Some(first) = first else { return };
         if let Some(file) = &rewritten {
+            // It may have been renamed since the directory was last synced.
+            self.unsynced.directory = Some(self.directory.clone());
             self.unsynced.add(&file.file, usize::try_from(file.bytes).unwrap_or(usize::MAX));
             self.changed_files.insert(file.file.number);
         }
@@ -288,4 +290,21 @@ impl Contents {
 
 fn count_rows(rows: &[u8]) -> u32 {
     u32::try_from(Rows::new(rows).count()).expect("a block has few rows")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_directory_is_synced_again_after_a_rewrite() {
+        let root = tempfile::tempdir().unwrap();
+        let mut appender = Appender::new(root.path(), Arc::default(), 1, 0).unwrap();
+        let [old, new] =
+            [(); 2].map(|()| IndexedFile::empty(appender.create_file().unwrap().into()));
+        appender.contents.write().closed = vec![old].into();
+        appender.take_unsynced();
+        appender.replace(&[1], Some(new));
+        assert_eq!(appender.take_unsynced().directory.as_deref(), Some(root.path()));
+    }
 }

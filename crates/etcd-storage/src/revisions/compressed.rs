@@ -21,7 +21,7 @@ use zstd_safe::{CCtx, CDict, DCtx};
 
 use super::block;
 
-/// No plain file starts like this: its first block would have 4 GiB.
+/// No plain file starts like this: its first block would have 4 GiB. Another layout needs another digit.
 const MAGIC: &[u8; 8] = b"zst1\xff\xff\xff\xff";
 pub(super) const HEADER_LEN: usize = MAGIC.len() + block::HEADER_LEN + 6 * 4;
 /// zstd's compression level.

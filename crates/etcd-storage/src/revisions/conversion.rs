@@ -14,6 +14,7 @@ use super::file_names::{self, FileKind};
 use super::indexed_file::IndexedFile;
 use super::row_file::RowFile;
 use crate::Error;
+use crate::free_space::{self, Reserve};
 
 /// The length of a dictionary. It stays in memory once its file was read.
 const DICTIONARY_BYTES: usize = 48 << 10;
@@ -21,8 +22,6 @@ const DICTIONARY_BYTES: usize = 48 << 10;
 const SAMPLES: usize = 12;
 /// A file is compressed only if the samples shrink by this factor.
 const RATIO_MIN: usize = 2;
-/// A conversion leaves this much of the disk free, so that it does not make other writes fail.
-const FREE_BYTES_MIN: u64 = 64 << 20;
 
 /// The other form of a file, under a temporary name. It is removed unless it is installed.
 pub(crate) struct Replacement {
@@ -38,9 +37,12 @@ impl Drop for Replacement {
 
 impl Replacement {
     /// Compresses a plain file; `None` if that would save too little.
-    pub(crate) fn compressed(source: &IndexedFile) -> Result<Option<Replacement>, Error> {
-        let Some(compressor) = sample(source)? else { return Ok(None) };
-        let target = Replacement::create(&source.file)?;
+    pub(crate) fn compressed(
+        source: &IndexedFile,
+        reserve: Reserve,
+    ) -> Result<Option<Replacement>, Error> {
+        let Some((compressor, bytes)) = sample(source)? else { return Ok(None) };
+        let target = Replacement::create(&source.file, bytes, reserve)?;
         let failed = |error| Error::from_io(&target.path, &error);
         let mut writer = CompressedWriter::new(&target.file, compressor).map_err(failed)?;
         let mut reader = BlockReader::default();
@@ -51,12 +53,13 @@ impl Replacement {
         Ok(Some(target))
     }
 
-    /// Decompresses a compressed file.
-    pub(crate) fn plain(source: &RowFile) -> Result<Replacement, Error> {
-        let target = Replacement::create(source)?;
+    /// Decompresses the first `bytes` of a compressed file. After a crash it may hold more.
+    pub(crate) fn plain(source: &RowFile, bytes: u64) -> Result<Replacement, Error> {
+        let target = Replacement::create(source, bytes, Reserve::Small)?;
         let failed = |error| Error::from_io(&target.path, &error);
         let (mut writer, mut block) = (BufWriter::with_capacity(1 << 20, &target.file), Vec::new());
-        for range in source.compressed_blocks()? {
+        let blocks = source.compressed_blocks()?.into_iter();
+        for range in blocks.take_while(|range| u64::from(range.start) < bytes) {
             block.resize(range.len(), 0);
             source.read(&mut block, range.start)?;
             source.verify_block(&block, range.start)?;
@@ -67,9 +70,9 @@ impl Replacement {
         Ok(target)
     }
 
-    fn create(source: &RowFile) -> Result<Replacement, Error> {
+    fn create(source: &RowFile, bytes: u64, reserve: Reserve) -> Result<Replacement, Error> {
         let path = source.path_of(FileKind::Temporary);
-        check_free_space(path.parent().unwrap_or(&path), source.len()?)?;
+        free_space::check(path.parent().unwrap_or(&path), bytes, reserve)?;
         let file = File::options().create_new(true).read(true).write(true).open(&path);
         Ok(Replacement { file: file.map_err(|error| Error::from_io(&path, &error))?, path })
     }
@@ -86,7 +89,8 @@ impl Replacement {
 }
 
 /// Makes a dictionary of some blocks, and tries it on others; `None` if they shrink too little.
-fn sample(file: &IndexedFile) -> Result<Option<Compressor>, Error> {
+/// Also estimates the length of the compressed file.
+fn sample(file: &IndexedFile) -> Result<Option<(Compressor, u64)>, Error> {
     let (mut reader, mut dictionary) = (BlockReader::default(), Vec::new());
     let block = |half_steps: usize| half_steps * file.blocks.len() / (2 * SAMPLES);
     // In this order the first few are spread over the file too.
@@ -104,10 +108,11 @@ fn sample(file: &IndexedFile) -> Result<Option<Compressor>, Error> {
         plain += rows.len();
         compressed += HEADER_LEN + compressor.compress(rows).len();
     }
-    Ok((compressed * RATIO_MIN <= plain).then_some(compressor))
+    let bytes = DICTIONARY_BYTES as u64 + u64::from(file.bytes) * compressed as u64 / plain as u64;
+    Ok((compressed * RATIO_MIN <= plain).then_some((compressor, bytes)))
 }
 
-/// Decompresses all revision files of a checkpoint. Does not begin unless there is space for all.
+/// Decompresses all revision files of a checkpoint. Stops as soon as the rest would not fit.
 pub(crate) fn decompress_directory(directory: &Path) -> Result<(), Error> {
     let (mut numbers, mut bytes) = (Vec::new(), 0);
     for (_, _, number) in file_names::list(directory).filter(|file| file.1 == FileKind::Rows) {
@@ -117,20 +122,11 @@ pub(crate) fn decompress_directory(directory: &Path) -> Result<(), Error> {
             bytes += file.len()?;
         }
     }
-    if bytes > 0 {
-        check_free_space(directory, bytes)?;
-    }
     numbers.into_iter().try_for_each(|number| {
+        free_space::check(directory, bytes, Reserve::Large)?;
         let file = RowFile::open(directory, number)?;
-        Replacement::plain(&file)?.install(&file).map(drop)
+        let len = file.len()?;
+        bytes -= len;
+        Replacement::plain(&file, len)?.install(&file).map(drop)
     })
-}
-
-fn check_free_space(directory: &Path, bytes: u64) -> Result<(), Error> {
-    let disk =
-        rustix::fs::statvfs(directory).map_err(|error| Error::from_io(directory, &error.into()))?;
-    if disk.f_bavail.saturating_mul(disk.f_frsize) < bytes + FREE_BYTES_MIN {
-        return Err(Error::NoSpace { path: directory.display().to_string() });
-    }
-    Ok(())
 }

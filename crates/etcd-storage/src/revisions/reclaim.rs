@@ -11,6 +11,7 @@ use super::indexed_file::IndexedFile;
 use super::row_file::{FILE_BYTES, RowFile};
 use super::store::Revisions;
 use crate::Error;
+use crate::free_space::Reserve;
 
 /// Finished blocks are written once their total size reaches this.
 const WRITE_BYTES: usize = 1 << 20;
@@ -88,7 +89,7 @@ impl Revisions {
             new.write_index(&new.build_index(*summarize)?)?;
         }
         if sources.iter().any(|source| source.file.is_compressed())
-            && let Some(compressed) = Replacement::compressed(&new)?
+            && let Some(compressed) = Replacement::compressed(&new, Reserve::None)?
         {
             new.file = Arc::new(compressed.install(&new.file)?);
         }

@@ -87,10 +87,8 @@ fn is_before(one: &IndexedFile, other: &IndexedFile) -> bool {
     last_block < other.blocks.first().map(|block| block.first_key)
 }
 
-/// Removes everything that was written after the last flush: the tails of listed files, and files
-/// that are not listed. Also removes temporary files, and index files that are not usable.
-pub(super) fn remove_unflushed(directory: &Path, contents: &Contents) -> Result<(), Error> {
-    contents.files().try_for_each(|file| file.file.truncate(file.bytes))?;
+/// Removes files that are not listed, temporary files, and index files that are not usable.
+pub(super) fn remove_unlisted(directory: &Path, contents: &Contents) {
     let listed: HashMap<_, _> = contents.files().map(|it| (it.file.number, &it.file)).collect();
     for (path, kind, number) in file_names::list(directory) {
         let is_used = listed.get(&number).is_some_and(|file| match kind {
@@ -102,5 +100,4 @@ pub(super) fn remove_unflushed(directory: &Path, contents: &Contents) -> Result<
             file_names::remove(&path);
         }
     }
-    Ok(())
 }

@@ -69,10 +69,16 @@ impl Revisions {
         file_names::list(directory).next().is_some()
     }
 
-    /// Removes from `directory` what was written after the last flush. Must be called before any
+    /// Removes from `directory` the files that the manifest does not list. Must be called before any
     /// change.
-    pub(crate) fn remove_unflushed(&self, directory: &Path) -> Result<(), Error> {
-        recovery::remove_unflushed(directory, &self.contents())
+    pub(crate) fn remove_unlisted(&self, directory: &Path) {
+        recovery::remove_unlisted(directory, &self.contents());
+    }
+
+    /// Frees what was appended to files after the last flush, which is never read. Not for the files
+    /// of a snapshot: they may be links to those of a state in use, which reads more of them.
+    pub(crate) fn truncate_unflushed(&self) -> Result<(), Error> {
+        self.closed().iter().try_for_each(|file| file.file.truncate(file.bytes))
     }
 
     /// Removes from `directory` the index file of a damaged revision file. The next start then reads
