@@ -33,7 +33,7 @@ pub(crate) struct SnapshotReceiver {
     metrics: Arc<Metrics>,
     tasks: Tasks,
     staging: Arc<tokio::sync::Mutex<Option<Staging>>>,
-    /// The term of the latest transfer, and the token that ends it.
+    /// The term of the latest transfer, or zero once it has finished, and the token that ends it.
     latest: Mutex<(u64, CancellationToken)>,
 }
 
@@ -125,6 +125,13 @@ impl Attempt<'_> {
     ) {
         let Attempt { receiver, duplex, accepted, locked } = self;
         drop(locked);
+        if let Some((_, superseded)) = &accepted {
+            // Raft may not have accepted the term, so it must not keep later offers out.
+            let mut latest = receiver.latest.lock();
+            if !superseded.is_cancelled() {
+                latest.0 = 0;
+            }
+        }
         let interrupted = accepted.filter(|_| response.is_err());
         duplex.finish(response.map(Step::Response));
         let Some((index, superseded)) = interrupted else { return };
@@ -174,7 +181,9 @@ fn own_checkpoint(storage: &Storage) -> Option<ScratchDirectory> {
         return None;
     }
     let checkpoint = ScratchDirectory(scratch_directory(storage, "comparing"));
-    if let Err(error) = storage.checkpoint(checkpoint.path()) {
+    let created =
+        storage.check_space_to_flush().and_then(|()| storage.checkpoint(checkpoint.path()));
+    if let Err(error) = created {
         tracing::warn!(%error, "cannot reuse this member's files for a snapshot");
         return None;
     }
@@ -222,6 +231,18 @@ mod tests {
         assert_eq!(first.as_ref().unwrap_err().code(), Code::Aborted);
         stalled.finish(Err(first.unwrap_err()), |_| ready(())).await;
         assert!(receiver.staging.lock().await.is_some(), "the files belong to the next");
+        assert!(receiver.supersede(4).is_err(), "and so does the term");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_term_of_a_finished_attempt_keeps_no_leader_out() {
+        let (_root, receiver) = receiver();
+        for term in [u64::MAX, 1] {
+            let (_, mut attempt) = offer(&receiver, term).await;
+            let error = attempt.receive().await.unwrap_err();
+            assert_eq!(error.code(), Code::Unavailable);
+            attempt.finish(Err(error), |_| ready(())).await;
+        }
     }
 
     #[tokio::test(start_paused = true)]

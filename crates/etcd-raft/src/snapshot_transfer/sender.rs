@@ -51,6 +51,7 @@ impl Sender {
             }
             opened => opened.inspect_err(|status| route.check_removed(status))?,
         };
+        let pause = storage.pause_conversions();
         let (checkpoint, offer) = self.checkpoint().await?;
         let sent = self.transfer(duplex, checkpoint.path(), offer).await;
         if matches!(&sent, Err(SendError::Peer(status)) if status.code() == Code::DataLoss) {
@@ -60,7 +61,7 @@ impl Sender {
                 tasks.run_blocking(move || storage.verify_own(checkpoint.path())).await?;
             verified.map_err(crate::Error::from)?;
         }
-        sent
+        sent.inspect(|_| pause.end())
     }
 
     async fn open(&self) -> Result<Duplex, Status> {
