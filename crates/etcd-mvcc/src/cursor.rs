@@ -11,7 +11,7 @@ pub(crate) const STEP_KEYS: usize = 256;
 
 /// A cursor moves in steps, and locks the index only during a step. The store may change between
 /// two steps: the cursor still sees its own revision, or fails once that is compacted.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Cursor {
     range: KeyRange,
     revision: i64,

@@ -25,7 +25,7 @@ const FOUND_PER_SEEK: usize = 8;
 /// start with a few scattered keys.
 const SEEKS_MIN: usize = 4;
 /// How many records are looked up at once. They may be large.
-const LOOKUP_BATCH: usize = 32;
+const LOOKUP_BATCH: usize = 8;
 /// Records that a scan finds are copied into shared buffers of this many bytes.
 const BUFFER_BYTES: usize = 64 << 10;
 /// A thread reads this many revisions of a long range at a time, which takes a few milliseconds.
@@ -116,7 +116,7 @@ fn runs(storage: &Storage, sorted: &[Wanted], limit: usize) -> Result<Option<Vec
 }
 
 /// Sorts revisions into the order of storage.
-fn sorted(revisions: &[Revision]) -> Vec<Wanted> {
+pub(crate) fn sorted(revisions: &[Revision]) -> Vec<Wanted> {
     // One integer compares faster than two. No revision is negative.
     let number = |(revision, _): &Wanted| {
         (u128::from(revision.main.cast_unsigned()) << 64) | u128::from(revision.sub.cast_unsigned())

@@ -65,7 +65,7 @@ impl Reader<'_> {
         Ok(Some(RangeResult { kvs: KeyValues::Fields(fields), count, more, revision }))
     }
 
-    fn result(&self, count: u64) -> RangeResult {
+    pub(crate) fn result(&self, count: u64) -> RangeResult {
         let count = i64::try_from(count).expect("fewer than 2^63 keys");
         RangeResult { kvs: Vec::new(), count, more: false, revision: self.current }
     }
@@ -128,7 +128,11 @@ impl Reader<'_> {
     }
 
     /// The revisions of the next keys, at most `limit` of them.
-    fn revisions(&self, cursor: &mut Cursor, limit: usize) -> Result<Vec<Revision>, Error> {
+    pub(crate) fn revisions(
+        &self,
+        cursor: &mut Cursor,
+        limit: usize,
+    ) -> Result<Vec<Revision>, Error> {
         let mut revisions = Vec::with_capacity(limit.min(STEP_KEYS));
         while !cursor.is_done() && revisions.len() < limit {
             let left = limit - revisions.len();

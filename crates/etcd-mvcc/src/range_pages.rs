@@ -5,9 +5,13 @@ use std::sync::Arc;
 use crate::Error;
 use crate::cursor::Cursor;
 use crate::fields::Fields;
+use crate::frozen_range::FrozenRange;
 use crate::query::{Content, RangeQuery};
 use crate::reader::Reader;
 use crate::store::Store;
+
+/// The least memory that a key-value takes while its page is read.
+const MIN_FIELD_BYTES: usize = 40;
 
 /// The pages of a range, in key order and all at one revision. Between two pages it holds no lock,
 /// and hardly any memory.
@@ -69,5 +73,47 @@ impl RangePages {
         let page = reader.list_fields(&mut self.cursor, limit, &self.query)?;
         self.left -= page.keys;
         Ok(page)
+    }
+
+    /// Like [`RangePages::next_page`], but returns `None` and stays where it is if the page has more
+    /// than `bytes`.
+    ///
+    /// # Errors
+    /// As [`RangePages::next_page`].
+    pub fn next_page_within(
+        &mut self,
+        limit: usize,
+        bytes: usize,
+    ) -> Result<Option<Fields>, Error> {
+        let limit = limit.max(1).min(self.left);
+        if limit > bytes / MIN_FIELD_BYTES {
+            return Ok(None);
+        }
+        let (reader, mut cursor) = (Reader::new(&self.store), self.cursor.clone());
+        let page = if self.query.is_index_only() {
+            let page = reader.list_fields(&mut cursor, limit, &self.query)?;
+            Some(page)
+                .filter(|page| page.chunks.iter().map(|chunk| chunk.len()).sum::<usize>() <= bytes)
+        } else {
+            let revisions = reader.revisions(&mut cursor, limit)?;
+            reader.fields_within(cursor.revision(), &revisions, bytes)?
+        };
+        if let Some(page) = &page {
+            self.cursor = cursor;
+            self.left -= page.keys;
+        }
+        Ok(page)
+    }
+
+    /// Like [`RangePages::next_page`], but leaves the key-values on disk.
+    ///
+    /// # Errors
+    /// As [`RangePages::next_page`].
+    pub fn next_frozen(&mut self, limit: usize) -> Result<FrozenRange, Error> {
+        let reader = Reader::new(&self.store);
+        let rows = reader.freeze();
+        let revisions = reader.revisions(&mut self.cursor, limit.max(1).min(self.left))?;
+        self.left -= revisions.len();
+        FrozenRange::measure(rows, &self.query, &revisions)
     }
 }

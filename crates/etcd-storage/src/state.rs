@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use rocksdb::ReadOptions;
 
 use crate::column_families::{self, Family};
+use crate::frozen_revisions::FrozenRevisions;
 use crate::generation::{Generation, Maintenance};
 use crate::generations::Generations;
 use crate::revisions::{self, Replacement, Revisions, Summarizer};
@@ -283,6 +284,16 @@ impl Storage {
     pub fn with_view<T>(&self, read: impl FnOnce(&View<'_>) -> T) -> T {
         let generation = self.shared.current.load_full();
         read(&View::new(&generation))
+    }
+
+    /// Frees the cached blocks of revisions, for when memory is short.
+    pub fn clear_cache(&self) {
+        self.shared.current.load().revisions.clear_cache();
+    }
+
+    /// The revisions as they are now, whatever is compacted or installed later.
+    pub fn freeze_revisions(&self) -> FrozenRevisions {
+        FrozenRevisions::new(self.shared.current.load_full())
     }
 
     /// Applies all changes of `batch` atomically. They are durable after the next [`flush`].

@@ -246,6 +246,18 @@ fn check_query(store: &TestStore, model: &Model, query: &RangeQuery) {
             let seen: Vec<_> = result.kvs.iter().map(decode).collect();
             assert_eq!((seen, result.count, result.more), (kvs, count, more), "{query:?}");
             assert_eq!(result.revision, model.main);
+            let mut frozen = store.mvcc.reader().frozen_range(query).unwrap();
+            let (mut pages, mut fields) = (bytes::BytesMut::new(), Vec::new());
+            while !frozen.kvs.is_done() {
+                let end = pages.len() + 30;
+                frozen.kvs.fill(&mut pages, end).unwrap();
+            }
+            for record in &result.kvs {
+                etcd_mvcc::put_field_header(record.len(), &mut fields);
+                fields.extend_from_slice(record);
+            }
+            assert_eq!((frozen.kvs.bytes, frozen.count, frozen.more), (fields.len(), count, more));
+            assert_eq!(pages, fields, "{query:?}");
         }
         (Err(Error::Compacted), Err("compacted")) | (Err(Error::FutureRevision), Err("future")) => {
         }

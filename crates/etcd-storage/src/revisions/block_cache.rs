@@ -49,6 +49,11 @@ impl BlockCache {
         (slot.id == id && !slot.rows.is_empty()).then(|| read(&slot.rows))
     }
 
+    /// Frees all blocks.
+    pub(super) fn clear(&self) {
+        self.slots.iter().for_each(|slot| *slot.write() = Slot::default());
+    }
+
     /// Offers the rows of a block that was missed.
     pub(super) fn insert(&self, id: BlockId, rows: &[u8]) {
         if rows.len() > CACHED_BYTES_MAX {

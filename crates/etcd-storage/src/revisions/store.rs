@@ -151,6 +151,11 @@ impl Revisions {
         self.contents.read().clone()
     }
 
+    /// Frees the cached blocks.
+    pub(crate) fn clear_cache(&self) {
+        self.cache.clear();
+    }
+
     /// Locks the table for changes.
     pub(crate) fn appender(&self) -> MutexGuard<'_, Appender> {
         self.appender.lock()

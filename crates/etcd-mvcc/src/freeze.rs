@@ -1,0 +1,105 @@
+//! Executes a range query without keeping its key-values in memory.
+
+use etcd_storage::FrozenRevisions;
+
+use crate::cursor::Cursor;
+use crate::frozen_range::{FrozenRange, visit};
+use crate::query::{Content, RangeQuery, RangeResult, SortOrder, SortTarget};
+use crate::reader::{Reader, parse};
+use crate::{Error, Revision};
+
+/// A sort by value keeps this many bytes of all values in memory.
+const SORTED_BYTES: usize = 8 << 20;
+
+impl Reader<'_> {
+    /// Executes a query like [`Reader::range`], and leaves the key-values on disk. The reader must
+    /// not be that of a transaction.
+    ///
+    /// # Errors
+    /// As [`Reader::range`].
+    pub fn frozen_range(&self, query: &RangeQuery) -> Result<RangeResult<FrozenRange>, Error> {
+        let at = self.resolve(query.revision)?;
+        let rows = self.freeze();
+        let RangeResult { count, revision, .. } = self.result(self.count(&query.range(), at)?);
+        let mut revisions = self.candidates(Cursor::new(query.range(), at), query)?;
+        if query.sort_target == SortTarget::Value {
+            sort_by_value(&rows, query.sort_order, &mut revisions)?;
+        }
+        let more = revisions.len() > query.limit();
+        revisions.truncate(query.limit());
+        Ok(RangeResult {
+            kvs: FrozenRange::measure(rows, query, &revisions)?,
+            count,
+            more,
+            revision,
+        })
+    }
+
+    /// The stored rows. They have every record that a later step of a cursor finds, as that fails
+    /// once a compaction has begun to remove any.
+    pub(crate) fn freeze(&self) -> FrozenRevisions {
+        self.store.current().1.freeze_revisions()
+    }
+
+    /// The revisions of the keys within the bounds, sorted as far as the index can.
+    fn candidates(&self, mut cursor: Cursor, query: &RangeQuery) -> Result<Vec<Revision>, Error> {
+        if query.content == Content::CountOnly {
+            return Ok(Vec::new());
+        }
+        let only_first = query.is_default_order() && !query.is_bounded();
+        let limit = if only_first { query.limit().saturating_add(1) } else { usize::MAX };
+        if query.is_plain() {
+            return self.revisions(&mut cursor, limit);
+        }
+        let sign = if query.sort_order == SortOrder::Descend { -1 } else { 1 };
+        let mut found = Vec::new();
+        while !cursor.is_done() && found.len() < limit {
+            cursor.step(self.store, limit - found.len(), |_, state| {
+                let rank = match query.sort_target {
+                    SortTarget::Key => found.len() as i64,
+                    SortTarget::Version => state.version,
+                    SortTarget::Create => state.create_revision,
+                    SortTarget::Mod => state.revision.main,
+                    SortTarget::Value => 0,
+                };
+                if query.admits(state.revision.main, state.create_revision) {
+                    found.push((sign * rank, state.revision));
+                }
+            })?;
+        }
+        found.sort_by_key(|(rank, _)| *rank);
+        Ok(found.into_iter().map(|(_, revision)| revision).collect())
+    }
+}
+
+/// A stable radix sort: by the first bytes of the values, and equal ones by their next bytes.
+fn sort_by_value(
+    rows: &FrozenRevisions,
+    order: SortOrder,
+    revisions: &mut [Revision],
+) -> Result<(), Error> {
+    let mut unsorted = vec![(0..revisions.len(), 0)];
+    while let Some((range, offset)) = unsorted.pop() {
+        let mut start = range.start;
+        let part = &mut revisions[range];
+        let width = (SORTED_BYTES / part.len().max(1)).max(16);
+        let mut digits: Vec<(Box<[u8]>, Revision)> =
+            part.iter().map(|revision| (Box::default(), *revision)).collect();
+        visit(rows, part, |index, record| {
+            let rest = &parse(part[index], record)?.value[offset..];
+            digits[index].0 = rest[..rest.len().min(width)].into();
+            Ok(())
+        })?;
+        digits.sort_by(
+            |(a, _), (b, _)| if order == SortOrder::Descend { b.cmp(a) } else { a.cmp(b) },
+        );
+        part.iter_mut().zip(&digits).for_each(|(place, (_, revision))| *place = *revision);
+        for equal in digits.chunk_by(|(a, _), (b, _)| a == b) {
+            if equal.len() > 1 && equal[0].0.len() == width {
+                unsorted.push((start..start + equal.len(), offset + width));
+            }
+            start += equal.len();
+        }
+    }
+    Ok(())
+}
