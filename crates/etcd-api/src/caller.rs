@@ -1,8 +1,10 @@
 //! The metadata and the connection of a request, which identify its caller.
 
+use std::net::SocketAddr;
+
 use axum::http;
 use etcd_spans::Request as TracedRequest;
-use etcd_transport::Connection;
+use etcd_transport::{Connection, Remote};
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::{Extensions, Request};
 
@@ -56,6 +58,12 @@ impl Caller {
     /// The connection that the request came over; `None` for one from the JSON gateway.
     pub(crate) fn connection(&self) -> Option<&Connection> {
         self.extensions.get::<Connection>()
+    }
+
+    /// The address of the client, also for a request from the JSON gateway.
+    pub(crate) fn address(&self) -> Option<SocketAddr> {
+        let remote = self.connection().map(|connection| &connection.remote);
+        remote.or_else(|| self.extensions.get::<Remote>())?.socket_address()
     }
 
     /// The first token, valid or not. A token that is not text is returned as an empty string,

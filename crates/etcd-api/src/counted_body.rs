@@ -16,9 +16,14 @@ use tonic::Status;
 use tonic::body::Body;
 
 use crate::Api;
+use crate::admission::Held;
 use crate::leader_id::LeaderIdWriter;
 use crate::methods::RpcType;
 use crate::metrics::{Call, MethodMetrics, grpc_status};
+
+/// A frame of more than twice this length is sent in parts. The transport would take it at once,
+/// and keep it for a client that does not read, beyond the reach of the budget and its timeout.
+const PART_BYTES: usize = 64 << 10;
 
 /// Counts the messages of a request that is a stream.
 pub(crate) fn count_request_messages<B>(
@@ -101,17 +106,23 @@ pub struct ResponseBody {
     counted: Option<(Call, ByteCounter)>,
     /// Set if the headers get the id of the leader that this member knows.
     leader_id: Option<(Arc<Api>, LeaderIdWriter)>,
+    /// The rest of a long frame.
+    unsent: Bytes,
+    _memory: Option<Held>,
 }
 
 impl ResponseBody {
     /// A body that nothing more is counted of.
     pub(crate) fn uncounted(body: Body) -> ResponseBody {
-        ResponseBody { body, counted: None, leader_id: None }
+        ResponseBody { body, counted: None, leader_id: None, unsent: Bytes::new(), _memory: None }
     }
 
     /// A single message, whose bytes are counted.
     fn counted(body: Body, call: Call) -> ResponseBody {
-        ResponseBody { body, counted: Some((call, ByteCounter::default())), leader_id: None }
+        ResponseBody {
+            counted: Some((call, ByteCounter::default())),
+            ..ResponseBody::uncounted(body)
+        }
     }
 
     /// Wraps the inner body, and goes on counting.
@@ -120,20 +131,20 @@ impl ResponseBody {
     }
 
     /// Adds `leader_id` to the header of each message. Its bytes are not counted.
-    pub(crate) fn with_leader_id(self, api: Arc<Api>) -> ResponseBody {
-        ResponseBody { leader_id: Some((api, LeaderIdWriter::default())), ..self }
+    pub(crate) fn with_leader_id(self, api: Option<Arc<Api>>) -> ResponseBody {
+        ResponseBody { leader_id: api.map(|api| (api, LeaderIdWriter::default())), ..self }
     }
-}
 
-impl HttpBody for ResponseBody {
-    type Data = Bytes;
-    type Error = Status;
+    /// Keeps a reservation until the body is sent.
+    pub(crate) fn holding(self, _memory: Option<Held>) -> ResponseBody {
+        ResponseBody { _memory, ..self }
+    }
 
-    fn poll_frame(
-        self: Pin<&mut Self>,
+    fn poll_whole_frame(
+        &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let ResponseBody { body, counted, leader_id } = self.get_mut();
+        let ResponseBody { body, counted, leader_id, .. } = self;
         let leader = |api: &Api| api.raft.leader().map(|leader| leader.0);
         if let Some((api, writer)) = leader_id
             && !writer.is_empty()
@@ -154,9 +165,35 @@ impl HttpBody for ResponseBody {
         }
         Poll::Ready(frame)
     }
+}
+
+impl HttpBody for ResponseBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        if self.unsent.is_empty() {
+            let mut frame = ready!(self.poll_whole_frame(cx));
+            match frame.as_mut().and_then(|frame| frame.as_mut().ok()?.data_mut()) {
+                Some(data) if data.len() > 2 * PART_BYTES => self.unsent = std::mem::take(data),
+                _ => return Poll::Ready(frame),
+            }
+        }
+        let part = match self.unsent.len() > PART_BYTES {
+            true => self.unsent.split_to(PART_BYTES),
+            // A copy, so that the last part does not keep the whole frame alive.
+            false => Bytes::copy_from_slice(&std::mem::take(&mut self.unsent)),
+        };
+        Poll::Ready(Some(Ok(Frame::data(part))))
+    }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream() && self.leader_id.iter().all(|(_, writer)| writer.is_empty())
+        self.unsent.is_empty()
+            && self.body.is_end_stream()
+            && self.leader_id.iter().all(|(_, writer)| writer.is_empty())
     }
 
     fn size_hint(&self) -> SizeHint {

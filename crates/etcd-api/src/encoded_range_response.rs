@@ -2,12 +2,12 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use etcd_mvcc::{KeyValues, RangeResult, field_bytes, put_field_header};
-use etcd_proto::etcdserverpb::{RangeResponse, ResponseHeader};
-use etcd_proto::grpc_framing::put_prefix;
+use etcd_proto::etcdserverpb::RangeResponse;
 use etcd_proto::mvccpb::KeyValue;
 use prost::{DecodeError, Message as _};
 
 use crate::Error;
+use crate::leader_id::Header;
 
 /// The maximum number of bytes of a frame, unless a single key-value is longer.
 const FRAME_BYTES: usize = 64 << 10;
@@ -19,17 +19,14 @@ const FIELD_PREFIX_BYTES: usize = 11;
 /// A `RangeResponse` with encoded key-values.
 #[derive(Debug, Default)]
 pub(crate) struct EncodedRangeResponse {
-    pub(crate) header: Option<ResponseHeader>,
+    pub(crate) header: Option<Header>,
     pub(crate) kvs: KeyValues,
     pub(crate) more: bool,
     pub(crate) count: i64,
 }
 
 impl EncodedRangeResponse {
-    pub(crate) fn new(
-        header: ResponseHeader,
-        result: RangeResult<KeyValues>,
-    ) -> EncodedRangeResponse {
+    pub(crate) fn new(header: Header, result: RangeResult<KeyValues>) -> EncodedRangeResponse {
         let RangeResult { kvs, more, count, .. } = result;
         EncodedRangeResponse { header: Some(header), kvs, more, count }
     }
@@ -42,12 +39,12 @@ impl EncodedRangeResponse {
             }
             KeyValues::Fields(fields) => fields.chunks.iter().map(Bytes::len).sum(),
         };
-        self.head().encoded_len() + kvs + self.tail().encoded_len()
+        self.header.as_ref().map_or(0, Header::field_len) + kvs + self.tail().encoded_len()
     }
 
     /// Appends the encoded message.
     pub(crate) fn encode(&self, target: &mut impl BufMut) {
-        self.head().encode_raw(target);
+        self.put_head(target);
         match &self.kvs {
             KeyValues::Records(records) => records.iter().for_each(|record| {
                 put_field_header(record.len(), target);
@@ -60,12 +57,10 @@ impl EncodedRangeResponse {
         self.tail().encode_raw(target);
     }
 
-    /// Encodes the message with its gRPC prefix in frames. A long one is never in memory as a
-    /// whole, and frames are freed once they are sent.
-    pub(crate) fn into_frames(self) -> Frames {
-        let mut head = BytesMut::with_capacity(FRAME_BYTES);
-        put_prefix(self.encoded_len(), &mut head);
-        self.head().encode_raw(&mut head);
+    /// Encodes the message in frames, after the bytes of `head`. They are freed once they are sent.
+    pub(crate) fn into_frames(self, mut head: BytesMut) -> Frames {
+        head.reserve(self.encoded_len().min(FRAME_BYTES));
+        self.put_head(&mut head);
         let mut tail = BytesMut::new();
         self.tail().encode_raw(&mut tail);
         let (chunks, prefix_bytes) = match self.kvs {
@@ -82,6 +77,7 @@ impl EncodedRangeResponse {
     /// A stored key-value is malformed.
     pub(crate) fn decode(self) -> Result<RangeResponse, Error> {
         let EncodedRangeResponse { header, kvs, more, count } = self;
+        let header = header.map(|header| header.fields);
         let mut response =
             RangeResponse { header, kvs: Vec::with_capacity(kvs.len()), more, count };
         let decoded = match kvs {
@@ -97,9 +93,11 @@ impl EncodedRangeResponse {
         Ok(response)
     }
 
-    /// The fields before the key-values.
-    fn head(&self) -> RangeResponse {
-        RangeResponse { header: self.header, ..RangeResponse::default() }
+    /// Appends the fields before the key-values.
+    fn put_head(&self, target: &mut impl BufMut) {
+        if let Some(header) = &self.header {
+            header.put_field(target);
+        }
     }
 
     /// The fields after the key-values.
@@ -161,7 +159,7 @@ impl Iterator for Frames {
 #[cfg(test)]
 mod tests {
     use etcd_mvcc::Fields;
-    use etcd_proto::grpc_framing::only_message;
+    use etcd_proto::etcdserverpb::ResponseHeader;
 
     use super::*;
 
@@ -182,7 +180,10 @@ mod tests {
         let fields = KeyValues::Fields(Fields { chunks, keys: kvs.len() });
         let response = RangeResponse { header, kvs, more, count };
         for kvs in [KeyValues::Records(records), fields] {
-            check_encoding(EncodedRangeResponse { header, kvs, more, count }, &response);
+            check_encoding(
+                EncodedRangeResponse { header: header.map(Header::from), kvs, more, count },
+                &response,
+            );
         }
     }
 
@@ -196,10 +197,9 @@ mod tests {
         let mut encoded = BytesMut::new();
         response.encode(&mut encoded);
         assert_eq!(encoded, expected);
-        let frames: Vec<Bytes> = response.into_frames().collect();
+        let frames: Vec<Bytes> = response.into_frames(BytesMut::new()).collect();
         assert!(frames.iter().all(|frame| !frame.is_empty() && frame.len() <= longest));
-        let message = frames.concat();
-        assert_eq!(only_message(&message), Some(&expected[..]));
+        assert_eq!(frames.concat(), expected);
     }
 
     #[test]

@@ -1,17 +1,26 @@
 //! Encodes watch responses from changes that are stored in their encoded form.
 
-use bytes::BufMut;
+use bytes::{BufMut, Bytes, BytesMut};
 use etcd_mvcc::Kind;
-use etcd_proto::etcdserverpb::{ResponseHeader, WatchResponse};
+use etcd_proto::etcdserverpb::WatchResponse;
+use etcd_proto::grpc_framing::{PREFIX_BYTES, put_prefix};
+use etcd_proto::mvccpb::Event;
 use etcd_proto::mvccpb::event::EventType;
 use etcd_watch::{Change, Changed};
 use prost::Message as _;
 use prost::encoding::{
     WireType, encode_key, encode_varint, encoded_len_varint, int32, int64, key_len, message,
 };
+use tonic::Status;
+
+use crate::admission::Held;
+use crate::leader_id::Header;
+use crate::unary_fast_path::check_len;
+
+/// A frame ends after the event that takes it to this length. A longer record is not copied.
+pub(crate) const FRAME_BYTES: usize = 32 << 10;
 
 /// The fields of a response with changes.
-const HEADER: u32 = 1;
 const WATCH_ID: u32 = 2;
 pub(crate) const EVENTS: u32 = 11;
 /// The fields of an event.
@@ -21,64 +30,118 @@ const EVENT_KV: u32 = 2;
 /// A `WatchResponse`, decoded or encoded.
 #[derive(Debug)]
 pub(crate) enum EncodedWatchResponse {
-    Message(Box<WatchResponse>),
+    Message(Header, Box<Decoded>),
     /// A response with the events of changes, whose encoded form all watchers share.
-    Changed(ResponseHeader, Changed),
+    Changed(Header, Changed),
+}
+
+#[derive(Debug)]
+pub(crate) struct Decoded {
+    /// The fields other than the header and the events.
+    fields: WatchResponse,
+    events: Vec<Event>,
+    memory: Option<Held>,
 }
 
 impl EncodedWatchResponse {
-    pub(crate) fn message(response: WatchResponse) -> EncodedWatchResponse {
-        EncodedWatchResponse::Message(Box::new(response))
+    /// A response whose header is replaced, and whose events may have a reservation.
+    pub(crate) fn message(
+        header: Header,
+        mut response: WatchResponse,
+        memory: Option<Held>,
+    ) -> EncodedWatchResponse {
+        let events = std::mem::take(&mut response.events);
+        let fields = WatchResponse { header: None, ..response };
+        EncodedWatchResponse::Message(header, Box::new(Decoded { fields, events, memory }))
+    }
+
+    pub(crate) fn has_reservation(&self) -> bool {
+        matches!(self, EncodedWatchResponse::Message(_, decoded) if decoded.memory.is_some())
     }
 
     /// The number of events.
     pub(crate) fn events(&self) -> usize {
         match self {
-            EncodedWatchResponse::Message(response) => response.events.len(),
+            EncodedWatchResponse::Message(_, decoded) => decoded.events.len(),
             EncodedWatchResponse::Changed(_, changed) => changed.count(),
         }
     }
 
-    /// The length of the encoded message.
-    pub(crate) fn encoded_len(&self) -> usize {
-        match self {
-            EncodedWatchResponse::Message(response) => response.encoded_len(),
+    /// Appends gRPC's prefix and the fields before the events.
+    ///
+    /// # Errors
+    /// The message is too long to be sent.
+    pub(crate) fn encode_start(
+        &self,
+        headers: &mut HeaderCache,
+        target: &mut BytesMut,
+    ) -> Result<(), Status> {
+        let (header, len) = match self {
+            EncodedWatchResponse::Message(header, decoded) => (
+                header,
+                decoded.fields.encoded_len()
+                    + message::encoded_len_repeated(EVENTS, &decoded.events),
+            ),
             EncodedWatchResponse::Changed(header, changed) => {
-                let events: usize = changed.iter().map(field_len).sum();
-                message::encoded_len(HEADER, header) + id_len(changed.id) + events
+                (header, id_len(changed.id) + changed.iter().map(field_len).sum::<usize>())
+            }
+        };
+        let header = headers.field(header);
+        check_len(header.len() + len)?;
+        target.reserve(PREFIX_BYTES + header.len() + len.min(FRAME_BYTES));
+        put_prefix(header.len() + len, target);
+        target.put_slice(header);
+        match self {
+            EncodedWatchResponse::Message(_, decoded) => decoded.fields.encode_raw(target),
+            EncodedWatchResponse::Changed(_, Changed { id: 0, .. }) => {}
+            EncodedWatchResponse::Changed(_, changed) => {
+                int64::encode(WATCH_ID, &changed.id, target)
             }
         }
+        Ok(())
     }
 
-    /// Appends the encoded message.
-    pub(crate) fn encode(&self, headers: &mut HeaderCache, target: &mut impl BufMut) {
+    /// Appends the events from `next` on until the frame is full. Returns a long record that must
+    /// follow the frame.
+    pub(crate) fn encode_events(&self, next: &mut usize, target: &mut BytesMut) -> Option<Bytes> {
         match self {
-            EncodedWatchResponse::Message(response) => response.encode_raw(target),
-            EncodedWatchResponse::Changed(header, changed) => {
-                target.put_slice(headers.field(header));
-                if changed.id != 0 {
-                    int64::encode(WATCH_ID, &changed.id, target);
+            EncodedWatchResponse::Message(_, decoded) => {
+                while target.len() < FRAME_BYTES {
+                    message::encode(EVENTS, decoded.events.get(*next)?, target);
+                    *next += 1;
                 }
-                changed.iter().for_each(|change| put_field(change, target));
+            }
+            EncodedWatchResponse::Changed(_, changed) => {
+                let mut changes = changed.iter().skip(*next);
+                while target.len() < FRAME_BYTES {
+                    let change = changes.next()?;
+                    *next += 1;
+                    put_field_start(change, target);
+                    if change.record.len() > FRAME_BYTES {
+                        return Some(change.record.clone());
+                    }
+                    target.put_slice(&change.record);
+                }
             }
         }
+        None
     }
 }
 
 /// Caches the last encoded header of a stream. All responses at one revision have the same header.
 #[derive(Debug, Default)]
 pub(crate) struct HeaderCache {
-    header: ResponseHeader,
+    header: Header,
     field: Vec<u8>,
 }
 
 impl HeaderCache {
     /// The encoded field with this header.
-    fn field(&mut self, header: &ResponseHeader) -> &[u8] {
+    fn field(&mut self, header: &Header) -> &[u8] {
         if self.field.is_empty() || self.header != *header {
             self.header = *header;
             self.field.clear();
-            message::encode(HEADER, header, &mut self.field);
+            header.put_field(&mut self.field);
         }
         &self.field
     }
@@ -110,7 +173,8 @@ fn field_len(change: &Change) -> usize {
     key_len(EVENTS) + encoded_len_varint(len as u64) + len
 }
 
-fn put_field(change: &Change, target: &mut impl BufMut) {
+/// Appends an event up to its record.
+fn put_field_start(change: &Change, target: &mut impl BufMut) {
     encode_key(EVENTS, WireType::LengthDelimited, target);
     encode_varint(event_len(change) as u64, target);
     let event_type = event_type(change);
@@ -119,13 +183,13 @@ fn put_field(change: &Change, target: &mut impl BufMut) {
     }
     encode_key(EVENT_KV, WireType::LengthDelimited, target);
     encode_varint(change.record.len() as u64, target);
-    target.put_slice(&change.record);
 }
 
 #[cfg(test)]
 mod tests {
     use etcd_mvcc::KeyRange;
-    use etcd_proto::etcdserverpb::DeleteRangeRequest;
+    use etcd_proto::etcdserverpb::{DeleteRangeRequest, ResponseHeader};
+    use etcd_proto::grpc_framing::with_prefix;
     use etcd_watch::{Filter, Interest, Notification};
 
     use super::*;
@@ -164,17 +228,15 @@ mod tests {
             };
             assert_eq!(response.events.len(), 4);
             let responses = [
-                EncodedWatchResponse::Changed(header, changed),
-                EncodedWatchResponse::message(response.clone()),
+                EncodedWatchResponse::Changed(header.into(), changed),
+                EncodedWatchResponse::message(header.into(), response.clone(), None),
             ];
             for encoded_response in responses {
-                let mut encoded = Vec::new();
-                encoded_response.encode(&mut headers, &mut encoded);
-                assert_eq!(encoded, response.encode_to_vec());
-                assert_eq!(
-                    (encoded_response.encoded_len(), encoded_response.events()),
-                    (encoded.len(), 4)
-                );
+                let (mut encoded, mut next) = (BytesMut::new(), 0);
+                encoded_response.encode_start(&mut headers, &mut encoded).expect("it is short");
+                assert_eq!(encoded_response.encode_events(&mut next, &mut encoded), None);
+                assert_eq!(encoded, with_prefix(&response.encode_to_vec()));
+                assert_eq!((next, encoded_response.events()), (4, 4));
             }
         }
     }

@@ -3,6 +3,13 @@
 use etcd_apply::Refusal;
 
 use crate::Error;
+use crate::error::PREFIX_QUOTA_EXCEEDED;
+
+impl From<etcd_budget::Error> for Error {
+    fn from(error: etcd_budget::Error) -> Error {
+        Error::other(error)
+    }
+}
 
 impl From<Refusal> for Error {
     fn from(refusal: Refusal) -> Error {
@@ -18,6 +25,7 @@ impl From<Refusal> for Error {
             Refusal::Corrupt => Error::Corrupt,
             Refusal::MemberNotFound => Error::MemberNotFound,
             Refusal::Auth(refusal) => refusal.into(),
+            Refusal::PREFIX_QUOTA => Error::other(PREFIX_QUOTA_EXCEEDED),
             refusal @ (Refusal::Unsupported(_) | Refusal::Malformed) => Error::other(refusal),
         }
     }

@@ -4,36 +4,54 @@ use std::sync::Arc;
 
 use etcd_apply::{CommandResponse, Outcome, Views, put_cost, txn_cost};
 use etcd_auth::Identity;
+use etcd_budget::{Pool, Reservation};
 use etcd_nesting::Deep;
 use etcd_proto::etcdserverpb::kv_server::Kv;
+use etcd_proto::etcdserverpb::response_op;
 use etcd_proto::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse,
-    InternalRaftRequest, PutRequest, PutResponse, RangeRequest, RangeResponse, TxnRequest,
-    TxnResponse,
+    InternalRaftRequest, PutRequest, PutResponse, RangeRequest, RangeResponse, RangeStreamResponse,
+    TxnRequest, TxnResponse,
 };
+use futures_util::TryStreamExt as _;
+use futures_util::stream::BoxStream;
 use prost::Message as _;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
+use crate::admission::{SMALL_BYTES, holding};
 use crate::caller::Caller;
 use crate::deadline::Deadline;
 use crate::encoded_command::EncodedCommand;
 use crate::encoded_range_response::EncodedRangeResponse;
+use crate::long_reads::RangeSummary;
+use crate::long_response::{Contents, LongResponse, ReadResponse};
 use crate::methods::{DELETE_RANGE, PUT, RANGE, TXN};
 use crate::metrics::RequestType;
-use crate::range_stream::{self, DecodedMessages, Messages};
+use crate::range_stream::{self, Messages};
 use crate::reads::{is_read_only, is_serializable};
 use crate::request_checks::{check_delete_range, check_put, check_range, check_txn};
 use crate::request_stats::{RequestStats, RequestSummary, ResponseSize};
 use crate::slow_read::SlowRead;
 use crate::span_attributes::{self, READ_INDEX};
 use crate::txn_duplicate_keys::check_overlaps;
+use crate::write_admission::{previous, returned_ranges};
 use crate::{Api, Error};
+
+/// The response to a txn. A short one has its memory with it, unless it is small.
+pub(crate) type TxnResult = ReadResponse<(Deep<TxnResponse>, Option<Reservation>)>;
 
 #[derive(Clone)]
 pub(crate) struct KvService {
-    api: Arc<Api>,
+    pub(crate) api: Arc<Api>,
+}
+
+struct ExecutedTxn {
+    result: TxnResult,
+    succeeded: bool,
+    /// The length of the response.
+    bytes: usize,
 }
 
 impl KvService {
@@ -62,6 +80,9 @@ impl KvService {
         caller: &Caller,
         request: &PutRequest,
     ) -> Result<PutResponse, Status> {
+        let bytes = request.key.len() + request.value.len();
+        self.api.throttle(caller, &request.key).await?;
+        let _memory = self.api.reserve_proposal(caller, bytes).await?;
         let deadline = self.deadline(caller);
         let stats = self.stats(deadline, PUT, caller, RequestSummary::Put(request));
         self.api.check_quota(put_cost(request), caller, deadline).await?;
@@ -74,6 +95,7 @@ impl KvService {
         };
         response.header = self.api.complete_header(response.header);
         stats.responded(ended, || ResponseSize { count: 0, bytes: response.encoded_len() });
+        self.api.record_cost(caller, "Put", &request.key, bytes);
         Ok(response)
     }
 
@@ -82,10 +104,12 @@ impl KvService {
         &self,
         caller: &Caller,
         request: Deep<TxnRequest>,
-    ) -> Result<Deep<TxnResponse>, Status> {
-        let deadline = self.deadline(caller);
+    ) -> Result<TxnResult, Status> {
         let summary = request.visit(RequestSummary::txn);
-        let stats = self.stats(deadline, TXN, caller, summary);
+        let (key, request_bytes) = summary.txn_cost();
+        self.api.throttle(caller, &key).await?;
+        let deadline = self.deadline(caller);
+        let mut stats = self.stats(deadline, TXN, caller, summary);
         // As in etcd, the quota is checked before the request.
         self.api.check_quota(request.visit(txn_cost), caller, deadline).await?;
         request.visit(|request| {
@@ -93,22 +117,57 @@ impl KvService {
             check_overlaps(request)
         })?;
         let _step = self.api.step(caller, "txn", || request.visit(span_attributes::txn));
-        let (mut response, ended) = if is_read_only(&request) {
-            let (response, ended) = self.read_txn(caller, request, deadline).await?;
-            (response.into(), ended)
-        } else {
-            let txn = Some(request.into_inner());
-            let command = InternalRaftRequest { txn, ..Default::default() };
-            let command = EncodedCommand::of(&Deep::new(command));
-            match self.api.propose_for(caller, command, &deadline).await? {
-                (CommandResponse::Txn(response), ended) => (response, ended),
-                _ => return Err(Error::unexpected_reply().into()),
+        let (ExecutedTxn { result, succeeded, bytes }, ended) = match is_read_only(&request) {
+            true => self.read_txn(caller, request, deadline).await?,
+            false => self.write_txn(caller, request, request_bytes, deadline).await?,
+        };
+        if !succeeded {
+            stats.txn_failed();
+        }
+        stats.responded(ended, || ResponseSize { count: 0, bytes });
+        self.api.record_cost(caller, "Txn", &key, request_bytes + bytes);
+        Ok(result)
+    }
+
+    async fn write_txn(
+        &self,
+        caller: &Caller,
+        request: Deep<TxnRequest>,
+        bytes: usize,
+        mut deadline: Deadline,
+    ) -> Result<(ExecutedTxn, Instant), Error> {
+        let (mut keys, mut results) = (0, None);
+        request
+            .visit(|txn| returned_ranges(txn, &mut |range| keys += self.api.returned_keys(range)));
+        if keys > self.api.inline_keys() {
+            let mut ranges = Vec::new();
+            request.visit(|txn| returned_ranges(txn, &mut |range| ranges.push(range.clone())));
+            let check =
+                |views: &Views, user: &Identity| request.visit(|txn| views.check_txn(user, txn));
+            // Without the permission the command is refused, and returns nothing.
+            if self.api.permit(caller, deadline, check).await.is_ok() {
+                results = Box::pin(self.api.reserve_results(caller, ranges)).await?;
+                deadline = self.deadline(caller);
             }
+        }
+        let proposal = self.api.reserve_proposal(caller, bytes).await?;
+        if proposal.is_some() {
+            deadline = self.deadline(caller);
+        }
+        let command = {
+            let txn = Some(request.into_inner());
+            EncodedCommand::of(&Deep::new(InternalRaftRequest { txn, ..Default::default() }))
+        };
+        let (CommandResponse::Txn(mut response), ended) =
+            self.api.propose_for(caller, command, &deadline).await?
+        else {
+            return Err(Error::unexpected_reply());
         };
         response.header = self.api.complete_header(response.header);
-        let bytes = || response.visit(TxnResponse::encoded_len);
-        stats.responded(ended, || ResponseSize { count: 0, bytes: bytes() });
-        Ok(response)
+        let (succeeded, bytes) = (response.succeeded, response.visit(TxnResponse::encoded_len));
+        let result =
+            ReadResponse::Short((response, self.api.count_response(caller, results, bytes)));
+        Ok((ExecutedTxn { result, succeeded, bytes }, ended))
     }
 
     /// Executes a read-only txn. Its duration in the metrics does not include the read index, as in etcd.
@@ -117,7 +176,7 @@ impl KvService {
         caller: &Caller,
         request: Deep<TxnRequest>,
         mut deadline: Deadline,
-    ) -> Result<(TxnResponse, Instant), Error> {
+    ) -> Result<(ExecutedTxn, Instant), Error> {
         if !is_serializable(&request) {
             self.wait_for_read_index(caller, deadline).await?;
             deadline = deadline.begun_now();
@@ -132,23 +191,72 @@ impl KvService {
         caller: &Caller,
         request: Deep<TxnRequest>,
         deadline: Deadline,
-    ) -> Result<(TxnResponse, Instant), Error> {
+    ) -> Result<(ExecutedTxn, Instant), Error> {
         let check = |views: &Views, user: &Identity| views.check_txn(user, &request);
         let identity = self.api.permit(caller, deadline, check).await?;
         // A txn without keys needs no right.
         let names_keys = !(request.compare.is_empty()
             && request.success.is_empty()
             && request.failure.is_empty());
-        let (request, response, ended) =
-            self.api.read_txn(request.into_inner(), deadline.started).await?;
+        let (response, keys) = match self.short_txn(caller, &request)? {
+            Some(short) => short,
+            None => Box::pin(self.long_txn(caller, &request)).await?,
+        };
+        let ended = Instant::now();
+        self.api.views.figures.record_if_slow(ended - deadline.started);
         if let Some(slow) = SlowRead::detect(&self.api, ended - deadline.started, caller, &identity)
         {
-            slow.log_txn(&request, &response);
+            slow.log_txn(&request, response.succeeded, keys.into_iter(), response.bytes);
         }
         if names_keys || !identity.is_anonymous() {
             self.api.check_unchanged(&identity)?;
         }
         Ok((response, ended))
+    }
+
+    /// Executes a read-only txn if it is short and there is room for it. Also returns how many keys
+    /// each range has.
+    fn short_txn(
+        &self,
+        caller: &Caller,
+        request: &TxnRequest,
+    ) -> Result<Option<(ExecutedTxn, Vec<usize>)>, Error> {
+        let Some(mut response) = self.api.short_txn(request)? else { return Ok(None) };
+        response.header = self.api.complete_header(response.header);
+        let (succeeded, bytes) = (response.succeeded, response.encoded_len());
+        let memory = match (bytes > SMALL_BYTES).then(|| self.try_reserve(caller, bytes)) {
+            Some(None) => return Ok(None),
+            memory => memory.flatten(),
+        };
+        let keys = response.responses.iter().map(|operation| match &operation.response {
+            Some(response_op::Response::ResponseRange(range)) => range.kvs.len(),
+            _ => 0,
+        });
+        let keys = keys.collect();
+        let result = ReadResponse::Short((response.into(), memory));
+        Ok(Some((ExecutedTxn { result, succeeded, bytes }, keys)))
+    }
+
+    async fn long_txn(
+        &self,
+        caller: &Caller,
+        request: &TxnRequest,
+    ) -> Result<(ExecutedTxn, Vec<usize>), Error> {
+        let (txn, memory) = self.api.long_txn(caller, request).await?;
+        let (succeeded, keys) =
+            (txn.succeeded, txn.ranges.iter().map(|range| range.kvs.keys).collect());
+        let header = self.api.with_leader(self.api.header(txn.revision));
+        let response = LongResponse::new(Contents::txn(header, txn), memory).await;
+        Ok((
+            ExecutedTxn { bytes: response.len, result: ReadResponse::Long(response), succeeded },
+            keys,
+        ))
+    }
+
+    /// The memory for the response of a short read. Without it, the read queues like a long one.
+    fn try_reserve(&self, caller: &Caller, bytes: usize) -> Option<Reservation> {
+        let mut memory = self.api.budget().reservation(Pool::Responses, self.api.client(caller));
+        memory.try_resize(bytes).then_some(memory)
     }
 
     /// Records the duration of a read: until the time in its result, or until now if it failed.
@@ -171,7 +279,8 @@ impl KvService {
         &self,
         caller: &Caller,
         request: &RangeRequest,
-    ) -> Result<EncodedRangeResponse, Status> {
+    ) -> Result<ReadResponse<EncodedRangeResponse>, Status> {
+        self.api.throttle(caller, &request.key).await?;
         let deadline = self.deadline(caller);
         let stats = self.stats(deadline, RANGE, caller, RequestSummary::Range(request));
         if !request.serializable && self.api.is_learner() {
@@ -181,9 +290,9 @@ impl KvService {
         let _step = self.api.step(caller, "range", || span_attributes::range(request));
         let read = self.read_range(caller, request, deadline).await;
         self.observe_read(RequestType::Range, deadline, &read);
-        let (response, ended) = read?;
-        let size = || ResponseSize { count: response.count, bytes: response.encoded_len() };
-        stats.responded(ended, size);
+        let ((response, RangeSummary { count, bytes, .. }), ended) = read?;
+        stats.responded(ended, || ResponseSize { count, bytes });
+        self.api.record_cost(caller, "Range", &request.key, bytes);
         Ok(response)
     }
 
@@ -192,7 +301,7 @@ impl KvService {
         caller: &Caller,
         request: &RangeRequest,
         deadline: Deadline,
-    ) -> Result<(EncodedRangeResponse, Instant), Error> {
+    ) -> Result<((ReadResponse<EncodedRangeResponse>, RangeSummary), Instant), Error> {
         let waits = !request.serializable || self.api.views.auth.is_enabled();
         if !request.serializable {
             self.wait_for_read_index(caller, deadline).await?;
@@ -200,21 +309,55 @@ impl KvService {
         let (key, end) = (&request.key, &request.range_end);
         let identity = self.api.permit_read(caller, deadline, key, end).await?;
         let started = if waits { Instant::now() } else { deadline.started };
-        let (result, ended) = self.api.read_range(request, started).await?;
+        let (response, summary, ended) = match self.short_range(caller, request, started)? {
+            Some(short) => short,
+            None => {
+                let (response, summary, ended) =
+                    Box::pin(self.api.long_range(caller, request)).await?;
+                (ReadResponse::Long(response), summary, ended)
+            }
+        };
         self.api.check_unchanged(&identity)?;
-        let response = EncodedRangeResponse::new(self.api.header(result.revision), result);
-        if let Some(slow) = SlowRead::detect(&self.api, ended - started, caller, &identity) {
-            slow.log_range(request, response.kvs.len(), response.encoded_len());
+        if let Some(slow) = SlowRead::detect(&self.api, ended - summary.started, caller, &identity)
+        {
+            slow.log_range(request, summary.keys, summary.bytes);
         }
-        Ok((response, ended))
+        Ok(((response, summary), ended))
+    }
+
+    /// Reads a range if it is short and there is room for it.
+    fn short_range(
+        &self,
+        caller: &Caller,
+        request: &RangeRequest,
+        started: Instant,
+    ) -> Result<Option<(ReadResponse<EncodedRangeResponse>, RangeSummary, Instant)>, Error> {
+        let Some((result, ended)) = self.api.short_range(request, started)? else {
+            return Ok(None);
+        };
+        let response = EncodedRangeResponse::new(
+            self.api.with_leader(self.api.header(result.revision)),
+            result,
+        );
+        let bytes = response.encoded_len();
+        let summary =
+            RangeSummary { keys: response.kvs.len(), count: response.count, bytes, started };
+        let response = match bytes <= SMALL_BYTES {
+            true => Some(ReadResponse::Short(response)),
+            false => self
+                .try_reserve(caller, bytes)
+                .map(|memory| ReadResponse::Long(LongResponse::reserved(response, memory))),
+        };
+        Ok(response.map(|response| (response, summary, ended)))
     }
 
     /// Executes a range whose response is a stream.
     pub(crate) async fn execute_range_stream(
         &self,
-        request: Request<RangeRequest>,
+        caller: Caller,
+        request: RangeRequest,
     ) -> Result<Messages, Status> {
-        let (caller, request) = Caller::split(request);
+        self.api.throttle(&caller, &request.key).await?;
         let deadline = self.deadline(&caller);
         check_range(&request)?;
         range_stream::check(&request)?;
@@ -248,22 +391,26 @@ impl KvService {
 
 #[tonic::async_trait]
 impl Kv for KvService {
-    type RangeStreamStream = DecodedMessages;
+    type RangeStreamStream = BoxStream<'static, Result<RangeStreamResponse, Status>>;
 
     async fn range(
         &self,
         request: Request<RangeRequest>,
     ) -> Result<Response<RangeResponse>, Status> {
         let (caller, request) = Caller::split(request);
-        Ok(Response::new(self.execute_range(&caller, &request).await?.decode()?))
+        Ok(Response::new(match self.execute_range(&caller, &request).await? {
+            ReadResponse::Short(response) => response.decode()?,
+            ReadResponse::Long(response) => response.decode().await?,
+        }))
     }
 
     async fn range_stream(
         &self,
         request: Request<RangeRequest>,
-    ) -> Result<Response<DecodedMessages>, Status> {
-        let messages = self.execute_range_stream(request).await?;
-        Ok(Response::new(range_stream::decoded(messages)))
+    ) -> Result<Response<Self::RangeStreamStream>, Status> {
+        let (caller, request) = Caller::split(request);
+        let messages = self.execute_range_stream(caller, request).await?;
+        Ok(Response::new(Box::pin(messages.and_then(|message| message.decode()))))
     }
 
     async fn put(&self, request: Request<PutRequest>) -> Result<Response<PutResponse>, Status> {
@@ -276,12 +423,20 @@ impl Kv for KvService {
         request: Request<DeleteRangeRequest>,
     ) -> Result<Response<DeleteRangeResponse>, Status> {
         let (caller, request) = Caller::split(request);
-        let deadline = self.deadline(&caller);
+        let mut deadline = self.deadline(&caller);
         let summary = RequestSummary::delete_range(&request);
         let stats = self.stats(deadline, DELETE_RANGE, &caller, summary);
         check_delete_range(&request)?;
         let _step =
             self.api.step(&caller, "delete_range", || span_attributes::delete_range(&request));
+        let (range, mut results) = (previous(&request.key, &request.range_end), None);
+        if request.prev_kv
+            && self.api.returned_keys(&range) > self.api.inline_keys()
+            && self.api.permit_read(&caller, deadline, &range.key, &range.range_end).await.is_ok()
+        {
+            results = self.api.reserve_results(&caller, vec![range.clone()]).await?;
+            deadline = self.deadline(&caller);
+        }
         let delete_range = Some(request);
         let command =
             EncodedCommand::of(&InternalRaftRequest { delete_range, ..Default::default() });
@@ -290,17 +445,18 @@ impl Kv for KvService {
             return Err(Error::unexpected_reply().into());
         };
         response.header = self.api.complete_header(response.header);
-        stats.responded(ended, || ResponseSize {
-            count: response.deleted,
-            bytes: response.encoded_len(),
-        });
-        Ok(Response::new(response))
+        let bytes = response.encoded_len();
+        stats.responded(ended, || ResponseSize { count: response.deleted, bytes });
+        self.api.record_usage(&caller, "DeleteRange", &range.key, bytes);
+        Ok(holding(response, self.api.count_response(&caller, results, bytes)))
     }
 
     async fn txn(&self, request: Request<TxnRequest>) -> Result<Response<TxnResponse>, Status> {
         let (caller, request) = Caller::split(request);
-        let response = self.execute_txn(&caller, Deep::new(request)).await?;
-        Ok(Response::new(response.into_inner()))
+        Ok(match self.execute_txn(&caller, Deep::new(request)).await? {
+            ReadResponse::Short((response, memory)) => holding(response.into_inner(), memory),
+            ReadResponse::Long(response) => Response::new(response.decode().await?),
+        })
     }
 
     async fn compact(

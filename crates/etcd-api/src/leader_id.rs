@@ -1,11 +1,16 @@
 //! Adds `leader_id`, a field of etcd 3.8, to the headers of encoded responses.
 //!
-//! The struct `ResponseHeader` cannot have it: programs construct that with its four fields.
+//! The struct `ResponseHeader` cannot have it: programs construct that with its four fields. The
+//! routes of Put, Range, Txn and Watch encode a [`Header`]. The responses of the generated servers
+//! are rewritten.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use etcd_proto::etcdserverpb::ResponseHeader;
 use etcd_proto::grpc_framing::{PREFIX_BYTES, put_prefix};
+use prost::Message as _;
 use prost::encoding::{decode_varint, encode_varint, encoded_len_varint, uint64};
 
+use crate::Api;
 use crate::limits::MAX_SENT_BYTES;
 
 const LEADER_ID: u32 = 5;
@@ -15,6 +20,42 @@ const FIRST_MESSAGE: u8 = 0x0a;
 const CLUSTER_ID: u8 = 0x08;
 /// The rest of a longer message becomes a frame of its own, so that it is not copied.
 const COPIED_BYTES: usize = 8 << 10;
+
+/// The first field of a response.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub(crate) struct Header {
+    pub(crate) fields: ResponseHeader,
+    pub(crate) leader: Option<u64>,
+}
+
+impl Api {
+    /// Adds the leader that this member knows.
+    pub(crate) fn with_leader(&self, fields: ResponseHeader) -> Header {
+        Header { fields, leader: self.raft.leader().map(|leader| leader.0) }
+    }
+}
+
+impl From<ResponseHeader> for Header {
+    fn from(fields: ResponseHeader) -> Header {
+        Header { fields, leader: None }
+    }
+}
+
+impl Header {
+    /// The length of the field, whose key and length take one byte each.
+    pub(crate) fn field_len(&self) -> usize {
+        2 + self.fields.encoded_len()
+            + self.leader.map_or(0, |leader| uint64::encoded_len(LEADER_ID, &leader))
+    }
+
+    pub(crate) fn put_field(&self, target: &mut impl bytes::BufMut) {
+        target.put_slice(&[FIRST_MESSAGE, (self.field_len() - 2) as u8]);
+        self.fields.encode_raw(target);
+        if let Some(leader) = &self.leader {
+            uint64::encode(LEADER_ID, leader, target);
+        }
+    }
+}
 
 /// Rewrites the DATA frames of one response. Encoders never split the start of a message.
 #[derive(Default)]

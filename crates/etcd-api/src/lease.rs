@@ -11,6 +11,7 @@ use etcd_proto::etcdserverpb::{
 };
 use tonic::{Request, Response, Status, Streaming};
 
+use crate::admission::holding;
 use crate::caller::Caller;
 use crate::deadline::Deadline;
 use crate::encoded_command::EncodedCommand;
@@ -20,6 +21,8 @@ use crate::{Api, Error};
 
 /// The time to live in the response for a lease that does not exist.
 const NO_TTL: i64 = -1;
+/// The memory of a lease while all are listed.
+const LISTED_LEASE_BYTES: usize = 40;
 
 pub(crate) struct LeaseService {
     api: Arc<Api>,
@@ -114,6 +117,7 @@ impl Lease for LeaseService {
         let (caller, request) = Caller::split(request);
         let identity = self.api.permit_any_user(&caller, deadline).await?;
         let id = request.id;
+        let memory = self.api.reserve_lease_keys(&caller, &request).await?;
         let known = self.api.lease_time_to_live(request, deadline.at).await?;
         // The leader's keys are the newest, so the caller needs the right to read those.
         let keys = known.as_ref().map_or(&[][..], |response| &response.keys[..]);
@@ -126,7 +130,7 @@ impl Lease for LeaseService {
             ..LeaseTimeToLiveResponse::default()
         });
         response.header = Some(self.api.header(self.api.views.mvcc.revision()));
-        Ok(Response::new(response))
+        Ok(holding(response, memory))
     }
 
     async fn lease_leases(
@@ -137,6 +141,8 @@ impl Lease for LeaseService {
         let (caller, _) = Caller::split(request);
         let identity = self.api.permit_any_user(&caller, deadline).await?;
         let views = self.api.views.clone();
+        let memory =
+            self.api.reserve_whole(&caller, views.lessor.count() * LISTED_LEASE_BYTES).await?;
         // There may be a million leases.
         let ids = tokio::task::spawn_blocking(move || {
             if views.auth.is_enabled() {
@@ -145,9 +151,10 @@ impl Lease for LeaseService {
             Ok::<_, Error>(views.lessor.ids())
         });
         let ids = ids.await.map_err(|_| Error::Stopped)??;
-        Ok(Response::new(LeaseLeasesResponse {
+        let response = LeaseLeasesResponse {
             header: Some(self.api.header(self.api.views.mvcc.revision())),
             leases: ids.into_iter().map(|id| LeaseStatus { id }).collect(),
-        }))
+        };
+        Ok(holding(response, memory))
     }
 }

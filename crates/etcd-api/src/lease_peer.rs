@@ -9,6 +9,7 @@ use etcd_proto::leasepb::{
 };
 use tonic::{Request, Response, Status};
 
+use crate::caller::Caller;
 use crate::lease_leader::{CLUSTER, LeaseReply};
 use crate::{Api, Error};
 
@@ -57,7 +58,9 @@ impl Leader for LeaderService {
         request: Request<LeaseInternalRequest>,
     ) -> Result<Response<LeaseInternalResponse>, Status> {
         check_cluster(&self.api, &request)?;
-        let request = request.into_inner().lease_time_to_live_request.unwrap_or_default();
+        let (caller, request) = Caller::split(request);
+        let request = request.lease_time_to_live_request.unwrap_or_default();
+        let _memory = self.api.reserve_lease_keys(&caller, &request).await?;
         let lease_time_to_live_response =
             match self.api.lease_time_to_live_locally(&request).await? {
                 LeaseReply::Found(response) => Some(response),

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use etcd_apply::CommandResponse;
+use etcd_budget::{Client, Pool, Reservation};
 use etcd_figures::Stopwatch;
 use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
@@ -34,10 +35,20 @@ impl MaintenanceService {
 
     /// Checks that the caller is an administrator, and returns the message.
     async fn require_admin<T>(&self, request: Request<T>) -> Result<T, Error> {
+        Ok(self.admin_client(request).await?.1)
+    }
+
+    /// Waits until an administrator may hash the store. Two do so at a time.
+    async fn admit_hash<T>(&self, request: Request<T>) -> Result<(Reservation, T), Error> {
+        let (client, message) = self.admin_client(request).await?;
+        Ok((self.api.budget().reserve(Pool::Hashes, &client, Pool::MIN_BYTES / 2).await?, message))
+    }
+
+    async fn admin_client<T>(&self, request: Request<T>) -> Result<(Client, T), Error> {
         let deadline = Deadline::of(request.metadata(), self.api.limits.request_timeout);
         let (caller, message) = Caller::split(request);
         self.api.permit_admin(&caller, deadline).await?;
-        Ok(message)
+        Ok((self.api.client(&caller), message))
     }
 }
 
@@ -78,10 +89,14 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<HashKvRequest>,
     ) -> Result<Response<HashKvResponse>, Status> {
-        let HashKvRequest { revision } = self.require_admin(request).await?;
+        let (memory, HashKvRequest { revision }) = self.admit_hash(request).await?;
         let mvcc = self.api.views.mvcc.clone();
         // The hash reads all revisions.
-        let hash = tokio::task::spawn_blocking(move || mvcc.hash_kv(revision)).await;
+        let hash = tokio::task::spawn_blocking(move || {
+            let _memory = memory;
+            mvcc.hash_kv(revision)
+        })
+        .await;
         let hash = hash.map_err(|_| Error::Stopped)?.map_err(Error::from)?;
         Ok(Response::new(HashKvResponse {
             header: Some(self.api.header(self.api.views.mvcc.revision())),
@@ -110,9 +125,10 @@ impl Maintenance for MaintenanceService {
     }
 
     async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
-        self.require_admin(request).await?;
+        let (memory, _) = self.admit_hash(request).await?;
         let views = self.api.views.clone();
         let hash = move || {
+            let _memory = memory;
             let started = Stopwatch::start();
             let hash = views.buckets(|buckets| buckets.hash());
             views.figures.hashes.record_duration(started.elapsed());
@@ -129,8 +145,8 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
-        self.require_admin(request).await?;
-        Ok(Response::new(snapshot::start(Arc::clone(&self.api))))
+        let (client, _) = self.admin_client(request).await?;
+        Ok(Response::new(snapshot::start(Arc::clone(&self.api), client)))
     }
 
     async fn move_leader(

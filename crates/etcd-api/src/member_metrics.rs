@@ -3,6 +3,7 @@
 mod member;
 mod keys;
 mod disk;
+mod budget;
 mod consensus;
 mod process;
 mod without_member;
@@ -35,6 +36,7 @@ impl Metrics {
         };
         register("calls", |api, families| api.metrics.collect(families));
         register("keys", |api, families| keys::collect(&api.views, families));
+        register("budget", budget::collect);
         register("disk", disk::collect);
         register("consensus", consensus::collect);
         register("process", |_, families| process::collect(families));

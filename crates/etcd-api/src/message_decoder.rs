@@ -1,4 +1,4 @@
-//! Decodes requests of methods whose responses have a codec of their own.
+//! Decodes requests of methods whose responses their route encodes.
 
 use std::marker::PhantomData;
 
@@ -9,7 +9,7 @@ use tonic::Status;
 use tonic::codec::{BufferSettings, DecodeBuf, Decoder};
 
 /// Decodes messages of one type.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct MessageDecoder<T>(PhantomData<T>);
 
 impl<T> Default for MessageDecoder<T> {

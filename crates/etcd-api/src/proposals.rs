@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use crate::caller::Caller;
 use crate::deadline::{Deadline, SetBy};
 use crate::encoded_command::EncodedCommand;
+use crate::error::PREFIX_QUOTA_EXCEEDED;
 use crate::metrics::RequestType;
 use crate::span_attributes::{APPLY, COMMIT};
 use crate::{Api, Error};
@@ -41,6 +42,9 @@ impl Api {
             command.append_header(&RequestHeader { username, auth_revision, id: 0 });
         }
         let answer = self.propose_encoded(command, deadline, traced).await;
+        if matches!(&answer, Err(Error::Other(text)) if text == PREFIX_QUOTA_EXCEEDED) {
+            self.budget().report("prefix-quota", &self.client(caller));
+        }
         // A full disk stops this member alone. It needs no alarm, which would stop writes in the cluster.
         if matches!(answer, Err(Error::NoSpace)) && !self.raft.lacks_disk_space() {
             self.report_overrun(*deadline).await;

@@ -1,4 +1,4 @@
-//! The route of Put: the fast path, or the generated server.
+//! The route of Put.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -7,16 +7,13 @@ use axum::body::HttpBody;
 use axum::http::{Request, Response};
 use bytes::Bytes;
 use etcd_proto::etcdserverpb::PutRequest;
-use etcd_proto::etcdserverpb::kv_server::KvServer;
 use prost::Message as _;
 use tonic::body::Body;
-use tower_service::Service as _;
 
-use crate::Api;
 use crate::caller::Caller;
-use crate::grpc_options::with_grpc_options;
 use crate::kv::KvService;
-use crate::unary_fast_path;
+use crate::message_decoder::MessageDecoder;
+use crate::{Api, request_decoding, unary_fast_path};
 
 // The future of an async fn contains its arguments twice, which each call in progress would allocate.
 #[allow(clippy::manual_async_fn, reason = "holds its arguments once")]
@@ -31,22 +28,31 @@ where
     async move {
         let limit = api.limits.max_message_bytes();
         let decode = |message| PutRequest::decode(message).ok();
-        match unary_fast_path::read_request(&mut request, limit, decode).await {
-            Ok(message) => {
-                let caller = Caller::of(&mut request);
-                let response = KvService::new(api).execute_put(&caller, &message).await;
-                unary_fast_path::respond(response.and_then(|response| {
-                    unary_fast_path::encode(response.encoded_len(), |target| {
-                        response.encode_raw(target)
-                    })
-                }))
-            }
-            Err(frames) => {
-                let limits = &api.limits;
-                let mut generated =
-                    with_grpc_options!(KvServer::new(KvService::new(api.clone())), limits);
-                generated.call(frames.replay(request)).await
-            }
-        }
+        let (caller, message, _memory) =
+            match unary_fast_path::read_request(&mut request, limit, decode).await {
+                Ok(message) => (Caller::of(&mut request), message, None),
+                Err(frames) => match Box::pin(request_decoding::one(
+                    &api,
+                    MessageDecoder::default(),
+                    frames.replay(request),
+                ))
+                .await
+                {
+                    Ok(decoded) => decoded,
+                    Err(refusal) => return Ok(refusal),
+                },
+            };
+        let service = KvService::new(api);
+        let mut response = match service.execute_put(&caller, &message).await {
+            Ok(response) => response,
+            Err(status) => return Ok(status.into_http()),
+        };
+        let header = service.api.with_leader(response.header.take().unwrap_or_default());
+        let len = header.field_len() + response.encoded_len();
+        let encoded = unary_fast_path::encode(len, |target| {
+            header.put_field(target);
+            response.encode_raw(target);
+        });
+        unary_fast_path::respond_holding(encoded, service.api.count_response(&caller, None, len))
     }
 }

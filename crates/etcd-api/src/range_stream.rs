@@ -5,18 +5,19 @@ use std::time::{Duration, Instant};
 
 use etcd_apply::List;
 use etcd_auth::Identity;
-use etcd_mvcc::{Fields, KeyValues};
+use etcd_budget::{Pool, Reservation};
+use etcd_mvcc::{Fields, KeyValues, RangeResult};
 use etcd_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
-use etcd_proto::etcdserverpb::{RangeRequest, RangeStreamResponse, ResponseHeader};
+use etcd_proto::etcdserverpb::{RangeRequest, ResponseHeader};
 use etcd_spans::Step;
 use tokio::sync::mpsc;
-use tokio_stream::StreamExt as _;
-use tokio_stream::adapters::Map;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use crate::caller::Caller;
 use crate::encoded_range_response::EncodedRangeResponse;
+use crate::long_reads::{CLIENT_PAGE_BYTES, FIRST_BYTES};
+use crate::long_response::{Contents, LongResponse};
 use crate::slow_read::SlowRead;
 use crate::{Api, Error};
 
@@ -29,18 +30,7 @@ const MESSAGE_QUEUE: usize = 2;
 pub(crate) type Messages = ReceiverStream<Part>;
 
 /// One message. Only the last one has a header, the count and `more`.
-pub(crate) type Part = Result<EncodedRangeResponse, Status>;
-
-/// The responses with decoded key-values.
-pub(crate) type DecodedMessages = Map<Messages, fn(Part) -> Result<RangeStreamResponse, Status>>;
-
-/// Decodes the key-values of each message.
-pub(crate) fn decoded(messages: Messages) -> DecodedMessages {
-    messages.map(|part| {
-        let range_response = Some(part?.decode()?);
-        Ok(RangeStreamResponse { range_response })
-    })
-}
+type Part = Result<Box<LongResponse>, Status>;
 
 /// Rejects sort orders and filters, which a stream in key order does not support.
 pub(crate) fn check(request: &RangeRequest) -> Result<(), Error> {
@@ -76,30 +66,51 @@ pub(crate) fn start(
     tokio::spawn(async move {
         // The step ends with the stream.
         let _step = step;
-        let mut parts = Parts::of(request);
-        // An error means that the client has gone.
-        while let Ok(permit) = sender.reserve().await {
-            let reading = api.clone();
-            let read = tokio::task::spawn_blocking(move || (parts.next(&reading), parts)).await;
-            // The runtime shuts down, or the read has panicked, which is logged.
-            let Ok((next, rest)) = read else { return };
-            parts = rest;
-            match next.and_then(|part| api.check_unchanged(&identity).map(|()| part)) {
-                Ok((message, is_last)) => {
-                    permit.send(Ok(message));
-                    if !is_last {
-                        continue;
-                    }
-                    if let Some(slow) = SlowRead::detect(&api, parts.took, &caller, &identity) {
-                        slow.log_range(&parts.request, parts.keys, parts.bytes);
-                    }
-                }
-                Err(error) => permit.send(Err(error.into())),
-            }
-            return;
+        let sent = tokio::select! {
+            sent = send(&api, Parts::of(request), &caller, &identity, &sender) => sent,
+            () = sender.closed() => return,
+        };
+        if let Err(error) = sent {
+            // The client may have gone.
+            let _ = sender.send(Err(error.into())).await;
         }
     });
     ReceiverStream::new(messages)
+}
+
+/// Each message queues for its own memory. Only the first can be refused.
+async fn send(
+    api: &Arc<Api>,
+    mut parts: Parts,
+    caller: &Caller,
+    identity: &Identity,
+    sender: &mpsc::Sender<Part>,
+) -> Result<(), Error> {
+    let (budget, client) = (api.budget(), api.client(caller));
+    while let Ok(permit) = sender.reserve().await {
+        let mut memory = match parts.list {
+            None => budget.reserve(Pool::Lists, &client, FIRST_BYTES).await?,
+            Some(_) => budget.reservation(Pool::Lists, client.clone()).wait_for(FIRST_BYTES).await,
+        };
+        let reading = api.clone();
+        let read = budget.read(move || (parts.next(&reading, &mut memory), parts, memory));
+        let (next, rest, memory) = read.await.ok_or(Error::Stopped)?;
+        parts = rest;
+        let (contents, is_last) = next?;
+        api.check_unchanged(identity)?;
+        let mut message = LongResponse::new(contents, memory).await;
+        message.wrap_for_stream();
+        parts.bytes += message.len;
+        api.record_cost(caller, "RangeStream", &parts.request.key, message.len);
+        permit.send(Ok(message));
+        if is_last {
+            if let Some(slow) = SlowRead::detect(api, parts.took, caller, identity) {
+                slow.log_range(&parts.request, parts.keys, parts.bytes);
+            }
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// The messages that are not sent yet.
@@ -127,7 +138,7 @@ impl Parts {
     }
 
     /// The next message, and whether it is the last.
-    fn next(&mut self, api: &Api) -> Result<(EncodedRangeResponse, bool), Error> {
+    fn next(&mut self, api: &Api, memory: &mut Reservation) -> Result<(Contents, bool), Error> {
         let started = Instant::now();
         let (mut list, mut left) = match self.list.take() {
             Some(started) => started,
@@ -137,33 +148,53 @@ impl Parts {
                 (list, left)
             }
         };
-        let kvs = if left == 0 { Fields::default() } else { list.next(self.max_keys.min(left))? };
+        let wanted = self.max_keys.min(left);
+        let whole = match left {
+            0 => Some(Fields::default()),
+            _ if memory.try_spare(CLIENT_PAGE_BYTES) => {
+                list.next_within(wanted, CLIENT_PAGE_BYTES)?
+            }
+            _ => None,
+        };
+        let frozen = whole.is_none().then(|| list.next_frozen(wanted)).transpose()?;
+        let whole = whole.unwrap_or_default();
+        let (keys, bytes) = match &frozen {
+            Some(frozen) => (frozen.keys, frozen.bytes),
+            None => (whole.keys, whole.chunks.iter().map(|chunk| chunk.len()).sum()),
+        };
         // The list may be shorter than its count.
-        left = if kvs.keys == 0 { 0 } else { left - kvs.keys };
-        let mut response = part(KeyValues::Fields(kvs), list.revision());
-        self.max_keys =
-            next_size(self.max_keys, response.encoded_len(), api.limits.max_request_bytes);
-        if left == 0 {
-            response.header = Some(api.header(list.revision()));
-            response.more = list.more();
-            response.count = list.count();
-        } else {
-            response =
-                EncodedRangeResponse { kvs: response.kvs, ..EncodedRangeResponse::default() };
-        }
+        left = if keys == 0 { 0 } else { left - keys };
+        let revision = list.revision();
+        self.max_keys = next_size(
+            self.max_keys,
+            bytes + overhead(keys, revision),
+            api.limits.max_request_bytes,
+        );
+        let (header, more, count) = match left {
+            0 => (Some(api.with_leader(api.header(revision))), list.more(), list.count()),
+            _ => (None, false, 0),
+        };
+        let contents = match frozen {
+            Some(kvs) => Contents::range(header, RangeResult { kvs, count, more, revision }),
+            None => Contents::Whole(EncodedRangeResponse {
+                header,
+                kvs: KeyValues::Fields(whole),
+                more,
+                count,
+            }),
+        };
         self.took += started.elapsed();
-        self.keys += response.kvs.len();
-        self.bytes += response.encoded_len();
+        self.keys += keys;
         self.list = Some((list, left));
-        Ok((response, left == 0))
+        Ok((contents, left == 0))
     }
 }
 
-/// The response whose length etcd measures to choose the size of the next message.
-fn part(kvs: KeyValues, revision: i64) -> EncodedRangeResponse {
-    let header = ResponseHeader { revision, ..ResponseHeader::default() };
-    let count = kvs.len() as i64 + 1;
-    EncodedRangeResponse { header: Some(header), kvs, more: true, count }
+/// What etcd measures beside the key-values to choose the size of the next message.
+fn overhead(keys: usize, revision: i64) -> usize {
+    let header = Some(ResponseHeader { revision, ..ResponseHeader::default() }.into());
+    EncodedRangeResponse { header, kvs: KeyValues::default(), more: true, count: keys as i64 + 1 }
+        .encoded_len()
 }
 
 /// The number of key-values in the whole stream.

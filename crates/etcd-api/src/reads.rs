@@ -1,4 +1,4 @@
-//! Reads: their read index, and the thread that they run on.
+//! The read index, and reads that are short enough for the task of their request.
 
 use etcd_apply::{Outcome, Views};
 use etcd_mvcc::{Content, KeyValues, RangeQuery, RangeResult};
@@ -34,63 +34,42 @@ impl Api {
         })
     }
 
-    /// Reads a range from this member's state. Returns the time at which it ended.
-    pub(crate) async fn read_range(
+    /// Reads a range from this member's state; `None` if it is not short. Returns the time at which
+    /// it ended.
+    pub(crate) fn short_range(
         &self,
         request: &RangeRequest,
         started: Instant,
-    ) -> Result<(RangeResult<KeyValues>, Instant), Error> {
+    ) -> Result<Option<(RangeResult<KeyValues>, Instant)>, Error> {
         if request.range_end.is_empty() {
             let one = self.views.stored_range(request).map(RangeResult::from);
-            return Ok(timed(&self.views, started, one)?);
+            return Ok(Some(timed(&self.views, started, one)?));
         }
-        let inline = if is_plain(request) { INLINE_KEYS } else { INLINE_KEYS_WITHOUT_BYTE_LIMIT };
+        let inline = if is_plain(request) { INLINE_KEYS } else { self.inline_keys() };
         if estimate_range_keys(&self.views, request) <= inline
             && let Some(short) = self.views.range_within(request, INLINE_BYTES).transpose()
         {
-            return Ok(timed(&self.views, started, short)?);
+            return Ok(Some(timed(&self.views, started, short)?));
         }
-        let request = request.clone();
-        self.read_blocking(move |views| timed(views, started, views.long_range(&request))).await
+        Ok(None)
     }
 
-    /// Executes a read-only txn on this member's state. Also returns the request, and the time at
-    /// which it ended.
-    pub(crate) async fn read_txn(
-        &self,
-        request: TxnRequest,
-        started: Instant,
-    ) -> Result<(TxnRequest, TxnResponse, Instant), Error> {
-        let keys = estimate_txn_keys(&self.views, &request);
-        let read = move |views: &Views| {
-            let response = views.read_txn(&request);
-            let ended = Instant::now();
-            views.figures.record_if_slow(ended.saturating_duration_since(started));
-            Ok((request, response?, ended))
-        };
-        if keys <= INLINE_KEYS_WITHOUT_BYTE_LIMIT {
-            return Ok(read(&self.views)?);
-        }
-        self.read_blocking(read).await
+    /// Executes a read-only txn on this member's state; `None` if it is not short.
+    pub(crate) fn short_txn(&self, request: &TxnRequest) -> Result<Option<TxnResponse>, Error> {
+        let is_short = estimate_txn_keys(&self.views, request) <= self.inline_keys();
+        Ok(is_short.then(|| self.views.read_txn(request)).transpose()?)
     }
 
-    /// Runs a read on a blocking thread.
-    async fn read_blocking<T: Send + 'static>(
-        &self,
-        read: impl FnOnce(&Views) -> Result<T, etcd_apply::Error> + Send + 'static,
-    ) -> Result<T, Error> {
-        let views = self.views.clone();
-        let read = tokio::task::spawn_blocking(move || read(&views));
-        match read.await {
-            Ok(result) => Ok(result?),
-            // A read does not panic, so an error means that the runtime shuts down.
-            Err(_) => Err(Error::Stopped),
-        }
+    /// How many keys are read before their size is known. Even the largest ones take a 32nd of the
+    /// memory at most.
+    pub(crate) fn inline_keys(&self) -> i64 {
+        let keys = self.budget().options().memory_bytes / 32 / self.limits.max_message_bytes();
+        (keys as i64).clamp(2, INLINE_KEYS_WITHOUT_BYTE_LIMIT)
     }
 }
 
 /// Records the duration of a range, and adds the time at which it ended.
-fn timed<T>(
+pub(crate) fn timed<T>(
     views: &Views,
     started: Instant,
     result: Result<T, etcd_apply::Error>,
@@ -102,10 +81,9 @@ fn timed<T>(
 }
 
 /// Whether a range returns keys in their order, without a filter.
-fn is_plain(request: &RangeRequest) -> bool {
-    let is_key_order = request.sort_order == SortOrder::None as i32
-        || (request.sort_order, request.sort_target)
-            == (SortOrder::Ascend as i32, SortTarget::Key as i32);
+pub(crate) fn is_plain(request: &RangeRequest) -> bool {
+    let is_key_order = request.sort_target == SortTarget::Key as i32
+        && request.sort_order != SortOrder::Descend as i32;
     let is_filtered = request.min_mod_revision != 0
         || request.max_mod_revision != 0
         || request.min_create_revision != 0
@@ -128,13 +106,21 @@ fn estimate_range_keys(views: &Views, request: &RangeRequest) -> i64 {
     if is_plain(request) && (1..=INLINE_KEYS).contains(&request.limit) {
         return request.limit;
     }
+    count_keys(views, request) as i64
+}
+
+/// How many keys a range has at the current revision.
+pub(crate) fn count_keys(views: &Views, request: &RangeRequest) -> usize {
     let count = RangeQuery {
         key: request.key.clone(),
         range_end: request.range_end.clone(),
         content: Content::CountOnly,
         ..RangeQuery::default()
     };
-    views.mvcc.range(&count).map_or(i64::MAX, |result| result.count)
+    views
+        .mvcc
+        .range(&count)
+        .map_or_else(|_| views.mvcc.indexed_keys(), |result| result.count as usize)
 }
 
 /// An estimate of how many keys a txn reads.
@@ -164,6 +150,6 @@ pub(crate) fn is_serializable(request: &TxnRequest) -> bool {
     })
 }
 
-fn operations(request: &TxnRequest) -> impl Iterator<Item = &RequestOp> {
+pub(crate) fn operations(request: &TxnRequest) -> impl Iterator<Item = &RequestOp> {
     request.success.iter().chain(&request.failure)
 }

@@ -37,8 +37,20 @@ pub(crate) struct RequestStats<'c> {
 pub(crate) enum RequestSummary<'c> {
     Range(&'c RangeRequest),
     Put(&'c PutRequest),
-    DeleteRange { key: Bytes, range_end: Bytes, bytes: usize },
-    Txn { compares: usize, success: usize, failure: usize, first_key: Option<Bytes> },
+    DeleteRange {
+        key: Bytes,
+        range_end: Bytes,
+        bytes: usize,
+    },
+    Txn {
+        compares: usize,
+        success: usize,
+        failure: usize,
+        first_key: Option<Bytes>,
+        /// The length of the operations of the failure and of the success branch.
+        bytes: [usize; 2],
+        succeeded: bool,
+    },
 }
 
 /// The size of a response.
@@ -57,6 +69,13 @@ impl<'c> RequestStats<'c> {
         request: RequestSummary<'c>,
     ) -> RequestStats<'c> {
         RequestStats { slow_request, started, path, caller, request: Some(request) }
+    }
+
+    /// Notes that a txn has taken its failure branch.
+    pub(crate) fn txn_failed(&mut self) {
+        if let Some(RequestSummary::Txn { succeeded, .. }) = &mut self.request {
+            *succeeded = false;
+        }
     }
 
     /// Logs a call whose response was ready at `ended`. The response is measured only if it is
@@ -175,6 +194,19 @@ impl RequestSummary<'_> {
             success: request.success.len(),
             failure: request.failure.len(),
             first_key,
+            bytes: [&request.failure, &request.success]
+                .map(|branch| branch.iter().map(|operation| operation.encoded_len()).sum()),
+            succeeded: true,
+        }
+    }
+
+    /// The first key of a txn, and the length of its operations.
+    pub(crate) fn txn_cost(&self) -> (Bytes, usize) {
+        match self {
+            RequestSummary::Txn { first_key, bytes, .. } => {
+                (first_key.clone().unwrap_or_default(), bytes[0] + bytes[1])
+            }
+            _ => Default::default(),
         }
     }
 
@@ -184,7 +216,10 @@ impl RequestSummary<'_> {
             RequestSummary::Range(request) => (0, signed(request.encoded_len())),
             RequestSummary::Put(request) => (1, signed(request.encoded_len())),
             RequestSummary::DeleteRange { bytes, .. } => (0, signed(*bytes)),
-            RequestSummary::Txn { success, .. } => (signed(*success), NOT_COUNTED),
+            RequestSummary::Txn { succeeded: true, success, bytes, .. } => {
+                (signed(*success), signed(bytes[1]))
+            }
+            RequestSummary::Txn { failure, bytes, .. } => (signed(*failure), signed(bytes[0])),
         }
     }
 }
@@ -210,7 +245,7 @@ impl fmt::Display for RequestSummary<'_> {
                 write!(f, "key:\"{}\"", Escaped(key))?;
                 range_end(f, end)
             }
-            RequestSummary::Txn { compares, success, failure, first_key } => {
+            RequestSummary::Txn { compares, success, failure, first_key, .. } => {
                 write!(f, "compares:{compares} success:{success} failure:{failure}")?;
                 match first_key {
                     Some(key) => write!(f, " first_key:\"{}\"", Escaped(key)),
@@ -276,5 +311,6 @@ mod tests {
         let txn = TxnRequest { success: vec![op(put)], ..Default::default() };
         let expected = "compares:0 success:1 failure:0 first_key:\"a\\n\"";
         assert_eq!(RequestSummary::txn(&txn).to_string(), expected);
+        assert_eq!(RequestSummary::txn(&txn).size(), (1, 14));
     }
 }

@@ -40,7 +40,8 @@ use crate::methods::{self, GrpcService, RpcType};
 use crate::metrics::{Call, MethodMetrics};
 use crate::traced_body::TraceGuard;
 use crate::{
-    Api, interceptor, put_route, range_route, request_stats, status_compat, txn_route, watch_route,
+    Api, admitted_body, interceptor, put_route, range_route, request_stats, status_compat,
+    txn_route, watch_route,
 };
 
 /// The gRPC services of a member. A call of any other method is answered with `Unimplemented`.
@@ -149,12 +150,22 @@ impl Servers {
             });
         };
         let call = Call::start(method.clone());
+        let has_own_route = methods::OWN_ROUTES.contains(&method.path.as_str());
         let response = if method.rpc_type == RpcType::BidiStream {
             self.call(method.service, count_request_messages(request, method.clone()))
+        } else if has_own_route {
+            self.call(method.service, count_request_bytes(request, method.clone()))
         } else {
-            self.call_logged(method, count_request_bytes(request, method.clone()))
+            let (request, memory) =
+                admitted_body::admit(&self.api, count_request_bytes(request, method.clone()));
+            let response = self.call_logged(method, request);
+            Box::pin(async move {
+                let _memory = memory;
+                response.await
+            })
         };
-        ResponseFuture(State::Counted(response, Some((call, self.api.clone()))))
+        let rewriting = (!has_own_route).then(|| self.api.clone());
+        ResponseFuture(State::Counted(response, Some((call, rewriting))))
     }
 
     /// Calls a service, and logs a unary call that takes long.
@@ -190,7 +201,7 @@ impl Servers {
             GrpcService::Cluster => self.cluster.clone().call(request),
             GrpcService::Maintenance => self.maintenance.clone().call(request),
             GrpcService::Watch => match request.uri().path() {
-                methods::WATCH => Box::pin(watch_route::serve(api(), request)),
+                methods::WATCH => Box::pin(watch_route::serve(api(), request.map(Body::new))),
                 path => {
                     let response = status_compat::unknown_method(path).into_http();
                     Box::pin(std::future::ready(Ok(response)))
@@ -216,7 +227,8 @@ enum State {
     Refused(Status),
     /// The path names a method that etcd does not know.
     Uncounted(ServiceFuture, String),
-    Counted(ServiceFuture, Option<(Call, Arc<Api>)>),
+    /// It has the `Api` if the headers of its messages still lack the leader.
+    Counted(ServiceFuture, Option<(Call, Option<Arc<Api>>)>),
     /// Any of the others, with the trace that ends with it.
     Traced(Box<ResponseFuture>, Option<TraceGuard>),
 }
@@ -234,8 +246,9 @@ impl Future for ResponseFuture {
             State::Counted(response, call) => {
                 let response = ready!(response.as_mut().poll(cx))?;
                 let (call, api) = call.take().expect("a future that is ready is not polled again");
-                let response = status_compat::convert_response(response, &call.method().path);
-                count_response(response, call).map(|body| body.with_leader_id(api))
+                let mut response = status_compat::convert_response(response, &call.method().path);
+                let memory = response.extensions_mut().remove();
+                count_response(response, call).map(|body| body.with_leader_id(api).holding(memory))
             }
             State::Traced(response, guard) => {
                 let response = ready!(Pin::new(response).poll(cx))?;

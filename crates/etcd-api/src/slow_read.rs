@@ -6,9 +6,7 @@ use std::time::Duration;
 
 use etcd_auth::Identity;
 use etcd_proto::etcdserverpb::request_op::Request;
-use etcd_proto::etcdserverpb::response_op::Response;
-use etcd_proto::etcdserverpb::{RangeRequest, RequestOp, TxnRequest, TxnResponse};
-use prost::Message as _;
+use etcd_proto::etcdserverpb::{RangeRequest, RequestOp, TxnRequest};
 
 use crate::Api;
 use crate::caller::Caller;
@@ -44,26 +42,28 @@ impl<'r> SlowRead<'r> {
         self.log("read-only range ", &RequestSummary::Range(request).to_string(), &response);
     }
 
-    /// Logs the branch of a read-only txn that was executed.
+    /// Logs the branch of a read-only txn that was executed, whose ranges returned so many `keys`.
     #[cold]
-    pub(crate) fn log_txn(&self, request: &TxnRequest, response: &TxnResponse) {
-        let (name, branch) = match response.succeeded {
+    pub(crate) fn log_txn(
+        &self,
+        request: &TxnRequest,
+        succeeded: bool,
+        keys: impl Iterator<Item = usize>,
+        bytes: usize,
+    ) {
+        let (name, branch) = match succeeded {
             true => ("success", &request.success),
             false => ("failure", &request.failure),
         };
         let mut ranges = format!("compares:{}", request.compare.len());
         let mut counts = Vec::new();
-        for (RequestOp { request }, result) in
-            branch.iter().zip(&response.responses).take(SHOWN_RANGES)
-        {
-            if let Some(Request::RequestRange(range)) = request
-                && let Some(Response::ResponseRange(result)) = &result.response
-            {
+        for (RequestOp { request }, keys) in branch.iter().zip(keys).take(SHOWN_RANGES) {
+            if let Some(Request::RequestRange(range)) = request {
                 ranges += &format!(" {name}:<request_range:<{}>>", RequestSummary::Range(range));
-                counts.push(format!("range_response_count:{}", result.kvs.len()));
+                counts.push(format!("range_response_count:{keys}"));
             }
         }
-        let response = format!("responses:<{}> size:{}", counts.join(" "), response.encoded_len());
+        let response = format!("responses:<{}> size:{bytes}", counts.join(" "));
         self.log("read-only txn ", &ranges, &response);
     }
 

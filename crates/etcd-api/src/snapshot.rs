@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use etcd_budget::{Client, Cost, Pool};
 use etcd_figures::Stopwatch;
 use etcd_proto::etcdserverpb::{ResponseHeader, SnapshotResponse};
 use sha2::{Digest as _, Sha256};
@@ -27,26 +28,38 @@ pub(crate) type Messages = ReceiverStream<Result<SnapshotResponse, Status>>;
 /// The maximum number of snapshots that are sent at a time. Each has a thread, which waits for its
 /// client.
 const MAX_SNAPSHOTS: usize = 64;
+/// The memory of a snapshot: its thread, its pages and its messages.
+const SNAPSHOT_BYTES: usize = 6 << 20;
+
 static PERMITS: Semaphore = Semaphore::const_new(MAX_SNAPSHOTS);
 
 /// Sends the current state as fast as the client takes it. It writes nothing to disk and blocks no
 /// write: the storage keeps replaced data until the stream ends.
-pub(crate) fn start(api: Arc<Api>) -> Messages {
+pub(crate) fn start(api: Arc<Api>, client: Client) -> Messages {
     let (sender, messages) = mpsc::channel(MESSAGE_QUEUE);
     tokio::spawn(async move {
         let permit = tokio::select! {
             permit = PERMITS.acquire() => permit.expect("the semaphore is never closed"),
             () = sender.closed() => return,
         };
+        let reserved = tokio::select! {
+            reserved = api.budget().reserve(Pool::Lists, &client, SNAPSHOT_BYTES) => reserved,
+            () = sender.closed() => return,
+        };
+        let memory = match reserved {
+            Ok(memory) => memory,
+            Err(error) => return drop(sender.send(Err(Error::from(error).into())).await),
+        };
         // Use a dedicated thread, because waiting for clients would exhaust the runtime's blocking
         // threads.
         let thread = std::thread::Builder::new().name("snapshot".to_owned());
         let error_sender = sender.clone();
         let sending = thread.spawn(move || {
-            let _permit = permit;
+            let _held = (permit, memory);
             let started = Stopwatch::start();
             let sent = send(&api, &sender);
-            if sent.is_ok() {
+            if let Ok(bytes) = sent {
+                api.budget().usage().record(&client, "Snapshot", b"", Cost { requests: 1, bytes });
                 api.views.figures.copies.record_duration(started.elapsed());
             }
             finish(sent, &sender);

@@ -9,13 +9,16 @@ use axum::body::HttpBody;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, HeaderValue, Request, Response};
 use bytes::{Bytes, BytesMut};
+use etcd_budget::Reservation;
 use etcd_proto::grpc_framing::{PREFIX_BYTES, only_message, put_prefix};
+use futures_util::Stream;
 use http_body::Frame;
-use http_body_util::BodyExt as _;
+use http_body_util::{BodyExt as _, StreamBody};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::metadata::GRPC_CONTENT_TYPE;
 
+use crate::admission::Held;
 use crate::limits::MAX_SENT_BYTES;
 
 /// The header that names the compression of messages.
@@ -140,8 +143,38 @@ pub(crate) fn respond(result: Result<Bytes, Status>) -> Result<Response<Body>, I
     })
 }
 
+/// Like [`respond`], and keeps a reservation until the message is sent.
+pub(crate) fn respond_holding(
+    result: Result<Bytes, Status>,
+    memory: Option<Reservation>,
+) -> Result<Response<Body>, Infallible> {
+    let mut response = respond(result)?;
+    if let Some(memory) = memory {
+        response.extensions_mut().insert(Held::new(memory));
+    }
+    Ok(response)
+}
+
+/// The HTTP response with these frames. The first error ends it.
+pub(crate) fn respond_in_frames(
+    frames: impl Stream<Item = Result<Bytes, Status>> + Send + 'static,
+) -> Response<Body> {
+    let mut frames = Some(Box::pin(frames));
+    ok_response(Body::new(StreamBody::new(futures_util::stream::poll_fn(move |cx| {
+        let Some(open) = &mut frames else { return Poll::Ready(None) };
+        let mut trailers = HeaderMap::new();
+        let status = match std::task::ready!(open.as_mut().poll_next(cx)) {
+            Some(Ok(data)) => return Poll::Ready(Some(Ok(Frame::data(data)))),
+            Some(Err(status)) => status,
+            None => Status::ok(""),
+        };
+        frames = None;
+        Poll::Ready(Some(status.add_header(&mut trailers).map(|()| Frame::trailers(trailers))))
+    }))))
+}
+
 /// The HTTP response with this body, whose trailers have the status.
-pub(crate) fn ok_response(body: Body) -> Response<Body> {
+fn ok_response(body: Body) -> Response<Body> {
     let mut response = Response::new(body);
     response.headers_mut().insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
     response
@@ -178,7 +211,7 @@ impl HttpBody for UnaryBody {
 }
 
 /// Trailers with the status `Ok`.
-pub(crate) fn ok_trailers() -> HeaderMap {
+fn ok_trailers() -> HeaderMap {
     let mut trailers = HeaderMap::with_capacity(1);
     trailers.insert(Status::GRPC_STATUS, HeaderValue::from_static("0"));
     trailers

@@ -5,23 +5,26 @@ use std::error::Error as _;
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcd_budget::{Charge, Client, Pool};
 use etcd_figures::Stopwatch;
-use etcd_mvcc::KeyRange;
+use etcd_mvcc::{KeyRange, Mvcc};
 use etcd_proto::etcdserverpb::watch_create_request::FilterType;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
+use etcd_proto::mvccpb::Event;
 use etcd_spans::LongStep;
 use etcd_watch::{Changed, Created, Filter, Interest, Notification, WatchStream};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use tonic::{Code, Status, Streaming};
 
+use crate::admission::{Held, SMALL_BYTES};
 use crate::caller::Caller;
 use crate::encoded_watch_response::EncodedWatchResponse;
 use crate::metrics::ClientStream;
 use crate::require_leader::Cancellation;
 use crate::span_attributes;
 use crate::watch_permit::WatchPermit;
-use crate::watch_response::{events, fragments};
+use crate::watch_response::{events_within, fragments};
 use crate::{Api, Error, status_compat};
 
 /// The watch id in responses that reject a watcher or concern the whole stream.
@@ -33,12 +36,21 @@ const INLINE_PREVIOUS: usize = 64;
 /// The maximum number of responses that are made in a row: polling for requests costs more than a
 /// response.
 const RESPONSES_AT_ONCE: usize = 16;
+/// The memory of a watcher, beside its keys.
+const WATCHER_BYTES: usize = 768;
+/// A stream may have this many watchers with short keys even if others have used up their pool.
+const GUARANTEED_WATCHERS: usize = 4;
+/// The reason for which a watcher beyond the limits is rejected.
+const TOO_MANY_WATCHERS: &str = "etcdserver: too many watchers";
+/// The most that the events of a response take before their memory is reserved.
+const UNRESERVED_BYTES: usize = 4 << 20;
 
 /// The watchers of one client, and their responses.
 pub(crate) struct WatchCall {
     api: Arc<Api>,
     /// The caller's permissions are checked for each new watcher.
     caller: Caller,
+    client: Client,
     permit: WatchPermit,
     stream: WatchStream,
     /// `None` when the client has closed its side. Its watchers go on.
@@ -62,6 +74,7 @@ struct WatchOptions {
     /// Whether large responses are split.
     fragments: bool,
     progress: Progress,
+    _memory: Charge,
 }
 
 /// Whether a watcher gets progress notifications.
@@ -81,7 +94,8 @@ impl WatchCall {
         requests: Streaming<WatchRequest>,
         cancellation: Cancellation,
     ) -> WatchCall {
-        let stream = api.views.hub.stream();
+        let client = api.client(&caller);
+        let stream = api.views.hub.stream_for(client.clone());
         let period = with_jitter(api.limits.watch_progress_interval);
         let mut progress = interval_at(Instant::now() + period, period);
         progress.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -89,6 +103,7 @@ impl WatchCall {
             permit: WatchPermit::new(&api),
             api,
             caller,
+            client,
             stream,
             requests: Some(requests),
             watchers: BTreeMap::new(),
@@ -160,6 +175,10 @@ impl WatchCall {
             previous: request.prev_kv,
             fragments: request.fragment,
             progress: if request.progress_notify { Progress::Due } else { Progress::Unwanted },
+            _memory: self.api.budget().charge(
+                Pool::Watchers,
+                WATCHER_BYTES + request.key.len() + request.range_end.len(),
+            ),
         };
         let response = match self.create_watcher(request).await {
             Ok(Created { id, revision }) => {
@@ -195,6 +214,16 @@ impl WatchCall {
             self.reauthorize_watchers().await;
         }
         self.permit.authorize(&self.api, &self.caller, &key, &range_end).await?;
+        let budget = self.api.budget();
+        let is_guaranteed = self.watchers.len() < GUARANTEED_WATCHERS
+            && key.len() + range_end.len() < WATCHER_BYTES;
+        if self.api.views.hub.metrics().watchers.get() >= budget.options().max_watchers as u64
+            || !is_guaranteed && budget.is_full(Pool::Watchers)
+        {
+            budget.report(Pool::Watchers.name(), &self.client);
+            return Err(TOO_MANY_WATCHERS.to_owned());
+        }
+        self.api.record_usage(&self.caller, "Watch", &key, WATCHER_BYTES);
         let has_filter = |kind: FilterType| filters.contains(&(kind as i32));
         let filter = Filter {
             no_puts: has_filter(FilterType::Noput),
@@ -232,7 +261,10 @@ impl WatchCall {
     async fn respond_to_all(&mut self, first: Notification) -> Result<(), Status> {
         let started = Stopwatch::start();
         self.respond(first).await?;
-        while self.responses.len() < RESPONSES_AT_ONCE {
+        // The next response may wait for the memory that this one holds until it is sent.
+        while self.responses.len() < RESPONSES_AT_ONCE
+            && !self.responses.back().is_some_and(EncodedWatchResponse::has_reservation)
+        {
             let Some(next) = self.stream.next_ready() else { break };
             self.respond(next).await?;
         }
@@ -281,7 +313,7 @@ impl WatchCall {
         if options.progress == Progress::Due {
             options.progress = Progress::Elided;
         }
-        let header = self.api.header(revision);
+        let header = self.api.with_leader(self.api.header(revision));
         let WatchOptions { previous, fragments: fragmented, .. } = *options;
         // Without previous values or fragments, a response consists of stored bytes, which
         // `EncodedWatchResponse` copies as they are.
@@ -289,29 +321,47 @@ impl WatchCall {
             self.responses.push_back(EncodedWatchResponse::Changed(header, changed));
             return Ok(());
         }
-        let events = if !previous {
-            events(&changed, |_| None)
-        } else if changed.count() <= INLINE_PREVIOUS {
-            events(&changed, |change| change.previous(&self.api.views.mvcc))
-        } else {
-            let mvcc = self.api.views.mvcc.clone();
-            let work = move || events(&changed, |change| change.previous(&mvcc));
-            // A lookup does not panic, so an error means that the runtime shuts down.
-            tokio::task::spawn_blocking(work).await.map_err(|_| Error::Stopped)?
+        let mvcc = previous.then_some(&self.api.views.mvcc);
+        let inline = (changed.count() <= INLINE_PREVIOUS)
+            .then(|| events_within(&changed, UNRESERVED_BYTES, |change| change.previous(mvcc?)));
+        let (events, memory) = match inline {
+            Some((events, ..=SMALL_BYTES)) => (events, None),
+            inline => match Box::pin(large_events(
+                &self.api,
+                &self.client,
+                changed,
+                mvcc.cloned(),
+                inline,
+            ))
+            .await
+            {
+                Ok((events, memory)) => (events, Some(memory)),
+                Err(Error::Other(reason)) => {
+                    self.cancel(id, reason);
+                    return Ok(());
+                }
+                Err(error) => return Err(error.into()),
+            },
         };
-        let header = Some(header);
-        let response = WatchResponse { header, watch_id: id, events, ..WatchResponse::default() };
+        let response = WatchResponse {
+            header: Some(header.fields),
+            watch_id: id,
+            events,
+            ..WatchResponse::default()
+        };
+        let encoded = |response| EncodedWatchResponse::message(header, response, memory.clone());
         if fragmented {
             let max_bytes = self.api.limits.max_message_bytes();
-            fragments(response, max_bytes).into_iter().for_each(|part| self.send(part));
+            self.responses.extend(fragments(response, max_bytes).into_iter().map(encoded));
         } else {
-            self.send(response);
+            self.responses.push_back(encoded(response));
         }
         Ok(())
     }
 
     fn send(&mut self, response: WatchResponse) {
-        self.responses.push_back(EncodedWatchResponse::message(response));
+        let header = self.api.with_leader(response.header.unwrap_or_default());
+        self.responses.push_back(EncodedWatchResponse::message(header, response, None));
     }
 
     fn tick(&mut self) {
@@ -343,6 +393,38 @@ impl WatchCall {
 
     fn response(&self, revision: i64) -> WatchResponse {
         WatchResponse { header: Some(self.api.header(revision)), ..WatchResponse::default() }
+    }
+}
+
+/// The events of a large response, with previous values from `mvcc`, and their memory. `made` has
+/// them if they were made already. If they do not fit, they are made again after a wait.
+async fn large_events(
+    api: &Api,
+    client: &Client,
+    changed: Changed,
+    mvcc: Option<Mvcc>,
+    mut made: Option<(Vec<Event>, usize)>,
+) -> Result<(Vec<Event>, Held), Error> {
+    let (budget, changed) = (api.budget(), Arc::new(changed));
+    let mut memory = budget.reservation(Pool::Responses, client.clone());
+    loop {
+        let limit = memory.bytes().max(UNRESERVED_BYTES);
+        let (events, bytes) = match made.take() {
+            Some(made) => made,
+            None => {
+                let (changed, mvcc) = (changed.clone(), mvcc.clone());
+                let make = move || {
+                    events_within(&changed, limit, |change| change.previous(mvcc.as_ref()?))
+                };
+                budget.read(make).await.ok_or(Error::Stopped)?
+            }
+        };
+        if bytes <= limit && memory.try_resize(bytes) {
+            return Ok((events, Held::new(memory)));
+        }
+        drop((events, memory));
+        budget.check_whole(client, bytes)?;
+        memory = budget.reservation(Pool::Lists, client.clone()).wait_for(bytes).await;
     }
 }
 

@@ -22,6 +22,7 @@ use crate::command::Command;
 use crate::execute::{self, ResponseUse};
 use crate::leased_txn::LeasedTxn;
 use crate::permission_checks::PermissionChecks;
+use crate::prefix_quotas::QuotaTracker;
 use crate::{
     Cluster, CommandResponse, Error, Kind, Outcome, Refusal, Reply, Views, leases, range, slow,
 };
@@ -35,6 +36,7 @@ pub struct Applier {
     storage: Storage,
     writer: Writer,
     leases: etcd_lease::Writer,
+    quotas: QuotaTracker,
     /// Users and roles. The views share them, so the first change of a batch copies them.
     auth: Arc<Store>,
     /// The position of the entry that is executed.
@@ -70,10 +72,13 @@ impl Applier {
             applied,
         );
         let position = Position::default();
+        let quotas = QuotaTracker::load(&storage, &writer.reader())?;
+        views.publish_quotas(&quotas.0);
         let applier = Applier {
             storage,
             writer,
             leases,
+            quotas,
             auth,
             position,
             cluster,
@@ -132,6 +137,7 @@ impl Applier {
     /// Makes all other changes visible, and publishes the events to watchers.
     pub(crate) fn publish_rest(&mut self, applied: Position) {
         self.views.auth.publish(&self.auth);
+        self.views.publish_quotas(&self.quotas.0);
         self.views.advance(&self.cluster, applied);
         // The keys are visible already, so a client can read what it gets an event for. Callers get their
         // replies only after this.
@@ -272,6 +278,10 @@ impl Applier {
                 Arc::make_mut(&mut self.cluster).set_downgrade(&request, batch)?;
                 CommandResponse::Done
             }
+            Command::SetPrefixQuotas(quotas) => {
+                self.quotas.set(quotas, &self.writer.reader(), batch)?;
+                CommandResponse::Done
+            }
             Command::Unsupported(field) => return Err(Refusal::Unsupported(field).into()),
         })
     }
@@ -300,7 +310,7 @@ impl Applier {
         if !self.events.is_wanted() {
             keys.skip_events();
         }
-        let mut txn = LeasedTxn::new(keys, &mut self.leases);
+        let mut txn = LeasedTxn::new(keys, &mut self.leases, &mut self.quotas);
         let result = change(&mut txn);
         self.events.add(txn.finish().events);
         result
@@ -381,6 +391,8 @@ impl StateMachine for Applier {
         self.views.advance(&self.cluster, applied);
         self.views.hub.reload(self.writer.revision());
         self.views.quota.invalidate();
+        self.quotas = QuotaTracker::load(&self.storage, &self.writer.reader())?;
+        self.views.publish_quotas(&self.quotas.0);
         Ok(())
     }
 }

@@ -14,7 +14,7 @@ use etcd_proto::membershippb::{
 
 use crate::auth::AuthCommand;
 use crate::cost::{LEASE_COST, put_cost, txn_cost};
-use crate::{Kind, Refusal};
+use crate::{Kind, PrefixQuotas, Refusal};
 
 /// The request that a replicated `InternalRaftRequest` holds.
 #[derive(Debug)]
@@ -32,6 +32,7 @@ pub(crate) enum Command {
     PublishMember(ClusterMemberAttrSetRequest),
     SetVersion(ClusterVersionSetRequest),
     SetDowngrade(DowngradeInfoSetRequest),
+    SetPrefixQuotas(PrefixQuotas),
     /// A request that this server does not support, by the name of its field.
     Unsupported(&'static str),
 }
@@ -40,6 +41,9 @@ impl Command {
     /// Decodes a command and the identity of its caller. All members decode the same bytes, so they all
     /// refuse the same commands.
     pub(crate) fn decode(bytes: Bytes) -> Result<(Identity, Command), Refusal> {
+        if let Some(quotas) = PrefixQuotas::of_command(&bytes) {
+            return Ok((Identity::anonymous(), Command::SetPrefixQuotas(quotas)));
+        }
         let mut parts = decode_parts(bytes).map_err(|_| Refusal::Malformed)?;
         let header = parts.header.take().unwrap_or_default();
         let caller = Identity { user: header.username, revision: header.auth_revision };
@@ -61,7 +65,7 @@ impl Command {
             Command::PublishMember(_) => Kind::ClusterMemberAttrSet,
             Command::SetVersion(_) => Kind::ClusterVersionSet,
             Command::SetDowngrade(_) => Kind::DowngradeInfoSet,
-            Command::Unsupported(_) => Kind::Unknown,
+            Command::SetPrefixQuotas(_) | Command::Unsupported(_) => Kind::Unknown,
         }
     }
 

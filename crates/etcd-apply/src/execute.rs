@@ -39,6 +39,7 @@ pub(crate) fn put(
     response_use: ResponseUse,
 ) -> Result<PutResponse, Error> {
     check_lease(request, &|id| txn.has_lease(id))?;
+    txn.quotas.check(&txn.reader(), &[request])?;
     put_checked(txn, request, response_use)
 }
 
@@ -95,6 +96,11 @@ pub(crate) fn txn(
         let reader = txn.reader();
         let plan = Plan::of(&reader, request)?;
         plan.check(&reader, &|id| txn.has_lease(id))?;
+        if !txn.quotas.0.is_empty() {
+            let mut puts = Vec::new();
+            plan.collect_puts(&mut puts);
+            txn.quotas.check(&reader, &puts)?;
+        }
         plan
     };
     txn.count_reads(plan.reads());

@@ -1,22 +1,28 @@
 //! A write transaction that also attaches keys to leases and detaches them.
 
 use etcd_mvcc::{
-    DeleteOutcome, KeyRange, Previous, PutArgs, PutOutcome, RangeQuery, RangeResult, Reader,
-    TxnOutcome, WriteTxn,
+    DeleteOutcome, KeyRange, LeaseChange, Previous, PutArgs, PutOutcome, RangeQuery, RangeResult,
+    Reader, TxnOutcome, WriteTxn,
 };
 
 use crate::Error;
+use crate::prefix_quotas::QuotaTracker;
 
-/// Changes keys, and updates which keys each lease has.
+/// Changes keys, and updates which keys each lease has and how much of each quota is used.
 #[derive(Debug)]
 pub(crate) struct LeasedTxn<'a> {
     keys: WriteTxn<'a>,
     leases: &'a mut etcd_lease::Writer,
+    pub(crate) quotas: &'a mut QuotaTracker,
 }
 
 impl<'a> LeasedTxn<'a> {
-    pub(crate) fn new(keys: WriteTxn<'a>, leases: &'a mut etcd_lease::Writer) -> LeasedTxn<'a> {
-        LeasedTxn { keys, leases }
+    pub(crate) fn new(
+        keys: WriteTxn<'a>,
+        leases: &'a mut etcd_lease::Writer,
+        quotas: &'a mut QuotaTracker,
+    ) -> LeasedTxn<'a> {
+        LeasedTxn { keys, leases, quotas }
     }
 
     /// See [`WriteTxn::finish`].
@@ -57,6 +63,15 @@ impl<'a> LeasedTxn<'a> {
     /// Puts a key, detaches it from its previous lease and attaches it to the new one. The caller must
     /// have checked that the new lease exists.
     pub(crate) fn put(&mut self, args: PutArgs<'_>) -> Result<PutOutcome, Error> {
+        if !self.quotas.0.is_empty()
+            && let Some(value) = args.value
+        {
+            let reader = self.keys.reader();
+            // A put that keeps the lease of a missing key is refused below.
+            if args.lease != LeaseChange::Keep || reader.state(args.key)?.is_some() {
+                self.quotas.put(&reader, args.key, value)?;
+            }
+        }
         let outcome = self.keys.put(args)?;
         let PutOutcome { previous_lease, lease, .. } = outcome;
         if previous_lease != 0 && previous_lease != lease {
@@ -74,6 +89,7 @@ impl<'a> LeasedTxn<'a> {
         range: KeyRange,
         previous: Previous,
     ) -> Result<DeleteOutcome, Error> {
+        self.quotas.delete(&self.keys.reader(), &range)?;
         let outcome = self.keys.delete_range(range, previous)?;
         for (lease, key) in &outcome.detached {
             self.leases.detach(*lease, key);

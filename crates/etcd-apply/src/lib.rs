@@ -29,6 +29,7 @@ mod range;
 mod list;
 mod compare;
 mod plan;
+mod prefix_quotas;
 mod leased_txn;
 mod leases;
 mod execute;
@@ -70,11 +71,12 @@ pub use error::Error;
 pub use kind::Kind;
 pub use list::List;
 pub use metrics::{Metrics, Outcome};
+pub use prefix_quotas::{PrefixQuota, PrefixQuotas, PrefixUsage};
 pub use quota::Quota;
 pub use refusal::Refusal;
 pub use reply::{CommandResponse, Reply};
 pub use version::Version;
-pub use views::Views;
+pub use views::{FrozenTxn, Views};
 
 /// Compiles and runs the README's example.
 #[cfg(doctest)]

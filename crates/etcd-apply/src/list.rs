@@ -1,6 +1,6 @@
 //! A range that is read page by page, all pages at one revision.
 
-use etcd_mvcc::{Fields, RangePages};
+use etcd_mvcc::{Fields, FrozenRange, RangePages};
 
 use crate::Error;
 
@@ -36,5 +36,21 @@ impl List {
     /// `Refused` with `Compacted` if the revision was compacted meanwhile.
     pub fn next(&mut self, limit: usize) -> Result<Fields, Error> {
         Ok(self.pages.next_page(limit)?)
+    }
+
+    /// See [`RangePages::next_page_within`].
+    ///
+    /// # Errors
+    /// As [`List::next`].
+    pub fn next_within(&mut self, limit: usize, bytes: usize) -> Result<Option<Fields>, Error> {
+        Ok(self.pages.next_page_within(limit, bytes)?)
+    }
+
+    /// See [`RangePages::next_frozen`].
+    ///
+    /// # Errors
+    /// As [`List::next`].
+    pub fn next_frozen(&mut self, limit: usize) -> Result<FrozenRange, Error> {
+        Ok(self.pages.next_frozen(limit)?)
     }
 }

@@ -52,6 +52,17 @@ impl<'r> Plan<'r> {
         self.compared + steps.sum::<u64>()
     }
 
+    /// Appends the puts of the plan, including those of nested transactions.
+    pub(crate) fn collect_puts(&self, puts: &mut Vec<&'r PutRequest>) {
+        for step in &self.steps {
+            match step {
+                Step::Put(put) => puts.push(put),
+                Step::Txn(plan) => plan.collect_puts(puts),
+                Step::Range(_) | Step::DeleteRange(_) => {}
+            }
+        }
+    }
+
     /// Checks that every operation can be executed. Must be called before the first change, as a
     /// transaction that is refused changes nothing.
     pub(crate) fn check(&self, reader: &Reader<'_>, has_lease: HasLease<'_>) -> Result<(), Error> {

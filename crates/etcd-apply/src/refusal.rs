@@ -46,3 +46,9 @@ pub enum Refusal {
     #[error("etcdserver: malformed command")]
     Malformed,
 }
+
+impl Refusal {
+    /// A write would take a prefix over its quota. It is no variant of its own, as programs match
+    /// on all of them.
+    pub const PREFIX_QUOTA: Refusal = Refusal::Unsupported("over the quota of its prefix");
+}

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use etcd_auth::Auth;
+use etcd_budget::Budget;
 use etcd_lease::Lessor;
 use etcd_membership::MemberId;
-use etcd_mvcc::{KeyValues, Mvcc, Operations, RangeQuery, RangeResult, Reader};
+use etcd_mvcc::{FrozenRange, KeyValues, Mvcc, Operations, RangeQuery, RangeResult, Reader};
 use etcd_proto::etcdserverpb::response_op::Response;
 use etcd_proto::etcdserverpb::{RangeRequest, RangeResponse, ResponseOp, TxnRequest, TxnResponse};
 use etcd_raft::Position;
@@ -15,7 +16,7 @@ use etcd_watch::Hub;
 use parking_lot::RwLock;
 
 use crate::plan::{Plan, Step};
-use crate::{Buckets, Cluster, Error, List, Metrics, Quota, Refusal, range};
+use crate::{Buckets, Cluster, Error, List, Metrics, PrefixUsage, Quota, Refusal, range};
 
 /// The maximum number of attempts of a read whose data a compaction or a snapshot removes. Each
 /// further failure needs another compaction or snapshot to finish during the read.
@@ -48,6 +49,18 @@ pub struct Views {
 struct Shared {
     cluster: ArcSwap<Cluster>,
     applied: RwLock<Position>,
+    quotas: ArcSwap<Vec<PrefixUsage>>,
+}
+
+/// The result of a read-only transaction whose key-values are still on disk.
+#[derive(Debug)]
+pub struct FrozenTxn {
+    /// The revision that it has read.
+    pub revision: i64,
+    /// Whether all comparisons held.
+    pub succeeded: bool,
+    /// The results of the ranges of its branch.
+    pub ranges: Vec<RangeResult<FrozenRange>>,
 }
 
 impl Views {
@@ -61,7 +74,11 @@ impl Views {
         applied: Position,
     ) -> Views {
         let quota = Quota::new(storage.clone());
-        let shared = Shared { cluster: ArcSwap::new(cluster), applied: RwLock::new(applied) };
+        let shared = Shared {
+            cluster: ArcSwap::new(cluster),
+            applied: RwLock::new(applied),
+            quotas: ArcSwap::default(),
+        };
         let figures = Arc::default();
         Views { mvcc, hub, lessor, auth, storage, quota, figures, shared: Arc::new(shared) }
     }
@@ -72,6 +89,22 @@ impl Views {
             self.shared.cluster.store(Arc::clone(cluster));
         }
         *self.shared.applied.write() = applied;
+    }
+
+    pub(crate) fn publish_quotas(&self, quotas: &[PrefixUsage]) {
+        if self.shared.quotas.load()[..] != *quotas {
+            self.shared.quotas.store(Arc::new(quotas.to_vec()));
+        }
+    }
+
+    /// The quotas of prefixes that are in force.
+    pub fn prefix_quotas(&self) -> Arc<Vec<PrefixUsage>> {
+        self.shared.quotas.load_full()
+    }
+
+    /// The memory budget of this member. No command depends on it.
+    pub fn budget(&self) -> &Budget {
+        self.hub.budget()
     }
 
     /// The members, the alarms and the cluster version.
@@ -147,6 +180,15 @@ impl Views {
         result
     }
 
+    /// Like [`Views::stored_range`], but leaves the key-values on disk. The metrics do not count it,
+    /// as it also serves to measure a range.
+    ///
+    /// # Errors
+    /// Fails like [`Views::range`].
+    pub fn frozen_range(&self, request: &RangeRequest) -> Result<RangeResult<FrozenRange>, Error> {
+        self.read_with_retries(request, |mvcc, query| mvcc.reader().frozen_range(query))
+    }
+
     fn read_with_retries<T>(
         &self,
         request: &RangeRequest,
@@ -180,6 +222,26 @@ impl Views {
     /// # Errors
     /// As [`Views::range`]; `Refused` with `Unsupported` if the transaction writes.
     pub fn read_txn(&self, request: &TxnRequest) -> Result<TxnResponse, Error> {
+        self.read_plan(request, read)
+    }
+
+    /// Like [`Views::read_txn`], but leaves the key-values on disk.
+    ///
+    /// # Errors
+    /// As [`Views::read_txn`].
+    pub fn frozen_txn(&self, request: &TxnRequest) -> Result<FrozenTxn, Error> {
+        self.read_plan(request, |reader, plan| {
+            let ranges = plan.steps.iter().map(|step| Ok(reader.frozen_range(&query_of(step)?)?));
+            let ranges = ranges.collect::<Result<_, Error>>()?;
+            Ok(FrozenTxn { revision: reader.revision(), succeeded: plan.succeeded, ranges })
+        })
+    }
+
+    fn read_plan<T>(
+        &self,
+        request: &TxnRequest,
+        read: impl Fn(&Reader<'_>, &Plan<'_>) -> Result<T, Error>,
+    ) -> Result<T, Error> {
         let mut left = READ_ATTEMPTS;
         loop {
             left -= 1;
@@ -213,13 +275,17 @@ fn is_overtaken(error: &Error, reader: &Reader<'_>, mvcc: &Mvcc) -> bool {
 fn read(reader: &Reader<'_>, plan: &Plan<'_>) -> Result<TxnResponse, Error> {
     let mut responses = Vec::with_capacity(plan.steps.len());
     for step in &plan.steps {
-        let Step::Range(request) = step else {
-            return Err(Refusal::Unsupported("write in a read-only txn").into());
-        };
-        let result = reader.range(&range::query(request))?;
+        let result = reader.range(&query_of(step)?)?;
         let response = Some(Response::ResponseRange(range::response(result)?));
         responses.push(ResponseOp { response });
     }
     let header = range::header(reader.revision());
     Ok(TxnResponse { header, succeeded: plan.succeeded, responses })
+}
+
+fn query_of(step: &Step<'_>) -> Result<RangeQuery, Refusal> {
+    match step {
+        Step::Range(request) => Ok(range::query(request)),
+        _ => Err(Refusal::Unsupported("write in a read-only txn")),
+    }
 }

@@ -40,6 +40,7 @@ const CHECKS: &[Check] = &[
     tls::validity,
     retention,
     token,
+    memory_limit,
 ];
 
 /// Runs all checks on the parsed settings.
@@ -64,5 +65,13 @@ fn token(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
     if let Err(message) = auth::token(&settings.text(name)) {
         let advice = "write simple, or jwt,sign-method=RS256,pub-key=FILE,priv-key=FILE,ttl=5m";
         diagnostics.push(settings.diagnostic(name, message, advice));
+    }
+}
+
+fn memory_limit(settings: &Settings, diagnostics: &mut Vec<Diagnostic>) {
+    let name = "memory-limit";
+    if (1..128_u64 << 20).contains(&settings.get(name)) {
+        let advice = "write 128MiB or more, or 0 for what the container or the machine allows";
+        diagnostics.push(settings.diagnostic(name, "the memory limit is too low", advice));
     }
 }

@@ -2,6 +2,7 @@
 
 use figment::value::{Empty, Value};
 
+use crate::byte_size;
 use crate::duration;
 use crate::feature_gates::FeatureGates;
 use crate::number::{NumberError, parse_bool, parse_int, parse_uint};
@@ -20,6 +21,8 @@ pub(crate) enum Kind {
     Uint32,
     /// A signed integer.
     Int,
+    /// A number of bytes, with or without a unit.
+    Size,
     /// A duration with units; in a YAML file an integer number of nanoseconds.
     Duration,
     /// Comma-separated URLs, also in a YAML file.
@@ -61,6 +64,7 @@ impl Kind {
     pub(crate) fn parse(self, text: &str) -> ParseResult {
         let value = match self {
             Kind::Text => Value::from(text),
+            Kind::Size => Value::from(byte_size::parse(text)?),
             Kind::Bool => Value::from(parse_bool(text).ok_or("parse error")?),
             Kind::Uint => Value::from(parse_uint(text, u64::MAX).map_err(number_error_message)?),
             Kind::Uint32 => Value::from(parse_uint32(text)?),
@@ -108,6 +112,10 @@ impl Kind {
                 Some(_) => expected("a whole number up to 4294967295"),
                 None => expected("a whole number from 0 without quotes"),
             },
+            Kind::Size => match text_of(value) {
+                Some(text) => self.parse(&text),
+                None => expected("a size, such as 700MiB"),
+            },
             Kind::Int => match signed_of(value) {
                 Some(number) => Ok(Some(Value::from(number))),
                 None => expected("a whole number without quotes"),
@@ -145,6 +153,7 @@ impl Kind {
             Kind::Bool => "write true or false".to_owned(),
             Kind::Uint => "write a whole number from 0".to_owned(),
             Kind::Uint32 => "write a whole number from 0 to 4294967295".to_owned(),
+            Kind::Size => byte_size::ADVICE.to_owned(),
             Kind::Int => "write a whole number".to_owned(),
             Kind::Duration => "write a number with a unit, such as 500ms, 5s or 1h30m".to_owned(),
             Kind::Urls => {

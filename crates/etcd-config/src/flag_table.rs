@@ -2,8 +2,8 @@
 
 use crate::flag::Flag;
 use crate::sections::{
-    auth, clustering, discovery, logging, member, monitoring, process, security, tracing, tuning,
-    unsafe_flags,
+    auth, clustering, discovery, logging, member, monitoring, process, resource_limits, security,
+    tracing, tuning, unsafe_flags,
 };
 
 /// The maximum edit distance between a misspelt name and the suggested flag.
@@ -26,6 +26,7 @@ pub(crate) const SECTIONS: &[Section] = &[
     Section { title: "Logging", flags: logging::FLAGS },
     Section { title: "Distributed tracing", flags: tracing::FLAGS },
     Section { title: "Features", flags: tuning::FLAGS },
+    Section { title: "Resource limits", flags: resource_limits::FLAGS },
     Section { title: "Unsafe feature", flags: unsafe_flags::FLAGS },
     Section { title: "Process", flags: process::FLAGS },
     Section { title: "Accepted without effect", flags: process::IGNORED },
@@ -83,7 +84,7 @@ mod tests {
     #[test]
     fn there_are_as_many_flags_as_etcd_has() {
         let ignored = flags().filter(|flag| flag.kind == Kind::Ignored).count();
-        assert_eq!((flags().count() - ignored, ignored), (113, 15));
+        assert_eq!((flags().count() - ignored - resource_limits::FLAGS.len(), ignored), (113, 15));
     }
 
     #[test]

@@ -14,6 +14,7 @@
 
 pub mod number;
 pub mod duration;
+mod byte_size;
 mod diagnostic;
 mod error;
 mod url;
@@ -39,6 +40,7 @@ mod derived_values;
 mod warning_checks;
 mod help;
 mod load;
+mod limits_file;
 mod deprecated;
 
 pub use crate::command_line::without_passwords;
@@ -47,6 +49,7 @@ pub use crate::deprecated::{Fault, Hazards, Place};
 pub use crate::diagnostic::{Diagnostic, Location, Position};
 pub use crate::error::Error;
 pub use crate::feature_gates::FeatureGates;
+pub use crate::limits_file::{LimitsFile, PrefixLimits, UserLimits};
 pub use crate::load::Loaded;
 pub use crate::sections::auth::{Auth, AuthToken, JwtOptions};
 pub use crate::sections::clustering::{
@@ -56,6 +59,7 @@ pub use crate::sections::discovery::{Discovery, DiscoveryFallback, Secret};
 pub use crate::sections::logging::{LogFormat, LogLevel, LogOutput, Logging};
 pub use crate::sections::member::Member;
 pub use crate::sections::monitoring::Monitoring;
+pub use crate::sections::resource_limits::ResourceLimits;
 pub use crate::sections::rotation::LogRotation;
 pub use crate::sections::security::{Security, TlsVersion};
 pub use crate::sections::tls::TlsSettings;

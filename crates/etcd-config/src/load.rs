@@ -11,6 +11,7 @@ use crate::config_file::ConfigFile;
 use crate::diagnostic::Diagnostic;
 use crate::error::Error;
 use crate::sections::process::CONFIG_FILE;
+use crate::sections::resource_limits::ResourceLimits;
 use crate::settings::{Assignment, Rules, Settings};
 use crate::variables::Variables;
 use crate::warning::Warning;
@@ -62,9 +63,24 @@ impl Config {
         environment: impl IntoIterator<Item = (OsString, OsString)>,
         default_route: impl FnOnce() -> Option<IpAddr>,
     ) -> Result<Loaded, Error> {
+        Ok(Config::load_with_limits(args, environment, default_route)?.0)
+    }
+
+    /// Like [`Config::load`], and also returns the flags that etcd does not have.
+    ///
+    /// # Errors
+    ///
+    /// As [`Config::load`].
+    pub fn load_with_limits(
+        args: impl IntoIterator<Item = OsString>,
+        environment: impl IntoIterator<Item = (OsString, OsString)>,
+        default_route: impl FnOnce() -> Option<IpAddr>,
+    ) -> Result<(Loaded, ResourceLimits), Error> {
         let arguments = match CommandLine::read(args)? {
-            CommandLine::Help => return Ok(Loaded::Help(help::text())),
-            CommandLine::Version => return Ok(Loaded::Version),
+            CommandLine::Help => {
+                return Ok((Loaded::Help(help::text()), ResourceLimits::default()));
+            }
+            CommandLine::Version => return Ok((Loaded::Version, ResourceLimits::default())),
             CommandLine::Start(arguments) => arguments,
         };
         let variables = Variables::from_process(environment);
@@ -82,7 +98,14 @@ impl Config {
             Config::extract(&settings).map_err(|diagnostic| Error::Invalid(vec![diagnostic]))?;
         warnings.extend(derived_values::derive(&mut config, default_route));
         warnings.extend(warning_checks::collect(&settings, &config));
-        Ok(Loaded::Run { config: Box::new(config), warnings })
+        let limits = settings.section().map_err(|diagnostic| Error::Invalid(vec![diagnostic]))?;
+        Ok((Loaded::Run { config: Box::new(config), warnings }, limits))
+    }
+}
+
+impl Default for ResourceLimits {
+    fn default() -> ResourceLimits {
+        Settings::new(Vec::new(), None, Rules::Flags).section().expect("the defaults are valid")
     }
 }
 
@@ -166,6 +189,7 @@ mod tests {
             (_, Kind::Bool) if flag.default == "true" => "false",
             (_, Kind::Bool) => "true",
             (_, Kind::Uint | Kind::Uint32 | Kind::Int) => "7",
+            (_, Kind::Size) => "700MiB",
             (_, Kind::Duration) => return ("7s".to_owned(), "7000000000".to_owned()),
             (_, Kind::Urls | Kind::Origins) => "http://127.0.0.1:7",
             (_, Kind::List | Kind::Set) => return ("a,b".to_owned(), "[a, b]".to_owned()),
@@ -190,8 +214,11 @@ mod tests {
     }
 
     fn fields(settings: &Settings, flag: &Flag) -> serde_json::Map<String, serde_json::Value> {
+        let limits: ResourceLimits = settings.section().expect("valid limits");
+        let limits = serde_json::to_value(limits).expect("plain values");
+        let limits = limits.as_object().expect("a mapping").clone();
         match Config::extract(settings) {
-            Ok(config) => config.fields(),
+            Ok(config) => config.fields().into_iter().chain(limits).collect(),
             Err(diagnostic) => panic!("{}: {diagnostic}", flag.name),
         }
     }

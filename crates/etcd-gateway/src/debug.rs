@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::http_methods::{get, text};
 use crate::{AppState, Profiling};
-use crate::{cpu_profile, debug_events, debug_requests, heap_profile, redirects};
+use crate::{cpu_profile, debug_events, debug_memory, debug_requests, heap_profile, redirects};
 
 /// Go's profiles that this server does not support, each with the reason.
 const UNSUPPORTED_PROFILES: &[(&str, &str)] = &[
@@ -25,9 +25,11 @@ const UNSUPPORTED_PROFILES: &[(&str, &str)] = &[
     ("trace", "there is no tracer of Go's kind; see --enable-distributed-tracing"),
 ];
 
-/// The routes for `/debug/vars` and, if profiling is on, `/debug/pprof/`.
+/// The routes for `/debug/vars`, `/debug/memory` and, if profiling is on, `/debug/pprof/`.
 pub(crate) fn routes(profiling: Profiling) -> Router<AppState> {
-    let router = Router::new().route("/debug/vars", get(vars));
+    let router = Router::new()
+        .route("/debug/vars", get(vars))
+        .route("/debug/memory", get(debug_memory::page));
     if profiling == Profiling::Off {
         return router;
     }

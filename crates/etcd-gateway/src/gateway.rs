@@ -6,6 +6,7 @@ use axum::body::{Body, HttpBody};
 use axum::extract::Request;
 use axum::response::Response;
 use bytes::Bytes;
+use etcd_budget::{Budget, Client};
 use etcd_proto::grpc_framing::with_prefix;
 use futures_util::stream;
 use http::request::Parts;
@@ -18,10 +19,10 @@ use tower::{Service, ServiceExt};
 
 use crate::bindings::{self, Binding};
 use crate::gateway_error::{GatewayError, JSON};
-use crate::grpc_call::{CallResponse, Next, Services, call};
+use crate::grpc_call::{Services, call};
 use crate::json_reader::{JsonReader, Value};
+use crate::json_response::JsonResponse;
 use crate::metadata::{self, Metadata};
-use crate::proto_to_json::print;
 
 /// The maximum ratio of JSON size to protobuf size. base64 adds a third; the rest is for field
 /// names and whitespace.
@@ -39,6 +40,7 @@ pub struct Gateway {
     services: Services,
     /// The maximum size of a JSON message, in bytes.
     pub(crate) json_limit: usize,
+    pub(crate) budget: Budget,
 }
 
 impl Gateway {
@@ -54,7 +56,11 @@ impl Gateway {
     {
         let services = services.map_response(|response| response.map(Body::new));
         let services = BoxCloneSyncService::new(services);
-        Gateway { services, json_limit: JSON_FACTOR * DEFAULT_MESSAGE_BYTES }
+        Gateway {
+            services,
+            json_limit: JSON_FACTOR * DEFAULT_MESSAGE_BYTES,
+            budget: Budget::default(),
+        }
     }
 
     /// Sets the maximum gRPC message size of the services. A JSON message may be four times as
@@ -62,6 +68,23 @@ impl Gateway {
     #[must_use]
     pub fn with_max_message_bytes(self, bytes: usize) -> Gateway {
         Gateway { json_limit: bytes.saturating_mul(JSON_FACTOR), ..self }
+    }
+
+    /// Counts large requests and responses against a budget.
+    #[must_use]
+    pub fn with_budget(self, budget: Budget) -> Gateway {
+        Gateway { budget, ..self }
+    }
+
+    async fn call(
+        self,
+        binding: &Binding,
+        metadata: Metadata,
+        request: Body,
+    ) -> Result<JsonResponse, GatewayError> {
+        let client = client(metadata.remote);
+        let response = call(self.services, binding.rpc, metadata, request).await?;
+        Ok(JsonResponse::new(response, binding.method.clone(), self.budget, client))
     }
 
     /// Handles a request that has arrived over HTTP or a WebSocket.
@@ -77,7 +100,8 @@ impl Gateway {
             Ok(metadata) => metadata,
             Err(error) => return error.into_response(),
         };
-        let reader = JsonReader::new(body, self.json_limit);
+        let reader =
+            JsonReader::new(body, self.json_limit, self.budget.clone(), client(metadata.remote));
         let result = match binding.method.is_server_streaming() {
             true => self.stream(&binding, metadata, reader).await,
             false => self.unary(&binding, metadata, reader).await,
@@ -93,26 +117,26 @@ impl Gateway {
     ) -> Result<Response, GatewayError> {
         let accepts_trailers = metadata.accepts_trailers;
         let request = single_message(&binding.method.input(), &mut reader).await?;
-        let mut response = call(self.services, binding.rpc, metadata, request).await?;
-        let message = match response.next().await {
-            Next::Message(message) => message,
-            Next::End(Err(error)) if accepts_trailers => {
-                return Ok(with_trailers(error.into_response(), &response.headers));
+        let mut response = self.call(binding, metadata, request).await?;
+        let headers = std::mem::take(&mut response.call.headers);
+        let text = match response.next().await {
+            Ok(Some(text)) => text,
+            Err(error) if accepts_trailers => {
+                return Ok(with_trailers(error.into_response(), &headers));
             }
-            Next::End(Err(error)) => return Err(error),
-            Next::End(Ok(())) => {
+            Err(error) => return Err(error),
+            Ok(None) => {
                 return Err(GatewayError::new(
                     Code::Internal,
                     "the call returned no response message",
                 ));
             }
         };
-        if let Next::End(Err(error)) = response.next().await {
-            return Err(error);
+        if response.is_in_message() {
+            return Ok(respond(StatusCode::OK, &headers, response.into_body(text)));
         }
-        let mut text = Vec::new();
-        print_json(&binding.method.output(), message, &mut text)?;
-        Ok(respond(StatusCode::OK, &response.headers, Body::from(text)))
+        response.next().await?;
+        Ok(respond(StatusCode::OK, &headers, Body::from(text)))
     }
 
     async fn stream(
@@ -126,16 +150,13 @@ impl Gateway {
             true => message_stream(input, reader),
             false => single_message(&input, &mut reader).await?,
         };
-        let mut response = call(self.services, binding.rpc, metadata, request).await?;
+        let mut response = self.call(binding, metadata, request).await?;
+        let headers = std::mem::take(&mut response.call.headers);
         // An error before the first message still determines the HTTP status.
         Ok(match response.next().await {
-            Next::Message(first) => {
-                let headers = response.headers.clone();
-                let lines = Lines { output: binding.method.output(), first: Some(first), response };
-                respond(StatusCode::OK, &headers, lines.into_body())
-            }
-            Next::End(Ok(())) => Response::new(Body::empty()),
-            Next::End(Err(error)) => stream_error(&error),
+            Ok(Some(first)) => respond(StatusCode::OK, &headers, response.into_body(first)),
+            Ok(None) => Response::new(Body::empty()),
+            Err(error) => stream_error(&error),
         })
     }
 }
@@ -177,48 +198,9 @@ fn message_stream(message: MessageDescriptor, reader: JsonReader) -> Body {
     Body::from_stream(messages)
 }
 
-/// A response stream, written as one line of JSON per message.
-struct Lines {
-    output: MessageDescriptor,
-    first: Option<Bytes>,
-    response: CallResponse,
-}
-
-impl Lines {
-    fn into_body(self) -> Body {
-        let lines = stream::unfold(Some(self), async |lines| {
-            let mut lines = lines?;
-            let next = match lines.first.take() {
-                Some(message) => Next::Message(message),
-                None => lines.response.next().await,
-            };
-            let line = match next {
-                Next::Message(message) => lines.line(message),
-                Next::End(Ok(())) => return None,
-                Next::End(Err(error)) => Err(error),
-            };
-            Some(match line {
-                Ok(line) => (Ok::<_, Infallible>(line), Some(lines)),
-                Err(error) => (Ok(error.line()), None),
-            })
-        });
-        Body::from_stream(lines)
-    }
-
-    fn line(&self, message: Bytes) -> Result<Vec<u8>, GatewayError> {
-        let mut line = b"{\"result\":".to_vec();
-        print_json(&self.output, message, &mut line)?;
-        line.extend_from_slice(b"}\n");
-        Ok(line)
-    }
-}
-
-fn print_json(
-    message: &MessageDescriptor,
-    wire: Bytes,
-    text: &mut Vec<u8>,
-) -> Result<(), GatewayError> {
-    print(message, wire, text).map_err(|reason| GatewayError::new(Code::Internal, reason))
+/// A client as the budget knows it. Its user is not known before the call.
+pub(crate) fn client(remote: Option<etcd_transport::Remote>) -> Client {
+    Client::at(remote.and_then(|remote| remote.socket_address()))
 }
 
 fn respond(status: StatusCode, metadata: &HeaderMap, body: Body) -> Response {

@@ -5,7 +5,6 @@ use std::future::Future;
 
 use axum::body::Body;
 use bytes::Bytes;
-use etcd_proto::grpc_framing::MessageReader;
 use etcd_proto::grpc_timeout::GRPC_TIMEOUT;
 use http::{HeaderMap, HeaderValue, Request, Response, header};
 use http_body_util::BodyExt;
@@ -20,12 +19,11 @@ use crate::metadata::Metadata;
 /// The member's gRPC services.
 pub(crate) type Services = BoxCloneSyncService<Request<Body>, Response<Body>, Infallible>;
 
-/// The response of a gRPC call, whose messages are read one after the other.
+/// The response of a gRPC call, whose frames are read one after the other.
 pub(crate) struct CallResponse {
     /// The response metadata.
     pub(crate) headers: HeaderMap,
     body: Body,
-    messages: MessageReader,
     /// The final status, if the call ended without a body.
     ended: Option<Result<(), GatewayError>>,
     deadline: Option<Instant>,
@@ -34,7 +32,7 @@ pub(crate) struct CallResponse {
 /// The next item of a response stream.
 #[derive(Debug)]
 pub(crate) enum Next {
-    Message(Bytes),
+    Data(Bytes),
     /// The stream has ended with this status.
     End(Result<(), GatewayError>),
 }
@@ -48,6 +46,9 @@ pub(crate) async fn call(
     body: Body,
 ) -> Result<CallResponse, GatewayError> {
     let mut request = Request::post(path).body(body).expect("gRPC paths are valid URIs");
+    if let Some(remote) = metadata.remote {
+        request.extensions_mut().insert(remote);
+    }
     let headers = request.headers_mut();
     *headers = metadata.headers;
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
@@ -84,32 +85,27 @@ impl CallResponse {
         ended: Option<Result<(), GatewayError>>,
         deadline: Option<Instant>,
     ) -> CallResponse {
-        CallResponse { headers, body, messages: MessageReader::default(), ended, deadline }
+        CallResponse { headers, body, ended, deadline }
     }
 
-    /// The next message, or the end.
+    /// The next frame, or the end.
     pub(crate) async fn next(&mut self) -> Next {
         if let Some(ended) = self.ended.take() {
             return Next::End(ended);
         }
-        loop {
-            if let Some(message) = self.messages.next_message() {
-                return Next::Message(message);
-            }
-            let frame = match with_deadline(self.deadline, self.body.frame()).await {
-                Ok(frame) => frame,
-                Err(deadline_exceeded) => return Next::End(Err(deadline_exceeded)),
-            };
-            let Some(Ok(frame)) = frame else {
-                let text = "server closed the stream without sending trailers";
-                return Next::End(Err(GatewayError::new(Code::Internal, text)));
-            };
-            match frame.into_data() {
-                Ok(data) => self.messages.push(data),
-                Err(frame) => {
-                    let trailers = frame.into_trailers().unwrap_or_default();
-                    return Next::End(final_status(&trailers).unwrap_or(Ok(())));
-                }
+        let frame = match with_deadline(self.deadline, self.body.frame()).await {
+            Ok(frame) => frame,
+            Err(deadline_exceeded) => return Next::End(Err(deadline_exceeded)),
+        };
+        let Some(Ok(frame)) = frame else {
+            let text = "server closed the stream without sending trailers";
+            return Next::End(Err(GatewayError::new(Code::Internal, text)));
+        };
+        match frame.into_data() {
+            Ok(data) => Next::Data(data),
+            Err(frame) => {
+                let trailers = frame.into_trailers().unwrap_or_default();
+                Next::End(final_status(&trailers).unwrap_or(Ok(())))
             }
         }
     }

@@ -4,7 +4,9 @@ use axum::Json;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use http::{HeaderMap, StatusCode};
+use etcd_budget::{Client, Pool};
+use etcd_transport::Connection;
+use http::{Extensions, HeaderMap, StatusCode};
 use serde::{Deserialize, Serialize};
 
 use crate::AppState;
@@ -45,6 +47,7 @@ struct Header {
 pub(crate) async fn hash_kv(
     State(state): State<AppState>,
     headers: HeaderMap,
+    extensions: Extensions,
     body: Bytes,
 ) -> Response {
     let own = state.cluster.to_string();
@@ -54,8 +57,22 @@ pub(crate) async fn hash_kv(
     let Ok(HashKvRequest { revision }) = serde_json::from_slice(&body) else {
         return text(StatusCode::BAD_REQUEST, "error unmarshalling request\n");
     };
+    let address =
+        extensions.get::<Connection>().and_then(|connection| connection.remote.socket_address());
+    let memory = match state
+        .views
+        .budget()
+        .reserve(Pool::Hashes, &Client::at(address), Pool::MIN_BYTES / 2)
+        .await
+    {
+        Ok(memory) => memory,
+        Err(error) => return text(StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")),
+    };
     let mvcc = state.views.mvcc.clone();
-    let hashing = tokio::task::spawn_blocking(move || (mvcc.hash_kv(revision), mvcc.revision()));
+    let hashing = tokio::task::spawn_blocking(move || {
+        let _memory = memory;
+        (mvcc.hash_kv(revision), mvcc.revision())
+    });
     let (hash, revision) = hashing.await.expect("hashing does not panic and is not cancelled");
     match hash {
         Err(error) => text(StatusCode::BAD_REQUEST, format!("{error}\n")),

@@ -1,7 +1,10 @@
 //! Splits a request body into JSON values as it arrives.
 
-use axum::body::Body;
+use std::pin::pin;
+
+use axum::body::{Body, HttpBody as _};
 use bytes::{Bytes, BytesMut};
+use etcd_budget::{Budget, Client, Pool, Reservation};
 use etcd_nesting::with_stack;
 use http_body_util::BodyExt;
 use prost_reflect::MessageDescriptor;
@@ -11,6 +14,11 @@ use crate::gateway_error::GatewayError;
 use crate::json_scanner::{ScanResult, Scanner};
 use crate::json_to_proto::transcode;
 
+/// A value up to this length needs no reservation.
+const SMALL_BYTES: usize = 48 << 10;
+/// How often a value is in memory, as JSON and as protobuf.
+const COPIES: usize = 2;
+
 /// Reads JSON values from a body.
 pub(crate) struct JsonReader {
     body: Body,
@@ -18,6 +26,9 @@ pub(crate) struct JsonReader {
     limit: usize,
     buffer: BytesMut,
     has_ended: bool,
+    client: Client,
+    /// Held until the next value is read.
+    memory: Reservation,
 }
 
 /// A syntactically valid JSON value.
@@ -36,14 +47,20 @@ impl Value {
 }
 
 impl JsonReader {
-    pub(crate) fn new(body: Body, limit: usize) -> JsonReader {
-        JsonReader { body, limit, buffer: BytesMut::new(), has_ended: false }
+    pub(crate) fn new(body: Body, limit: usize, budget: Budget, client: Client) -> JsonReader {
+        let memory = budget.reservation(Pool::Requests, client.clone());
+        JsonReader { body, limit, buffer: BytesMut::new(), has_ended: false, client, memory }
     }
 
     /// Returns the next value, or `None` at the end of the body. Syntax errors have Go's messages.
     pub(crate) async fn next(&mut self) -> Result<Option<Value>, GatewayError> {
         let mut scanner = Scanner::new();
         let mut scanned = 0;
+        if self.memory.bytes() > 0 {
+            self.buffer = BytesMut::from(&self.buffer[..]);
+            self.memory.resize(0);
+        }
+        let mut stalled = pin!(self.memory.budget().clone().stall_timeout());
         loop {
             while let Some(byte) = self.buffer.get(scanned) {
                 if scanned >= self.limit {
@@ -66,8 +83,39 @@ impl JsonReader {
                     false => Err(GatewayError::invalid("unexpected EOF")),
                 };
             }
-            self.read().await.map_err(GatewayError::invalid)?;
+            let is_large = self.buffer.len() > SMALL_BYTES;
+            if is_large {
+                self.reserve().await?;
+            }
+            tokio::select! {
+                biased;
+                read = self.read() => read.map_err(GatewayError::invalid)?,
+                () = &mut stalled, if is_large => {
+                    self.memory.budget().report("stalled-client", &self.client);
+                    return Err(GatewayError::deadline_exceeded());
+                }
+            }
         }
+    }
+
+    /// Reserves the memory of a large value: all of it, if the body has told its length.
+    async fn reserve(&mut self) -> Result<(), GatewayError> {
+        let rest = usize::try_from(self.body.size_hint().lower()).unwrap_or(usize::MAX);
+        if self.memory.try_resize(COPIES * self.buffer.len().saturating_add(rest).min(self.limit)) {
+            tokio::task::yield_now().await;
+            return Ok(());
+        }
+        self.buffer = BytesMut::new();
+        self.memory.resize(0);
+        // A client that is still sending would see a reset in place of the refusal.
+        let (body, budget) = (&mut self.body, self.memory.budget());
+        let discard = async { while let Some(Ok(_)) = body.frame().await {} };
+        tokio::select! {
+            () = discard => {}
+            () = budget.clone().stall_timeout() => {}
+        }
+        let error = budget.refuse(Pool::Requests, &self.client).await;
+        Err(GatewayError::new(Code::Unavailable, error.to_string()))
     }
 
     fn too_long(&self) -> GatewayError {
@@ -111,7 +159,7 @@ mod tests {
     async fn read(body: &'static str, size: usize) -> (Vec<String>, Result<(), GatewayError>) {
         let chunks = body.as_bytes().chunks(size).map(|chunk| Ok::<_, Infallible>(chunk.to_vec()));
         let body = Body::from_stream(futures_util::stream::iter(chunks));
-        let mut values = JsonReader::new(body, LIMIT);
+        let mut values = JsonReader::new(body, LIMIT, Budget::default(), Client::default());
         let mut read = Vec::new();
         loop {
             match values.next().await {
@@ -154,7 +202,12 @@ mod tests {
             assert_eq!(ended.expect_err("too long").status(), 429);
         }
         let endless = futures_util::stream::repeat_with(|| Ok::<_, Infallible>(" "));
-        let mut values = JsonReader::new(Body::from_stream(endless), LIMIT);
+        let mut values = JsonReader::new(
+            Body::from_stream(endless),
+            LIMIT,
+            Budget::default(),
+            Client::default(),
+        );
         assert_eq!(values.next().await.expect_err("too long").status(), 429);
     }
 }

@@ -6,7 +6,7 @@ use axum::http::request::Parts;
 use base64::Engine;
 use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD};
 use etcd_proto::grpc_timeout::{self, GRPC_TIMEOUT};
-use etcd_transport::Connection;
+use etcd_transport::{Connection, Remote};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 
 use crate::gateway_error::GatewayError;
@@ -54,6 +54,8 @@ pub(crate) struct Metadata {
     pub(crate) timeout: Option<Timeout>,
     /// Whether the client has sent `TE: trailers`.
     pub(crate) accepts_trailers: bool,
+    /// The address of the client, for the budget.
+    pub(crate) remote: Option<Remote>,
 }
 
 /// The timeout of a call, as a duration and as a `grpc-timeout` value.
@@ -70,6 +72,7 @@ pub(crate) fn incoming(parts: &Parts) -> Result<Metadata, GatewayError> {
         headers: HeaderMap::new(),
         timeout: timeout(&parts.headers)?,
         accepts_trailers: String::from_utf8_lossy(accepted).to_lowercase().contains("trailers"),
+        remote: remote(parts),
     };
     for (name, value) in &parts.headers {
         if *name == header::AUTHORIZATION {
@@ -196,6 +199,11 @@ fn timeout(headers: &HeaderMap) -> Result<Option<Timeout>, GatewayError> {
         let text = HeaderValue::try_from(grpc_timeout::format(duration));
         Timeout { duration, text: text.expect("a timeout is visible ASCII") }
     }))
+}
+
+/// The address of the client.
+pub(crate) fn remote(parts: &Parts) -> Option<Remote> {
+    parts.extensions.get::<Connection>().map(|connection| connection.remote)
 }
 
 #[cfg(test)]

@@ -21,39 +21,64 @@ pub(crate) fn print(
     text: &mut Vec<u8>,
 ) -> Result<(), String> {
     text.push(b'{');
-    let mut list: Option<FieldDescriptor> = None;
-    let mut is_first = true;
+    let mut object = Object::default();
     while wire.has_remaining() {
-        let (number, wire_type) = decode_key(&mut wire).map_err(decode_error)?;
-        let Some(field) = message.get_field(number) else {
-            let context = DecodeContext::default();
-            skip_field(wire_type, number, &mut wire, context).map_err(decode_error)?;
-            continue;
-        };
-        let continues = list.as_ref().is_some_and(|open| open.number() == number);
-        if continues {
-            text.push(b',');
-        } else {
-            if list.take().is_some() {
-                text.push(b']');
-            }
-            if !std::mem::take(&mut is_first) {
-                text.push(b',');
-            }
-            print_string(field.name(), text);
-            text.push(b':');
-            if field.is_list() {
-                text.push(b'[');
-                list = Some(field.clone());
-            }
-        }
-        print_value(&field, wire_type, &mut wire, text)?;
+        object.print_field(message, &mut wire, text)?;
     }
-    if list.is_some() {
-        text.push(b']');
-    }
-    text.push(b'}');
+    object.close(text);
     Ok(())
+}
+
+/// A JSON object that is being printed.
+#[derive(Default)]
+pub(crate) struct Object {
+    /// The number of the field whose array is open.
+    list: Option<u32>,
+    has_fields: bool,
+}
+
+impl Object {
+    /// Takes one field of `message` from `wire`.
+    pub(crate) fn print_field(
+        &mut self,
+        message: &MessageDescriptor,
+        wire: &mut Bytes,
+        text: &mut Vec<u8>,
+    ) -> Result<(), String> {
+        let (number, wire_type) = decode_key(wire).map_err(decode_error)?;
+        let Some(field) = message.get_field(number) else {
+            return skip_field(wire_type, number, wire, DecodeContext::default())
+                .map_err(decode_error);
+        };
+        self.start_value(&field, text);
+        print_value(&field, wire_type, wire, text)
+    }
+
+    /// Prints what comes before a value of `field`.
+    pub(crate) fn start_value(&mut self, field: &FieldDescriptor, text: &mut Vec<u8>) {
+        if self.list == Some(field.number()) {
+            return text.push(b',');
+        }
+        if self.list.take().is_some() {
+            text.push(b']');
+        }
+        if std::mem::replace(&mut self.has_fields, true) {
+            text.push(b',');
+        }
+        print_string(field.name(), text);
+        text.push(b':');
+        if field.is_list() {
+            text.push(b'[');
+            self.list = Some(field.number());
+        }
+    }
+
+    pub(crate) fn close(&self, text: &mut Vec<u8>) {
+        if self.list.is_some() {
+            text.push(b']');
+        }
+        text.push(b'}');
+    }
 }
 
 fn print_value(

@@ -11,6 +11,8 @@ use crate::AppState;
 
 /// The header in which `/version` of the peer listener has the member's time, as in RFC 3339.
 pub const TIME_HEADER: &str = "x-etcd-time";
+/// The header that `/version` of the peer listener has if the member applies quotas of prefixes.
+pub const PREFIX_QUOTAS_HEADER: &str = "x-etcd-prefix-quotas";
 
 /// The body of `/version`; etcd's fields in etcd's order, then the version of this server itself.
 #[derive(Serialize)]
@@ -35,5 +37,5 @@ pub(crate) async fn version(State(state): State<AppState>) -> Json<Version> {
 /// Also sends the time, so that members can compare their clocks. `Date` has only seconds.
 pub(crate) async fn peer_version(state: State<AppState>) -> impl IntoResponse {
     let now = humantime::format_rfc3339_millis(SystemTime::now()).to_string();
-    ([(TIME_HEADER, now)], version(state).await)
+    ([(TIME_HEADER, now)], [(PREFIX_QUOTAS_HEADER, "1")], version(state).await)
 }

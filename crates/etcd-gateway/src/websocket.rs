@@ -8,18 +8,24 @@ use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
 use axum::extract::{FromRequestParts, Request};
 use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
+use etcd_budget::{Budget, Client, Pool};
 use futures_util::stream::{SplitSink, SplitStream};
 use futures_util::{SinkExt, StreamExt, stream};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use http_body_util::BodyExt;
 use tokio::sync::mpsc;
+use tonic::Code;
 
-use crate::Gateway;
+use crate::gateway::client;
+use crate::gateway_error::GatewayError;
 use crate::http_methods::text;
+use crate::{Gateway, metadata};
 
 /// The number of incoming messages that are buffered for the call.
 const QUEUE_CAPACITY: usize = 1;
+/// The buffer that every socket keeps.
+const READ_BUFFER_BYTES: usize = 8 << 10;
 /// The authorization scheme, which is also the WebSocket subprotocol.
 const BEARER: &str = "Bearer";
 /// The name of the cookie with the auth token.
@@ -48,6 +54,7 @@ pub(crate) async fn serve(gateway: Gateway, path: String, request: Request) -> R
     let limit = gateway.json_limit;
     upgrade
         .protocols([BEARER])
+        .read_buffer_size(READ_BUFFER_BYTES)
         .max_message_size(limit)
         .max_frame_size(limit)
         .on_upgrade(async move |socket| run_call(gateway, path, call, socket).await)
@@ -90,6 +97,7 @@ fn call_parts(handshake: &Parts) -> Parts {
     }
     let (mut parts, ()) = http::Request::post("/").body(()).expect("valid").into_parts();
     parts.headers = headers;
+    parts.extensions = handshake.extensions.clone();
     parts
 }
 
@@ -112,9 +120,10 @@ async fn run_call(gateway: Gateway, path: String, call: Parts, socket: WebSocket
         let message = receiver.recv().await?;
         Some((Ok::<_, Infallible>(message), receiver))
     });
+    let (budget, client) = (gateway.budget.clone(), client(metadata::remote(&call)));
     let responding = async {
         let response = gateway.handle(&path, call, Body::from_stream(messages)).await;
-        write(response.into_body(), sink).await;
+        write(response.into_body(), sink, &budget, client).await;
     };
     tokio::select! {
         () = responding => {}
@@ -138,16 +147,33 @@ async fn read(mut source: SplitStream<WebSocket>, sender: mpsc::Sender<Bytes>) {
     }
 }
 
-/// Sends each line of a response as a message.
-async fn write(mut body: Body, mut sink: SplitSink<WebSocket, Message>) {
+/// Sends each line of a response as a message, for which it must be whole. Lines end with chunks.
+async fn write(
+    mut body: Body,
+    mut sink: SplitSink<WebSocket, Message>,
+    budget: &Budget,
+    client: Client,
+) {
     let mut text = BytesMut::new();
-    while let Some(Ok(frame)) = body.frame().await {
+    let mut memory = budget.reservation(Pool::Responses, client.clone());
+    while let Some(frame) = body.frame().await {
+        let Ok(frame) = frame else { return };
+        // The line is copied into a message, and that into the buffer of the socket.
+        let bytes = 3 * text.len();
+        if bytes > 0 && (budget.check_whole(&client, bytes).is_err() || !memory.try_resize(bytes)) {
+            drop((text, body, memory));
+            let error = budget.refuse(Pool::Responses, &client).await;
+            let line = GatewayError::new(Code::Unavailable, error.to_string()).line();
+            send(&mut sink, line.trim_ascii_end()).await;
+            return;
+        }
         text.extend_from_slice(&frame.into_data().unwrap_or_default());
-        while let Some(end) = text.iter().position(|byte| *byte == b'\n') {
-            let line = text.split_to(end + 1);
-            if send(&mut sink, &line[..end]).await.is_none() {
+        if let Some(line) = text.strip_suffix(b"\n") {
+            if send(&mut sink, line).await.is_none() {
                 return;
             }
+            text = BytesMut::new();
+            memory = budget.reservation(Pool::Responses, client.clone());
         }
     }
     if !text.is_empty() {

@@ -2,6 +2,7 @@
 
 use axum::Router;
 use etcd_api::Services;
+use etcd_budget::Budget;
 use etcd_config::{Member, Monitoring, Url};
 use etcd_transport::{ClientListener, ListenOptions, ServerTls};
 use tokio_util::sync::CancellationToken;
@@ -63,17 +64,19 @@ impl ClientListeners {
         self,
         grpc: Services,
         http: Router,
+        budget: &Budget,
         tasks: &TaskTracker,
         stop: &CancellationToken,
     ) {
         let main_http = match self.http {
             None => http,
             Some(listener) => {
+                let listener = listener.with_budget(budget.clone());
                 tasks.spawn(listener.serve(Router::new(), http, stop.clone()));
                 Router::new()
             }
         };
-        tasks.spawn(self.main.serve(grpc, main_http, stop.clone()));
+        tasks.spawn(self.main.with_budget(budget.clone()).serve(grpc, main_http, stop.clone()));
     }
 }
 

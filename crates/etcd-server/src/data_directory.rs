@@ -39,6 +39,7 @@ pub(crate) struct DataDirectory {
 /// The paths of the data directory, and whether writes are synced.
 #[derive(Debug, Clone)]
 pub(crate) struct DataLocation {
+    pub(crate) storage: StorageOptions,
     pub(crate) paths: DataPaths,
     pub(crate) sync: bool,
 }
@@ -47,7 +48,7 @@ impl DataDirectory {
     /// Opens or creates the directory. The state is opened only for reads: the caller makes it writable once all
     /// of it was read without an error. Blocks on the disk.
     pub(crate) fn open(location: &DataLocation) -> Result<DataDirectory, Error> {
-        let DataLocation { paths, sync } = location;
+        let DataLocation { paths, sync, .. } = location;
         // Created one by one, so that an error names the configured directory.
         create(&paths.data_dir)?;
         create(&paths.member())?;
@@ -57,7 +58,7 @@ impl DataDirectory {
         let options = LogOptions { sync: *sync };
         let log = Log::open(&log_path, &options)?;
         let (identity, initial_members) = (Identity::load(&log)?, read_initial_members(&log)?);
-        let storage = Storage::open_to_read(&state, StorageOptions::default())?;
+        let storage = Storage::open_to_read(&state, location.storage.clone())?;
         let applied = storage.as_ref().map_or(Ok(Applied::default()), Applied::load)?.position;
         let checked = etcd_raft::check_state(&log, applied);
         checked.map_err(|error| etcd_storage::Error::Damaged {
@@ -75,7 +76,7 @@ impl DataDirectory {
         }
         let storage = match storage {
             Some(storage) => storage,
-            None => Storage::open(&state, StorageOptions::default())?,
+            None => Storage::open(&state, location.storage.clone())?,
         };
         if identity.is_none() && *sync {
             sync_parents(&log_path)?;
@@ -233,7 +234,7 @@ mod tests {
 
     fn open(data: &Path) -> DataDirectory {
         let paths = DataPaths { data_dir: data.to_owned(), wal_dir: None };
-        let location = DataLocation { paths, sync: false };
+        let location = DataLocation { paths, sync: false, storage: StorageOptions::default() };
         DataDirectory::open(&location).expect("the data directory opens")
     }
 

@@ -5,7 +5,7 @@ use std::net::{IpAddr, UdpSocket};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use etcd_config::{Config, Loaded, LogOutput, Warning, WarningLevel};
+use etcd_config::{Config, Loaded, LogOutput, ResourceLimits, Warning, WarningLevel};
 use rustix::process::getpid;
 use signal_hook::consts::{SIGALRM, SIGINT, SIGTERM, SIGUSR1, SIGUSR2};
 use signal_hook::low_level::emulate_default_handler;
@@ -28,10 +28,10 @@ enum Exit {
 pub fn run() -> ExitCode {
     ignore_unused_signals();
     let arguments = std::env::args_os().skip(1);
-    match Config::load(arguments, std::env::vars_os(), default_route) {
-        Ok(Loaded::Help(text)) => print(&text),
-        Ok(Loaded::Version) => print(&version::text()),
-        Ok(Loaded::Run { config, warnings }) => start(*config, warnings),
+    match Config::load_with_limits(arguments, std::env::vars_os(), default_route) {
+        Ok((Loaded::Help(text), _)) => print(&text),
+        Ok((Loaded::Version, _)) => print(&version::text()),
+        Ok((Loaded::Run { config, warnings }, limits)) => start(*config, limits, warnings),
         Err(error @ etcd_config::Error::Usage(_)) => {
             // Standard error may be closed.
             let _ = write!(std::io::stderr(), "{error}");
@@ -54,7 +54,7 @@ pub(crate) fn ignore_unused_signals() {
     }
 }
 
-fn start(config: Config, warnings: Vec<Warning>) -> ExitCode {
+fn start(config: Config, resources: ResourceLimits, warnings: Vec<Warning>) -> ExitCode {
     if let Err(error) = logging::init(&config.logging) {
         log_to_stderr();
         tracing::error!(target: FATAL, %error, "cannot open a log output");
@@ -80,7 +80,7 @@ fn start(config: Config, warnings: Vec<Warning>) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let exit = match runtime {
         Ok(runtime) => {
-            let exit = runtime.block_on(serve(config));
+            let exit = runtime.block_on(serve(config, resources));
             runtime.shutdown_background();
             exit
         }
@@ -94,7 +94,7 @@ fn start(config: Config, warnings: Vec<Warning>) -> ExitCode {
 }
 
 /// Runs the member until a signal, a fatal error, or its removal.
-async fn serve(config: Config) -> Exit {
+async fn serve(config: Config, resources: ResourceLimits) -> Exit {
     let signals = (signal(SignalKind::terminate()), signal(SignalKind::interrupt()));
     let (Ok(mut terminate), Ok(mut interrupt)) = signals else {
         return fail(&Error::Configuration("cannot listen for signals".to_owned()));
@@ -109,7 +109,7 @@ async fn serve(config: Config) -> Exit {
         signal
     };
     let server = tokio::select! {
-        started = Server::start(config) => match started {
+        started = Server::start_with_limits(config, resources) => match started {
             Ok(server) => server,
             Err(error) => return fail(&error),
         },

@@ -11,11 +11,11 @@ use std::time::Duration;
 
 use etcd_api::{Authentication, Metrics, Stopping};
 use etcd_apply::{Reply, Views};
-use etcd_config::{Auth, Config, Logging, Member, Monitoring, Tuning};
+use etcd_config::{Auth, Config, Logging, Member, Monitoring, ResourceLimits, Tuning};
 use etcd_gateway::{AppState, ProbeMetrics, Profiling};
 use etcd_migration::DataPaths;
 use etcd_raft::{Identity, Raft};
-use etcd_spans::Spans;
+use etcd_spans::{Recent, Spans};
 use etcd_transport::{Dialer, PeerListener};
 use prometheus::Registry;
 use tokio::time::Instant;
@@ -27,6 +27,8 @@ use self::data_loader::{DataLoader, LoadedData};
 use crate::blocking::blocking;
 use crate::client_listeners::ClientListeners;
 use crate::corruption::CorruptionChecker;
+use crate::limits_file::TenantLimits;
+use crate::memory_budget;
 use crate::spans::Tracers;
 use crate::traced_applier::TracedApplier;
 use crate::version::ETCD_VERSION;
@@ -76,7 +78,20 @@ impl Server {
     /// The configuration does not match the machine or the cluster, or the data cannot be used. Data that
     /// were readable before are not changed.
     pub async fn start(config: Config) -> Result<Server, Error> {
+        Server::start_with_limits(config, ResourceLimits::default()).await
+    }
+
+    /// Like [`Server::start`], with other limits than the default ones.
+    ///
+    /// # Errors
+    /// As [`Server::start`].
+    pub async fn start_with_limits(
+        config: Config,
+        limits: ResourceLimits,
+    ) -> Result<Server, Error> {
         log_configuration(&config);
+        let budget = memory_budget::options(&limits);
+        let tenant_limits = TenantLimits::load(limits)?;
         let Config { member, clustering, discovery, security, auth, .. } = config;
         let Config { monitoring, logging, tracing, tuning, hazards, .. } = config;
         memory_lock::lock_if_configured(&member)?;
@@ -89,8 +104,9 @@ impl Server {
         let dialer = settings::dialer(&member, &clustering, tls.dialer);
         let bootstrap_dialer = tls::bootstrap_dialer(&dialer, &security, &discovery);
 
+        let storage = memory_budget::storage_options(&budget);
         let loader = DataLoader {
-            location: settings::location(&member, &hazards),
+            location: settings::location(&member, &hazards, storage),
             member: &member,
             clustering: &clustering,
             discovery: &discovery,
@@ -108,6 +124,7 @@ impl Server {
             name = member.name, "starting local member");
 
         set_limits(&views, &auth, &member, &tuning);
+        views.budget().configure(budget);
         log_skipped_defragmentation(&views, &tuning);
         cluster_version::check(&views)?;
         let checker = checker(identity, &views, &dialer);
@@ -117,19 +134,8 @@ impl Server {
         let applier = TracedApplier::new(applier, spans.as_ref());
         let raft = Raft::start_with_dialer(options, applier, dialer.clone()).await?;
         let request_timeout = BASE_REQUEST_TIMEOUT + member.election_timeout * 2;
-        let registry = Registry::new();
-        let metrics = Metrics::new(&registry, settings::detail(&monitoring));
-        let state = AppState {
-            cluster: identity.cluster,
-            raft: raft.clone(),
-            views: views.clone(),
-            request_timeout,
-            looks: ProbeMetrics::new(&registry),
-            registry,
-            recent,
-            profiling,
-            server_version: ETCD_VERSION,
-        };
+        let state = app_state(identity, &raft, &views, request_timeout, recent, profiling);
+        let metrics = Metrics::new(&state.registry, settings::detail(&monitoring));
         let authentication = Authentication::new(authentication);
         let server = Server::new(paths, raft, views, authentication, metrics, spans, &tuning)?;
         let slow_request = logging.warning_unary_request_duration;
@@ -137,6 +143,8 @@ impl Server {
         Metrics::register(&state.registry, &api, settings::features(&member));
         server.serve_peers(peer_listener, state.clone(), api.clone());
         server.start_background_tasks(&api, &clustering, &dialer)?;
+        server.spawn_until_stop(memory_budget::monitor(server.views.clone()));
+        server.spawn_until_stop(tenant_limits.enforce(api.clone()));
         server.start_corruption_checks(checker.clone(), &member, &tuning, request_timeout);
         server.serve_metrics(&mut client_listeners, &state);
         let server =
@@ -268,6 +276,28 @@ fn log_skipped_defragmentation(views: &Views, tuning: &Tuning) {
             bootstrap_defrag_threshold_bytes = megabytes.saturating_mul(1 << 20),
             "Skipping defragmentation"
         );
+    }
+}
+
+fn app_state(
+    identity: Identity,
+    raft: &Raft<Reply>,
+    views: &Views,
+    request_timeout: Duration,
+    recent: Option<Recent>,
+    profiling: Profiling,
+) -> AppState {
+    let registry = Registry::new();
+    AppState {
+        cluster: identity.cluster,
+        raft: raft.clone(),
+        views: views.clone(),
+        request_timeout,
+        looks: ProbeMetrics::new(&registry),
+        registry,
+        recent,
+        profiling,
+        server_version: ETCD_VERSION,
     }
 }
 

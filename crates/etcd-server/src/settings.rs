@@ -24,9 +24,17 @@ use crate::version::ETCD_VERSION;
 /// The timeout for dialling a peer is this plus the election timeout (etcd: 1 s).
 const BASE_DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub(crate) fn location(member: &Member, unsafe_flags: &UnsafeFlags) -> DataLocation {
+pub(crate) fn location(
+    member: &Member,
+    unsafe_flags: &UnsafeFlags,
+    storage: etcd_storage::StorageOptions,
+) -> DataLocation {
     let (data_dir, wal_dir) = (member.data_dir.clone(), member.wal_dir.clone());
-    DataLocation { paths: DataPaths { data_dir, wal_dir }, sync: !unsafe_flags.unsafe_no_fsync }
+    DataLocation {
+        paths: DataPaths { data_dir, wal_dir },
+        sync: !unsafe_flags.unsafe_no_fsync,
+        storage,
+    }
 }
 
 /// As in etcd, the log level `debug` also enables profiling.

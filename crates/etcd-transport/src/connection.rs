@@ -28,6 +28,14 @@ pub enum Remote {
 }
 
 impl Remote {
+    /// The remote address and port, if it has them.
+    pub fn socket_address(&self) -> Option<SocketAddr> {
+        match self {
+            Remote::Tcp(address) => Some(*address),
+            Remote::Unix => None,
+        }
+    }
+
     /// The remote IP address, if it has one.
     pub fn ip(&self) -> Option<IpAddr> {
         match self {

@@ -11,8 +11,10 @@ use parking_lot::Mutex;
 use tokio::io::AsyncWrite;
 use tokio::task::unconstrained;
 
+use crate::admission::Account;
 use crate::coalescing_writer::Flusher;
 use crate::request_set::{Request, RequestSet};
+use crate::stalled_streams::TimedStream;
 
 /// How often one poll goes from the connection to its requests and back. Two rounds are common: one
 /// reads requests, the next writes their responses.
@@ -24,12 +26,18 @@ const ROUND_TIME: Duration = Duration::from_micros(250);
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
 /// The executor of one HTTP/2 connection: it keeps new requests for the [`ConnectionDriver`].
-#[derive(Clone, Default)]
-pub(crate) struct NewRequests(Arc<Mutex<Vec<Request>>>);
+#[derive(Clone)]
+pub(crate) struct NewRequests(Arc<Mutex<Vec<Request>>>, Arc<Account>);
+
+impl NewRequests {
+    pub(crate) fn new(account: Arc<Account>) -> NewRequests {
+        NewRequests(Arc::default(), account)
+    }
+}
 
 impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for NewRequests {
     fn execute(&self, request: F) {
-        self.0.lock().push(Box::pin(request));
+        self.0.lock().push(Box::pin(TimedStream::new(request, self.1.open_stream())));
     }
 }
 

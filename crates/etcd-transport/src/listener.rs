@@ -4,9 +4,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::Router;
+use etcd_budget::{Budget, Pool};
 use tokio_util::sync::CancellationToken;
 
 use crate::address::{Address, Endpoint, Security};
+use crate::admission::Admission;
 use crate::bind::{Acceptor, PortSharing};
 use crate::handshake::{AcceptPolicy, SanCheck};
 use crate::mux::{RequestHandler, Routers};
@@ -46,6 +48,13 @@ impl ClientListener {
         Bound::new(options, Role::Client, SanCheck::Verify).map(ClientListener)
     }
 
+    /// Counts connections and streams against a budget, and ends those whose client reads nothing.
+    #[must_use]
+    pub fn with_budget(mut self, budget: Budget) -> ClientListener {
+        self.0.limits.admission = Admission::new(budget, Pool::Connections);
+        self
+    }
+
     /// The bound TCP addresses, in the order of the URLs, without the socket files. A port that
     /// was given as 0 is the one the system chose.
     pub fn local_addresses(&self) -> Vec<SocketAddr> {
@@ -73,6 +82,13 @@ impl PeerListener {
     /// Outside a Tokio runtime.
     pub fn bind(options: ListenOptions, san_check: SanCheck) -> Result<PeerListener, Error> {
         Bound::new(options, Role::Peer, san_check).map(PeerListener)
+    }
+
+    /// Counts connections against a pool of the budget that clients cannot use up.
+    #[must_use]
+    pub fn with_budget(mut self, budget: Budget) -> PeerListener {
+        self.0.limits.admission = Admission::new(budget, Pool::Peers);
+        self
     }
 
     /// The bound TCP addresses, as [`ClientListener::local_addresses`].

@@ -12,6 +12,8 @@ use tonic::body::Body;
 use tower::Service;
 
 use crate::Connection;
+use crate::admission::Account;
+use crate::stalled_streams::ObservedBody;
 
 /// The services of one listener.
 ///
@@ -46,7 +48,7 @@ where
 {
     fn answer(mut self, request: Request<Incoming>) -> ResponseFuture {
         let response = self.call(request);
-        Box::pin(async { Ok(response.await?.map(Body::new)) })
+        Box::pin(async { Ok(response.await?.map(|body| Body::new(ObservedBody { body }))) })
     }
 }
 
@@ -54,6 +56,7 @@ where
 pub(crate) struct Mux {
     pub(crate) routers: Arc<Routers>,
     pub(crate) connection: Connection,
+    pub(crate) account: Arc<Account>,
 }
 
 impl hyper::service::Service<Request<Incoming>> for Mux {
@@ -62,12 +65,26 @@ impl hyper::service::Service<Request<Incoming>> for Mux {
     type Future = ResponseFuture;
 
     fn call(&self, mut request: Request<Incoming>) -> Self::Future {
+        if !self.account.admit_request(request.version()) {
+            return Box::pin(std::future::ready(Ok(refusal(&request))));
+        }
         request.extensions_mut().insert(self.connection.clone());
         match is_grpc(request.version(), request.headers()) {
             true => (self.routers.grpc)(request),
             false => self.routers.http.clone().answer(request),
         }
     }
+}
+
+/// The response to a request for whose stream there is no room. A delay would keep the stream.
+fn refusal(request: &Request<Incoming>) -> Response<Body> {
+    let text = etcd_budget::Error::Exhausted.to_string();
+    if is_grpc(request.version(), request.headers()) {
+        return tonic::Status::unavailable(text).into_http();
+    }
+    let mut response = Response::new(Body::new(text));
+    *response.status_mut() = http::StatusCode::SERVICE_UNAVAILABLE;
+    response
 }
 
 /// etcd's rule: HTTP/2 with a content type that begins with `application/grpc`.

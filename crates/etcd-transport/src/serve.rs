@@ -5,6 +5,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcd_budget::{Budget, Pool};
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -13,6 +16,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::admission::{Account, Admission};
 use crate::bind::Acceptor;
 use crate::coalescing_writer::coalesce;
 use crate::connection::{Connection, Remote};
@@ -26,6 +30,7 @@ use crate::options::ListenOptions;
 use crate::preface_timeout::PrefaceTimeout;
 use crate::rejected_connections::{RejectedConnections, Role};
 use crate::socket::Socket;
+use crate::write_timeout::WriteTimeout;
 
 /// The flow-control window of one stream, in bytes. The largest request within etcd's default
 /// limits and most batches fit, so they need not wait for a round trip. HTTP/2's default of 64 KiB
@@ -49,6 +54,10 @@ const MAX_CANCELLED_REQUESTS: usize = 10_000;
 const MIN_ACCEPT_BACKOFF: Duration = Duration::from_millis(5);
 const MAX_ACCEPT_BACKOFF: Duration = Duration::from_secs(1);
 
+/// A connection may have one stream for this many bytes of the memory limit. That bounds the small
+/// responses that h2 keeps for a client that does not read them.
+const MEMORY_PER_STREAM: usize = 64 << 10;
+
 /// One bound address.
 pub(crate) struct Listener {
     pub(crate) acceptor: Acceptor,
@@ -64,6 +73,7 @@ pub(crate) struct Limits {
     shutdown_grace: Duration,
     max_connections: usize,
     max_handshakes: usize,
+    pub(crate) admission: Arc<Admission>,
 }
 
 impl Limits {
@@ -76,6 +86,7 @@ impl Limits {
             shutdown_grace: options.shutdown_grace,
             max_connections: options.max_connections.min(Semaphore::MAX_PERMITS),
             max_handshakes: options.max_handshakes,
+            admission: Admission::new(Budget::default(), Pool::Connections),
         }
     }
 
@@ -103,6 +114,14 @@ impl Limits {
             .max_frame_size(MAX_FRAME_SIZE)
             .max_header_list_size(max_header_list_size)
             .max_pending_accept_reset_streams(MAX_CANCELLED_REQUESTS);
+        if !self.admission.is_for_peers() {
+            let budget = &self.admission.budget;
+            let streams = u32::try_from(budget.options().memory_bytes / MEMORY_PER_STREAM);
+            http.http1().max_buf_size(budget.send_buffer_bytes());
+            http.http2().max_send_buf_size(budget.send_buffer_bytes()).max_concurrent_streams(
+                self.max_concurrent_streams.min(streams.unwrap_or(u32::MAX)),
+            );
+        }
         http
     }
 }
@@ -192,10 +211,23 @@ async fn accept_all(listener: Listener, shared: Arc<Shared>) {
                 if let Some(limit) = shared.limits.user_timeout() {
                     socket.set_user_timeout(limit);
                 }
+                let admitted = shared.limits.admission.admit(remote);
+                let Some(account) = shared.shutdown.run_until_cancelled(admitted).await else {
+                    return;
+                };
                 let (shared, policy) = (Arc::clone(&shared), Arc::clone(&policy));
                 let handshakes = Arc::clone(&handshakes);
                 shared.tasks.clone().spawn(async move {
-                    serve_connection(socket, remote, &policy, &handshakes, &shared, permit).await;
+                    serve_connection(
+                        socket,
+                        remote,
+                        &policy,
+                        &handshakes,
+                        &shared,
+                        permit,
+                        account,
+                    )
+                    .await;
                 });
             }
             Err(error) if is_connection_error(&error) => {}
@@ -225,6 +257,7 @@ async fn serve_connection(
     handshakes: &Arc<HandshakeLimiter>,
     shared: &Shared,
     permit: OwnedSemaphorePermit,
+    account: Arc<Account>,
 ) {
     let established = {
         let handshake = handshakes.start();
@@ -232,15 +265,16 @@ async fn serve_connection(
             biased;
             () = shared.shutdown.cancelled() => return,
             established = establish(socket, remote, policy) => established,
+            () = account.evicted() => return,
             reason = handshake.evicted() => Err(Rejection::new(reason)),
         }
     };
     match established {
         Ok(Established::Plain(stream, connection)) => {
-            serve_http(stream, connection, shared, permit).await;
+            serve_http(stream, connection, shared, permit, account).await;
         }
         Ok(Established::Tls(stream, connection)) => {
-            serve_http(stream, connection, shared, permit).await;
+            serve_http(stream, connection, shared, permit, account).await;
         }
         Ok(Established::Closed) => {}
         Err(rejection) => {
@@ -259,24 +293,31 @@ async fn serve_http<S>(
     connection: Connection,
     shared: &Shared,
     permit: OwnedSemaphorePermit,
+    account: Arc<Account>,
 ) where
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let remote = connection.remote;
+    let stream = WriteTimeout::new(stream, Arc::clone(&account));
     let stream = PrefaceTimeout::new(stream, shared.limits.header_read_timeout, permit);
     let (io, flusher) = coalesce(h2_compat(stream));
-    let new_requests = NewRequests::default();
+    let new_requests = NewRequests::new(Arc::clone(&account));
     let http = shared.limits.http(&connection, new_requests.clone());
-    let mux = Mux { routers: Arc::clone(&shared.routers), connection };
+    let mux =
+        Mux { routers: Arc::clone(&shared.routers), connection, account: Arc::clone(&account) };
     let served = pin!(http.serve_connection_with_upgrades(TokioIo::new(io), mux));
     let mut driver = ConnectionDriver::new(served, new_requests, flusher);
+    // In a set it is polled only when it is woken: a poll takes locks that all connections share.
+    let mut closing =
+        FuturesUnordered::from_iter([shared.shutdown.run_until_cancelled(account.evicted())]);
     let ended = tokio::select! {
         ended = &mut driver => ended,
-        () = shared.shutdown.cancelled() => {
+        Some(evicted) = closing.next() => {
             driver.connection().graceful_shutdown();
             tokio::select! {
                 ended = &mut driver => ended,
                 () = shared.drop_now.cancelled() => Ok(()),
+                () = account.drained(), if evicted.is_some() => Ok(()),
             }
         }
     };

@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use etcd_budget::{Charge, Reservation};
 use etcd_mvcc::{Event, Kind, Mvcc, RangeQuery};
 use etcd_proto::mvccpb::KeyValue;
 use prost::Message as _;
@@ -83,6 +84,10 @@ pub(crate) struct Changes {
     pub(crate) list: Box<[Change]>,
     /// The size of all changes in memory, in bytes.
     pub(crate) byte_size: usize,
+    /// Counts new changes against the budget, once for all their watchers.
+    pub(crate) charge: OnceLock<Charge>,
+    /// Counts the page of history that the changes belong to.
+    pub(crate) page: OnceLock<Arc<Reservation>>,
 }
 
 impl Changes {
@@ -93,7 +98,7 @@ impl Changes {
             reason: error.to_string(),
         })?;
         let byte_size = list.iter().map(|change| change.byte_size).sum();
-        Ok(Changes { revision, list, byte_size })
+        Ok(Changes { revision, list, byte_size, charge: OnceLock::new(), page: OnceLock::new() })
     }
 
     /// The changes of one transaction; `None` if it has no events.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
+use etcd_budget::{Budget, Pool};
 use etcd_mvcc::{Event, Mvcc};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
@@ -11,7 +12,7 @@ use crate::Metrics;
 use crate::changes::{Changes, SelectedChanges};
 use crate::index::Index;
 use crate::recent_changes::{RecentChanges, RevisionBatch};
-use crate::stream_queue::{Pushed, StreamQueue};
+use crate::stream_queue::{Pushed, QUEUE_BYTES, StreamQueue, TIGHT_QUEUE_BYTES};
 use crate::watcher::Watcher;
 
 /// How many streams may read history from storage at the same time.
@@ -26,6 +27,7 @@ pub struct Hub {
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) mvcc: Mvcc,
+    pub(crate) budget: Budget,
     state: Mutex<State>,
     /// Open streams. Without one no changes are collected.
     pub(crate) streams: AtomicUsize,
@@ -87,6 +89,7 @@ impl Hub {
         };
         let shared = Shared {
             mvcc,
+            budget: Budget::default(),
             state: Mutex::new(state),
             streams: AtomicUsize::new(0),
             reloads: AtomicU64::new(0),
@@ -118,7 +121,16 @@ impl Hub {
             state.skip_to(revision);
             return;
         }
-        let queued: usize = batch.iter().map(|changes| state.dispatch(changes)).sum();
+        let budget = &self.shared.budget;
+        let room = if budget.is_full(Pool::Events) { TIGHT_QUEUE_BYTES } else { QUEUE_BYTES };
+        let mut queued = 0;
+        for changes in batch.iter() {
+            let count = state.dispatch(changes, room);
+            if count > 0 {
+                changes.charge.get_or_init(|| budget.charge(Pool::Events, changes.byte_size));
+            }
+            queued += count;
+        }
         state.recent.push(batch);
         if queued > 0 {
             self.shared.metrics.pending.add(queued as u64);
@@ -130,6 +142,11 @@ impl Hub {
     pub fn reload(&self, revision: i64) {
         self.shared.reloads.fetch_add(1, Ordering::AcqRel);
         self.shared.lock().skip_to(revision);
+    }
+
+    /// The budget that queued changes and history count against.
+    pub fn budget(&self) -> &Budget {
+        &self.shared.budget
     }
 
     /// The counters of this hub.
@@ -156,8 +173,9 @@ impl Shared {
 }
 
 impl State {
-    /// Queues the next revision for all synced watchers. Returns how many changes it queued.
-    fn dispatch(&mut self, changes: &Arc<Changes>) -> usize {
+    /// Queues the next revision for all synced watchers whose queue has fewer than `room` bytes.
+    /// Returns how many changes it queued.
+    fn dispatch(&mut self, changes: &Arc<Changes>, room: usize) -> usize {
         let revision = changes.revision;
         let (mut unsynced, mut queued) = (Vec::new(), 0);
         let accepts =
@@ -165,7 +183,7 @@ impl State {
         self.index.dispatch(changes, accepts, |Entry { watcher, queue, .. }, selection| {
             let part = SelectedChanges { changes: Arc::clone(changes), selection };
             let count = part.count();
-            if queue.push(watcher, part) == Pushed::Full {
+            if queue.push(watcher, part, room) == Pushed::Full {
                 unsynced.push(Arc::clone(watcher));
             } else {
                 queued += count;

@@ -14,6 +14,8 @@ pub(crate) const QUEUE_ITEMS: usize = 128;
 /// The capacity of a queue in bytes. Queues share changes, so full queues with the same changes
 /// take this memory only once.
 pub(crate) const QUEUE_BYTES: usize = 1 << 20;
+/// The capacity while all queues together exceed their part of the budget.
+pub(crate) const TIGHT_QUEUE_BYTES: usize = 8 << 10;
 
 /// The queue of one stream. The hub pushes items, and the stream pops them.
 #[derive(Debug, Default)]
@@ -80,9 +82,14 @@ impl State {
 impl StreamQueue {
     /// Pushes a revision's changes for a watcher. If the queue is full the watcher becomes unsynced, and
     /// the caller must remove it from the hub.
-    pub(crate) fn push(&self, watcher: &Arc<Watcher>, part: SelectedChanges) -> Pushed {
+    pub(crate) fn push(
+        &self,
+        watcher: &Arc<Watcher>,
+        part: SelectedChanges,
+        room: usize,
+    ) -> Pushed {
         let mut state = self.state.lock();
-        if state.is_full() {
+        if state.is_full() || state.bytes >= room {
             state.unsync(watcher, part.changes.revision);
             return Pushed::Full;
         }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Poll;
 
+use etcd_budget::{Client, Pool};
 use etcd_mvcc::KeyRange;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -27,6 +28,7 @@ const MAX_REVISIONS_UNDER_LOCK: usize = 64;
 /// It reads history only while the caller waits for the [next](WatchStream::next) notification.
 pub struct WatchStream {
     hub: Hub,
+    client: Client,
     queue: Arc<StreamQueue>,
     watchers: BTreeMap<i64, StreamWatcher>,
     /// The lowest id that was never chosen.
@@ -88,9 +90,15 @@ impl std::fmt::Debug for WatchStream {
 impl Hub {
     /// Opens a stream without watchers.
     pub fn stream(&self) -> WatchStream {
+        self.stream_for(Client::default())
+    }
+
+    /// Opens a stream whose history counts against the budget as that of `client`.
+    pub fn stream_for(&self, client: Client) -> WatchStream {
         self.shared.streams.fetch_add(1, Ordering::AcqRel);
         WatchStream {
             hub: self.clone(),
+            client,
             queue: Arc::default(),
             watchers: BTreeMap::new(),
             next_id: 0,
@@ -366,19 +374,29 @@ impl WatchStream {
         let (grouped, others): (Vec<_>, Vec<_>) =
             self.unsynced.drain(..).partition(|unsynced| unsynced.next >= first);
         self.unsynced = others.into();
-        let group = WatcherGroup::new(grouped);
+        let (mut group, client) = (WatcherGroup::new(grouped), self.client.clone());
         let shared = Arc::clone(&self.hub.shared);
         // The read runs on its own task, so that releasing the permit does not depend on the
         // client. Otherwise streams that are not polled would hold all permits.
         let read = AbortOnDropHandle::new(tokio::spawn(async move {
             let reloads = shared.reloads.load(Ordering::Acquire);
-            let permit = Arc::clone(&shared.readers).acquire_owned().await;
-            let read = tokio::task::spawn_blocking(move || {
-                let _permit = permit.expect("nobody closes the semaphore");
-                let (result, group) = group.read(&shared.mvcc);
-                HistoryRead { result, group, reloads }
-            });
-            read.await
+            let mut needed = 4 * watcher_group::TIGHT_BYTES;
+            loop {
+                let memory =
+                    shared.budget.reservation(Pool::History, client.clone()).wait_for(needed).await;
+                let permit = Arc::clone(&shared.readers).acquire_owned().await;
+                let mvcc = shared.mvcc.clone();
+                let read = tokio::task::spawn_blocking(move || {
+                    let _permit = permit.expect("nobody closes the semaphore");
+                    (group.read(&mvcc, memory), group)
+                });
+                match read.await? {
+                    (Ok(Some(bytes)), unread) => (needed, group) = (bytes, unread),
+                    (result, group) => {
+                        return Ok(HistoryRead { result: result.map(drop), group, reloads });
+                    }
+                }
+            }
         }));
         Some(Box::pin(async move {
             match read.await.flatten() {

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use etcd_budget::Reservation;
 use etcd_mvcc::{HistoryLimits, Mvcc};
 
 use crate::Error;
@@ -15,6 +16,9 @@ use crate::watcher::Unsynced;
 const REVISIONS: usize = 1000;
 /// No more revisions are added once the changes have this size in bytes.
 pub(crate) const BYTES: usize = 1 << 20;
+
+/// The size of a page of history while memory is tight.
+pub(crate) const TIGHT_BYTES: usize = 64 << 10;
 
 /// Some unsynced watchers, indexed by their keys.
 #[derive(Debug)]
@@ -82,17 +86,31 @@ impl WatcherGroup {
     }
 
     /// Reads a bounded part of the history from storage, from the first revision that a watcher
-    /// needs.
-    pub(crate) fn read(mut self, mvcc: &Mvcc) -> (Result<(), Error>, WatcherGroup) {
-        let result = self.read_history(mvcc);
-        (result, self)
-    }
-
-    fn read_history(&mut self, mvcc: &Mvcc) -> Result<(), Error> {
-        let limits = HistoryLimits { revisions: REVISIONS, bytes: BYTES, ..Default::default() };
+    /// needs. If that does not fit into `memory`, it adds nothing and returns the bytes that it needs.
+    pub(crate) fn read(
+        &mut self,
+        mvcc: &Mvcc,
+        mut memory: Reservation,
+    ) -> Result<Option<usize>, Error> {
+        let unsent = 2 * memory.budget().send_buffer_bytes();
+        let is_roomy = memory.try_spare(memory.bytes() + 2 * BYTES);
+        let bytes = if is_roomy { BYTES } else { TIGHT_BYTES };
+        let limits = HistoryLimits { revisions: REVISIONS, bytes, ..Default::default() };
         let history = mvcc.history(self.first(), &|key| self.index.is_watched(key), limits)?;
-        self.fill(&Changes::of_history(history.events)?, history.next_revision);
-        Ok(())
+        let page = Changes::of_history(history.events)?;
+        let bytes: usize = page.iter().map(|changes| changes.byte_size).sum();
+        let references =
+            (self.watchers.len() * page.len() * size_of::<SelectedChanges>()).min(BYTES);
+        let needed = bytes + references + unsent.min(2 * bytes);
+        if !memory.try_resize(needed) {
+            return Ok(Some(needed));
+        }
+        let memory = Arc::new(memory);
+        for changes in &page {
+            changes.page.get_or_init(|| Arc::clone(&memory));
+        }
+        self.fill(&page, history.next_revision);
+        Ok(None)
     }
 
     /// Moves the changes of watchers that still exist to `ready`, and returns these watchers.

@@ -317,7 +317,11 @@ fn calls_and_their_bytes_are_counted() {
     assert_eq!(fixture.increase(counter), received as f64);
     let increase = fixture.increase("etcd_network_client_grpc_sent_bytes_total");
     // The put's response is only a header of a few bytes.
-    let response = increase - sent as f64;
+    // Each of the four headers of this server also has the leader's id, which the client drops.
+    let leader =
+        etcd_tests::wire::number(5, client.status().expect("a status").leader.cast_signed());
+    let leader_ids = if etcd_tests::process::server_is_ours() { 4 * leader.len() } else { 0 };
+    let response = increase - (sent + leader_ids) as f64;
     assert!((10.0..60.0).contains(&response), "{increase} for {sent}");
 }
 

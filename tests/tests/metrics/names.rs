@@ -14,8 +14,15 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The prefixes of the metrics that etcd does not have.
-const OWN_PREFIXES: &[&str] =
-    &["etcd_rocksdb_", "etcd_state_", "etcd_raft_", "etcd_index_", "etcd_lease_", "etcd_build_"];
+const OWN_PREFIXES: &[&str] = &[
+    "etcd_rocksdb_",
+    "etcd_state_",
+    "etcd_raft_",
+    "etcd_index_",
+    "etcd_lease_",
+    "etcd_build_",
+    "etcd_budget_",
+];
 
 /// Metrics that etcd exports only after a failure, so the recording lacks them.
 const FAILURE_METRICS: &[&str] = &[

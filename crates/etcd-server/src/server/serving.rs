@@ -66,16 +66,18 @@ impl Server {
     ) {
         let max_message_bytes = api.limits.max_message_bytes();
         let grpc = etcd_api::routes(api);
-        let gateway = member
-            .enable_grpc_gateway
-            .then(|| Gateway::new(grpc.clone()).with_max_message_bytes(max_message_bytes));
+        let gateway = member.enable_grpc_gateway.then(|| {
+            Gateway::new(grpc.clone())
+                .with_max_message_bytes(max_message_bytes)
+                .with_budget(self.views.budget().clone())
+        });
         let recent = state.recent.clone();
         let http = etcd_gateway::client_routes(state, access, gateway);
         tracing::info!("ready to serve client requests");
         if let Some(recent) = &recent {
             recent.journal.note("ready to serve client requests");
         }
-        listeners.serve(grpc, http, &self.client_tasks, &self.clients);
+        listeners.serve(grpc, http, self.views.budget(), &self.client_tasks, &self.clients);
     }
 
     pub(super) fn serve_metrics(&self, listeners: &mut ClientListeners, state: &AppState) {
@@ -88,6 +90,7 @@ impl Server {
         let grpc = routes.prepare();
         let http = etcd_gateway::peer_routes(state, etcd_api::promoter(api));
         let http = http.merge(self.raft.peer_upgrade_route());
+        let listener = listener.with_budget(self.views.budget().clone());
         let serving = listener.serve(grpc, http, self.peers.clone());
         self.peer_tasks.spawn_on(serving, self.raft.thread());
     }

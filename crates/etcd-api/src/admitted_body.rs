@@ -1,0 +1,119 @@
+//! Counts a large request against the budget as soon as its length has arrived.
+//!
+//! A request that does not fit is refused and not queued: while it waited unread, it would fill the
+//! flow-control window of its connection, and so block the requests that it waits for.
+
+use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll, ready};
+
+use axum::body::HttpBody;
+use axum::http::Request;
+use bytes::Bytes;
+use etcd_budget::{Budget, Client, Pool, Reservation};
+use etcd_proto::grpc_framing::PREFIX_BYTES;
+use etcd_transport::Connection;
+use futures_util::future::BoxFuture;
+use http_body::Frame;
+use tonic::Status;
+use tonic::body::Body;
+
+use crate::admission::SMALL_BYTES;
+use crate::{Api, Error};
+
+/// The memory of a request. The caller keeps it for as long as the decoded message.
+pub(crate) type RequestMemory = Arc<OnceLock<Reservation>>;
+
+/// Wraps a request of one message.
+pub(crate) fn admit<B>(api: &Api, request: Request<B>) -> (Request<Body>, RequestMemory)
+where
+    B: HttpBody<Data = Bytes> + Send + 'static,
+    B::Error: Into<axum::BoxError>,
+{
+    let (request, memory) = (request.map(Body::new), RequestMemory::default());
+    // The JSON gateway counts its requests itself.
+    let Some(connection) = request.extensions().get::<Connection>() else {
+        return (request, memory);
+    };
+    let client = Client::at(connection.remote.socket_address());
+    let request = request.map(|body| {
+        Body::new(AdmittedBody {
+            body: Some(body),
+            budget: api.budget().clone(),
+            client,
+            limit: api.limits.max_message_bytes(),
+            prefix: Vec::new(),
+            memory: memory.clone(),
+            failure: None,
+        })
+    });
+    (request, memory)
+}
+
+struct AdmittedBody {
+    /// `None` once it is refused, which discards what else arrives.
+    body: Option<Body>,
+    budget: Budget,
+    client: Client,
+    limit: usize,
+    prefix: Vec<u8>,
+    memory: RequestMemory,
+    /// The delay of a refusal, or the time limit of an admitted request.
+    failure: Option<BoxFuture<'static, Status>>,
+}
+
+impl AdmittedBody {
+    fn inspect(&mut self, data: &[u8]) {
+        let missing = PREFIX_BYTES - self.prefix.len();
+        self.prefix.extend(data.iter().take(missing));
+        let (1.., &[is_compressed, a, b, c, d]) = (missing, &self.prefix[..]) else { return };
+        let len = u32::from_be_bytes([a, b, c, d]) as usize;
+        // Deflate shrinks data about a thousandfold at most.
+        let bytes = if is_compressed == 0 { len } else { len.saturating_mul(1024).min(self.limit) };
+        if bytes <= SMALL_BYTES || len > self.limit {
+            return;
+        }
+        let (budget, client) = (self.budget.clone(), self.client.clone());
+        let mut memory = budget.reservation(Pool::Requests, client.clone());
+        if memory.try_resize(bytes) {
+            self.memory.get_or_init(|| memory);
+            self.failure = Some(Box::pin(async move {
+                budget.clone().stall_timeout().await;
+                budget.report("stalled-client", &client);
+                Error::Timeout.into()
+            }));
+        } else {
+            self.body = None;
+            self.failure = Some(Box::pin(async move {
+                Error::from(budget.refuse(Pool::Requests, &client).await).into()
+            }));
+        }
+    }
+}
+
+impl HttpBody for AdmittedBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        if let Some(body) = &mut self.body
+            && let Poll::Ready(frame) = Pin::new(body).poll_frame(cx)
+        {
+            if let Some(Ok(frame)) = &frame
+                && let Some(data) = frame.data_ref()
+            {
+                self.inspect(data);
+            }
+            if self.body.is_some() {
+                return Poll::Ready(frame);
+            }
+        }
+        let Some(failure) = &mut self.failure else { return Poll::Pending };
+        let status = ready!(failure.as_mut().poll(cx));
+        (self.body, self.failure) = (Some(Body::empty()), None);
+        Poll::Ready(Some(Err(status)))
+    }
+}

@@ -1,0 +1,135 @@
+//! Reads that wait for the budget. They are read whole while there is memory to spare, which is
+//! faster, and page by page otherwise.
+
+use etcd_apply::{FrozenTxn, Views};
+use etcd_budget::{Pool, Reservation};
+use etcd_mvcc::{FrozenRange, KeyValues, RangeResult};
+use etcd_proto::etcdserverpb::request_op::Request;
+use etcd_proto::etcdserverpb::{RangeRequest, TxnRequest};
+use tokio::time::Instant;
+
+use crate::caller::Caller;
+use crate::encoded_range_response::EncodedRangeResponse;
+use crate::long_response::{Contents, LongResponse, PAGE_BYTES};
+use crate::reads::{count_keys, is_plain, operations, timed};
+use crate::{Api, Error};
+
+/// What a read reserves before it knows its size.
+pub(crate) const FIRST_BYTES: usize = 4 * PAGE_BYTES;
+/// A page that a client asks for is first read with this limit.
+pub(crate) const CLIENT_PAGE_BYTES: usize = 8 << 20;
+/// The memory for each key while a range is selected: in key order, sorted, and read whole.
+const PLAIN_KEY_BYTES: usize = 24;
+const SORTED_KEY_BYTES: usize = 80;
+const WHOLE_KEY_BYTES: usize = 160;
+
+/// What the log says about a range.
+pub(crate) struct RangeSummary {
+    pub(crate) keys: usize,
+    pub(crate) count: i64,
+    pub(crate) bytes: usize,
+    /// The start of the read itself, after any wait for the budget.
+    pub(crate) started: Instant,
+}
+
+enum Read {
+    Whole(RangeResult<KeyValues>),
+    Frozen(Box<RangeResult<FrozenRange>>),
+}
+
+impl Api {
+    /// Reads a range of any size. Also returns the time at which the read ended.
+    pub(crate) async fn long_range(
+        &self,
+        caller: &Caller,
+        request: &RangeRequest,
+    ) -> Result<(Box<LongResponse>, RangeSummary, Instant), Error> {
+        let (bytes, request) = (selection_bytes(&self.views, request), request.clone());
+        let read = self.read_admitted(caller, bytes, move |views, memory| {
+            let started = Instant::now();
+            Ok((started, timed(views, started, read_range(views, &request, memory))?))
+        });
+        let ((started, (read, ended)), memory) = read.await?;
+        let header = |revision| self.with_leader(self.header(revision));
+        let (keys, count, contents) = match read {
+            Read::Whole(result) => (
+                result.kvs.len(),
+                result.count,
+                Contents::Whole(EncodedRangeResponse::new(header(result.revision), result)),
+            ),
+            Read::Frozen(result) => (
+                result.kvs.keys,
+                result.count,
+                Contents::range(Some(header(result.revision)), *result),
+            ),
+        };
+        let response = LongResponse::new(contents, memory).await;
+        let summary = RangeSummary { keys, count, bytes: response.len, started };
+        Ok((response, summary, ended))
+    }
+
+    /// Executes a read-only txn of any size.
+    pub(crate) async fn long_txn(
+        &self,
+        caller: &Caller,
+        request: &TxnRequest,
+    ) -> Result<(FrozenTxn, Reservation), Error> {
+        let ranges = operations(request).map(|operation| match &operation.request {
+            Some(Request::RequestRange(range)) => selection_bytes(&self.views, range),
+            _ => 0,
+        });
+        // The ranges are selected one after the other, and each keeps a quarter of that at most.
+        let (largest, kept) =
+            ranges.fold((0, 0), |(largest, kept), bytes| (bytes.max(largest), kept + bytes / 4));
+        self.budget().check_whole(&self.client(caller), kept)?;
+        let request = request.clone();
+        self.read_admitted(caller, largest + kept, move |views, _| views.frozen_txn(&request)).await
+    }
+
+    /// Waits for the budget, and reads on a blocking thread. That owns the memory, as it goes on
+    /// if the client leaves.
+    pub(crate) async fn read_admitted<T: Send + 'static>(
+        &self,
+        caller: &Caller,
+        bytes: usize,
+        read: impl FnOnce(&Views, &mut Reservation) -> Result<T, etcd_apply::Error> + Send + 'static,
+    ) -> Result<(T, Reservation), Error> {
+        let mut memory =
+            self.budget().reserve(Pool::Lists, &self.client(caller), FIRST_BYTES + bytes).await?;
+        let views = self.views.clone();
+        let read = self.budget().read(move || Ok((read(&views, &mut memory)?, memory)));
+        read.await.ok_or(Error::Stopped)?
+    }
+}
+
+fn read_range(
+    views: &Views,
+    request: &RangeRequest,
+    memory: &mut Reservation,
+) -> Result<Read, etcd_apply::Error> {
+    let is_page =
+        is_plain(request) && (1..=CLIENT_PAGE_BYTES / 1024).contains(&(request.limit as usize));
+    if is_page
+        && memory.try_spare(memory.bytes() + CLIENT_PAGE_BYTES)
+        && let Some(result) = views.range_within(request, CLIENT_PAGE_BYTES)?
+    {
+        return Ok(Read::Whole(result));
+    }
+    // No result is larger than the whole store.
+    let stored = usize::try_from(views.storage.sizes().total).unwrap_or(usize::MAX / 2);
+    if memory.try_spare(stored + views.mvcc.indexed_keys() * WHOLE_KEY_BYTES) {
+        return views.long_range(request).map(Read::Whole);
+    }
+    views.mvcc.metrics().ranges.increment();
+    Ok(Read::Frozen(Box::new(views.frozen_range(request)?)))
+}
+
+/// The memory that it takes to find the keys of a range.
+pub(crate) fn selection_bytes(views: &Views, request: &RangeRequest) -> usize {
+    let keys = if request.count_only { 0 } else { count_keys(views, request) };
+    match (is_plain(request), usize::try_from(request.limit)) {
+        (true, Ok(limit @ 1..)) => keys.min(limit) * PLAIN_KEY_BYTES,
+        (true, _) => keys * PLAIN_KEY_BYTES,
+        (false, _) => keys * SORTED_KEY_BYTES,
+    }
+}

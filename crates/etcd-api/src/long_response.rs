@@ -1,0 +1,241 @@
+//! A response message that is encoded as fast as its client reads, and the memory that it holds.
+
+use std::collections::VecDeque;
+
+use bytes::{Bytes, BytesMut};
+use etcd_apply::FrozenTxn;
+use etcd_budget::Reservation;
+use etcd_mvcc::{FrozenRange, KeyValues, RangeResult};
+use etcd_proto::etcdserverpb::{RangeResponse, ResponseHeader, TxnResponse};
+use etcd_proto::grpc_framing::{PREFIX_BYTES, put_prefix};
+use futures_util::{Stream, TryStreamExt as _, stream};
+use prost::Message;
+use prost::encoding::{WireType, encode_key, encode_varint};
+use tonic::Status;
+
+use crate::Error;
+use crate::encoded_range_response::{EncodedRangeResponse, Frames};
+use crate::leader_id::Header;
+use crate::unary_fast_path::{check_len, respond_in_frames};
+
+/// How much is read from storage at a time while memory is tight, and otherwise.
+pub(crate) const PAGE_BYTES: usize = 128 << 10;
+const SPARE_PAGE_BYTES: usize = 1 << 20;
+
+/// The field of `RangeStreamResponse` and of `ResponseOp` that has a `RangeResponse`.
+const RANGE_RESPONSE: u32 = 1;
+/// The field `responses` of `TxnResponse`.
+const RESPONSES: u32 = 3;
+
+/// The response of a read.
+pub(crate) enum ReadResponse<T> {
+    /// It is encoded at once.
+    Short(T),
+    Long(Box<LongResponse>),
+}
+
+/// The contents of a message.
+pub(crate) enum Contents {
+    /// The key-values are in memory.
+    Whole(EncodedRangeResponse),
+    /// The key-values are on disk.
+    Paged(VecDeque<Piece>),
+}
+
+pub(crate) enum Piece {
+    Encoded(Vec<u8>),
+    KeyValues(Box<FrozenRange>),
+}
+
+impl Contents {
+    /// A `RangeResponse`.
+    pub(crate) fn range(header: Option<Header>, result: RangeResult<FrozenRange>) -> Contents {
+        Contents::Paged(range_pieces(header, result).into())
+    }
+
+    /// A `TxnResponse`.
+    pub(crate) fn txn(header: Header, txn: FrozenTxn) -> Contents {
+        let mut head = Vec::new();
+        header.put_field(&mut head);
+        TxnResponse { succeeded: txn.succeeded, ..TxnResponse::default() }.encode_raw(&mut head);
+        let mut pieces = VecDeque::from([Piece::Encoded(head)]);
+        for result in txn.ranges {
+            let header = ResponseHeader { revision: result.revision, ..ResponseHeader::default() };
+            let range = range_pieces(Some(header.into()), result);
+            let len = range.iter().map(Piece::len).sum();
+            let inner = field_start(RANGE_RESPONSE, len);
+            pieces.push_back(Piece::Encoded(
+                [field_start(RESPONSES, inner.len() + len), inner].concat(),
+            ));
+            pieces.extend(range);
+        }
+        Contents::Paged(pieces)
+    }
+
+    fn len(&self) -> usize {
+        match self {
+            Contents::Whole(response) => response.encoded_len(),
+            Contents::Paged(pieces) => pieces.iter().map(Piece::len).sum(),
+        }
+    }
+}
+
+impl Piece {
+    fn len(&self) -> usize {
+        match self {
+            Piece::Encoded(bytes) => bytes.len(),
+            Piece::KeyValues(range) => range.bytes,
+        }
+    }
+
+    fn range(&self) -> Option<&FrozenRange> {
+        match self {
+            Piece::Encoded(_) => None,
+            Piece::KeyValues(range) => Some(range),
+        }
+    }
+}
+
+fn range_pieces(header: Option<Header>, result: RangeResult<FrozenRange>) -> [Piece; 3] {
+    let mut head = Vec::new();
+    header.inspect(|header| header.put_field(&mut head));
+    let tail = RangeResponse { more: result.more, count: result.count, ..RangeResponse::default() };
+    [
+        Piece::Encoded(head),
+        Piece::KeyValues(Box::new(result.kvs)),
+        Piece::Encoded(tail.encode_to_vec()),
+    ]
+}
+
+/// The key and the length of a field with a message.
+fn field_start(field: u32, len: usize) -> Vec<u8> {
+    let mut start = Vec::new();
+    encode_key(field, WireType::LengthDelimited, &mut start);
+    encode_varint(len as u64, &mut start);
+    start
+}
+
+pub(crate) struct LongResponse {
+    contents: Contents,
+    /// What comes between gRPC's prefix and the contents.
+    wrapper: Vec<u8>,
+    page_bytes: usize,
+    memory: Reservation,
+    /// The length of the contents.
+    pub(crate) len: usize,
+}
+
+impl LongResponse {
+    /// Resizes `memory` to what the contents need while they are sent.
+    pub(crate) async fn new(contents: Contents, mut memory: Reservation) -> Box<LongResponse> {
+        let (len, mut page_bytes) = (contents.len(), PAGE_BYTES);
+        let unsent = len.min(2 * memory.budget().send_buffer_bytes());
+        match &contents {
+            Contents::Whole(response) => {
+                let chunks = match &response.kvs {
+                    KeyValues::Records(records) => records.len(),
+                    KeyValues::Fields(fields) => fields.chunks.len(),
+                };
+                memory.resize(len + chunks * size_of::<Bytes>() + unsent);
+            }
+            Contents::Paged(pieces) => {
+                let ranges = || pieces.iter().filter_map(Piece::range);
+                let longest = ranges().map(|range| range.longest_bytes).max().unwrap_or(0);
+                let lists: usize = ranges().map(FrozenRange::memory_bytes).sum();
+                // The next page is read while the end of the last one is sent.
+                let needed = |page: usize| lists + unsent + len.min(2 * (page + longest));
+                memory = memory.wait_for(needed(PAGE_BYTES)).await;
+                if memory.try_spare(needed(SPARE_PAGE_BYTES)) {
+                    page_bytes = SPARE_PAGE_BYTES;
+                }
+            }
+        }
+        Box::new(LongResponse { contents, wrapper: Vec::new(), page_bytes, memory, len })
+    }
+
+    /// A response whose memory is reserved already.
+    pub(crate) fn reserved(
+        response: EncodedRangeResponse,
+        memory: Reservation,
+    ) -> Box<LongResponse> {
+        let (len, contents) = (response.encoded_len(), Contents::Whole(response));
+        Box::new(LongResponse {
+            contents,
+            wrapper: Vec::new(),
+            page_bytes: PAGE_BYTES,
+            memory,
+            len,
+        })
+    }
+
+    /// The HTTP response of a unary call.
+    pub(crate) fn respond(self) -> axum::http::Response<tonic::body::Body> {
+        self.frames().map_or_else(Status::into_http, respond_in_frames)
+    }
+
+    /// Makes a `RangeStreamResponse` of a `RangeResponse`.
+    pub(crate) fn wrap_for_stream(&mut self) {
+        self.wrapper = field_start(RANGE_RESPONSE, self.len);
+    }
+
+    /// The frames of the message, with gRPC's prefix.
+    ///
+    /// # Errors
+    /// It is too long to be sent.
+    pub(crate) fn frames(self) -> Result<impl Stream<Item = Result<Bytes, Status>>, Status> {
+        let LongResponse { contents, wrapper, page_bytes, memory, len } = self;
+        check_len(wrapper.len() + len)?;
+        let mut head = BytesMut::new();
+        put_prefix(wrapper.len() + len, &mut head);
+        head.extend_from_slice(&wrapper);
+        let unsent = match contents {
+            Contents::Whole(response) => Unsent::Whole(response.into_frames(head)),
+            Contents::Paged(mut pieces) => {
+                pieces.push_front(Piece::Encoded(head.into()));
+                Unsent::Paged(pieces)
+            }
+        };
+        Ok(stream::try_unfold((unsent, memory), move |(unsent, memory)| async move {
+            let (frame, unsent) = match unsent {
+                Unsent::Whole(mut frames) => (frames.next(), Unsent::Whole(frames)),
+                Unsent::Paged(pieces) if pieces.is_empty() => return Ok(None),
+                Unsent::Paged(mut pieces) => {
+                    let read =
+                        memory.budget().read(move || (page(&mut pieces, page_bytes), pieces));
+                    let (page, pieces) = read.await.ok_or(Error::Stopped)?;
+                    (Some(page?), Unsent::Paged(pieces))
+                }
+            };
+            Ok(frame.map(|frame| (frame, (unsent, memory))))
+        }))
+    }
+
+    /// The whole message, for the services of this member.
+    pub(crate) async fn decode<M: Message + Default>(self) -> Result<M, Status> {
+        let frames: Vec<Bytes> = self.frames()?.try_collect().await?;
+        Ok(M::decode(Bytes::from(frames.concat()).slice(PREFIX_BYTES..)).map_err(Error::other)?)
+    }
+}
+
+enum Unsent {
+    Whole(Frames),
+    Paged(VecDeque<Piece>),
+}
+
+/// Takes the next `bytes` or a little more.
+fn page(pieces: &mut VecDeque<Piece>, bytes: usize) -> Result<Bytes, Error> {
+    let mut page = BytesMut::new();
+    while let Some(piece) = pieces.front_mut() {
+        match piece {
+            Piece::Encoded(encoded) => page.extend_from_slice(encoded),
+            Piece::KeyValues(range) => {
+                range.fill(&mut page, bytes)?;
+                if !range.is_done() {
+                    break;
+                }
+            }
+        }
+        pieces.pop_front();
+    }
+    Ok(page.freeze())
+}

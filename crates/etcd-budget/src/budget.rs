@@ -1,0 +1,296 @@
+//! The budget: the capacity of each pool, and how much of it is used.
+
+use std::collections::BTreeMap;
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep};
+
+use crate::fair_queue::FairQueue;
+use crate::limit_log::LimitLog;
+use crate::rate_limits::Buckets;
+use crate::{Client, Error, Pool, RateLimits, Usage};
+
+/// A refusal takes between this and twice as long, so that retries come slowly and not together.
+const REFUSAL_DELAY: Duration = Duration::from_millis(500);
+/// A request that is further over its rate is refused.
+const MAX_THROTTLE: Duration = Duration::from_secs(2);
+/// Memory counts as tight for this long after a refusal.
+const TIGHT_AFTER_REFUSAL: Duration = Duration::from_secs(10);
+/// While memory is tight, the timeout of stalled clients is divided by this.
+const STALL_CHECKS: u32 = 20;
+
+/// The limits of a member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Options {
+    /// The resident memory of the process.
+    pub memory_bytes: usize,
+    /// Connections of clients.
+    pub max_connections: usize,
+    /// Watchers of all clients.
+    pub max_watchers: usize,
+    /// How long a client may leave a response unread, or a request unfinished; zero for ever.
+    pub stall_timeout: Duration,
+}
+
+impl Options {
+    /// No limits.
+    pub const UNLIMITED: Options = Options {
+        memory_bytes: usize::MAX / 2,
+        max_connections: usize::MAX,
+        max_watchers: usize::MAX,
+        stall_timeout: Duration::ZERO,
+    };
+}
+
+/// The memory of one member. Clones share it. It has no limits until it is configured.
+#[derive(Debug, Clone, Default)]
+pub struct Budget(Arc<Shared>);
+
+// Types that hold a budget stay unwind safe: no code of a caller runs under its locks.
+impl UnwindSafe for Budget {}
+impl RefUnwindSafe for Budget {}
+
+#[derive(Debug, Default)]
+struct Shared {
+    options: OnceLock<Options>,
+    baseline: AtomicUsize,
+    pools: [PoolState; Pool::ALL.len()],
+    last_refusal: Mutex<Option<Instant>>,
+    log: Mutex<LimitLog>,
+    has_rates: AtomicBool,
+    buckets: Mutex<Buckets>,
+    usage: Usage,
+    readers: OnceLock<Arc<Semaphore>>,
+}
+
+#[derive(Debug, Default)]
+struct PoolState {
+    used: AtomicUsize,
+    queue: Mutex<FairQueue>,
+}
+
+impl Budget {
+    /// Sets the limits. Only the first call has an effect.
+    pub fn configure(&self, options: Options) {
+        self.0.options.get_or_init(|| options);
+    }
+
+    /// The limits.
+    pub fn options(&self) -> &Options {
+        self.0.options.get().unwrap_or(&Options::UNLIMITED)
+    }
+
+    /// Sets the bytes that the member needs without clients, and does the housekeeping. Call it
+    /// about once a second.
+    pub fn update(&self, baseline: usize) {
+        self.0.baseline.store(baseline, Relaxed);
+        Pool::ALL.iter().for_each(|pool| self.grant(*pool, &mut self.queue(*pool)));
+        self.0.buckets.lock().remove_empty();
+    }
+
+    /// The bytes that the member needs without clients. The pools divide the rest.
+    pub fn baseline(&self) -> usize {
+        self.0.baseline.load(Relaxed)
+    }
+
+    /// The bytes that a pool may hold now.
+    pub fn capacity(&self, pool: Pool) -> usize {
+        let available = self.options().memory_bytes.saturating_sub(self.baseline());
+        let mut capacity = pool.share(available);
+        if Pool::LONG_LIVED.contains(&pool) {
+            let others = Pool::LONG_LIVED.into_iter().filter(|other| *other != pool);
+            let taken = others.map(|other| self.used(other)).sum();
+            capacity = capacity.min((available / 2).saturating_sub(taken));
+        }
+        capacity.max(Pool::MIN_BYTES)
+    }
+
+    /// The bytes that a pool holds.
+    pub fn used(&self, pool: Pool) -> usize {
+        self.counter(pool).load(Relaxed)
+    }
+
+    /// Whether a pool has reached its capacity.
+    pub fn is_full(&self, pool: Pool) -> bool {
+        let used = self.used(pool);
+        used >= Pool::MIN_BYTES && used >= self.capacity(pool)
+    }
+
+    /// How many reservations wait for a pool.
+    pub fn waiting(&self, pool: Pool) -> usize {
+        self.queue(pool).len()
+    }
+
+    /// The clients that hold or wait for the most bytes of a pool, in descending order.
+    pub fn holders(&self, pool: Pool, rows: usize) -> Vec<(Client, usize)> {
+        let mut all: Vec<_> =
+            self.queue(pool).demands().map(|(client, bytes)| (client.clone(), *bytes)).collect();
+        all.sort_by_key(|(_, bytes)| std::cmp::Reverse(*bytes));
+        all.truncate(rows);
+        all
+    }
+
+    /// Counts bytes, whether they fit or not. It is for pools that nobody waits for.
+    pub fn charge(&self, pool: Pool, bytes: usize) -> Charge {
+        self.counter(pool).fetch_add(bytes, Relaxed);
+        Charge { budget: self.clone(), pool, bytes }
+    }
+
+    /// The bytes of a response that the transport may buffer for a client that does not read.
+    pub fn send_buffer_bytes(&self) -> usize {
+        (self.options().memory_bytes / 8192).clamp(64 << 10, 400 << 10)
+    }
+
+    /// Checks that a response that cannot be paged may take `bytes`: a quarter of the limit.
+    ///
+    /// # Errors
+    /// `TooLarge`.
+    pub fn check_whole(&self, client: &Client, bytes: usize) -> Result<(), Error> {
+        if bytes <= self.options().memory_bytes / 4 {
+            return Ok(());
+        }
+        self.report("response-size", client);
+        Err(Error::TooLarge)
+    }
+
+    /// Completes when a client that stalls from now on has had its time.
+    pub async fn stall_timeout(self) {
+        let timeout = self.options().stall_timeout;
+        if timeout.is_zero() {
+            return std::future::pending().await;
+        }
+        for _ in 0..STALL_CHECKS {
+            sleep(timeout / STALL_CHECKS).await;
+            if self.is_tight() {
+                return;
+            }
+        }
+    }
+
+    /// Whether others lack memory that stalled clients may hold.
+    fn is_tight(&self) -> bool {
+        [Pool::Lists, Pool::History].into_iter().any(|pool| self.waiting(pool) > 0)
+            || [Pool::Streams, Pool::Events, Pool::Responses]
+                .into_iter()
+                .any(|pool| self.is_full(pool))
+            || self.0.last_refusal.lock().is_some_and(|at| at.elapsed() < TIGHT_AFTER_REFUSAL)
+    }
+
+    /// Runs a step of a long read on a blocking thread. As many run at a time as there are
+    /// processors. Returns `None` if the runtime shuts down.
+    pub async fn read<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        let processors = || std::thread::available_parallelism().map_or(1, usize::from);
+        let readers = self.0.readers.get_or_init(|| Arc::new(Semaphore::new(processors().max(2))));
+        let permit = Arc::clone(readers).acquire_owned().await.ok()?;
+        let read = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            read()
+        });
+        read.await.ok()
+    }
+
+    /// Counts that a client has reached a limit. Logs it once a minute for each user or host.
+    pub fn report(&self, limit: &'static str, client: &Client) {
+        let is_logged = self.0.log.lock().count(limit, client);
+        if is_logged {
+            let remote = Client::at(client.address);
+            tracing::warn!(limit, %remote, user = client.user, "a client has reached a limit");
+        }
+    }
+
+    /// How often each limit was reached.
+    pub fn limits_reached(&self) -> BTreeMap<&'static str, u64> {
+        self.0.log.lock().counts.clone()
+    }
+
+    /// Reports that a pool has no room for a client, and returns the error after a delay.
+    pub async fn refuse(&self, pool: Pool, client: &Client) -> Error {
+        *self.0.last_refusal.lock() = Some(Instant::now());
+        self.report(pool.name(), client);
+        sleep(refusal_delay()).await;
+        Error::Exhausted
+    }
+
+    /// Replaces the rate limits, and empties their buckets.
+    pub fn set_rates(&self, limits: RateLimits) {
+        self.0.has_rates.store(limits != RateLimits::default(), Relaxed);
+        *self.0.buckets.lock() = Buckets::new(limits);
+    }
+
+    /// Whether any rate is limited. If not, requests need not be throttled or charged.
+    pub fn has_rates(&self) -> bool {
+        self.0.has_rates.load(Relaxed)
+    }
+
+    /// Waits until the rates allow a request for `key`.
+    ///
+    /// # Errors
+    /// `RateLimited` if that would take more than two seconds.
+    pub async fn throttle(&self, client: &Client, key: &[u8]) -> Result<(), Error> {
+        let delay = self.0.buckets.lock().delay(client, key);
+        if delay.is_zero() {
+            return Ok(());
+        }
+        self.report("rate", client);
+        if delay > MAX_THROTTLE {
+            sleep(refusal_delay()).await;
+            return Err(Error::RateLimited);
+        }
+        sleep(delay).await;
+        Ok(())
+    }
+
+    /// Counts a request that was served against the rates.
+    pub fn charge_rates(&self, client: &Client, key: &[u8], bytes: usize) {
+        self.0.buckets.lock().charge(client, key, bytes);
+    }
+
+    /// The costs of the last minutes.
+    pub fn usage(&self) -> &Usage {
+        &self.0.usage
+    }
+
+    pub(crate) fn counter(&self, pool: Pool) -> &AtomicUsize {
+        &self.0.pools[pool as usize].used
+    }
+
+    pub(crate) fn queue(&self, pool: Pool) -> MutexGuard<'_, FairQueue> {
+        self.0.pools[pool as usize].queue.lock()
+    }
+
+    /// Grants the first reservations of a queue while they fit. One that exceeds the capacity gets
+    /// the pool for itself.
+    pub(crate) fn grant(&self, pool: Pool, queue: &mut FairQueue) {
+        let fits = |bytes| self.used(pool) == 0 || self.used(pool) + bytes <= self.capacity(pool);
+        while let Some(bytes) = queue.grant(fits) {
+            self.counter(pool).fetch_add(bytes, Relaxed);
+        }
+    }
+}
+
+fn refusal_delay() -> Duration {
+    REFUSAL_DELAY.mul_f64(1.0 + rand::random::<f64>())
+}
+
+/// Bytes that count against a pool until this is dropped.
+#[derive(Debug)]
+pub struct Charge {
+    budget: Budget,
+    pool: Pool,
+    bytes: usize,
+}
+
+impl Drop for Charge {
+    fn drop(&mut self) {
+        self.budget.counter(self.pool).fetch_sub(self.bytes, Relaxed);
+    }
+}

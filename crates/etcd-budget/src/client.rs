@@ -1,0 +1,46 @@
+//! Who asks for a resource.
+
+use std::fmt;
+use std::net::{IpAddr, SocketAddr};
+
+/// A user on one connection.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+pub struct Client {
+    /// `None` for a Unix socket, and for the member itself.
+    pub address: Option<SocketAddr>,
+    /// Empty if the client has not authenticated.
+    pub user: String,
+}
+
+/// Clients that share one limit: those of a user, or the anonymous ones of a host.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) enum Tenant {
+    User(String),
+    Host(Option<IpAddr>),
+}
+
+impl Client {
+    /// A client whose user is not known.
+    pub fn at(address: Option<SocketAddr>) -> Client {
+        Client { address, user: String::new() }
+    }
+
+    pub(crate) fn tenant(&self) -> Tenant {
+        match self.user.is_empty() {
+            true => Tenant::Host(self.address.map(|address| address.ip())),
+            false => Tenant::User(self.user.clone()),
+        }
+    }
+}
+
+impl fmt::Display for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.user.is_empty() {
+            write!(f, "{} at ", self.user.escape_debug())?;
+        }
+        match self.address {
+            Some(address) => address.fmt(f),
+            None => f.write_str("local"),
+        }
+    }
+}

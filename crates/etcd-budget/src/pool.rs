@@ -1,0 +1,85 @@
+//! The parts of the budget. Each kind of load has its own, so that it cannot starve another.
+
+/// What memory is used for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Pool {
+    /// Connections of clients.
+    Connections,
+    /// Open calls, with their small requests and responses.
+    Streams,
+    /// Watchers and their keys.
+    Watchers,
+    /// Connections to the peer listener.
+    Peers,
+    /// Large requests, from their first byte until their response.
+    Requests,
+    /// Large commands on their way through the log.
+    Proposals,
+    /// Responses with few keys, which do not queue behind lists.
+    Responses,
+    /// Lists, snapshots and other long responses.
+    Lists,
+    /// New events that watchers have not received.
+    Events,
+    /// Past events that were read for watchers.
+    History,
+    /// Hashes of the whole store.
+    Hashes,
+}
+
+impl Pool {
+    /// All pools, in the order of their declaration.
+    pub const ALL: &[Pool] = &[
+        Pool::Connections,
+        Pool::Streams,
+        Pool::Watchers,
+        Pool::Peers,
+        Pool::Requests,
+        Pool::Proposals,
+        Pool::Responses,
+        Pool::Lists,
+        Pool::Events,
+        Pool::History,
+        Pool::Hashes,
+    ];
+
+    /// The least capacity of a pool in bytes. [`Pool::Hashes`] never has more.
+    pub const MIN_BYTES: usize = 8 << 20;
+
+    /// These pools share half of the budget.
+    pub(crate) const LONG_LIVED: [Pool; 3] = [Pool::Connections, Pool::Streams, Pool::Watchers];
+
+    /// The name in metrics and in the log.
+    pub fn name(self) -> &'static str {
+        match self {
+            Pool::Connections => "connections",
+            Pool::Streams => "streams",
+            Pool::Watchers => "watchers",
+            Pool::Peers => "peers",
+            Pool::Requests => "requests",
+            Pool::Proposals => "proposals",
+            Pool::Responses => "responses",
+            Pool::Lists => "lists",
+            Pool::Events => "events",
+            Pool::History => "history",
+            Pool::Hashes => "hashes",
+        }
+    }
+
+    /// The most that the pool gets of a budget of `bytes`.
+    pub(crate) fn share(self, bytes: usize) -> usize {
+        let percent = bytes / 100;
+        match self {
+            Pool::Connections | Pool::Streams | Pool::Watchers => 45 * percent,
+            Pool::Lists => 18 * percent,
+            Pool::Requests => 10 * percent,
+            Pool::History => 7 * percent,
+            // Small writes wait in the log behind these, however much memory there is.
+            Pool::Proposals => (5 * percent).min(96 << 20),
+            Pool::Responses | Pool::Events => 4 * percent,
+            Pool::Peers => 2 * percent,
+            Pool::Hashes => 0,
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! Leaky buckets for users and key prefixes. A request is charged when its cost is known, and later
+//! ones wait until that has drained.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::client::{Client, Tenant};
+
+/// A bucket holds the allowance of this time.
+const BURST: Duration = Duration::from_secs(1);
+/// The maximum number of buckets that are not empty. Further tenants are not limited.
+const MAX_BUCKETS: usize = 1 << 16;
+
+/// An allowance for each second; zero means no limit.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Rate {
+    /// Requests.
+    pub requests: u64,
+    /// Bytes of requests and responses.
+    pub bytes: u64,
+}
+
+/// The rates of one member.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct RateLimits {
+    /// For each user that is not listed, and for the anonymous clients of each host.
+    pub default: Rate,
+    /// For all connections of a user together.
+    pub users: BTreeMap<String, Rate>,
+    /// For all requests whose key has the prefix.
+    pub prefixes: BTreeMap<String, Rate>,
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+enum Subject {
+    Tenant(Tenant),
+    /// An index into the prefixes.
+    Prefix(usize),
+}
+
+impl RateLimits {
+    fn matching(&self, client: &Client, key: &[u8]) -> impl Iterator<Item = (Subject, Rate)> {
+        let own = self.users.get(&client.user).unwrap_or(&self.default);
+        let prefixes = self.prefixes.iter().enumerate();
+        prefixes
+            .filter(|(_, (prefix, _))| key.starts_with(prefix.as_bytes()))
+            .map(|(index, (_, rate))| (Subject::Prefix(index), *rate))
+            .chain([(Subject::Tenant(client.tenant()), *own)])
+            .filter(|(_, rate)| *rate != Rate::default())
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Buckets {
+    limits: RateLimits,
+    /// When the buckets of requests and of bytes will be empty.
+    empty_at: HashMap<Subject, [Instant; 2]>,
+}
+
+impl Buckets {
+    pub(crate) fn new(limits: RateLimits) -> Buckets {
+        Buckets { limits, empty_at: HashMap::new() }
+    }
+
+    /// How long a request has to wait.
+    pub(crate) fn delay(&self, client: &Client, key: &[u8]) -> Duration {
+        let subjects = self.limits.matching(client, key);
+        let latest =
+            subjects.filter_map(|(subject, _)| self.empty_at.get(&subject)).flatten().max();
+        latest.map_or(Duration::ZERO, |at| at.saturating_duration_since(Instant::now() + BURST))
+    }
+
+    pub(crate) fn charge(&mut self, client: &Client, key: &[u8], bytes: usize) {
+        let now = Instant::now();
+        for (subject, rate) in self.limits.matching(client, key) {
+            if self.empty_at.len() >= MAX_BUCKETS && !self.empty_at.contains_key(&subject) {
+                continue;
+            }
+            let buckets = self.empty_at.entry(subject).or_insert([now; 2]);
+            for (at, (cost, rate)) in
+                buckets.iter_mut().zip([(1, rate.requests), (bytes, rate.bytes)])
+            {
+                if rate > 0 {
+                    *at = now.max(*at) + Duration::from_secs_f64(cost as f64 / rate as f64);
+                }
+            }
+        }
+    }
+
+    pub(crate) fn remove_empty(&mut self) {
+        let now = Instant::now();
+        self.empty_at.retain(|_, buckets| buckets.iter().any(|at| *at > now));
+    }
+}

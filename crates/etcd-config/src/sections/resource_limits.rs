@@ -1,0 +1,79 @@
+//! Section Resource limits: flags that etcd does not have.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::field;
+use crate::flag::Flag;
+use crate::flag_kind::Kind;
+
+/// What clients may take of a member.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub struct ResourceLimits {
+    /// The resident memory in bytes; zero for what the container or the machine allows.
+    pub memory_limit: u64,
+    /// Connections of clients; zero for as many as the memory allows.
+    pub max_client_connections: u64,
+    /// Watchers; zero for as many as the memory allows.
+    pub max_watchers: u64,
+    /// Requests a second of each user; zero for no limit.
+    pub max_user_requests_per_second: u64,
+    /// Bytes a second of each user; zero for no limit.
+    pub max_user_bytes_per_second: u64,
+    /// How long a client may leave a response unread; zero for ever.
+    #[serde(with = "field::nanos")]
+    pub stalled_client_timeout: Duration,
+    /// The path of a [`LimitsFile`](crate::LimitsFile).
+    #[serde(deserialize_with = "field::optional_path")]
+    pub limits_file: Option<PathBuf>,
+}
+
+pub(crate) const FLAGS: &[Flag] = &[
+    Flag::new(
+        "memory-limit",
+        Kind::Size,
+        "0",
+        "Resident memory, such as 700MiB; 0 is 90% of what the cgroup or the machine allows.\n    \
+         Allow 256MiB, and 100 bytes a key, 2KiB a watcher, 100KiB a connection, 24KiB a stream.",
+    ),
+    Flag::new(
+        "max-client-connections",
+        Kind::Uint,
+        "0",
+        "Connections of clients; 0 is as many as --memory-limit allows.",
+    ),
+    Flag::new(
+        "max-watchers",
+        Kind::Uint,
+        "0",
+        "Watchers of all clients; 0 is as many as --memory-limit allows.",
+    ),
+    Flag::new(
+        "max-user-requests-per-second",
+        Kind::Uint,
+        "0",
+        "Ranges, puts and txns of each user, or of each host without one; 0 is no limit.",
+    ),
+    Flag::new(
+        "max-user-bytes-per-second",
+        Kind::Size,
+        "0",
+        "Bytes of these requests and their responses; 0 is no limit.",
+    ),
+    Flag::new(
+        "stalled-client-timeout",
+        Kind::Duration,
+        "2m",
+        "A stream that is not read ends after this, or a 20th of it while memory is tight.",
+    ),
+    Flag::new(
+        "limits-file",
+        Kind::Text,
+        "",
+        "YAML file with rates and quotas of users and key prefixes; reloaded when it changes.",
+    ),
+];

@@ -1,0 +1,54 @@
+//! `/debug/memory`: the budget, who holds it, and the most expensive clients and requests.
+
+use std::fmt::{self, Write as _};
+
+use axum::extract::State;
+use axum::response::Response;
+use etcd_budget::{Budget, Cost, Pool};
+use http::StatusCode;
+
+use crate::http_methods::text;
+use crate::{AppState, Profiling};
+
+/// The rows of each table.
+const ROWS: usize = 10;
+
+pub(crate) async fn page(State(state): State<AppState>) -> Response {
+    let (mut page, budget) = (String::new(), state.views.budget());
+    write_pools(&mut page, budget).expect("a string takes all text");
+    // The page needs no authentication, so it must not show what that protects.
+    if state.views.auth.is_enabled() && state.profiling == Profiling::Off {
+        page += "\nAuthentication is enabled: --enable-pprof adds users, addresses and keys.\n";
+    } else {
+        write_clients(&mut page, budget).expect("a string takes all text");
+    }
+    text(StatusCode::OK, page)
+}
+
+fn write_pools(page: &mut String, budget: &Budget) -> fmt::Result {
+    let (limit, baseline) = (budget.options().memory_bytes >> 10, budget.baseline() >> 10);
+    writeln!(page, "limit {limit} KiB, baseline {baseline} KiB\n")?;
+    writeln!(page, "    used KiB  capacity KiB  waiting  pool")?;
+    for &pool in Pool::ALL {
+        let (used, capacity) = (budget.used(pool) >> 10, budget.capacity(pool) >> 10);
+        writeln!(page, "{used:12}  {capacity:12}  {:7}  {}", budget.waiting(pool), pool.name())?;
+    }
+    Ok(())
+}
+
+fn write_clients(page: &mut String, budget: &Budget) -> fmt::Result {
+    writeln!(page, "\n         KiB          pool  held or awaited by")?;
+    for &pool in Pool::ALL {
+        for (client, bytes) in budget.holders(pool, ROWS) {
+            writeln!(page, "{:12}  {:>12}  {client}", bytes >> 10, pool.name())?;
+        }
+    }
+    for (title, rows) in budget.usage().top(ROWS) {
+        writeln!(page, "\n         KiB      requests  {title} of the last five minutes")?;
+        for (name, Cost { requests, bytes }) in rows {
+            let name = if name.is_empty() { "(none)" } else { &name };
+            writeln!(page, "{:12}  {requests:12}  {name}", bytes >> 10)?;
+        }
+    }
+    Ok(())
+}

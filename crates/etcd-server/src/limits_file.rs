@@ -1,0 +1,148 @@
+//! Follows `--limits-file`. Every member takes the rates of its own file. The quotas are
+//! replicated: the leader proposes those of its file.
+
+use std::io::Read as _;
+use std::path::Path;
+use std::time::Duration;
+
+use etcd_api::Api;
+use etcd_apply::{PrefixQuota, PrefixQuotas};
+use etcd_budget::{Rate, RateLimits};
+use etcd_config::{LimitsFile, ResourceLimits};
+use etcd_gateway::PREFIX_QUOTAS_HEADER;
+use etcd_membership::Member;
+use tokio::time::{Instant, sleep};
+
+use crate::Error;
+use crate::blocking::blocking;
+
+/// How often the file is read.
+const INTERVAL: Duration = Duration::from_secs(1);
+const PEER_TIMEOUT: Duration = Duration::from_secs(1);
+const MAX_FILE_BYTES: u64 = 1 << 20;
+
+/// The limits of users and prefixes, as they were last read.
+pub(crate) struct TenantLimits {
+    flags: ResourceLimits,
+    file: LimitsFile,
+}
+
+impl TenantLimits {
+    /// # Errors
+    /// `Configuration` if the file cannot be read or is invalid.
+    pub(crate) fn load(flags: ResourceLimits) -> Result<TenantLimits, Error> {
+        let file =
+            flags.limits_file.as_deref().map(read).transpose().map_err(Error::Configuration)?;
+        Ok(TenantLimits { flags, file: file.unwrap_or_default() })
+    }
+
+    /// Puts the rates into force. The future follows the file until it is dropped.
+    pub(crate) fn enforce(self, api: Api) -> impl Future<Output = ()> {
+        api.views.budget().set_rates(self.rates());
+        self.follow(api)
+    }
+
+    async fn follow(mut self, api: Api) {
+        let Some(path) = self.flags.limits_file.clone() else { return };
+        let mut logged = None;
+        loop {
+            sleep(INTERVAL).await;
+            let path = path.clone();
+            let reloaded = blocking(move || read(&path)).await.map(|file| {
+                if file != self.file {
+                    self.file = file;
+                    api.views.budget().set_rates(self.rates());
+                    tracing::info!("reloaded the limits file");
+                }
+            });
+            let failure = reloaded.and(replicate(&api, self.quotas()).await).err();
+            if failure != logged
+                && let Some(error) = &failure
+            {
+                tracing::warn!(error, "failed to apply the limits file; the previous limits stay");
+            }
+            logged = failure;
+        }
+    }
+
+    fn rates(&self) -> RateLimits {
+        let users = self.file.users.iter().map(|(name, user)| {
+            (
+                name.clone(),
+                Rate { requests: user.requests_per_second, bytes: user.bytes_per_second },
+            )
+        });
+        let prefixes = self.file.prefixes.iter().map(|(name, prefix)| {
+            (
+                name.clone(),
+                Rate { requests: prefix.requests_per_second, bytes: prefix.bytes_per_second },
+            )
+        });
+        RateLimits {
+            default: Rate {
+                requests: self.flags.max_user_requests_per_second,
+                bytes: self.flags.max_user_bytes_per_second,
+            },
+            users: users.collect(),
+            prefixes: prefixes.filter(|(_, rate)| *rate != Rate::default()).collect(),
+        }
+    }
+
+    fn quotas(&self) -> PrefixQuotas {
+        let signed = |limit| i64::try_from(limit).unwrap_or(i64::MAX);
+        let quotas = self.file.prefixes.iter().map(|(prefix, limits)| PrefixQuota {
+            prefix: prefix.clone().into(),
+            max_keys: signed(limits.max_keys),
+            max_bytes: signed(limits.max_bytes),
+        });
+        PrefixQuotas {
+            quotas: quotas.filter(|quota| quota.max_keys > 0 || quota.max_bytes > 0).collect(),
+        }
+    }
+}
+
+fn read(path: &Path) -> Result<LimitsFile, String> {
+    let mut text = String::new();
+    let read = std::fs::File::open(path)
+        .and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_string(&mut text));
+    let parsed = match read {
+        Ok(bytes) if bytes as u64 > MAX_FILE_BYTES => Err("it is larger than 1 MiB".to_owned()),
+        Ok(_) => LimitsFile::parse(&text),
+        Err(error) => Err(error.to_string()),
+    };
+    parsed.map_err(|reason| format!("--limits-file {}: {reason}", path.display()))
+}
+
+/// Proposes the quotas if this member leads and others are in force. The first ones need every
+/// member to know quotas. Later changes do not ask again, so they work while a member is down.
+async fn replicate(api: &Api, wanted: PrefixQuotas) -> Result<(), String> {
+    let current = api.views.prefix_quotas();
+    if !api.raft.status().is_leader() || current.iter().map(|usage| &usage.quota).eq(&wanted.quotas)
+    {
+        return Ok(());
+    }
+    let deadline = || Instant::now() + api.limits.request_timeout;
+    // A new leader may not have applied the latest members and quotas yet.
+    api.raft.wait_for_read_index(deadline()).await.map_err(|error| error.to_string())?;
+    if api.views.prefix_quotas().is_empty() {
+        let cluster = api.views.cluster();
+        for member in cluster.members.iter().filter(|member| member.id != api.member_id) {
+            if !knows_quotas(api, member).await {
+                return Err(format!("quotas wait for member {}: it is down or too old", member.id));
+            }
+        }
+    }
+    let reply = api.raft.propose(wanted.command(), deadline()).await;
+    reply.map_err(|error| error.to_string())?.map_err(|refusal| refusal.to_string())?;
+    tracing::info!(prefixes = wanted.quotas.len(), "updated the quotas of prefixes");
+    Ok(())
+}
+
+async fn knows_quotas(api: &Api, member: &Member) -> bool {
+    for url in &member.peer_urls {
+        if let Ok(response) = api.reconfiguration.dialer.get(url, "/version", PEER_TIMEOUT).await {
+            return response.headers().contains_key(PREFIX_QUOTAS_HEADER);
+        }
+    }
+    false
+}

@@ -1,0 +1,64 @@
+//! Sizes the memory budget and the caches, and keeps the budget in step with the resident memory.
+
+use std::time::Duration;
+
+use etcd_apply::Views;
+use etcd_budget::{Options, Pool};
+use etcd_config::ResourceLimits;
+use etcd_storage::StorageOptions;
+
+use crate::settings::to_usize;
+use crate::system_memory;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// What a busy member needs without data: its code, the end of the log, and buffers.
+const FIXED_BYTES: usize = 96 << 20;
+/// The memory of a key in the index.
+const KEY_BYTES: usize = 100;
+
+pub(crate) fn options(limits: &ResourceLimits) -> Options {
+    let given = |limit: u64| (limit > 0).then(|| to_usize(limit));
+    // The rest is for the kernel: a cgroup also counts sockets and cached files.
+    let detected = || system_memory::allowed_bytes().map(|bytes| bytes / 10 * 9);
+    let memory_bytes = given(limits.memory_limit)
+        .or_else(detected)
+        .unwrap_or(usize::MAX)
+        .min(Options::UNLIMITED.memory_bytes);
+    tracing::info!(memory_limit_bytes = memory_bytes, "set the memory limit");
+    Options {
+        memory_bytes,
+        max_connections: given(limits.max_client_connections).unwrap_or(usize::MAX),
+        max_watchers: given(limits.max_watchers).unwrap_or(usize::MAX),
+        stall_timeout: limits.stalled_client_timeout,
+    }
+}
+
+/// Below a limit of 1 GiB the caches shrink with it.
+pub(crate) fn storage_options(budget: &Options) -> StorageOptions {
+    let (default, share) = (StorageOptions::default(), budget.memory_bytes / 32);
+    StorageOptions {
+        block_cache_bytes: default.block_cache_bytes.min(share),
+        write_buffer_bytes: default.write_buffer_bytes.min(share as u64),
+        ..default
+    }
+}
+
+/// Takes resident memory that no pool accounts for away from the pools. Runs until it is dropped.
+pub(crate) async fn monitor(views: Views) {
+    let (budget, mut has_warned) = (views.budget(), false);
+    let limit = budget.options().memory_bytes;
+    loop {
+        let resident = system_memory::resident_bytes().unwrap_or(0);
+        if resident > limit / 4 * 3 {
+            views.storage.clear_cache();
+        }
+        let counted = Pool::ALL.iter().map(|pool| budget.used(*pool)).sum();
+        let expected = FIXED_BYTES + KEY_BYTES * views.mvcc.indexed_keys();
+        budget.update(expected.max(resident.saturating_sub(counted)));
+        if resident > limit && !has_warned {
+            tracing::warn!(resident, limit, counted, "resident memory exceeds the memory limit");
+        }
+        has_warned = resident > limit || has_warned && resident > limit / 4 * 3;
+        tokio::time::sleep(INTERVAL).await;
+    }
+}

@@ -1,0 +1,149 @@
+//! Counts connections and their streams against the memory budget. When there is no room for a new
+//! connection, idle ones make way.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::time::Duration;
+
+use etcd_budget::{Budget, Charge, Client, Pool};
+use http::Version;
+use tokio::sync::Notify;
+use tokio::time::sleep;
+
+use crate::Remote;
+
+/// The buffers and the task of a connection.
+const CONNECTION_BYTES: usize = 48 << 10;
+/// The state of a stream, with a small request and response.
+const STREAM_BYTES: usize = 12 << 10;
+/// A connection may have this many streams even if other connections have used up the pool.
+const GUARANTEED_STREAMS: usize = 4;
+/// A connection is idle after this time without a request.
+const IDLE_TIME: Duration = Duration::from_secs(1);
+/// How often a connection that waits looks for room.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Admits the connections of a listener.
+pub(crate) struct Admission {
+    pub(crate) budget: Budget,
+    pool: Pool,
+    no_room: Notify,
+}
+
+impl Admission {
+    pub(crate) fn new(budget: Budget, pool: Pool) -> Arc<Admission> {
+        Arc::new(Admission { budget, pool, no_room: Notify::new() })
+    }
+
+    /// Waits for room for a new connection.
+    pub(crate) async fn admit(self: &Arc<Self>, remote: Remote) -> Arc<Account> {
+        let client = Client::at(remote.socket_address());
+        if self.is_full() {
+            self.budget.report(self.pool.name(), &client);
+        }
+        while self.is_full() {
+            self.no_room.notify_waiters();
+            sleep(RETRY_INTERVAL).await;
+        }
+        Arc::new(Account {
+            admission: Arc::clone(self),
+            client,
+            streams: AtomicUsize::new(0),
+            was_used: AtomicBool::new(false),
+            is_http1: AtomicBool::new(false),
+            _memory: self.budget.charge(self.pool, CONNECTION_BYTES),
+        })
+    }
+
+    fn is_full(&self) -> bool {
+        let connections = self.budget.used(self.pool) / CONNECTION_BYTES;
+        self.budget.is_full(self.pool)
+            || !self.is_for_peers() && connections >= self.budget.options().max_connections
+    }
+
+    /// The streams of other members are never refused, timed out or slowed down.
+    pub(crate) fn is_for_peers(&self) -> bool {
+        self.pool == Pool::Peers
+    }
+}
+
+/// What one connection uses.
+pub(crate) struct Account {
+    pub(crate) admission: Arc<Admission>,
+    client: Client,
+    /// Open HTTP/2 streams.
+    streams: AtomicUsize,
+    was_used: AtomicBool,
+    is_http1: AtomicBool,
+    _memory: Charge,
+}
+
+impl Account {
+    /// Notes a new request, and returns whether there is room for it.
+    pub(crate) fn admit_request(&self, version: Version) -> bool {
+        self.was_used.store(true, Relaxed);
+        self.is_http1.store(version != Version::HTTP_2, Relaxed);
+        let has_room = self.streams.load(Relaxed) < GUARANTEED_STREAMS
+            || self.admission.is_for_peers()
+            || !self.admission.budget.is_full(Pool::Streams);
+        if !has_room {
+            self.admission.budget.report(Pool::Streams.name(), &self.client);
+        }
+        has_room
+    }
+
+    pub(crate) fn open_stream(self: &Arc<Self>) -> OpenStream {
+        self.streams.fetch_add(1, Relaxed);
+        let _memory = self.admission.budget.charge(Pool::Streams, STREAM_BYTES);
+        OpenStream { account: Arc::clone(self), _memory }
+    }
+
+    /// Completes when the connection is idle and another one needs its room.
+    pub(crate) async fn evicted(&self) {
+        loop {
+            self.admission.no_room.notified().await;
+            if self.stays_idle().await {
+                return;
+            }
+        }
+    }
+
+    /// Completes when an evicted connection can be dropped, although its client ignores the GOAWAY.
+    /// HTTP/1 closes by itself after its response.
+    pub(crate) async fn drained(&self) {
+        while !self.stays_idle().await {}
+        if self.is_http1.load(Relaxed) {
+            std::future::pending::<()>().await;
+        }
+    }
+
+    async fn stays_idle(&self) -> bool {
+        self.was_used.store(self.streams.load(Relaxed) > 0, Relaxed);
+        sleep(IDLE_TIME).await;
+        !self.was_used.load(Relaxed)
+    }
+
+    /// Completes when a client that reads nothing from now on has had its time.
+    pub(crate) async fn stall_timeout(self: Arc<Self>) {
+        if self.admission.is_for_peers() {
+            return std::future::pending().await;
+        }
+        let budget = &self.admission.budget;
+        let _unsent = budget.charge(Pool::Streams, 4 * STREAM_BYTES);
+        budget.clone().stall_timeout().await;
+        budget.report("stalled-client", &self.client);
+    }
+}
+
+/// Counts a stream until it is dropped.
+pub(crate) struct OpenStream {
+    pub(crate) account: Arc<Account>,
+    _memory: Charge,
+}
+
+impl Drop for OpenStream {
+    fn drop(&mut self) {
+        self.account.streams.fetch_sub(1, Relaxed);
+    }
+}
