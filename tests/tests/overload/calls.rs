@@ -1,0 +1,132 @@
+//! Data to list, and clients that count the bytes of a response without keeping them.
+
+use bytes::Bytes;
+use etcd_proto::etcdserverpb as pb;
+use etcd_proto::grpc_framing::with_prefix;
+use etcd_tests::{Client, Member, Scrape};
+use http::{Request, Response};
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::Incoming;
+use hyper::client::conn::{http1, http2};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use pb::request_op::Request as Op;
+use prost::Message;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tonic::{Code, Status};
+
+/// Long enough for a busy machine.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
+const REFUSAL: &str = "etcdserver: memory budget exhausted, try again later";
+
+pub(crate) fn txn(operations: impl IntoIterator<Item = Op>) -> pb::TxnRequest {
+    let success = operations.into_iter().map(|op| pb::RequestOp { request: Some(op) }).collect();
+    pb::TxnRequest { success, ..Default::default() }
+}
+
+pub(crate) fn put(key: &str, value: impl Into<Bytes>) -> Op {
+    Op::RequestPut(pb::PutRequest {
+        key: key.to_owned().into(),
+        value: value.into(),
+        ..Default::default()
+    })
+}
+
+/// Puts `keys` keys, fifty in each revision. Their values differ only at the end.
+pub(crate) fn fill(client: &Client, keys: usize, value_bytes: usize) {
+    let value = |key: usize| format!("{}{:03}", "v".repeat(value_bytes - 3), key * 7 % 500);
+    for first in (0..keys).step_by(50) {
+        client
+            .txn(txn((first..first + 50).map(|key| put(&format!("k/{key}"), value(key)))))
+            .expect("a txn");
+    }
+}
+
+/// The range of these keys.
+pub(crate) fn everything() -> pb::RangeRequest {
+    pb::RangeRequest { key: "k/".into(), range_end: "k0".into(), ..Default::default() }
+}
+
+pub(crate) const EVERYTHING_JSON: &str = r#"{"key":"ay8=","range_end":"azA="}"#;
+
+/// The bytes that a pool of the budget holds.
+pub(crate) fn used(member: &Member, pool: &str) -> f64 {
+    Scrape::of(&member.client_url).value(&format!("etcd_budget_used_bytes{{pool=\"{pool}\"}}"))
+}
+
+pub(crate) async fn connect(url: &str) -> TcpStream {
+    let socket = TcpStream::connect(url.trim_start_matches("http://")).await.expect("a connection");
+    socket.set_nodelay(true).expect("a socket");
+    socket
+}
+
+/// A request, which gets a connection of its own.
+#[derive(Clone)]
+pub(crate) struct Call {
+    url: String,
+    path: String,
+    pub(crate) body: Bytes,
+}
+
+impl Call {
+    pub(crate) fn grpc(url: &str, method: &str, message: &impl Message) -> Call {
+        Call::http(url, &format!("/etcdserverpb.{method}"), with_prefix(&message.encode_to_vec()))
+    }
+
+    pub(crate) fn http(url: &str, path: &str, body: impl Into<Bytes>) -> Call {
+        Call { url: url.to_owned(), path: path.to_owned(), body: body.into() }
+    }
+
+    /// Waits for the headers of the response.
+    pub(crate) async fn open(self) -> Response<Incoming> {
+        let (socket, body) = (TokioIo::new(connect(&self.url).await), Full::new(self.body));
+        if self.path.starts_with("/etcdserverpb.") {
+            let mut builder = http2::Builder::new(TokioExecutor::new());
+            let (mut sender, connection) = builder
+                .initial_stream_window_size(256 << 10)
+                .handshake(socket)
+                .await
+                .expect("HTTP/2");
+            tokio::spawn(connection);
+            let request =
+                Request::post(self.url + &self.path).header("content-type", "application/grpc");
+            return sender
+                .send_request(request.body(body).expect("a request"))
+                .await
+                .expect("a response");
+        }
+        let (mut sender, connection) = http1::handshake(socket).await.expect("HTTP/1");
+        tokio::spawn(connection);
+        let method = if self.path.starts_with("/v3/") { "POST" } else { "GET" };
+        let request = Request::builder().method(method).uri(self.path).header("host", "localhost");
+        sender.send_request(request.body(body).expect("a request")).await.expect("a response")
+    }
+
+    /// Reads the response to its end, or `enough` bytes of it. Returns how many there were, or `None`
+    /// for the refusal of the budget. Any other outcome fails the test.
+    pub(crate) async fn read(self, enough: usize) -> Option<usize> {
+        let (head, mut body) = self.open().await.into_parts();
+        if head.status != 200 {
+            let text = body.collect().await.expect("a body").to_bytes();
+            assert!(
+                head.status == 503 && String::from_utf8_lossy(&text).contains(REFUSAL),
+                "{text:?}"
+            );
+            return None;
+        }
+        let (mut bytes, mut status) = (0, Status::from_header_map(&head.headers));
+        while status.is_none()
+            && bytes < enough
+            && let Some(frame) = body.frame().await
+        {
+            let frame = frame.expect("an unbroken response");
+            bytes += frame.data_ref().map_or(0, Bytes::len);
+            status = frame.trailers_ref().and_then(Status::from_header_map);
+        }
+        let Some(status) = status.filter(|status| status.code() != Code::Ok) else {
+            return Some(bytes);
+        };
+        assert_eq!((status.code(), status.message()), (Code::Unavailable, REFUSAL));
+        None
+    }
+}

@@ -1,0 +1,220 @@
+//! Floods of every kind, beside a client that makes small puts.
+//!
+//! `ETCD_TEST_MEMORY_MIB` selects the full form, which needs an optimized server and also checks times.
+
+use crate::calls::{Call, EVERYTHING_JSON, TIMEOUT, connect, everything, fill, put, txn, used};
+use etcd_proto::etcdserverpb as pb;
+use etcd_tests::cluster::eventually;
+use etcd_tests::process::server_is_ours;
+use etcd_tests::stalled_clients::watch_from;
+use etcd_tests::{Cluster, ClusterConfig, Member, random};
+use pb::request_op::Request as Op;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::{Duration, Instant};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::runtime::Runtime;
+use tokio::task::JoinSet;
+
+const ALL: usize = usize::MAX;
+
+struct Floods {
+    cluster: Cluster,
+    leader: usize,
+    runtime: Runtime,
+    limit_mib: usize,
+    is_full: bool,
+}
+
+#[test]
+fn a_flooded_member_stays_within_its_limit_and_serves_others() {
+    if !server_is_ours() {
+        return;
+    }
+    let floods = Floods::start();
+    let client = floods.member().client();
+    let (keys, value_bytes) = floods.size((800, 20_000), (100_000, 1000));
+    fill(&client, keys, value_bytes);
+    let term = client.status().expect("a status").raft_term;
+    floods.reads(keys * value_bytes);
+    floods.writes();
+    floods.idle_clients();
+    assert_eq!(
+        floods.member().client().status().expect("a status").raft_term,
+        term,
+        "the leader has stayed"
+    );
+    for pool in ["lists", "responses", "requests", "proposals", "history", "watchers", "hashes"] {
+        eventually(TIMEOUT, pool, || (used(floods.member(), pool) == 0.0).then_some(()));
+    }
+}
+
+impl Floods {
+    fn start() -> Floods {
+        let maximum = getrlimit(Resource::Nofile).maximum;
+        setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("more files");
+        let number = |name| std::env::var(name).ok().map(|text| text.parse().expect("a number"));
+        let limit = number("ETCD_TEST_MEMORY_MIB");
+        let (limit_mib, is_full) = (limit.unwrap_or(256), limit.is_some());
+        let mut config = ClusterConfig::loopback(number("ETCD_TEST_MEMBERS").unwrap_or(1))
+            .flag(&format!("--memory-limit={limit_mib}MiB"));
+        if !is_full {
+            // Neither a slow test nor a slow disk may cause a timeout.
+            config = config.flag("--stalled-client-timeout=0").flag("--unsafe-no-fsync");
+        }
+        let cluster = Cluster::start(&config);
+        Floods {
+            leader: cluster.leader(),
+            cluster,
+            runtime: Runtime::new().expect("threads"),
+            limit_mib,
+            is_full,
+        }
+    }
+
+    fn member(&self) -> &Member {
+        &self.cluster.members[self.leader]
+    }
+
+    fn size<T>(&self, small: T, full: T) -> T {
+        if self.is_full { full } else { small }
+    }
+
+    fn reads(&self, bytes: usize) {
+        let (url, clients) = (&self.member().client_url, random::rounds(20));
+        let list = Call::grpc(url, "KV/Range", &everything());
+        let few = self.flood("lists", clients, &list, bytes, ALL);
+        if self.is_full {
+            let many = self.flood("ten times as many", 10 * clients, &list, bytes, ALL);
+            assert!(many < 15 * few, "tenfold, and a half for noise");
+        }
+        let sorted = pb::RangeRequest { sort_order: 2, sort_target: 3, ..everything() };
+        for (name, call) in [
+            ("sorted lists", Call::grpc(url, "KV/Range", &sorted)),
+            ("streamed lists", Call::grpc(url, "KV/RangeStream", &everything())),
+            ("lists in txns", Call::grpc(url, "KV/Txn", &txn([Op::RequestRange(everything())]))),
+        ] {
+            self.flood(name, clients, &call, bytes, ALL);
+        }
+        // A debug build takes too long for all the JSON and SHA-256.
+        let (least, enough) = self.size((1 << 19, 1 << 19), (bytes, ALL));
+        let watch = r#"{"create_request":{"key":"ay8=","range_end":"azA=","start_revision":1}}"#;
+        for (name, call, enough) in [
+            ("JSON lists", Call::http(url, "/v3/kv/range", EVERYTHING_JSON), enough),
+            ("snapshots", Call::grpc(url, "Maintenance/Snapshot", &()), enough),
+            ("watches", Call::grpc(url, "Watch/Watch", &watch_from("k/", "k0", 1)), bytes),
+            ("JSON watches", Call::http(url, "/v3/watch", watch), least),
+        ] {
+            self.flood(name, clients, &call, least, enough);
+        }
+        let hash = Call::http(&self.member().peer_url, "/members/hashkv", "{}");
+        self.flood("hashes for peers", self.size(5, clients), &hash, 1, ALL);
+    }
+
+    fn writes(&self) {
+        let url = &self.member().client_url;
+        let large = Call::grpc(url, "KV/Txn", &txn([put("w", vec![7; 1_500_000])]));
+        self.flood("large txns", 200, &large, 1, ALL);
+        let json = format!(r#"{{"key":"dw==","value":"{}"}}"#, "A".repeat(2_000_000));
+        self.flood(
+            "large JSON puts",
+            self.size(8, 200),
+            &Call::http(url, "/v3/kv/put", json),
+            1,
+            ALL,
+        );
+    }
+
+    fn idle_clients(&self) {
+        let url = &self.member().client_url;
+        let mut watchers = Call::grpc(url, "Watch/Watch", &watch_from("quiet", "", 0));
+        watchers.body = watchers.body.repeat(1000).into();
+        let replay = Call::grpc(url, "Watch/Watch", &watch_from("k/", "k0", 1));
+        for (name, call, streams) in [
+            ("watchers by the thousand", watchers, self.size(5, 100)),
+            ("stalled watches", replay, self.size(200, 1000)),
+        ] {
+            self.beside_puts(name, async {
+                let calls: JoinSet<_> = (0..streams).map(|_| call.clone().open()).collect();
+                let open = calls.join_all().await;
+                // The load is that they stay.
+                tokio::time::sleep(Duration::from_secs(self.size(1, 10))).await;
+                format!("{} streams", open.len())
+            });
+        }
+        for (name, url, count) in [
+            ("idle connections", url, 10_000),
+            ("idle peer connections", &self.member().peer_url, 1000),
+        ] {
+            self.beside_puts(name, async {
+                let mut open = Vec::new();
+                for _ in 0..self.size(200, count) {
+                    let mut socket = connect(url).await;
+                    let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
+                    socket.write_all(preface).await.expect("a write");
+                    // It ends with the member's settings, or with an eviction.
+                    let is_served = socket.read_u8().await.is_ok();
+                    open.extend(is_served.then_some(socket));
+                }
+                format!("{} served", open.len())
+            });
+        }
+    }
+
+    /// Makes a call from many clients at once. Each gets at least `least` bytes, or the refusal.
+    fn flood(
+        &self,
+        name: &str,
+        clients: usize,
+        call: &Call,
+        least: usize,
+        enough: usize,
+    ) -> Duration {
+        self.beside_puts(name, async {
+            let calls: JoinSet<_> = (0..clients).map(|_| call.clone().read(enough)).collect();
+            let served: Vec<usize> = calls.join_all().await.into_iter().flatten().collect();
+            assert!(served.iter().min() >= Some(&least), "{name}: {served:?}");
+            format!("{} of {clients} served", served.len())
+        })
+    }
+
+    /// Runs a load beside small puts, and checks these and the memory of all members.
+    #[expect(clippy::print_stdout, reason = "the figures are for a person")]
+    fn beside_puts(&self, name: &str, load: impl Future<Output = String>) -> Duration {
+        let client = self.member().client().with_deadline(TIMEOUT);
+        client.put("small", "").expect("a small put");
+        let (running, ended) = mpsc::channel::<()>();
+        let puts = std::thread::spawn(move || {
+            let mut slowest = Duration::ZERO;
+            while ended.recv_timeout(Duration::from_millis(20)) == Err(RecvTimeoutError::Timeout) {
+                let start = Instant::now();
+                client.put("small", "").expect("a small put");
+                slowest = slowest.max(start.elapsed());
+            }
+            slowest
+        });
+        let start = Instant::now();
+        let outcome = self
+            .runtime
+            .block_on(async { tokio::time::timeout(5 * TIMEOUT, load).await })
+            .expect(name);
+        let took = start.elapsed();
+        drop(running);
+        let slowest = puts.join().expect("no put fails");
+        let peak = self.cluster.members.iter().map(take_peak_mib).max().expect("a member");
+        println!("{name}: {outcome} in {took:.1?}, peak {peak} MiB, slowest put {slowest:.0?}");
+        assert!(peak < self.limit_mib, "{name}: {peak} MiB");
+        assert!(!self.is_full || slowest < Duration::from_secs(1), "{name}: {slowest:?}");
+        took
+    }
+}
+
+/// The highest resident memory since the last call.
+fn take_peak_mib(member: &Member) -> usize {
+    let process = format!("/proc/{}", member.process().id());
+    let status = std::fs::read_to_string(format!("{process}/status")).expect("the member lives");
+    let peak = status.split_once("VmHWM:").and_then(|(_, rest)| rest.split_whitespace().next());
+    // Where the kernel cannot reset it, the next peak includes this one.
+    let _ = std::fs::write(format!("{process}/clear_refs"), "5");
+    peak.expect("the member lives").parse::<usize>().expect("a number") >> 10
+}

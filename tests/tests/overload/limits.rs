@@ -1,0 +1,197 @@
+//! The limits of streams, connections, watchers, users and prefixes.
+
+use crate::calls::{Call, EVERYTHING_JSON, TIMEOUT, everything, fill, put, txn, used};
+use etcd_proto::etcdserverpb as pb;
+use etcd_tests::cluster::eventually;
+use etcd_tests::process::server_is_ours;
+use etcd_tests::stalled_clients::watch_from;
+use etcd_tests::{
+    Cluster, ClusterConfig, Fixture, Member, Outcome, RawClient, Scrape, Signal, http_client, wire,
+};
+use pb::watch_client::WatchClient;
+use prost::Message as _;
+use std::io::Read as _;
+use std::net::TcpStream;
+use std::path::Path;
+use tokio::runtime::Runtime;
+use tonic::Code;
+use tonic::transport::Endpoint;
+
+fn wait_for_metric(member: &Member, series: &str, value: f64) {
+    eventually(TIMEOUT, series, || {
+        let scrape = Scrape::of(&member.client_url);
+        (scrape.has(series) && scrape.value(series) == value).then_some(())
+    });
+}
+
+fn replace(file: &Path, text: &str) {
+    let new = file.with_extension("new");
+    std::fs::write(&new, text).and_then(|()| std::fs::rename(new, file)).expect("a file");
+}
+
+fn debug_page(member: &Member) -> String {
+    http_client::request("GET", &format!("{}/debug/memory", member.client_url), &[])
+        .expect("a page")
+        .body
+}
+
+#[test]
+fn a_client_that_does_not_read_loses_that_stream_alone() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--stalled-client-timeout=3s"]);
+    let (client, url, runtime) =
+        (member.client(), &member.client_url, Runtime::new().expect("threads"));
+    fill(&client, 800, 20_000);
+    let (mut quiet, mut unread, _lists) = runtime.block_on(async {
+        let endpoint =
+            Endpoint::from_shared(url.clone()).expect("a URL").initial_stream_window_size(65_535);
+        let mut watch = WatchClient::new(endpoint.connect().await.expect("a connection"));
+        let mut open = async |request| {
+            watch.watch(tokio_stream::once(request)).await.expect("a stream").into_inner()
+        };
+        let lists = (
+            Call::grpc(url, "KV/Range", &everything()).open().await,
+            Call::http(url, "/v3/kv/range", EVERYTHING_JSON).open().await,
+        );
+        (open(watch_from("quiet", "", 1)).await, open(watch_from("k/", "k0", 1)).await, lists)
+    });
+    wait_for_metric(&member, "etcd_budget_limit_reached_total{limit=\"stalled-client\"}", 3.0);
+    eventually(TIMEOUT, "free pools", || {
+        (used(&member, "lists") + used(&member, "history") == 0.0).then_some(())
+    });
+    client.put("quiet", "").expect("a put");
+    let ended = async {
+        while let Ok(Some(_)) = unread.message().await {}
+        while quiet.message().await.expect("no error").expect("a response").events.is_empty() {}
+    };
+    runtime
+        .block_on(async { tokio::time::timeout(TIMEOUT, ended).await })
+        .expect("a reset and an event");
+}
+
+#[test]
+fn idle_connections_make_way_and_watchers_are_bounded() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--max-client-connections=2", "--max-watchers=1"]);
+    let runtime = Runtime::new().expect("threads");
+    let mut stream = runtime.block_on(async {
+        let mut watch =
+            WatchClient::new(etcd_tests::stalled_clients::connect(&member.client_url).await);
+        let requests = tokio_stream::iter(["a", "b"].map(|key| watch_from(key, "", 0)));
+        watch.watch(requests).await.expect("a stream").into_inner()
+    });
+    let mut next = || runtime.block_on(stream.message()).expect("no error").expect("a response");
+    assert_eq!([next().cancel_reason, next().cancel_reason], ["", "etcdserver: too many watchers"]);
+    let mut idle =
+        TcpStream::connect(member.client_url.trim_start_matches("http://")).expect("a connection");
+    member.client().with_deadline(TIMEOUT).put("a", "").expect("a put on a third connection");
+    idle.set_read_timeout(Some(TIMEOUT)).expect("a socket");
+    assert_eq!(idle.read(&mut [0]).expect("it is closed"), 0);
+    assert_eq!(next().events.len(), 1);
+}
+
+#[test]
+fn rates_follow_their_file_and_name_who_exceeds_them() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let file = fixture.home().join("limits.yaml");
+    replace(&file, "prefixes: {slow/: {bytes-per-second: 1}}");
+    let member = fixture.start(&[&format!("--limits-file={}", file.display()), "--bcrypt-cost=4"]);
+    let (client, value) = (member.client(), "v".repeat(100_000));
+    let refusal = "Unavailable: etcdserver: rate limit exceeded, try again later";
+    client.put("slow/1", &value).expect("the first put");
+    replace(&file, "prefixes: {slow/: {misspelt: 1}}");
+    member.process().wait_for_line("unknown field `misspelt`", TIMEOUT);
+    assert_eq!(client.put("slow/2", "").expect_err("over the rate").to_string(), refusal);
+    client.put("other", "").expect("another prefix");
+    assert!(debug_page(&member).contains("Put slow/1"));
+
+    replace(&file, "users: {root: {bytes-per-second: 1}}");
+    member.process().wait_for_line("reloaded the limits file", TIMEOUT);
+    client.put("slow/2", "").expect("the prefix is free again");
+    client
+        .add_user("root", "secret")
+        .and_then(|()| client.grant_role("root", "root"))
+        .and_then(|()| client.enable_auth())
+        .expect("a user");
+    let raw = RawClient::connect(&member.client_url);
+    let login = [wire::bytes(1, b"root"), wire::bytes(2, b"secret")].concat();
+    let Outcome::Ok(messages) = raw.call("Auth/Authenticate", &login) else { panic!("no token") };
+    let token = pb::AuthenticateResponse::decode(messages[0].clone()).expect("a response").token;
+    let get = etcd_tests::Call::new("KV/Range")
+        .message(&wire::bytes(1, b"slow/1"))
+        .header("token", token.as_bytes());
+    assert_eq!([get.clone(), get].map(|get| raw.send(get).to_string()), ["OK", refusal]);
+    eventually(TIMEOUT, "a line with the user and the address", || {
+        let parts = ["a client has reached a limit", "root", "127.0.0.1:"];
+        member
+            .process()
+            .lines()
+            .into_iter()
+            .find(|line| parts.iter().all(|part| line.contains(part)))
+    });
+    assert!(!debug_page(&member).contains("slow/"), "keys are secret now");
+}
+
+#[test]
+fn a_prefix_quota_waits_for_all_members_and_is_the_same_on_each() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).flag("--unsafe-no-fsync"));
+    let file = cluster.home.path().join("limits.yaml");
+    replace(&file, "{}");
+    cluster
+        .members
+        .iter_mut()
+        .for_each(|member| member.set_flag("--limits-file", &file.display().to_string()));
+    cluster.start_all();
+    let leader = cluster.leader();
+    let (client, follower) = (cluster.members[leader].client(), (leader + 1) % 3);
+    let wait_for_bytes = |cluster: &Cluster, bytes| {
+        for member in &cluster.members {
+            wait_for_metric(member, "etcd_budget_prefix_bytes{prefix=\"t/\"}", bytes);
+        }
+    };
+    cluster.members[follower].stop(Signal::TERM);
+    replace(&file, "prefixes: {t/: {max-keys: 3, max-bytes: 100}}");
+    eventually(TIMEOUT, "a leader that waits", || {
+        let mut lines = cluster
+            .members
+            .iter()
+            .filter(|member| member.is_started())
+            .flat_map(|member| member.process().lines());
+        lines.find(|line| line.contains("quotas wait for member"))
+    });
+    client.put("t/a", &"v".repeat(197)).expect("no quota is in force");
+    cluster.start_all();
+    wait_for_bytes(&cluster, 200.0);
+
+    assert_eq!(client.put("t/b", "").expect_err("too many bytes").code, Code::ResourceExhausted);
+    client.put("t/a", &"v".repeat(150)).expect("a value may shrink");
+    client.put("u", &"v".repeat(500)).expect("another prefix");
+    client.delete_prefix("t").expect("a delete");
+    let lease = client.grant(0, 600).expect("a lease");
+    client.put_leased("t/l", "1234567", lease).expect("a put");
+    let three = || client.txn(txn(["t/1", "t/2", "t/3"].map(|key| put(key, "v"))));
+    assert_eq!(
+        three().expect_err("too many keys").message,
+        "etcdserver: quota of the key prefix exceeded"
+    );
+    cluster.members[follower].stop(Signal::TERM);
+    cluster.start_all();
+    wait_for_bytes(&cluster, 10.0);
+    client.revoke(lease).expect("a revocation");
+    three().expect("the key of the lease is gone");
+    wait_for_bytes(&cluster, 12.0);
+    cluster.wait_for_same_revision();
+    assert_eq!(client.alarm(pb::AlarmRequest::default()).expect("a list").alarms, []);
+}

@@ -1,0 +1,7 @@
+//! A member stays within its memory limit, and no client starves another. etcd has no such limits,
+//! so these tests do nothing against it.
+
+mod calls;
+mod floods;
+mod paging;
+mod limits;

@@ -1,0 +1,123 @@
+//! Responses that are read page by page equal those that are read whole.
+
+use crate::calls::{Call, EVERYTHING_JSON, everything, fill, put, txn, used};
+use etcd_proto::etcdserverpb as pb;
+use etcd_tests::process::server_is_ours;
+use etcd_tests::{Fixture, Member, Outcome, RawClient, Signal, http_client, stalled_clients};
+use http_body_util::BodyExt as _;
+use pb::request_op::Request as Op;
+use pb::response_op::Response;
+use prost::Message as _;
+use tokio::runtime::Runtime;
+use tonic::Code;
+
+/// With this limit, no list of the data has memory to spare.
+const TIGHT: &[&str] = &["--memory-limit=128MiB", "--stalled-client-timeout=0"];
+const KEYS: usize = 600;
+const VALUE_BYTES: usize = 20_000;
+
+/// The responses to many kinds of ranges, without their headers.
+fn responses(member: &Member) -> (Vec<pb::RangeResponse>, String) {
+    let (client, raw) = (member.client(), RawClient::connect(&member.client_url));
+    let mut responses = Vec::new();
+    for request in [
+        everything(),
+        pb::RangeRequest { sort_order: 2, sort_target: 4, limit: 550, ..everything() },
+        pb::RangeRequest { keys_only: true, revision: 9, ..everything() },
+    ] {
+        let response =
+            pb::RangeResponse { header: None, ..client.range(request.clone()).expect("a range") };
+        let twice = txn([Op::RequestRange(request.clone()), Op::RequestRange(request)]);
+        let Outcome::Ok(messages) = raw.call("KV/Txn", &twice.encode_to_vec()) else {
+            panic!("no txn")
+        };
+        let results = pb::TxnResponse::decode(messages[0].clone()).expect("a response").responses;
+        let Some(Response::ResponseRange(second)) = results[1].response.clone() else {
+            panic!("no range")
+        };
+        assert!(pb::RangeResponse { header: None, ..second } == response);
+        responses.push(response);
+    }
+    let Outcome::Ok(messages) = raw.call("KV/RangeStream", &everything().encode_to_vec()) else {
+        panic!("no stream")
+    };
+    for message in messages {
+        let part = pb::RangeStreamResponse::decode(message).expect("a message").range_response;
+        responses.push(pb::RangeResponse { header: None, ..part.expect("a part") });
+    }
+    let url = format!("{}/v3/kv/range", member.client_url);
+    let request = EVERYTHING_JSON.replace('}', r#","limit":150}"#);
+    let json = http_client::send("POST", &url, &[], request.as_bytes()).expect("a response").body;
+    (responses, json.split_once("kvs").expect("key-values").1.to_owned())
+}
+
+#[test]
+fn responses_do_not_depend_on_the_memory_limit() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let mut member = fixture.start(TIGHT);
+    fill(&member.client(), KEYS, VALUE_BYTES);
+    let paged = responses(&member);
+    member.stop(Signal::TERM);
+    member.set_flag("--memory-limit", "16GiB");
+    member.start_serving();
+    assert!(paged == responses(&member));
+}
+
+#[test]
+fn a_slow_list_takes_little_memory_and_outlives_a_compaction() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(TIGHT);
+    let (client, runtime) = (member.client(), Runtime::new().expect("threads"));
+    fill(&client, KEYS, VALUE_BYTES);
+    let expected = client.range(everything()).expect("a range");
+    let list = runtime.block_on(Call::grpc(&member.client_url, "KV/Range", &everything()).open());
+    client.delete_prefix("k/").expect("a delete");
+    let revision = client.put("other", "").expect("a put");
+    client.compact(pb::CompactionRequest { revision, physical: true }).expect("a compaction");
+    client.defragment().expect("a defragmentation");
+    assert!((1.0..3e6).contains(&used(&member, "lists")));
+    let body = runtime.block_on(list.into_body().collect()).expect("a body").to_bytes();
+    assert!(pb::RangeResponse::decode(body.slice(5..)).expect("a response") == expected);
+}
+
+#[test]
+fn results_that_cannot_be_paged_are_reserved_or_refused() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(TIGHT);
+    let client = member.client();
+    fill(&client, KEYS, VALUE_BYTES);
+    let write = |key, limit| {
+        client
+            .txn(txn([put(key, ""), Op::RequestRange(pb::RangeRequest { limit, ..everything() })]))
+    };
+    assert_eq!(write("w/refused", 0).expect_err("too large").code, Code::ResourceExhausted);
+    let revision = write("w/served", 100).expect("it fits").header.expect("a header").revision;
+    assert_eq!(client.get_prefix("w/").expect("a range").len(), 1);
+    client.delete_prefix("k/").expect("a delete");
+    let events = Runtime::new().expect("threads").block_on(async {
+        let mut request = stalled_clients::watch_from("k/", "k0", revision);
+        if let Some(pb::watch_request::RequestUnion::CreateRequest(create)) =
+            &mut request.request_union
+        {
+            create.prev_kv = true;
+        }
+        let channel = stalled_clients::connect(&member.client_url).await;
+        let mut watch =
+            pb::watch_client::WatchClient::new(channel).max_decoding_message_size(usize::MAX);
+        let mut stream =
+            watch.watch(tokio_stream::once(request)).await.expect("a stream").into_inner();
+        stream.message().await.expect("the watcher is created");
+        stream.message().await.expect("no error").expect("a response").events
+    });
+    let previous = events.into_iter().filter_map(|event| event.prev_kv);
+    assert_eq!(previous.map(|kv| kv.value.len()).sum::<usize>(), KEYS * VALUE_BYTES);
+}
