@@ -43,6 +43,7 @@ where
             client,
             limit: api.limits.max_message_bytes(),
             prefix: Vec::new(),
+            received: 0,
             memory: memory.clone(),
             failure: None,
         })
@@ -57,13 +58,30 @@ struct AdmittedBody {
     client: Client,
     limit: usize,
     prefix: Vec<u8>,
+    /// The bytes that have arrived since the time limit was started.
+    received: usize,
     memory: RequestMemory,
     /// The delay of a refusal, or the time limit of an admitted request.
     failure: Option<BoxFuture<'static, Status>>,
 }
 
 impl AdmittedBody {
+    /// The limit is for each part, as a busy member may take long for the whole.
+    fn start_time_limit(&mut self) {
+        let (budget, client) = (self.budget.clone(), self.client.clone());
+        self.received = 0;
+        self.failure = Some(Box::pin(async move {
+            budget.clone().stall_timeout().await;
+            budget.report("stalled-client", &client);
+            Error::Timeout.into()
+        }));
+    }
+
     fn inspect(&mut self, data: &[u8]) {
+        self.received += data.len();
+        if self.received >= SMALL_BYTES && self.memory.get().is_some() {
+            self.start_time_limit();
+        }
         let missing = PREFIX_BYTES - self.prefix.len();
         self.prefix.extend(data.iter().take(missing));
         let (1.., &[is_compressed, a, b, c, d]) = (missing, &self.prefix[..]) else { return };
@@ -77,11 +95,7 @@ impl AdmittedBody {
         let mut memory = budget.reservation(Pool::Requests, client.clone());
         if memory.try_resize(bytes) {
             self.memory.get_or_init(|| memory);
-            self.failure = Some(Box::pin(async move {
-                budget.clone().stall_timeout().await;
-                budget.report("stalled-client", &client);
-                Error::Timeout.into()
-            }));
+            self.start_time_limit();
         } else {
             self.body = None;
             self.failure = Some(Box::pin(async move {

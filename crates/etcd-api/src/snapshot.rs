@@ -28,8 +28,8 @@ pub(crate) type Messages = ReceiverStream<Result<SnapshotResponse, Status>>;
 /// The maximum number of snapshots that are sent at a time. Each has a thread, which waits for its
 /// client.
 const MAX_SNAPSHOTS: usize = 64;
-/// The memory of a snapshot: its thread, its pages and its messages.
-const SNAPSHOT_BYTES: usize = 6 << 20;
+/// The memory of a snapshot: its threads, its pages and its messages.
+const SNAPSHOT_BYTES: usize = 10 << 20;
 
 static PERMITS: Semaphore = Semaphore::const_new(MAX_SNAPSHOTS);
 

@@ -60,6 +60,7 @@ impl JsonReader {
             self.buffer = BytesMut::from(&self.buffer[..]);
             self.memory.resize(0);
         }
+        let mut progress = 0;
         let mut stalled = pin!(self.memory.budget().clone().stall_timeout());
         loop {
             while let Some(byte) = self.buffer.get(scanned) {
@@ -87,6 +88,11 @@ impl JsonReader {
             if is_large {
                 self.reserve().await?;
             }
+            // The timeout is for each part, as a busy member may take long for the whole.
+            if self.buffer.len() > progress + SMALL_BYTES {
+                progress = self.buffer.len();
+                stalled.set(self.memory.budget().clone().stall_timeout());
+            }
             tokio::select! {
                 biased;
                 read = self.read() => read.map_err(GatewayError::invalid)?,
@@ -109,10 +115,15 @@ impl JsonReader {
         self.memory.resize(0);
         // A client that is still sending would see a reset in place of the refusal.
         let (body, budget) = (&mut self.body, self.memory.budget());
-        let discard = async { while let Some(Ok(_)) = body.frame().await {} };
-        tokio::select! {
-            () = discard => {}
-            () = budget.clone().stall_timeout() => {}
+        let mut discarded = 0;
+        while discarded < self.limit {
+            let frame = tokio::select! {
+                biased;
+                frame = body.frame() => frame,
+                () = budget.clone().stall_timeout() => None,
+            };
+            let Some(Ok(frame)) = frame else { break };
+            discarded += frame.data_ref().map_or(0, Bytes::len);
         }
         let error = budget.refuse(Pool::Requests, &self.client).await;
         Err(GatewayError::new(Code::Unavailable, error.to_string()))
@@ -209,5 +220,26 @@ mod tests {
             Client::default(),
         );
         assert_eq!(values.next().await.expect_err("too long").status(), 429);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_large_value_times_out_only_without_progress() {
+        use std::time::Duration;
+        let (budget, stall_timeout) = (Budget::default(), Duration::from_secs(10));
+        budget.configure(etcd_budget::Options { stall_timeout, ..etcd_budget::Options::UNLIMITED });
+        for (seconds, is_read) in [(6, true), (12, false)] {
+            let parts = futures_util::stream::unfold(0, move |part| async move {
+                tokio::time::sleep(Duration::from_secs(seconds)).await;
+                let text = if part < 4 { " ".repeat(SMALL_BYTES + 1) } else { "{}".to_owned() };
+                Some((Ok::<_, std::io::Error>(text), part + 1))
+            });
+            let mut values = JsonReader::new(
+                Body::from_stream(parts),
+                1 << 20,
+                budget.clone(),
+                Client::default(),
+            );
+            assert_eq!(values.next().await.is_ok(), is_read);
+        }
     }
 }
