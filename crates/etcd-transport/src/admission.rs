@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use etcd_budget::{Budget, Charge, Client, Pool};
 use http::Version;
-use tokio::sync::Notify;
-use tokio::time::sleep;
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::Remote;
 
@@ -23,17 +24,32 @@ const GUARANTEED_STREAMS: usize = 4;
 const IDLE_TIME: Duration = Duration::from_secs(1);
 /// How often a connection that waits looks for room.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// So many clients are served beyond a full pool, so that probes and operators get through.
+const SPARE_CONNECTIONS: usize = 64;
+/// After this time such a connection moves into the pool or is closed.
+const SPARE_TIME: Duration = Duration::from_secs(5);
+/// The time that its open requests then have.
+const SPARE_DRAIN_TIME: Duration = Duration::from_secs(2);
+
+/// What a connection counts against.
+enum Place {
+    Pool { _memory: Charge },
+    Spare { until: Instant, _permit: OwnedSemaphorePermit },
+}
 
 /// Admits the connections of a listener.
 pub(crate) struct Admission {
     pub(crate) budget: Budget,
     pool: Pool,
-    no_room: Notify,
+    no_room: watch::Sender<()>,
+    spare: Arc<Semaphore>,
 }
 
 impl Admission {
     pub(crate) fn new(budget: Budget, pool: Pool) -> Arc<Admission> {
-        Arc::new(Admission { budget, pool, no_room: Notify::new() })
+        let spare =
+            Arc::new(Semaphore::new(if pool == Pool::Peers { 0 } else { SPARE_CONNECTIONS }));
+        Arc::new(Admission { budget, pool, no_room: watch::channel(()).0, spare })
     }
 
     /// Waits for room for a new connection.
@@ -42,18 +58,30 @@ impl Admission {
         if self.is_full() {
             self.budget.report(self.pool.name(), &client);
         }
-        while self.is_full() {
-            self.no_room.notify_waiters();
+        let place = loop {
+            if let Some(place) = self.place_in_pool() {
+                break place;
+            }
+            self.no_room.send_replace(());
+            if let Ok(permit) = Arc::clone(&self.spare).try_acquire_owned() {
+                break Place::Spare { until: Instant::now() + SPARE_TIME, _permit: permit };
+            }
             sleep(RETRY_INTERVAL).await;
-        }
+        };
         Arc::new(Account {
             admission: Arc::clone(self),
             client,
             streams: AtomicUsize::new(0),
             was_used: AtomicBool::new(false),
             is_http1: AtomicBool::new(false),
-            _memory: self.budget.charge(self.pool, CONNECTION_BYTES),
+            no_room: self.no_room.subscribe(),
+            place: Mutex::new(place),
         })
+    }
+
+    fn place_in_pool(&self) -> Option<Place> {
+        (!self.is_full())
+            .then(|| Place::Pool { _memory: self.budget.charge(self.pool, CONNECTION_BYTES) })
     }
 
     fn is_full(&self) -> bool {
@@ -76,7 +104,8 @@ pub(crate) struct Account {
     streams: AtomicUsize,
     was_used: AtomicBool,
     is_http1: AtomicBool,
-    _memory: Charge,
+    no_room: watch::Receiver<()>,
+    place: Mutex<Place>,
 }
 
 impl Account {
@@ -99,10 +128,30 @@ impl Account {
         OpenStream { account: Arc::clone(self), _memory }
     }
 
-    /// Completes when the connection is idle and another one needs its room.
+    fn spare_until(&self) -> Option<Instant> {
+        match *self.place.lock() {
+            Place::Pool { .. } => None,
+            Place::Spare { until, .. } => Some(until),
+        }
+    }
+
+    /// Completes when the connection has to make way, or has had its time beyond a full pool.
     pub(crate) async fn evicted(&self) {
+        if let Some(until) = self.spare_until() {
+            if timeout_at(until, self.displaced()).await.is_ok() {
+                return;
+            }
+            let Some(place) = self.admission.place_in_pool() else { return };
+            *self.place.lock() = place;
+        }
+        self.displaced().await;
+    }
+
+    /// Completes when the connection is idle and a later one has needed room.
+    async fn displaced(&self) {
+        let mut no_room = self.no_room.clone();
         loop {
-            self.admission.no_room.notified().await;
+            no_room.changed().await.expect("the account keeps the sender");
             if self.stays_idle().await {
                 return;
             }
@@ -112,6 +161,9 @@ impl Account {
     /// Completes when an evicted connection can be dropped, although its client ignores the GOAWAY.
     /// HTTP/1 closes by itself after its response.
     pub(crate) async fn drained(&self) {
+        if let Some(until) = self.spare_until() {
+            return sleep_until(until + SPARE_DRAIN_TIME).await;
+        }
         while !self.stays_idle().await {}
         if self.is_http1.load(Relaxed) {
             std::future::pending::<()>().await;
@@ -145,5 +197,32 @@ pub(crate) struct OpenStream {
 impl Drop for OpenStream {
     fn drop(&mut self) {
         self.account.streams.fetch_sub(1, Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_budget::Options;
+    use futures_util::FutureExt as _;
+    use tokio::time::timeout;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_full_pool_admits_some_connections_for_a_while() {
+        let budget = Budget::default();
+        budget.configure(Options { max_connections: 1, ..Options::UNLIMITED });
+        let admission = Admission::new(budget, Pool::Connections);
+        let admit = || admission.admit(Remote::Unix).now_or_never();
+        let first = admit().expect("room");
+        let spare: Vec<_> =
+            (0..SPARE_CONNECTIONS).map(|_| admit().expect("a spare place")).collect();
+        assert!(admit().is_none());
+        let _busy = [spare[0].open_stream(), spare[1].open_stream()];
+        timeout(2 * SPARE_TIME, spare[0].evicted()).await.expect("the pool is still full");
+        timeout(SPARE_TIME, spare[0].drained()).await.expect("its stream does not keep it");
+        drop(first);
+        assert!(timeout(2 * SPARE_TIME, spare[1].evicted()).await.is_err());
+        assert!(admit().is_some());
     }
 }
