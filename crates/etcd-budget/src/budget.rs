@@ -267,10 +267,13 @@ impl Budget {
         self.0.pools[pool as usize].queue.lock()
     }
 
-    /// Grants the first reservations of a queue while they fit. One that exceeds the capacity gets
-    /// the pool for itself.
+    /// Grants the first reservations of a queue while they fit. One of any size is
+    /// granted once three quarters of the pool are free.
     pub(crate) fn grant(&self, pool: Pool, queue: &mut FairQueue) {
-        let fits = |bytes| self.used(pool) == 0 || self.used(pool) + bytes <= self.capacity(pool);
+        let fits = |bytes: usize| {
+            let (used, capacity) = (self.used(pool), self.capacity(pool));
+            used <= capacity / 4 || used + bytes <= capacity
+        };
         while let Some(bytes) = queue.grant(fits) {
             self.counter(pool).fetch_add(bytes, Relaxed);
         }

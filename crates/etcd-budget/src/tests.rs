@@ -127,3 +127,13 @@ async fn an_expensive_request_outlasts_many_cheap_ones_for_five_minutes() {
     advance(Duration::from_secs(300)).await;
     assert_eq!(usage.top(1)["users"], []);
 }
+
+#[tokio::test]
+async fn a_large_waiter_does_not_need_an_empty_pool() {
+    let (budget, mut held) = full().await;
+    let _waiting = [queue(&budget, client("a", 1)), queue(&budget, client("b", 1))];
+    held.resize(ALL / 4 + 1);
+    assert_eq!(budget.waiting(POOL), 2);
+    held.resize(ALL / 4);
+    assert_eq!(budget.waiting(POOL), 1);
+}
