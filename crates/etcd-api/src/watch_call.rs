@@ -60,6 +60,8 @@ pub(crate) struct WatchCall {
     steps: HashMap<i64, LongStep>,
     /// Responses to send.
     responses: VecDeque<EncodedWatchResponse>,
+    /// The parts of a batch that was too large, the earliest last. They precede all notifications.
+    split: Vec<Changed>,
     progress: Interval,
     /// Watchers whose progress notification is due, until the queue has room for it.
     due: VecDeque<i64>,
@@ -109,6 +111,7 @@ impl WatchCall {
             watchers: BTreeMap::new(),
             steps: HashMap::new(),
             responses: VecDeque::new(),
+            split: Vec::new(),
             progress,
             due: VecDeque::new(),
             cancellation,
@@ -120,6 +123,10 @@ impl WatchCall {
         loop {
             if let Some(response) = self.responses.pop_front() {
                 return Ok(response);
+            }
+            if let Some(changed) = self.split.pop() {
+                Box::pin(self.respond_to_all(Notification::Changed(changed))).await?;
+                continue;
             }
             self.request_due_progress();
             tokio::select! {
@@ -263,6 +270,7 @@ impl WatchCall {
         self.respond(first).await?;
         // The next response may wait for the memory that this one holds until it is sent.
         while self.responses.len() < RESPONSES_AT_ONCE
+            && self.split.is_empty()
             && !self.responses.back().is_some_and(EncodedWatchResponse::has_reservation)
         {
             let Some(next) = self.stream.next_ready() else { break };
@@ -326,22 +334,28 @@ impl WatchCall {
             .then(|| events_within(&changed, UNRESERVED_BYTES, |change| change.previous(mvcc?)));
         let (events, memory) = match inline {
             Some((events, ..=SMALL_BYTES)) => (events, None),
-            inline => match Box::pin(large_events(
-                &self.api,
-                &self.client,
-                changed,
-                mvcc.cloned(),
-                inline,
-            ))
-            .await
-            {
-                Ok((events, memory)) => (events, Some(memory)),
-                Err(Error::Other(reason)) => {
-                    self.cancel(id, reason);
-                    return Ok(());
+            inline => {
+                let changed = Arc::new(changed);
+                match Box::pin(large_events(
+                    &self.api,
+                    &self.client,
+                    Arc::clone(&changed),
+                    mvcc.cloned(),
+                    inline,
+                ))
+                .await
+                {
+                    Ok((events, memory)) => (events, Some(memory)),
+                    Err(Error::Other(reason)) => {
+                        match changed.halves() {
+                            Some([earlier, later]) => self.split.extend([later, earlier]),
+                            None => self.cancel(id, reason),
+                        }
+                        return Ok(());
+                    }
+                    Err(error) => return Err(error.into()),
                 }
-                Err(error) => return Err(error.into()),
-            },
+            }
         };
         let response = WatchResponse {
             header: Some(header.fields),
@@ -401,11 +415,11 @@ impl WatchCall {
 async fn large_events(
     api: &Api,
     client: &Client,
-    changed: Changed,
+    changed: Arc<Changed>,
     mvcc: Option<Mvcc>,
     mut made: Option<(Vec<Event>, usize)>,
 ) -> Result<(Vec<Event>, Held), Error> {
-    let (budget, changed) = (api.budget(), Arc::new(changed));
+    let budget = api.budget();
     let mut memory = budget.reservation(Pool::Responses, client.clone());
     loop {
         let limit = memory.bytes().max(UNRESERVED_BYTES);

@@ -53,6 +53,17 @@ impl Changed {
         self.parts().iter().flat_map(SelectedChanges::iter)
     }
 
+    /// The earlier and the later half of the revisions; `None` for a single revision.
+    pub fn halves(&self) -> Option<[Changed; 2]> {
+        let (earlier, later) = self.parts().split_at(self.parts().len() / 2);
+        let half = |parts: &[SelectedChanges]| Changed {
+            id: self.id,
+            revision: self.revision,
+            parts: Parts::Many(parts.to_vec()),
+        };
+        (!earlier.is_empty()).then(|| [half(earlier), half(later)])
+    }
+
     fn parts(&self) -> &[SelectedChanges] {
         match &self.parts {
             Parts::One(part) => std::slice::from_ref(part),
