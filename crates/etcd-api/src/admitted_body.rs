@@ -4,7 +4,7 @@
 //! flow-control window of its connection, and so block the requests that it waits for.
 
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Context, Poll, ready};
 
 use axum::body::HttpBody;
@@ -22,7 +22,16 @@ use crate::admission::SMALL_BYTES;
 use crate::{Api, Error};
 
 /// The memory of a request. The caller keeps it for as long as the decoded message.
-pub(crate) type RequestMemory = Arc<OnceLock<Reservation>>;
+pub(crate) type RequestMemory = Arc<OnceLock<Mutex<Reservation>>>;
+
+/// Frees what a compressed request has reserved beyond its real size.
+pub(crate) fn shrink(memory: &RequestMemory, bytes: usize) {
+    if let Some(Ok(mut reserved)) = memory.get().map(Mutex::lock)
+        && bytes < reserved.bytes()
+    {
+        reserved.resize(bytes);
+    }
+}
 
 /// Wraps a request of one message.
 pub(crate) fn admit<B>(api: &Api, request: Request<B>) -> (Request<Body>, RequestMemory)
@@ -94,7 +103,7 @@ impl AdmittedBody {
         let (budget, client) = (self.budget.clone(), self.client.clone());
         let mut memory = budget.reservation(Pool::Requests, client.clone());
         if memory.try_resize(bytes) {
-            self.memory.get_or_init(|| memory);
+            self.memory.get_or_init(|| Mutex::new(memory));
             self.start_time_limit();
         } else {
             self.body = None;

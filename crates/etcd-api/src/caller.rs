@@ -18,6 +18,7 @@ const BEARER: &str = "Bearer ";
 const GATEWAY_ACCEPT: &str = "grpcgateway-accept";
 
 /// A request without its message. It is not `Debug`, since it has the token.
+#[derive(Clone)]
 pub(crate) struct Caller {
     metadata: MetadataMap,
     extensions: Extensions,

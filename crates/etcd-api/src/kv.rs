@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use etcd_apply::{CommandResponse, Outcome, Views, put_cost, txn_cost};
 use etcd_auth::Identity;
 use etcd_budget::{Pool, Reservation};
@@ -22,6 +23,7 @@ use tonic::{Request, Response, Status};
 
 use crate::admission::{SMALL_BYTES, holding};
 use crate::caller::Caller;
+use crate::counted_write::CountedWrite;
 use crate::deadline::Deadline;
 use crate::encoded_command::EncodedCommand;
 use crate::encoded_range_response::EncodedRangeResponse;
@@ -82,14 +84,19 @@ impl KvService {
     ) -> Result<PutResponse, Status> {
         let bytes = request.key.len() + request.value.len();
         self.api.throttle(caller, &request.key).await?;
-        let _memory = self.api.reserve_proposal(caller, bytes).await?;
+        let memory = self.api.reserve_proposal(caller, bytes).await?;
         let deadline = self.deadline(caller);
         let stats = self.stats(deadline, PUT, caller, RequestSummary::Put(request));
         self.api.check_quota(put_cost(request), caller, deadline).await?;
         check_put(request)?;
         let _step = self.api.step(caller, "put", || span_attributes::put(request));
         let command = EncodedCommand::put(request);
-        let (answer, ended) = self.api.propose_for(caller, command, &deadline).await?;
+        let (answer, ended) = if memory.is_some() || self.api.budget().has_rates() {
+            let write = CountedWrite { key: request.key.clone(), bytes, memory };
+            write.propose(&self.api, caller, command, deadline).await?
+        } else {
+            self.api.propose_for(caller, command, &deadline).await?
+        };
         let CommandResponse::Put(mut response) = answer else {
             return Err(Error::unexpected_reply().into());
         };
@@ -119,7 +126,7 @@ impl KvService {
         let _step = self.api.step(caller, "txn", || request.visit(span_attributes::txn));
         let (ExecutedTxn { result, succeeded, bytes }, ended) = match is_read_only(&request) {
             true => self.read_txn(caller, request, deadline).await?,
-            false => self.write_txn(caller, request, request_bytes, deadline).await?,
+            false => self.write_txn(caller, request, &key, request_bytes, deadline).await?,
         };
         if !succeeded {
             stats.txn_failed();
@@ -133,6 +140,7 @@ impl KvService {
         &self,
         caller: &Caller,
         request: Deep<TxnRequest>,
+        key: &Bytes,
         bytes: usize,
         mut deadline: Deadline,
     ) -> Result<(ExecutedTxn, Instant), Error> {
@@ -158,9 +166,13 @@ impl KvService {
             let txn = Some(request.into_inner());
             EncodedCommand::of(&Deep::new(InternalRaftRequest { txn, ..Default::default() }))
         };
-        let (CommandResponse::Txn(mut response), ended) =
+        let (answer, ended) = if proposal.is_some() || self.api.budget().has_rates() {
+            let write = CountedWrite { key: key.clone(), bytes, memory: proposal };
+            write.propose(&self.api, caller, command, deadline).await?
+        } else {
             self.api.propose_for(caller, command, &deadline).await?
-        else {
+        };
+        let CommandResponse::Txn(mut response) = answer else {
             return Err(Error::unexpected_reply());
         };
         response.header = self.api.complete_header(response.header);

@@ -63,6 +63,7 @@ mod request_decoding;
 mod long_response;
 mod long_reads;
 mod write_admission;
+mod counted_write;
 mod range_stream;
 mod txn_decoder;
 mod kv;

@@ -56,7 +56,13 @@ impl Api {
 
     /// Executes a read-only txn on this member's state; `None` if it is not short.
     pub(crate) fn short_txn(&self, request: &TxnRequest) -> Result<Option<TxnResponse>, Error> {
-        let is_short = estimate_txn_keys(&self.views, request) <= self.inline_keys();
+        let keys = estimate_txn_keys(&self.views, request);
+        let ranges = operations(request).filter_map(|operation| match &operation.request {
+            Some(Request::RequestRange(range)) => Some(range),
+            _ => None,
+        });
+        let is_short =
+            keys <= self.inline_keys() || keys <= INLINE_KEYS && are_short(&self.views, ranges);
         Ok(is_short.then(|| self.views.read_txn(request)).transpose()?)
     }
 
@@ -89,6 +95,28 @@ pub(crate) fn is_plain(request: &RangeRequest) -> bool {
         || request.min_create_revision != 0
         || request.max_create_revision != 0;
     is_key_order && !is_filtered
+}
+
+/// Measures whether ranges have few keys and bytes together. Each key has an equal share of the
+/// bytes, and a range is read only up to the share of its keys.
+pub(crate) fn are_short<'r>(views: &Views, ranges: impl Iterator<Item = &'r RangeRequest>) -> bool {
+    let ranges: Vec<_> = ranges
+        .filter(|range| !range.count_only)
+        .map(|range| (range, estimate_range_keys(views, range).max(1)))
+        .collect();
+    let total = ranges.iter().map(|(_, keys)| *keys).fold(0, i64::saturating_add);
+    total <= INLINE_KEYS
+        && ranges.into_iter().all(|(range, keys)| {
+            let query = RangeQuery {
+                key: range.key.clone(),
+                range_end: range.range_end.clone(),
+                revision: range.revision,
+                limit: keys,
+                ..RangeQuery::default()
+            };
+            let share = INLINE_BYTES * keys as usize / total as usize;
+            matches!(views.mvcc.range_within(&query, share), Ok(Some(_)))
+        })
 }
 
 /// Estimates how many keys a range reads. Returns `i64::MAX` if there is no cheap estimate.

@@ -5,14 +5,14 @@ use std::future::{Ready, ready};
 
 use axum::body::HttpBody;
 use axum::http::{Request, Response};
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use tonic::body::Body;
-use tonic::codec::{Codec, Decoder, EncodeBuf, Encoder};
+use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::server::{Grpc, StreamingService, UnaryService};
 use tonic::{Status, Streaming};
 
 use crate::Api;
-use crate::admitted_body::{RequestMemory, admit};
+use crate::admitted_body::{RequestMemory, admit, shrink};
 use crate::caller::Caller;
 use crate::grpc_options::with_grpc_options;
 
@@ -31,6 +31,7 @@ where
     B::Error: Into<axum::BoxError>,
 {
     let ((request, memory), mut decoded) = (admit(api, request), None);
+    let decoder = Measuring { decoder, memory: Some(memory.clone()) };
     let mut grpc = with_grpc_options!(Grpc::new(DecodeOnly(decoder)), api.limits);
     let refusal = grpc.unary(Capture(&mut decoded), request).await;
     decoded.map(|(caller, message)| (caller, message, Some(memory))).ok_or(refusal)
@@ -75,6 +76,29 @@ impl<T> StreamingService<T> for Capture<'_, Streaming<T>> {
     fn call(&mut self, request: tonic::Request<Streaming<T>>) -> Self::Future {
         *self.0 = Some(Caller::split(request));
         ready(Err(Status::ok("")))
+    }
+}
+
+/// Shrinks the memory of a request to the decompressed size of its first message.
+#[derive(Clone)]
+struct Measuring<D> {
+    decoder: D,
+    memory: Option<RequestMemory>,
+}
+
+impl<D: Decoder<Error = Status>> Decoder for Measuring<D> {
+    type Item = D::Item;
+    type Error = Status;
+
+    fn decode(&mut self, message: &mut DecodeBuf<'_>) -> Result<Option<D::Item>, Status> {
+        if let Some(memory) = self.memory.take() {
+            shrink(&memory, message.remaining());
+        }
+        self.decoder.decode(message)
+    }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        self.decoder.buffer_settings()
     }
 }
 

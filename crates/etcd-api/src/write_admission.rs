@@ -8,7 +8,7 @@ use etcd_proto::etcdserverpb::{RangeRequest, TxnRequest};
 use crate::admission::SMALL_BYTES;
 use crate::caller::Caller;
 use crate::long_reads::selection_bytes;
-use crate::reads::{count_keys, operations};
+use crate::reads::{are_short, count_keys, operations};
 use crate::{Api, Error};
 
 /// How often a command is in memory: encoded, in the log, for each follower, and in a batch.
@@ -51,6 +51,9 @@ impl Api {
         caller: &Caller,
         ranges: Vec<RangeRequest>,
     ) -> Result<Option<Reservation>, Error> {
+        if are_short(&self.views, ranges.iter()) {
+            return Ok(None);
+        }
         let selection = ranges.iter().map(|range| selection_bytes(&self.views, range)).max();
         let measured = self.read_admitted(caller, selection.unwrap_or(0), move |views, _| {
             // A range that fails here fails in the command too, if its branch is taken.
