@@ -1,9 +1,11 @@
 //! Data directories of every earlier format open whole.
 
+use etcd_tests::cluster::eventually;
 use etcd_tests::process::Signal;
 use etcd_tests::{Client, ServerLock, member::Member};
 use std::path::Path;
 use std::process::Command;
+use std::time::Duration;
 
 /// Format 1, written by the release of commit 77cd4f6 and killed: forty keys of which one was deleted
 /// and one has a lease, a compaction, a user with a role.
@@ -13,13 +15,41 @@ const REVISION: i64 = 44;
 const HASH: u32 = 1_908_693_788;
 const MEMBER: u64 = 0xcc4a_c920_d46f_f089;
 
+/// Written by the same release: 70 MB with updates, a deletion and a compaction.
+const LARGE_FORMAT_1: &str = "fixtures/data-format-1-large.tar.gz";
+const LARGE_REVISION: i64 = 142;
+const LARGE_HASH: u32 = 161_334_679;
+
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+fn unpack(fixture: &str) -> tempfile::TempDir {
+    let home = tempfile::tempdir().expect("a temporary folder");
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(fixture);
+    let unpacked = Command::new("tar").arg("xzf").arg(archive).arg("-C").arg(home.path()).status();
+    assert!(unpacked.expect("tar is installed").success());
+    home
+}
+
+#[test]
+fn data_of_format_1_are_converted_to_format_2() {
+    let _server_lock = ServerLock::take();
+    let home = unpack(LARGE_FORMAT_1);
+    let mut member = Member::standalone(home.path());
+    let oldest = member.data_dir.join("member/state/00000001/revisions-0000000000000001");
+    for _ in 0..2 {
+        let client = member.start_serving().with_deadline(TIMEOUT);
+        eventually(TIMEOUT, "a compressed file", || {
+            (oldest.metadata().ok()?.len() < 1 << 20).then_some(())
+        });
+        assert_eq!(client.hash_kv(LARGE_REVISION).expect("the revision is there").hash, LARGE_HASH);
+        member.stop(Signal::KILL);
+    }
+}
+
 #[test]
 fn data_of_format_1_open_whole() {
     let _server_lock = ServerLock::take();
-    let home = tempfile::tempdir().expect("a temporary folder");
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(FORMAT_1);
-    let unpacked = Command::new("tar").arg("xzf").arg(archive).arg("-C").arg(home.path()).status();
-    assert!(unpacked.expect("tar is installed").success());
+    let home = unpack(FORMAT_1);
     let mut member = Member::standalone(home.path());
     // The second start is on what the first has made of it.
     for writes in 0..2 {
