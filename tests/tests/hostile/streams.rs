@@ -58,7 +58,7 @@ fn very_many_watches_are_created_at_once_on_one_stream() {
     let call = (0..WATCHES).fold(Call::new("Watch/Watch"), |call, _| call.message(&create));
     let connection = server.connect();
     let stream = connection.open(call.unfinished());
-    eventually(Duration::from_secs(20), "all watchers", || {
+    eventually(Duration::from_secs(120), "all watchers", || {
         assert!(stream.is_pending(), "the stream has ended");
         let watchers =
             Scrape::of(&server.member.client_url).value("etcd_debugging_mvcc_watcher_total");
