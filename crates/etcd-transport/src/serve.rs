@@ -54,7 +54,9 @@ const MAX_CANCELLED_REQUESTS: usize = 10_000;
 const MIN_ACCEPT_BACKOFF: Duration = Duration::from_millis(5);
 const MAX_ACCEPT_BACKOFF: Duration = Duration::from_secs(1);
 
-/// A connection may have one stream for this many bytes of the memory limit. That bounds the small
+/// A limit of streams from this number on counts as not set.
+const UNLIMITED_STREAMS: u32 = i32::MAX.unsigned_abs();
+/// A connection may then have one stream for this many bytes of the memory limit. That bounds the small
 /// responses that h2 keeps for a client that does not read them.
 const MEMORY_PER_STREAM: usize = 64 << 10;
 
@@ -116,11 +118,13 @@ impl Limits {
             .max_pending_accept_reset_streams(MAX_CANCELLED_REQUESTS);
         if !self.admission.is_for_peers() {
             let budget = &self.admission.budget;
-            let streams = u32::try_from(budget.options().memory_bytes / MEMORY_PER_STREAM);
             http.http1().max_buf_size(budget.send_buffer_bytes());
-            http.http2().max_send_buf_size(budget.send_buffer_bytes()).max_concurrent_streams(
-                self.max_concurrent_streams.min(streams.unwrap_or(u32::MAX)),
-            );
+            http.http2().max_send_buf_size(budget.send_buffer_bytes());
+            if self.max_concurrent_streams >= UNLIMITED_STREAMS {
+                let streams = u32::try_from(budget.options().memory_bytes / MEMORY_PER_STREAM)
+                    .unwrap_or(u32::MAX);
+                http.http2().max_concurrent_streams(self.max_concurrent_streams.min(streams));
+            }
         }
         http
     }

@@ -159,12 +159,22 @@ fn the_announced_limit_of_streams_fits_a_signed_number() {
     if !server_is_ours() {
         return;
     }
+    assert_announced_streams(&["--memory-limit=200000GiB"], i32::MAX);
+    assert_announced_streams(&["--memory-limit=1GiB"], 16_384);
+    assert_announced_streams(&["--memory-limit=1GiB", "--max-concurrent-streams=50000"], 50_000);
+}
+
+#[track_caller]
+fn assert_announced_streams(flags: &[&str], streams: i32) {
     let fixture = Fixture::new();
-    let member = fixture.start(&[]);
+    let member = fixture.start(flags);
     let mut stream = send(&member, b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0");
     let mut head = [0; 9];
     stream.read_exact(&mut head).expect("a SETTINGS frame");
     let mut settings = vec![0; head[2].into()];
     stream.read_exact(&mut settings).expect("its settings");
-    assert!(settings.chunks(6).any(|it| it == [0, 3, 0x7f, 0xff, 0xff, 0xff]), "{settings:?}");
+    assert!(
+        settings.chunks(6).any(|it| it[..2] == [0, 3] && it[2..] == streams.to_be_bytes()),
+        "{settings:?}"
+    );
 }
