@@ -13,7 +13,7 @@ use crate::encoded_watch_response::{EncodedWatchResponse, FRAME_BYTES, HeaderCac
 /// A stream keeps a buffer up to this size for its next frame.
 const KEPT_BYTES: usize = 4 << 10;
 
-/// They end only with an error.
+/// The responses of a watch stream, which ends only with an error.
 pub(crate) type Responses = BoxStream<'static, Result<EncodedWatchResponse, Status>>;
 
 pub(crate) struct WatchFrames {

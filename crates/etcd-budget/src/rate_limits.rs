@@ -16,9 +16,9 @@ const MAX_BUCKETS: usize = 1 << 16;
 /// An allowance for each second; zero means no limit.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Rate {
-    /// Requests.
+    /// The most requests a second.
     pub requests: u64,
-    /// Bytes of requests and responses.
+    /// The most bytes of requests and responses a second.
     pub bytes: u64,
 }
 

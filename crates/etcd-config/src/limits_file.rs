@@ -25,9 +25,9 @@ pub struct LimitsFile {
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 #[non_exhaustive]
 pub struct UserLimits {
-    /// Ranges, puts and txns.
+    /// The most ranges, puts and txns a second.
     pub requests_per_second: u64,
-    /// Their bytes, and those of their responses.
+    /// The most bytes of these requests and their responses a second.
     #[serde(deserialize_with = "byte_size::deserialize")]
     pub bytes_per_second: u64,
 }
@@ -37,12 +37,12 @@ pub struct UserLimits {
 #[serde(default, deny_unknown_fields, rename_all = "kebab-case")]
 #[non_exhaustive]
 pub struct PrefixLimits {
-    /// Ranges, puts and txns.
+    /// The most ranges, puts and txns a second.
     pub requests_per_second: u64,
-    /// Their bytes, and those of their responses.
+    /// The most bytes of these requests and their responses a second.
     #[serde(deserialize_with = "byte_size::deserialize")]
     pub bytes_per_second: u64,
-    /// Live keys.
+    /// The most live keys under the prefix.
     pub max_keys: u64,
     /// The length of the live keys and their values.
     #[serde(deserialize_with = "byte_size::deserialize")]

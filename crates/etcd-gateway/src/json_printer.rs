@@ -80,7 +80,7 @@ impl JsonPrinter {
         Ok(false)
     }
 
-    /// Continues a value of bytes. Returns whether none is open any more.
+    /// Prints the next part of a bytes field as base64. Returns whether the field is complete.
     fn print_value(&mut self, input: &mut BytesMut, text: &mut Vec<u8>) -> bool {
         if self.value_left > 0 {
             // Groups of three bytes need no padding.

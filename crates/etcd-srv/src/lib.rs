@@ -26,7 +26,7 @@ pub struct Record {
     pub port: u16,
     /// The share of connections among the records of one priority.
     pub weight: u16,
-    /// That of its service.
+    /// The URL scheme of the service that this record belongs to.
     pub scheme: &'static str,
 }
 
