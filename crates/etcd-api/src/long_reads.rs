@@ -111,7 +111,7 @@ fn read_range(
         is_plain(request) && (1..=CLIENT_PAGE_BYTES / 1024).contains(&(request.limit as usize));
     if is_page
         && memory.try_spare(memory.bytes() + CLIENT_PAGE_BYTES)
-        && let Some(result) = views.range_within(request, CLIENT_PAGE_BYTES)?
+        && let Some(result) = views.range_if_short(request, CLIENT_PAGE_BYTES)?
     {
         return Ok(Read::Whole(result));
     }

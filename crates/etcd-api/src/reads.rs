@@ -47,7 +47,7 @@ impl Api {
         }
         let inline = if is_plain(request) { INLINE_KEYS } else { self.inline_keys() };
         if estimate_range_keys(&self.views, request) <= inline
-            && let Some(short) = self.views.range_within(request, INLINE_BYTES).transpose()
+            && let Some(short) = self.views.range_if_short(request, INLINE_BYTES).transpose()
         {
             return Ok(Some(timed(&self.views, started, short)?));
         }

@@ -173,7 +173,28 @@ impl Views {
         request: &RangeRequest,
         limit: usize,
     ) -> Result<Option<RangeResult<KeyValues>>, Error> {
-        let result = self.read_with_retries(request, |mvcc, query| mvcc.range_within(query, limit));
+        self.try_read(request, |mvcc, query| mvcc.range_within(query, limit))
+    }
+
+    /// Like [`Views::range_within`], but gives up early. See [`Mvcc::range_if_short`].
+    ///
+    /// # Errors
+    /// Fails like [`Views::range`].
+    pub fn range_if_short(
+        &self,
+        request: &RangeRequest,
+        limit: usize,
+    ) -> Result<Option<RangeResult<KeyValues>>, Error> {
+        self.try_read(request, |mvcc, query| mvcc.range_if_short(query, limit))
+    }
+
+    /// The metrics count the read unless it gives up.
+    fn try_read<T>(
+        &self,
+        request: &RangeRequest,
+        read: impl Fn(&Mvcc, &RangeQuery) -> Result<Option<T>, etcd_mvcc::Error>,
+    ) -> Result<Option<T>, Error> {
+        let result = self.read_with_retries(request, read);
         if !matches!(result, Ok(None)) {
             self.mvcc.metrics().ranges.increment();
         }

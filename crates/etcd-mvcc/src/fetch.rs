@@ -19,13 +19,18 @@ const SCAN_MIN: usize = 64;
 /// A scan skips at most this many unwanted rows before it seeks the next wanted one. Skipping them
 /// costs about as much as a seek.
 const SKIPPED_MAX: usize = 32;
+/// The same in bytes, for large rows.
+const SKIPPED_BYTES_MAX: usize = 16 << 10;
 /// A scan must find this many wanted rows per seek; otherwise lookups are faster.
 const FOUND_PER_SEEK: usize = 8;
 /// A scan makes at least this many seeks before it may fall back to lookups, because a range may
 /// start with a few scattered keys.
 const SEEKS_MIN: usize = 4;
-/// How many records are looked up at once. They may be large.
-const LOOKUP_BATCH: usize = 8;
+/// Up to this many scattered records are looked up in key order. They then form long runs, which
+/// are sent without another copy. More of them would often share a block.
+const KEY_ORDER_MAX: usize = 1024;
+/// The size of all records is estimated from this many.
+const SAMPLE_RECORDS: usize = 16;
 /// Records that a scan finds are copied into shared buffers of this many bytes.
 const BUFFER_BYTES: usize = 64 << 10;
 /// A thread reads this many revisions of a long range at a time, which takes a few milliseconds.
@@ -35,6 +40,25 @@ const SORT_CHUNK: usize = 4096;
 
 /// A revision to load, and its index in the result.
 type Wanted = (Revision, usize);
+
+/// When a read gives up because of the size of its records.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum ByteLimit {
+    /// Once it has read more than this.
+    Exact(usize),
+    /// Also if its first records suggest that it will.
+    Estimated(usize),
+}
+
+impl ByteLimit {
+    /// Whether to give up when `read` of `wanted` records have `bytes`.
+    fn is_exceeded(self, bytes: usize, read: usize, wanted: usize) -> bool {
+        match self {
+            ByteLimit::Estimated(limit) if read == SAMPLE_RECORDS => bytes * wanted / read > limit,
+            ByteLimit::Estimated(limit) | ByteLimit::Exact(limit) => bytes > limit,
+        }
+    }
+}
 
 /// Loads the records of puts, in the order of `revisions`; `None` for a record that does not exist.
 pub(crate) fn records(
@@ -59,7 +83,7 @@ pub(crate) fn records(
         ControlFlow::Continue(())
     })?;
     look_up(storage, left, |(_, index), record| {
-        records[index] = record;
+        records[index] = record.map(Bytes::copy_from_slice);
         ControlFlow::Continue(())
     })?;
     Ok(records)
@@ -74,44 +98,46 @@ pub(crate) fn fields(storage: &Storage, revisions: Vec<Revision>) -> Result<Fiel
     let sorted = sorted(&revisions);
     drop(revisions);
     let parts: Vec<_> = sorted.chunks(PART_REVISIONS).collect();
-    let runs = read_parts(&parts, |part| runs(storage, part, usize::MAX))?;
+    let runs = read_parts(&parts, |part| runs(storage, part, ByteLimit::Exact(usize::MAX)))?;
     Ok(Fields::new(runs.into_iter().flatten().flatten().collect(), sorted.len()))
 }
 
-/// Like [`fields`], but on this thread only. Stops and returns `None` if the records have more than
-/// `limit` bytes.
+/// Like [`fields`], but on this thread only. Stops and returns `None` if the records exceed `limit`.
 ///
 /// # Errors
 /// `Missing` if a record does not exist.
 pub(crate) fn fields_within(
     storage: &Storage,
     revisions: &[Revision],
-    limit: usize,
+    limit: ByteLimit,
 ) -> Result<Option<Fields>, Error> {
     let runs = runs(storage, &sorted(revisions), limit)?;
     Ok(runs.map(|runs| Fields::new(runs, revisions.len())))
 }
 
-fn runs(storage: &Storage, sorted: &[Wanted], limit: usize) -> Result<Option<Vec<Run>>, Error> {
+fn runs(storage: &Storage, sorted: &[Wanted], limit: ByteLimit) -> Result<Option<Vec<Run>>, Error> {
     let mut writer = FieldWriter::with_capacity(sorted.len());
-    let (mut bytes_left, mut missing) = (Some(limit), None);
+    let (mut bytes, mut read, mut missing) = (0, 0, None);
     let mut take = |(revision, index): Wanted, record: Option<&[u8]>| {
         let Some(record) = record else {
             missing = Some(revision);
             return ControlFlow::Break(());
         };
-        bytes_left = bytes_left.and_then(|left| left.checked_sub(record.len()));
-        if bytes_left.is_none() {
+        (bytes, read) = (bytes + record.len(), read + 1);
+        if limit.is_exceeded(bytes, read, sorted.len()) {
             return ControlFlow::Break(());
         }
         writer.push(index, record);
         ControlFlow::Continue(())
     };
-    let left = scan(storage, sorted, &mut take)?;
-    look_up(storage, left, |wanted, record| take(wanted, record.as_deref()))?;
+    let mut left = scan(storage, sorted, &mut take)?.to_vec();
+    if sorted.len() <= KEY_ORDER_MAX {
+        left.sort_unstable_by_key(|(_, index)| *index);
+    }
+    look_up(storage, &left, take)?;
     match missing {
         Some(revision) => Err(Error::Missing(revision)),
-        None => Ok(bytes_left.map(|_| writer.finish())),
+        None => Ok((!limit.is_exceeded(bytes, read, sorted.len())).then(|| writer.finish())),
     }
 }
 
@@ -171,8 +197,9 @@ fn scan<'a>(
             is_done = true;
             return Seek::End;
         };
-        let is_near = skipped < SKIPPED_MAX
-            && (skipped != 1 || rows_between(last_found, key, *next) < SKIPPED_MAX);
+        let are_few = |rows: usize| rows < SKIPPED_MAX && rows * value.len() < SKIPPED_BYTES_MAX;
+        let is_near =
+            are_few(skipped) && (skipped != 1 || are_few(rows_between(last_found, key, *next)));
         if is_near {
             return Seek::Next;
         }
@@ -209,18 +236,11 @@ fn rows_between(last_found: Revision, key: &[u8], next: Revision) -> usize {
 /// Looks up records by their keys, and passes them to `take` until it breaks.
 fn look_up(
     storage: &Storage,
-    sorted: &[Wanted],
-    mut take: impl FnMut(Wanted, Option<Bytes>) -> ControlFlow<()>,
+    wanted: &[Wanted],
+    mut take: impl FnMut(Wanted, Option<&[u8]>) -> ControlFlow<()>,
 ) -> Result<(), Error> {
-    for batch in sorted.chunks(LOOKUP_BATCH) {
-        let keys: Vec<_> = batch.iter().map(|(revision, _)| revision.put_key()).collect();
-        let records = storage.get_many(Table::Key, keys.iter().map(|key| &key[..]))?;
-        let mut found = batch.iter().zip(records);
-        if found.try_for_each(|(wanted, record)| take(*wanted, record)).is_break() {
-            return Ok(());
-        }
-    }
-    Ok(())
+    let keys = wanted.iter().map(|(revision, _)| revision.put_key());
+    Ok(storage.look_up_revisions(keys, |index, record| take(wanted[index], record))?)
 }
 
 #[cfg(test)]
@@ -271,12 +291,23 @@ mod tests {
         records.iter().flatten().enumerate().for_each(|(index, record)| writer.push(index, record));
         let expected = Fields::new(writer.finish(), records.len());
         let bytes = records.iter().flatten().map(Bytes::len).sum();
-        let within = |limit| fields_within(storage, &revisions, limit).unwrap();
+        let within = |limit| fields_within(storage, &revisions, ByteLimit::Exact(limit)).unwrap();
         assert_eq!(within(bytes - 1), None);
         for fields in [within(bytes).unwrap(), fields(storage, revisions.clone()).unwrap()] {
             assert_eq!(fields.keys, records.len());
             assert_eq!(fields.chunks.concat(), expected.chunks.concat());
         }
+    }
+
+    #[test]
+    fn only_an_estimated_limit_gives_up_after_a_sample() {
+        let after_sample =
+            |limit: ByteLimit| limit.is_exceeded(10 * SAMPLE_RECORDS, SAMPLE_RECORDS, 500);
+        assert!(after_sample(ByteLimit::Estimated(4999)));
+        assert!(!after_sample(ByteLimit::Estimated(5000)));
+        assert!(!after_sample(ByteLimit::Exact(4999)));
+        assert!(!ByteLimit::Estimated(5000).is_exceeded(100, 1, 500), "one record is no sample");
+        assert!(ByteLimit::Estimated(5000).is_exceeded(5001, 499, 500));
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use bytes::{Bytes, BytesMut};
 
 use crate::cursor::{Cursor, STEP_KEYS};
+use crate::fetch::ByteLimit;
 use crate::fields::{FieldWriter, Fields};
 use crate::index::KeyState;
 use crate::query::{Content, KeyValues, RangeQuery, RangeResult, SortOrder, SortTarget};
@@ -48,12 +49,12 @@ impl Reader<'_> {
         Ok(result)
     }
 
-    /// Executes a plain query for whole key-values; `None` if they have more than `limit` bytes.
+    /// Executes a plain query for whole key-values; `None` if they exceed `limit`.
     /// There must be no pending records.
     pub(crate) fn range_within(
         &self,
         query: &RangeQuery,
-        limit: usize,
+        limit: ByteLimit,
     ) -> Result<Option<RangeResult<KeyValues>>, Error> {
         let at = self.resolve(query.revision)?;
         let range = query.range();

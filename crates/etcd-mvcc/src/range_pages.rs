@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::Error;
 use crate::cursor::Cursor;
+use crate::fetch::ByteLimit;
 use crate::fields::Fields;
 use crate::frozen_range::FrozenRange;
 use crate::query::{Content, RangeQuery};
@@ -96,7 +97,7 @@ impl RangePages {
                 .filter(|page| page.chunks.iter().map(|chunk| chunk.len()).sum::<usize>() <= bytes)
         } else {
             let revisions = reader.revisions(&mut cursor, limit)?;
-            reader.fields_within(cursor.revision(), &revisions, bytes)?
+            reader.fields_within(cursor.revision(), &revisions, ByteLimit::Exact(bytes))?
         };
         if let Some(page) = &page {
             self.cursor = cursor;

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use etcd_storage::Table;
 
 use crate::cursor::Cursor;
+use crate::fetch::ByteLimit;
 use crate::fields::Fields;
 use crate::index::KeyState;
 use crate::pending::{EMPTY, Pending};
@@ -154,12 +155,12 @@ impl<'a> Reader<'a> {
             .map_err(|error| self.or_compacted(error, at))
     }
 
-    /// Like [`Reader::fields`], but `None` if the records have more than `limit` bytes.
+    /// Like [`Reader::fields`], but `None` if the records exceed `limit`.
     pub(crate) fn fields_within(
         &self,
         at: i64,
         revisions: &[Revision],
-        limit: usize,
+        limit: ByteLimit,
     ) -> Result<Option<Fields>, Error> {
         let fields = fetch::fields_within(&self.store.storage(), revisions, limit);
         fields.map_err(|error| self.or_compacted(error, at))

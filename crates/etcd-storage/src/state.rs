@@ -170,7 +170,12 @@ impl Storage {
         let generation = self.shared.current.load();
         let table = table.into();
         if table.has_revisions() {
-            return generation.record_damage(generation.revisions.get_many(keys));
+            let mut values = Vec::new();
+            self.look_up_revisions(keys, |_, value| {
+                values.push(value.map(Bytes::copy_from_slice));
+                ControlFlow::Continue(())
+            })?;
+            return Ok(values);
         }
         let family = generation.others();
         let rows = keys.into_iter().map(|key| (family, table.row(key)));
@@ -179,6 +184,17 @@ impl Storage {
             .into_iter()
             .map(|value| Ok(value.map_err(|error| generation.error(&error))?.map(Bytes::from)));
         generation.record_damage(values.collect())
+    }
+
+    /// Looks up keys of [`Table::Key`](crate::Table::Key) without copying their values. `visit` gets the
+    /// index and the value of each, until it breaks. It must not use the storage, which may be locked.
+    pub fn look_up_revisions(
+        &self,
+        keys: impl IntoIterator<Item: AsRef<[u8]>>,
+        visit: impl FnMut(usize, Option<&[u8]>) -> ControlFlow<()>,
+    ) -> Result<(), Error> {
+        let generation = self.shared.current.load();
+        generation.record_damage(generation.revisions.look_up(keys, visit))
     }
 
     /// Passes every row of `range` to `visit` in key order, as of one moment, until it breaks.

@@ -118,11 +118,11 @@ impl Contents {
     }
 
     /// The value of a row in the buffer, unless it is deleted.
-    pub(super) fn buffered_value(&self, key: &[u8]) -> Option<Bytes> {
+    pub(super) fn buffered_value(&self, key: &[u8]) -> Option<&[u8]> {
         let (row, index) = find_row(&self.buffer, key)?;
         let is_deleted =
             self.active.as_ref().is_some_and(|file| file.deleted.contains(file.rows + index));
-        (!is_deleted).then(|| Bytes::copy_from_slice(row.value))
+        (!is_deleted).then_some(row.value)
     }
 
     /// Reads the rows at a location; `None` at the end.

@@ -3,8 +3,6 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use bytes::Bytes;
-
 use super::block::{BlockHandle, BlockHeader, HEADER_LEN, ROW_HEADER_LEN, Rows, find_row};
 use super::deletion_bitmap::DeletionBitmap;
 use super::index_file::IndexFile;
@@ -116,10 +114,9 @@ impl IndexedFile {
     }
 
     /// The value of `key` among the `rows` of a block, unless the row is deleted.
-    pub(super) fn value(&self, block: usize, rows: &[u8], key: &[u8]) -> Option<Bytes> {
+    pub(super) fn value<'r>(&self, block: usize, rows: &'r [u8], key: &[u8]) -> Option<&'r [u8]> {
         let (row, index) = find_row(rows, key)?;
-        (!self.deleted.contains(self.blocks[block].first_row + index))
-            .then(|| Bytes::copy_from_slice(row.value))
+        (!self.deleted.contains(self.blocks[block].first_row + index)).then_some(row.value)
     }
 
     /// The deletion bitmap; `None` if no row is deleted, so that readers need not look at each row.

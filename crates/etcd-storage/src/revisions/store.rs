@@ -1,7 +1,7 @@
 //! The table of revisions as the rest of the crate uses it.
 
 use std::cell::RefCell;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
@@ -98,29 +98,41 @@ impl Revisions {
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         READER.with_borrow_mut(|reader| {
             reader.reset();
-            self.get_with(key, reader)
+            self.with_value(key, reader, |value| value.map(Bytes::copy_from_slice))
         })
     }
 
-    /// The values of several keys, in the order of the keys.
-    pub(crate) fn get_many<'k>(
+    /// Passes the index and the value of each key to `visit`, until it breaks.
+    pub(crate) fn look_up(
         &self,
-        keys: impl IntoIterator<Item = &'k [u8]>,
-    ) -> Result<Vec<Option<Bytes>>, Error> {
+        keys: impl IntoIterator<Item: AsRef<[u8]>>,
+        mut visit: impl FnMut(usize, Option<&[u8]>) -> ControlFlow<()>,
+    ) -> Result<(), Error> {
         READER.with_borrow_mut(|reader| {
             reader.reset();
-            keys.into_iter().map(|key| self.get_with(key, reader)).collect()
+            for (index, key) in keys.into_iter().enumerate() {
+                if self.with_value(key.as_ref(), reader, |value| visit(index, value))?.is_break() {
+                    break;
+                }
+            }
+            Ok(())
         })
     }
 
-    fn get_with(&self, key: &[u8], reader: &mut BlockReader) -> Result<Option<Bytes>, Error> {
+    /// Calls `read` once with the value of `key`.
+    fn with_value<T>(
+        &self,
+        key: &[u8],
+        reader: &mut BlockReader,
+        mut read: impl FnMut(Option<&[u8]>) -> T,
+    ) -> Result<T, Error> {
         let contents = self.contents.read();
         let BlockLocation::Block { file, block } = contents.seek(key) else {
-            return Ok(contents.buffered_value(key));
+            return Ok(read(contents.buffered_value(key)));
         };
-        let Some(file) = contents.file(file) else { return Ok(None) };
+        let Some(file) = contents.file(file) else { return Ok(read(None)) };
         let id = (file.file.number, block);
-        if let Some(value) = self.cache.with_rows(id, |rows| file.value(block, rows, key)) {
+        if let Some(value) = self.cache.with_rows(id, |rows| read(file.value(block, rows, key))) {
             return Ok(value);
         }
         let file = file.clone();
@@ -128,7 +140,7 @@ impl Revisions {
         drop(contents);
         let rows = reader.read(&file, block)?;
         self.cache.insert(id, rows);
-        Ok(file.value(block, rows, key))
+        Ok(read(file.value(block, rows, key)))
     }
 
     /// Passes the rows of `range` to `visit` in key order, as of one moment. An empty end means no
