@@ -54,6 +54,8 @@ pub struct Maintainer {
     heat_counted: Instant,
     /// When the next conversion is due if the state is busy.
     next_conversion: Instant,
+    /// When the next index of small rows is due.
+    next_small_index: Instant,
     next_scrub: Instant,
 }
 
@@ -85,6 +87,7 @@ impl Maintainer {
             appended: (now, 0),
             heat_counted: now,
             next_conversion: now,
+            next_small_index: now,
             next_scrub: now,
         }
     }
@@ -124,7 +127,8 @@ impl Maintainer {
             }
         }
         match task {
-            Task::Index => {}
+            Task::Index if file.has_large_rows() => {}
+            Task::Index => self.next_small_index = now + took * BUSY_SHARE,
             Task::Compress | Task::Decompress => self.next_conversion = now + took * BUSY_SHARE,
             Task::Verify => self.next_scrub = now + SCRUB_PAUSE.max(took * BUSY_SHARE),
         }
@@ -148,9 +152,11 @@ impl Maintainer {
             found.map(|file| (task, file.clone()))
         };
         let can_index = generation.revisions.summarizer.get().is_some();
-        // An index of small rows costs the most and saves the least, so it can wait.
+        // An index of small rows costs the most and saves the least, so it can wait. It is
+        // paced in any case, since reads do not make the state busy.
+        let is_small_due = !self.is_busy && now >= self.next_small_index;
         let index = find(Task::Index, &|file, _| {
-            can_index && !file.file.has_index() && (file.has_large_rows() || !self.is_busy)
+            can_index && !file.file.has_index() && (file.has_large_rows() || is_small_due)
         });
         let verify = || {
             find(Task::Verify, &|_, state| {
