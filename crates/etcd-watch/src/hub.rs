@@ -172,6 +172,11 @@ impl Shared {
     }
 }
 
+/// The id of a watcher in the index. Its watch id is unique only within its stream.
+fn address(watcher: &Arc<Watcher>) -> usize {
+    Arc::as_ptr(watcher).addr()
+}
+
 impl State {
     /// Queues the next revision for all synced watchers whose queue has fewer than `room` bytes.
     /// Returns how many changes it queued.
@@ -204,7 +209,7 @@ impl State {
         for entry in self.index.drain() {
             let Entry { watcher, from, queue } = &entry;
             if *from > revision {
-                self.index.insert(&watcher.range.clone(), entry);
+                self.index.insert(&watcher.range.clone(), address(watcher), entry);
                 self.watchers += 1;
             } else {
                 queue.unsync(watcher, (published + 1).max(*from));
@@ -216,14 +221,17 @@ impl State {
     /// Adds a synced watcher of the stream with this queue.
     pub(crate) fn insert(&mut self, watcher: Arc<Watcher>, from: i64, queue: &Arc<StreamQueue>) {
         let queue = Arc::clone(queue);
-        self.index.insert(&watcher.range.clone(), Entry { watcher, from, queue });
+        self.index.insert(
+            &watcher.range.clone(),
+            address(&watcher),
+            Entry { watcher, from, queue },
+        );
         self.watchers += 1;
     }
 
     /// Removes a watcher, if it is synced.
     pub(crate) fn remove(&mut self, watcher: &Arc<Watcher>) {
-        let removed =
-            self.index.remove(&watcher.range, |entry| Arc::ptr_eq(&entry.watcher, watcher));
+        let removed = self.index.remove(&watcher.range, address(watcher));
         self.watchers -= usize::from(removed.is_some());
     }
 }

@@ -6,12 +6,12 @@ use bytes::Bytes;
 use etcd_mvcc::KeyRange;
 
 use crate::changes::{Change, Changes, Selection};
-use crate::range_tree::RangeTree;
+use crate::range_tree::{RangeTree, Values};
 
 /// Values by the key or the range of keys that they watch.
 #[derive(Debug)]
 pub(crate) struct Index<T> {
-    keys: HashMap<Bytes, Vec<T>>,
+    keys: HashMap<Bytes, Values<T>>,
     ranges: RangeTree<T>,
 }
 
@@ -22,40 +22,46 @@ impl<T> Default for Index<T> {
 }
 
 impl<T> Index<T> {
-    pub(crate) fn insert(&mut self, range: &KeyRange, value: T) {
+    pub(crate) fn insert(&mut self, range: &KeyRange, id: usize, value: T) {
         match range {
-            KeyRange::One(key) => self.keys.entry(key.clone()).or_default().push(value),
-            KeyRange::From(start) => self.ranges.insert(start, &None, value),
-            KeyRange::Span(start, end) => self.ranges.insert(start, &Some(end.clone()), value),
+            KeyRange::One(key) => {
+                self.keys
+                    .entry(key.clone())
+                    .or_insert_with(|| Values::with_capacity(1))
+                    .insert(id, value);
+            }
+            KeyRange::From(start) => self.ranges.insert(start, &None, id, value),
+            KeyRange::Span(start, end) => self.ranges.insert(start, &Some(end.clone()), id, value),
         }
     }
 
-    /// Removes the first value with exactly this range for which `predicate` holds.
-    pub(crate) fn remove(&mut self, range: &KeyRange, predicate: impl Fn(&T) -> bool) -> Option<T> {
+    /// Removes the value that was inserted with this range and id.
+    pub(crate) fn remove(&mut self, range: &KeyRange, id: usize) -> Option<T> {
         match range {
             KeyRange::One(key) => {
                 let values = self.keys.get_mut(key)?;
-                let value = values.swap_remove(values.iter().position(predicate)?);
+                let value = values.swap_remove(&id)?;
                 if values.is_empty() {
                     self.keys.remove(key);
                 }
                 Some(value)
             }
-            KeyRange::From(start) => self.ranges.remove(start, &None, predicate),
-            KeyRange::Span(start, end) => self.ranges.remove(start, &Some(end.clone()), predicate),
+            KeyRange::From(start) => self.ranges.remove(start, &None, id),
+            KeyRange::Span(start, end) => self.ranges.remove(start, &Some(end.clone()), id),
         }
     }
 
     /// Removes all values.
     pub(crate) fn drain(&mut self) -> Vec<T> {
-        let mut values: Vec<T> = self.keys.drain().flat_map(|(_, values)| values).collect();
+        let mut values: Vec<T> =
+            self.keys.drain().flat_map(|(_, values)| values.into_values()).collect();
         self.ranges.drain(&mut values);
         values
     }
 
     /// Calls `visitor` for every value that watches `key`.
     pub(crate) fn for_each_match<'i>(&'i self, key: &[u8], mut visitor: impl FnMut(&'i T)) {
-        self.keys.get(key).into_iter().flatten().for_each(&mut visitor);
+        self.keys.get(key).into_iter().flat_map(Values::values).for_each(&mut visitor);
         self.ranges.for_each_match(key, visitor);
     }
 

@@ -3,9 +3,12 @@
 use std::cmp::Ordering;
 
 use bytes::Bytes;
+use indexmap::IndexMap;
 
 /// The exclusive end of a range; `None` means no end.
 type End = Option<Bytes>;
+/// The values of one key or range, by id. There may be very many, so a removal must not search them.
+pub(crate) type Values<T> = IndexMap<usize, T>;
 type Link<T> = Option<Box<Node<T>>>;
 
 /// Maps key ranges to values. Ranges may overlap or be equal.
@@ -27,7 +30,7 @@ struct Node<T> {
     max_end: End,
     priority: u64,
     /// Never empty.
-    values: Vec<T>,
+    values: Values<T>,
     left: Link<T>,
     right: Link<T>,
 }
@@ -40,9 +43,9 @@ impl<T> Default for RangeTree<T> {
 
 impl<T> RangeTree<T> {
     /// Adds a value for the range `[start, end)`.
-    pub(crate) fn insert(&mut self, start: &Bytes, end: &End, value: T) {
+    pub(crate) fn insert(&mut self, start: &Bytes, end: &End, id: usize, value: T) {
         if let Some(node) = find(self.root.as_deref_mut(), start, end) {
-            node.values.push(value);
+            node.values.insert(id, value);
             return;
         }
         self.created += 1;
@@ -51,23 +54,17 @@ impl<T> RangeTree<T> {
             end: end.clone(),
             max_end: end.clone(),
             priority: mix(self.created),
-            values: vec![value],
+            values: Values::from([(id, value)]),
             left: None,
             right: None,
         });
         self.root = Some(insert(self.root.take(), node));
     }
 
-    /// Removes the first value with exactly this range for which `predicate` holds.
-    pub(crate) fn remove(
-        &mut self,
-        start: &Bytes,
-        end: &End,
-        predicate: impl Fn(&T) -> bool,
-    ) -> Option<T> {
+    /// Removes the value that was inserted with this range and id.
+    pub(crate) fn remove(&mut self, start: &Bytes, end: &End, id: usize) -> Option<T> {
         let node = find(self.root.as_deref_mut(), start, end)?;
-        let position = node.values.iter().position(predicate)?;
-        let value = node.values.swap_remove(position);
+        let value = node.values.swap_remove(&id)?;
         if node.values.is_empty() {
             self.root = without(self.root.take(), start, end);
         }
@@ -83,7 +80,7 @@ impl<T> RangeTree<T> {
     pub(crate) fn drain(&mut self, values: &mut Vec<T>) {
         let mut left: Vec<Box<Node<T>>> = self.root.take().into_iter().collect();
         while let Some(mut node) = left.pop() {
-            values.append(&mut node.values);
+            values.extend(std::mem::take(&mut node.values).into_values());
             left.extend(node.left.take());
             left.extend(node.right.take());
         }
@@ -142,7 +139,7 @@ fn visit<'t, T>(node: Option<&'t Node<T>>, key: &[u8], visitor: &mut impl FnMut(
     visit(node.left.as_deref(), key, visitor);
     if key >= &node.start[..] {
         if ends_after(&node.end, key) {
-            node.values.iter().for_each(&mut *visitor);
+            node.values.values().for_each(&mut *visitor);
         }
         visit(node.right.as_deref(), key, visitor);
     }
@@ -255,11 +252,11 @@ mod tests {
             for (value, (removes, start, end)) in (0u32..).zip(steps) {
                 if removes && !list.is_empty() {
                     let (start, end, value) = list.swap_remove(value as usize % list.len());
-                    let removed = tree.remove(&start, &end, |other| *other == value);
+                    let removed = tree.remove(&start, &end, value as usize);
                     prop_assert_eq!(removed, Some(value));
-                    prop_assert_eq!(tree.remove(&start, &end, |other| *other == value), None);
+                    prop_assert_eq!(tree.remove(&start, &end, value as usize), None);
                 } else {
-                    tree.insert(&start, &end, value);
+                    tree.insert(&start, &end, value as usize, value);
                     list.push((start, end, value));
                 }
                 for probe in &probes {
@@ -284,7 +281,7 @@ mod tests {
         let mut tree = RangeTree::default();
         for number in 0u32..10_000 {
             let start = Bytes::from(number.to_be_bytes().to_vec());
-            tree.insert(&start, &None, number);
+            tree.insert(&start, &None, number as usize, number);
         }
         assert!(depth(&tree.root) < 60, "{}", depth(&tree.root));
     }

@@ -36,7 +36,7 @@ impl WatcherGroup {
     pub(crate) fn new(watchers: Vec<Unsynced>) -> WatcherGroup {
         let mut index = Index::default();
         for (position, unsynced) in watchers.iter().enumerate() {
-            index.insert(&unsynced.watcher.range, position);
+            index.insert(&unsynced.watcher.range, position, position);
         }
         let parts = watchers.iter().map(|_| Vec::new()).collect();
         WatcherGroup { watchers, index, parts, bytes: 0 }
