@@ -109,6 +109,11 @@ impl LogQueue {
         self.lock().writing_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
+    /// Restarts [`LogQueue::writing_for`], so that many short steps do not look like a stalled disk.
+    pub(crate) fn note_progress(&self) {
+        self.lock().writing_since = Some(Instant::now());
+    }
+
     /// Ends the writer thread once the queue is empty.
     pub(crate) fn close(&self) {
         self.lock().closed = true;

@@ -1,5 +1,6 @@
 //! The writer thread of the log.
 
+use std::collections::VecDeque;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use parking_lot::RwLock;
 use super::directory::{Directory, SEGMENT_BYTES};
 use super::frame::{END_BYTES, FrameHeader, FrameWriter};
 use super::index::{LogIndex, Segment};
-use super::queue::{LogOperation, LogQueue};
+use super::queue::{LogOperation, LogQueue, Submission};
 use super::recovery::{LogEnd, recover};
 use super::zero_fill::{PAGE_BYTES, ZeroFill};
 use crate::{Error, LogMetrics};
@@ -17,6 +18,8 @@ use crate::{Error, LogMetrics};
 /// Bytes of operations after which a group takes no more submissions, so that the first one need
 /// not wait for a write of any length.
 const GROUP_BYTES: usize = 4 << 20;
+/// How many purged segments are removed between two groups. After a large snapshot there are hundreds.
+const REMOVED_SEGMENTS_MAX: usize = 2;
 
 pub(super) struct Writer {
     directory: Directory,
@@ -28,6 +31,8 @@ pub(super) struct Writer {
     synced: u64,
     zero_fill: ZeroFill,
     group: FrameWriter,
+    /// Purged segments that are still on disk, the oldest first.
+    obsolete: VecDeque<Segment>,
     /// Invariant: nothing is written after a failed write, because the log could get a gap.
     failure: Option<Error>,
     metrics: Arc<LogMetrics>,
@@ -57,6 +62,7 @@ impl Writer {
             synced,
             zero_fill: ZeroFill::default(),
             group: FrameWriter::default(),
+            obsolete: VecDeque::new(),
             failure: None,
             metrics,
         };
@@ -66,7 +72,7 @@ impl Writer {
     /// Writes submissions in groups until the queue is closed.
     pub(super) fn run(mut self, queue: &LogQueue) {
         let mut callbacks = Vec::new();
-        while let Some(first) = queue.wait() {
+        while let Some(first) = self.next_submission(queue) {
             let mut stopwatch = Stopwatch::start();
             self.group.clear();
             let mut next = Some(first);
@@ -93,11 +99,30 @@ impl Writer {
             // The next submission returns the error to its callback.
             if purges
                 && result.is_ok()
-                && let Err(error) = self.unless_failed(Writer::remove_obsolete_segments)
+                && let Err(error) = self.unless_failed(Writer::mark_obsolete_segments)
             {
-                tracing::warn!(%error, "could not remove purged segments of the raft log");
+                tracing::warn!(%error, "could not mark purged segments of the raft log");
             }
         }
+    }
+
+    /// Waits for a submission, and removes obsolete segments meanwhile.
+    fn next_submission(&mut self, queue: &LogQueue) -> Option<Submission> {
+        while !self.obsolete.is_empty() {
+            let removed = self.unless_failed(|Writer { obsolete, directory, .. }| {
+                let mut oldest = obsolete.drain(..obsolete.len().min(REMOVED_SEGMENTS_MAX));
+                oldest.try_for_each(|segment| directory.recycle(segment))
+            });
+            if let Err(error) = removed {
+                tracing::warn!(%error, "could not remove purged segments of the raft log");
+                self.obsolete.clear();
+            }
+            queue.note_progress();
+            if queue.len() > 0 {
+                break;
+            }
+        }
+        queue.wait()
     }
 
     /// Writes operations as one group.
@@ -130,16 +155,17 @@ impl Writer {
         Ok(())
     }
 
-    /// Removes the segments that hold no entry. A synced mark must say so first, or the next start
-    /// would take them for lost.
-    fn remove_obsolete_segments(&mut self) -> Result<(), Error> {
+    /// Queues the segments that hold no entry for removal. A synced mark must say so first, or the
+    /// next start would take them for lost.
+    fn mark_obsolete_segments(&mut self) -> Result<(), Error> {
         let obsolete = self.index.write().take_obsolete();
         let Some((segments, (name, value))) = obsolete else { return Ok(()) };
         self.group.clear();
         self.group.add_mark(name, value);
         let segment = self.append_group()?;
         self.sync_segment(&segment)?;
-        segments.into_iter().try_for_each(|segment| self.directory.recycle(segment))
+        self.obsolete.extend(segments);
+        Ok(())
     }
 
     /// Writes the group as a frame. Returns the segment that it is in.
