@@ -12,6 +12,8 @@ pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 
 /// File descriptors that client connections cannot use (etcd: 150).
 const RESERVED_DESCRIPTORS: u64 = 150;
+/// An eighth of a higher limit is reserved, up to this: each 32 MiB of data keep a file open.
+const RESERVED_DESCRIPTORS_MAX: u64 = 8192;
 
 /// Raises the limit of open files to the allowed maximum, as the Go runtime does. Connections and a large
 /// state need many.
@@ -34,6 +36,7 @@ pub(crate) fn client_connections() -> Result<usize, Error> {
              must be more than {RESERVED_DESCRIPTORS} (ulimit -n, or LimitNOFILE= in the unit)"
         )));
     }
-    let connections = usize::try_from(limit - RESERVED_DESCRIPTORS).unwrap_or(usize::MAX);
+    let reserved = (limit / 8).clamp(RESERVED_DESCRIPTORS, RESERVED_DESCRIPTORS_MAX);
+    let connections = usize::try_from(limit - reserved).unwrap_or(usize::MAX);
     Ok(connections.min(tokio::sync::Semaphore::MAX_PERMITS))
 }
