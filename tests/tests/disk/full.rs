@@ -130,6 +130,7 @@ fn a_member_on_a_full_disk_serves_reads_and_accepts_puts_again_once_space_is_fre
 
     fs::remove_file(ballast).expect("the ballast");
     wait_until_puts_succeed(&client);
+    member.process().wait_for_line("the disk has free space again", DETECTION_TIMEOUT);
     check_value(&client, "k", "v");
 }
 

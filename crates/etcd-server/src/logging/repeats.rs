@@ -16,11 +16,14 @@ const MAX_FAILURES: usize = 1024;
 /// The start of each message that is thinned out, the field that tells its failures apart, and how
 /// many lines are written when one begins.
 const RECURRING: &[(&str, Option<&str>, u64)] = &[
+    ("Auto sync endpoints failed", None, 1),
     ("Health check error", Some("reason"), 1),
     ("a request to the discovery service failed", Some("error"), 1),
     ("cannot accept a connection", Some("error"), 1),
     ("cannot downgrade to the target version", Some("target"), 1),
     ("cannot exclude a health check", Some("check"), 1),
+    ("cannot get metrics", None, 1),
+    ("creating a new session to rejoin", None, 1),
     ("failed auto compaction", Some("error"), 1),
     ("failed to cancel downgrade", Some("error"), 1),
     ("failed to check for corruption", Some("error"), 1),
@@ -33,6 +36,7 @@ const RECURRING: &[(&str, Option<&str>, u64)] = &[
     ("failed to update cluster version", Some("error"), 1),
     ("leader failed to send out heartbeat on time", None, 1),
     ("lost TCP streaming connection", Some("remote-peer-id"), 1),
+    ("no quorum can connect to this leader", None, 3),
     ("no space to rewrite files", None, 1),
     ("rejected an HTTP request of a host", Some("host"), 1),
     ("rejected connection on peer endpoint", Some("error"), 100),
@@ -41,6 +45,7 @@ const RECURRING: &[(&str, Option<&str>, u64)] = &[
     ("request stats", Some("response type"), 10),
     ("sending database snapshot", Some("peer"), 10),
     ("serving /health false", Some("alarm"), 1),
+    ("this leader's disk hangs", None, 3),
     ("waiting for ReadIndex response took too long", None, 1),
 ];
 
