@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use parking_lot::Mutex;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
+use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tonic::Status;
 
@@ -20,6 +21,9 @@ use crate::load_threads::LoadThreads;
 use crate::pacing::Pacer;
 use crate::request_stats::RequestStats;
 use crate::resource_usage::Usage;
+
+/// How long the last request of a single client may take.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The concurrency, duration and rate of a load.
 #[derive(Debug, Clone, Copy)]
@@ -91,6 +95,8 @@ pub(crate) struct RunningLoad {
     thread_stats: Vec<Arc<Mutex<RequestStats>>>,
     pacers: Vec<Pacer>,
     kinds: &'static [&'static str],
+    /// Notified of each response, if there is only one client.
+    responded: Option<Arc<Notify>>,
     /// Declared last so that it is dropped last: the clients run on these threads.
     _load_threads: LoadThreads,
 }
@@ -114,6 +120,7 @@ impl RunningLoad {
         let load_threads = LoadThreads::start(load_config.connections)?;
         let threads = load_threads.runtimes().len();
         let mut clients = JoinSet::new();
+        let responded = (load_config.clients == 1).then(Arc::<Notify>::default);
         let (mut thread_stats, mut pacers) = (Vec::new(), Vec::new());
         for (thread, runtime) in load_threads.runtimes().enumerate() {
             let share = |total: usize| total / threads + usize::from(thread < total % threads);
@@ -134,6 +141,7 @@ impl RunningLoad {
                     client: (client * threads + thread) as u64,
                     stats: stats.clone(),
                     pacer: pacer.clone(),
+                    responded: responded.clone(),
                 };
                 clients.spawn_on(worker.run(workload.clone()), runtime);
             }
@@ -146,8 +154,17 @@ impl RunningLoad {
             thread_stats,
             pacers,
             kinds: S::KINDS,
+            responded,
             _load_threads: load_threads,
         })
+    }
+
+    /// Waits for `duration`. With one client it also waits for the next response, so that a
+    /// measurement has only whole requests, even if each takes seconds.
+    async fn run_for(&self, duration: Duration) -> Result<()> {
+        tokio::time::sleep(duration).await;
+        let Some(responded) = &self.responded else { return Ok(()) };
+        tokio::time::timeout(RESPONSE_TIMEOUT, responded.notified()).await.context("no response")
     }
 
     /// Ends the warm-up.
@@ -176,6 +193,7 @@ struct Worker {
     client: u64,
     stats: Arc<Mutex<RequestStats>>,
     pacer: Option<Pacer>,
+    responded: Option<Arc<Notify>>,
 }
 
 impl Worker {
@@ -206,6 +224,9 @@ impl Worker {
                 let latency = last.saturating_duration_since(begin);
                 self.stats.lock().record(outcome, kind, latency)?;
             }
+            if let Some(responded) = &self.responded {
+                responded.notify_waiters();
+            }
         }
         Ok(())
     }
@@ -229,10 +250,10 @@ pub(crate) async fn measure_with_phase<S: Workload>(
 ) -> Result<Figures> {
     let running =
         RunningLoad::start_with_phase(&cluster.addresses(), load_config, phase, workload).await?;
-    tokio::time::sleep(load_config.warm_up).await;
+    running.run_for(load_config.warm_up).await?;
     let (servers, own, begin) = (cluster.usage()?, Usage::own()?, Instant::now());
     running.start_counting();
-    tokio::time::sleep(load_config.duration).await;
+    running.run_for(load_config.duration).await?;
     let seconds = begin.elapsed().as_secs_f64();
     let (servers, own) = (cluster.usage()? - servers, Usage::own()? - own);
     let stats = running.finish().await?;
