@@ -131,8 +131,19 @@ impl Client {
             range_end: prefix_end(prefix),
             ..Default::default()
         };
-        let mut client = KvClient::new(self.channel.clone());
-        Ok(self.call(client.delete_range(request))?.deleted)
+        Ok(self.delete(request)?.deleted)
+    }
+
+    /// Sends a delete request.
+    ///
+    /// # Errors
+    ///
+    /// [`Failure`].
+    pub fn delete(
+        &self,
+        request: pb::DeleteRangeRequest,
+    ) -> Result<pb::DeleteRangeResponse, Failure> {
+        self.call(KvClient::new(self.channel.clone()).delete_range(request))
     }
 
     /// Sends a range request.

@@ -49,7 +49,7 @@ impl CountedWrite {
 }
 
 /// Awaits `work`. If this is dropped meanwhile, a task passes the result to `abandoned`.
-async fn finish<T, F>(work: BoxFuture<'static, T>, abandoned: F) -> T
+pub(crate) async fn finish<T, F>(work: BoxFuture<'static, T>, abandoned: F) -> T
 where
     T: Send + 'static,
     F: FnOnce(T) + Send + 'static,

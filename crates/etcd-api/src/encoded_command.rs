@@ -1,7 +1,7 @@
 //! An encoded command, to which the header with the user is appended later.
 
 use bytes::{Bytes, BytesMut};
-use etcd_apply::Kind;
+use etcd_apply::{Kind, PagedResults};
 use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::{InternalRaftRequest, PutRequest, RequestHeader};
 use prost::Message as _;
@@ -24,6 +24,8 @@ pub(crate) struct EncodedCommand {
     fields: BytesMut,
     /// The length of the header, once it is appended.
     header_len: Option<usize>,
+    /// Receives the key-values of a txn, if they are too large for its reply.
+    pub(crate) paged: Option<PagedResults>,
 }
 
 impl EncodedCommand {
@@ -32,7 +34,7 @@ impl EncodedCommand {
         debug_assert!(command.header.is_none(), "`append_header` appends it");
         let fields = etcd_nesting::encode(command);
         let fields = fields.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&shared[..]));
-        EncodedCommand { fields, header_len: None }
+        EncodedCommand { fields, header_len: None, paged: None }
     }
 
     /// Encodes a put without making an `InternalRaftRequest`, which is large.
@@ -42,7 +44,7 @@ impl EncodedCommand {
         encode_key(PUT, WireType::LengthDelimited, &mut fields);
         encode_varint(len as u64, &mut fields);
         request.encode_raw(&mut fields);
-        EncodedCommand { fields, header_len: None }
+        EncodedCommand { fields, header_len: None, paged: None }
     }
 
     /// The kind of the request, which is the first field.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use etcd_apply::{CommandResponse, Outcome, Views, put_cost, txn_cost};
+use etcd_apply::{CommandResponse, Outcome, PagedResults, Views, put_cost, txn_cost};
 use etcd_auth::Identity;
 use etcd_budget::{Pool, Reservation};
 use etcd_nesting::Deep;
@@ -23,12 +23,12 @@ use tonic::{Request, Response, Status};
 
 use crate::admission::{SMALL_BYTES, holding};
 use crate::caller::Caller;
-use crate::counted_write::CountedWrite;
+use crate::counted_write::{CountedWrite, finish};
 use crate::deadline::Deadline;
 use crate::encoded_command::EncodedCommand;
 use crate::encoded_range_response::EncodedRangeResponse;
 use crate::long_reads::RangeSummary;
-use crate::long_response::{Contents, LongResponse, ReadResponse};
+use crate::long_response::{LongResponse, ReadResponse};
 use crate::methods::{DELETE_RANGE, PUT, RANGE, TXN};
 use crate::metrics::RequestType;
 use crate::range_stream::{self, Messages};
@@ -38,8 +38,8 @@ use crate::request_stats::{RequestStats, RequestSummary, ResponseSize};
 use crate::slow_read::SlowRead;
 use crate::span_attributes::{self, READ_INDEX};
 use crate::txn_duplicate_keys::check_overlaps;
-use crate::write_admission::{previous, returned_ranges};
-use crate::{Api, Error};
+use crate::write_admission::previous;
+use crate::{Api, Error, paged_txn_response};
 
 /// The response to a txn. A short one has its memory with it, unless it is small.
 pub(crate) type TxnResult = ReadResponse<(Deep<TxnResponse>, Option<Reservation>)>;
@@ -144,28 +144,22 @@ impl KvService {
         bytes: usize,
         mut deadline: Deadline,
     ) -> Result<(ExecutedTxn, Instant), Error> {
-        let (mut keys, mut results) = (0, None);
-        request
-            .visit(|txn| returned_ranges(txn, &mut |range| keys += self.api.returned_keys(range)));
-        if keys > self.api.inline_keys() {
-            let mut ranges = Vec::new();
-            request.visit(|txn| returned_ranges(txn, &mut |range| ranges.push(range.clone())));
-            let check =
-                |views: &Views, user: &Identity| request.visit(|txn| views.check_txn(user, txn));
-            // Without the permission the command is refused, and returns nothing.
-            if self.api.permit(caller, deadline, check).await.is_ok() {
-                results = Box::pin(self.api.reserve_results(caller, ranges)).await?;
-                deadline = self.deadline(caller);
-            }
+        let mut paging = None;
+        if request.visit(|txn| self.api.may_return_much(txn, bytes)) {
+            let memory =
+                Box::pin(self.api.reserve_paging(caller, &request, bytes, deadline)).await?;
+            paging = memory.map(|memory| (PagedResults::default(), memory));
+            deadline = self.deadline(caller);
         }
         let proposal = self.api.reserve_proposal(caller, bytes).await?;
         if proposal.is_some() {
             deadline = self.deadline(caller);
         }
-        let command = {
+        let mut command = {
             let txn = Some(request.into_inner());
             EncodedCommand::of(&Deep::new(InternalRaftRequest { txn, ..Default::default() }))
         };
+        command.paged = paging.as_ref().map(|(results, _)| results.clone());
         let (answer, ended) = if proposal.is_some() || self.api.budget().has_rates() {
             let write = CountedWrite { key: key.clone(), bytes, memory: proposal };
             write.propose(&self.api, caller, command, deadline).await?
@@ -176,10 +170,34 @@ impl KvService {
             return Err(Error::unexpected_reply());
         };
         response.header = self.api.complete_header(response.header);
+        if let Some((results, memory)) = paging {
+            // The write is applied, so it counts even if its client leaves now.
+            let (budget, client, key) =
+                (self.api.budget().clone(), self.api.client(caller), key.clone());
+            let paged = Box::pin(self.clone().paged_write_txn(response, results, memory));
+            let paged = Box::pin(finish(paged, move |_| budget.charge_rates(&client, &key, bytes)));
+            return Ok((paged.await?, ended));
+        }
         let (succeeded, bytes) = (response.succeeded, response.visit(TxnResponse::encoded_len));
-        let result =
-            ReadResponse::Short((response, self.api.count_response(caller, results, bytes)));
+        let result = ReadResponse::Short((response, self.api.count_response(caller, None, bytes)));
         Ok((ExecutedTxn { result, succeeded, bytes }, ended))
+    }
+
+    /// Makes the response of a txn that was applied, and whose key-values are still on disk.
+    async fn paged_write_txn(
+        self,
+        reply: Deep<TxnResponse>,
+        results: PagedResults,
+        memory: Reservation,
+    ) -> Result<ExecutedTxn, Error> {
+        let measured = self.api.budget().read(move || (results.measure(), memory));
+        let (results, memory) = measured.await.ok_or(Error::Stopped)?;
+        let header = self.api.with_leader(reply.header.unwrap_or_default());
+        let contents =
+            reply.visit(|reply| paged_txn_response::of_reply(header, reply, results?))?;
+        let response = LongResponse::new(contents, memory).await;
+        let (bytes, succeeded) = (response.len, reply.succeeded);
+        Ok(ExecutedTxn { result: ReadResponse::Long(response), succeeded, bytes })
     }
 
     /// Executes a read-only txn. Its duration in the metrics does not include the read index, as in etcd.
@@ -258,7 +276,7 @@ impl KvService {
         let (succeeded, keys) =
             (txn.succeeded, txn.ranges.iter().map(|range| range.kvs.keys).collect());
         let header = self.api.with_leader(self.api.header(txn.revision));
-        let response = LongResponse::new(Contents::txn(header, txn), memory).await;
+        let response = LongResponse::new(paged_txn_response::of_read(header, txn)?, memory).await;
         Ok((
             ExecutedTxn { bytes: response.len, result: ReadResponse::Long(response), succeeded },
             keys,
@@ -446,7 +464,7 @@ impl Kv for KvService {
             && self.api.returned_keys(&range) > self.api.inline_keys()
             && self.api.permit_read(&caller, deadline, &range.key, &range.range_end).await.is_ok()
         {
-            results = self.api.reserve_results(&caller, vec![range.clone()]).await?;
+            results = self.api.reserve_deleted(&caller, range.clone()).await?;
             deadline = self.deadline(&caller);
         }
         let delete_range = Some(request);

@@ -61,6 +61,7 @@ mod encoded_range_response;
 mod unary_fast_path;
 mod request_decoding;
 mod long_response;
+mod paged_txn_response;
 mod long_reads;
 mod write_admission;
 mod counted_write;

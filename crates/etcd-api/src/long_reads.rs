@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use crate::caller::Caller;
 use crate::encoded_range_response::EncodedRangeResponse;
 use crate::long_response::{Contents, LongResponse, PAGE_BYTES};
-use crate::reads::{count_keys, is_plain, operations, timed};
+use crate::reads::{is_plain, max_keys, operations, timed};
 use crate::{Api, Error};
 
 /// What a read reserves before it knows its size.
@@ -126,7 +126,7 @@ fn read_range(
 
 /// The memory that it takes to find the keys of a range.
 pub(crate) fn selection_bytes(views: &Views, request: &RangeRequest) -> usize {
-    let keys = if request.count_only { 0 } else { count_keys(views, request) };
+    let keys = max_keys(views, request);
     match (is_plain(request), usize::try_from(request.limit)) {
         (true, Ok(limit @ 1..)) => keys.min(limit) * PLAIN_KEY_BYTES,
         (true, _) => keys * PLAIN_KEY_BYTES,

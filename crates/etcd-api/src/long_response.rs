@@ -3,10 +3,9 @@
 use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
-use etcd_apply::FrozenTxn;
 use etcd_budget::Reservation;
 use etcd_mvcc::{FrozenRange, KeyValues, RangeResult};
-use etcd_proto::etcdserverpb::{RangeResponse, ResponseHeader, TxnResponse};
+use etcd_proto::etcdserverpb::RangeResponse;
 use etcd_proto::grpc_framing::{PREFIX_BYTES, put_prefix};
 use futures_util::{Stream, TryStreamExt as _, stream};
 use prost::Message;
@@ -21,11 +20,11 @@ use crate::unary_fast_path::{check_len, respond_in_frames};
 /// How much is read from storage at a time while memory is tight, and otherwise.
 pub(crate) const PAGE_BYTES: usize = 128 << 10;
 const SPARE_PAGE_BYTES: usize = 1 << 20;
+/// The memory of a paged range beside that of its keys.
+pub(crate) const RANGE_BYTES: usize = 512;
 
-/// The field of `RangeStreamResponse` and of `ResponseOp` that has a `RangeResponse`.
+/// The field of `RangeStreamResponse` that has a `RangeResponse`.
 const RANGE_RESPONSE: u32 = 1;
-/// The field `responses` of `TxnResponse`.
-const RESPONSES: u32 = 3;
 
 /// The response of a read.
 pub(crate) enum ReadResponse<T> {
@@ -53,25 +52,6 @@ impl Contents {
         Contents::Paged(range_pieces(header, result).into())
     }
 
-    /// A `TxnResponse`.
-    pub(crate) fn txn(header: Header, txn: FrozenTxn) -> Contents {
-        let mut head = Vec::new();
-        header.put_field(&mut head);
-        TxnResponse { succeeded: txn.succeeded, ..TxnResponse::default() }.encode_raw(&mut head);
-        let mut pieces = VecDeque::from([Piece::Encoded(head)]);
-        for result in txn.ranges {
-            let header = ResponseHeader { revision: result.revision, ..ResponseHeader::default() };
-            let range = range_pieces(Some(header.into()), result);
-            let len = range.iter().map(Piece::len).sum();
-            let inner = field_start(RANGE_RESPONSE, len);
-            pieces.push_back(Piece::Encoded(
-                [field_start(RESPONSES, inner.len() + len), inner].concat(),
-            ));
-            pieces.extend(range);
-        }
-        Contents::Paged(pieces)
-    }
-
     fn len(&self) -> usize {
         match self {
             Contents::Whole(response) => response.encoded_len(),
@@ -81,7 +61,7 @@ impl Contents {
 }
 
 impl Piece {
-    fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         match self {
             Piece::Encoded(bytes) => bytes.len(),
             Piece::KeyValues(range) => range.bytes,
@@ -96,7 +76,7 @@ impl Piece {
     }
 }
 
-fn range_pieces(header: Option<Header>, result: RangeResult<FrozenRange>) -> [Piece; 3] {
+pub(crate) fn range_pieces(header: Option<Header>, result: RangeResult<FrozenRange>) -> [Piece; 3] {
     let mut head = Vec::new();
     header.inspect(|header| header.put_field(&mut head));
     let tail = RangeResponse { more: result.more, count: result.count, ..RangeResponse::default() };
@@ -108,7 +88,7 @@ fn range_pieces(header: Option<Header>, result: RangeResult<FrozenRange>) -> [Pi
 }
 
 /// The key and the length of a field with a message.
-fn field_start(field: u32, len: usize) -> Vec<u8> {
+pub(crate) fn field_start(field: u32, len: usize) -> Vec<u8> {
     let mut start = Vec::new();
     encode_key(field, WireType::LengthDelimited, &mut start);
     encode_varint(len as u64, &mut start);
@@ -141,7 +121,7 @@ impl LongResponse {
             Contents::Paged(pieces) => {
                 let ranges = || pieces.iter().filter_map(Piece::range);
                 let longest = ranges().map(|range| range.longest_bytes).max().unwrap_or(0);
-                let lists: usize = ranges().map(FrozenRange::memory_bytes).sum();
+                let lists: usize = ranges().map(|range| RANGE_BYTES + range.memory_bytes()).sum();
                 // The next page is read while the end of the last one is sent.
                 let needed = |page: usize| lists + unsent + len.min(2 * (page + longest));
                 memory = memory.wait_for(needed(PAGE_BYTES)).await;

@@ -91,7 +91,7 @@ impl Api {
 
     async fn propose_encoded(
         &self,
-        command: EncodedCommand,
+        mut command: EncodedCommand,
         deadline: &Deadline,
         traced: Option<&Request>,
     ) -> Result<(CommandResponse, Instant), Error> {
@@ -99,10 +99,17 @@ impl Api {
         let reply = if command.len_in_etcd(self.member_id) > self.limits.max_request_bytes {
             Err(Error::RequestTooLarge)
         } else {
-            let command = command.into_bytes();
+            let (paged, command) = (command.paged.take(), command.into_bytes());
+            let on_id = move |id| {
+                if let Some(results) = paged {
+                    self.views.page_results(id, &results);
+                }
+            };
             let reply = match traced {
-                None => self.raft.propose_with_id(command, deadline.at, drop).await,
-                Some(request) => Box::pin(self.propose_traced(request, command, deadline.at)).await,
+                None => self.raft.propose_with_id(command, deadline.at, on_id).await,
+                Some(request) => {
+                    Box::pin(self.propose_traced(request, command, deadline.at, on_id)).await
+                }
             };
             reply.map_err(|error| self.propose_error(error, deadline))
         };
@@ -147,11 +154,15 @@ impl Api {
         request: &Request,
         command: Bytes,
         deadline: Instant,
+        on_id: impl FnOnce(u64),
     ) -> Result<Reply, ProposeError> {
         request.note(PROPOSED);
         let sent = SystemTime::now();
         let mut expected = None;
-        let expect = |id| expected = Some(request.expect(id));
+        let expect = |id| {
+            on_id(id);
+            expected = Some(request.expect(id));
+        };
         let reply = self.raft.propose_with_id(command, deadline, expect).await?;
         if let Some((started, ended)) = expected.and_then(|expected| expected.applied()) {
             request.past_step(COMMIT, sent, started);

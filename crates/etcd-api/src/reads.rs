@@ -137,8 +137,21 @@ fn estimate_range_keys(views: &Views, request: &RangeRequest) -> i64 {
     count_keys(views, request) as i64
 }
 
+/// The most keys that a range selects before its limit applies.
+pub(crate) fn max_keys(views: &Views, request: &RangeRequest) -> usize {
+    match request {
+        RangeRequest { count_only: true, .. } => 0,
+        _ if request.range_end.is_empty() => 1,
+        RangeRequest { revision: 1.., .. } => {
+            let deleted = views.mvcc.indexed_keys().saturating_sub(views.mvcc.live_keys() as usize);
+            count_keys(views, request) + deleted
+        }
+        _ => count_keys(views, request),
+    }
+}
+
 /// How many keys a range has at the current revision.
-pub(crate) fn count_keys(views: &Views, request: &RangeRequest) -> usize {
+fn count_keys(views: &Views, request: &RangeRequest) -> usize {
     let count = RangeQuery {
         key: request.key.clone(),
         range_end: request.range_end.clone(),

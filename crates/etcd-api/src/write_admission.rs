@@ -1,22 +1,31 @@
 //! Reserves the memory of a large write before it is proposed: a committed command cannot wait.
 
 use bytes::Bytes;
+use etcd_apply::Views;
+use etcd_auth::Identity;
 use etcd_budget::{Pool, Reservation};
+use etcd_mvcc::Revision;
+use etcd_nesting::Deep;
+use etcd_proto::etcdserverpb::range_request::SortTarget;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{RangeRequest, TxnRequest};
 
 use crate::admission::SMALL_BYTES;
 use crate::caller::Caller;
-use crate::long_reads::selection_bytes;
-use crate::reads::{are_short, count_keys, operations};
+use crate::deadline::Deadline;
+use crate::long_reads::{FIRST_BYTES, selection_bytes};
+use crate::long_response::RANGE_BYTES;
+use crate::reads::{are_short, max_keys, operations};
 use crate::{Api, Error};
 
 /// How often a command is in memory: encoded, in the log, for each follower, and in a batch.
 const COMMAND_COPIES: usize = 5;
-/// How often the key-values of its response are: read, encoded, and framed.
+/// How often the key-values of a delete's response are: read, encoded, and framed.
 const RESPONSE_COPIES: usize = 3;
 /// The size of a decoded key-value, beside its key and value.
 const DECODED_BYTES: usize = 128;
+/// Each range of a txn may return the txn's own puts. It is paged if they could add up to this.
+const OWN_PUTS_BYTES: usize = 4 << 20;
 
 impl Api {
     /// Waits for the memory of a command of `bytes`; `None` for a small one.
@@ -34,36 +43,68 @@ impl Api {
         Ok(Some(Box::new(reserved.await?)))
     }
 
-    /// The most keys that a range in a write can return.
+    /// The most key-values that a range in a write reads.
     pub(crate) fn returned_keys(&self, range: &RangeRequest) -> i64 {
-        let keys = match range {
-            RangeRequest { count_only: true, .. } => 0,
-            _ if range.range_end.is_empty() => 1,
-            RangeRequest { revision: 1.., .. } => self.views.mvcc.indexed_keys(),
-            _ => count_keys(&self.views, range),
-        };
-        if range.limit > 0 { range.limit.min(keys as i64) } else { keys as i64 }
+        let keys = max_keys(&self.views, range) as i64;
+        let is_limited = range.limit > 0 && range.sort_target != SortTarget::Value as i32;
+        if is_limited { range.limit.min(keys) } else { keys }
     }
 
-    /// Measures what a write would return now, and waits for the memory of that.
-    pub(crate) async fn reserve_results(
+    /// Measures what a delete would return now, and waits for the memory of that.
+    pub(crate) async fn reserve_deleted(
         &self,
         caller: &Caller,
-        ranges: Vec<RangeRequest>,
+        range: RangeRequest,
     ) -> Result<Option<Reservation>, Error> {
-        if are_short(&self.views, ranges.iter()) {
+        if are_short(&self.views, std::iter::once(&range)) {
             return Ok(None);
         }
-        let selection = ranges.iter().map(|range| selection_bytes(&self.views, range)).max();
-        let measured = self.read_admitted(caller, selection.unwrap_or(0), move |views, _| {
-            // A range that fails here fails in the command too, if its branch is taken.
-            let results = ranges.iter().filter_map(|range| views.frozen_range(range).ok());
-            Ok(results
-                .map(|result| RESPONSE_COPIES * result.kvs.bytes + DECODED_BYTES * result.kvs.keys)
-                .sum())
+        let selection = selection_bytes(&self.views, &range);
+        let measured = self.read_admitted(caller, selection, move |views, _| {
+            let kvs = views.frozen_range(&range)?.kvs;
+            Ok(RESPONSE_COPIES * kvs.bytes + DECODED_BYTES * kvs.keys)
         });
         let bytes = measured.await?.0;
         self.reserve_whole(caller, bytes).await
+    }
+
+    /// Whether the response to a txn of `bytes` may need pages. Reads only the index.
+    pub(crate) fn may_return_much(&self, txn: &TxnRequest, bytes: usize) -> bool {
+        let (mut ranges, mut keys) = (0, 0);
+        returned_ranges(txn, &mut |range| {
+            ranges += 1;
+            keys += self.returned_keys(range);
+        });
+        keys > self.inline_keys() || ranges * bytes > OWN_PUTS_BYTES
+    }
+
+    /// Waits for the memory to page the response to a txn of `bytes`; `None` if it is short.
+    pub(crate) async fn reserve_paging(
+        &self,
+        caller: &Caller,
+        txn: &Deep<TxnRequest>,
+        bytes: usize,
+        deadline: Deadline,
+    ) -> Result<Option<Reservation>, Error> {
+        let check = |views: &Views, user: &Identity| txn.visit(|txn| views.check_txn(user, txn));
+        let client = self.client(caller);
+        if self.permit(caller, deadline, check).await.is_err() {
+            // The command is refused, unless this member has yet to apply a new permission.
+            return Ok(Some(self.budget().reservation(Pool::Lists, client)));
+        }
+        let mut ranges = Vec::new();
+        txn.visit(|txn| returned_ranges(txn, &mut |range| ranges.push(range.clone())));
+        if ranges.len() * bytes <= OWN_PUTS_BYTES && are_short(&self.views, ranges.iter()) {
+            return Ok(None);
+        }
+        // The ranges are selected one after the other, and each keeps only what it returns.
+        let (mut largest, mut kept) = (0, 0);
+        for range in ranges {
+            largest = selection_bytes(&self.views, &range).max(largest);
+            kept += RANGE_BYTES + self.returned_keys(&range) as usize * size_of::<Revision>();
+        }
+        self.budget().check_whole(&client, kept)?;
+        Ok(Some(self.budget().reserve(Pool::Lists, &client, FIRST_BYTES + largest + kept).await?))
     }
 }
 
@@ -73,7 +114,7 @@ pub(crate) fn previous(key: &Bytes, range_end: &Bytes) -> RangeRequest {
 }
 
 /// Calls `visit` with each range whose key-values a txn may return.
-pub(crate) fn returned_ranges(txn: &TxnRequest, visit: &mut impl FnMut(&RangeRequest)) {
+fn returned_ranges(txn: &TxnRequest, visit: &mut impl FnMut(&RangeRequest)) {
     for operation in operations(txn) {
         match &operation.request {
             Some(Request::RequestRange(range)) => visit(range),

@@ -10,7 +10,9 @@ use etcd_lease::{Clock, Lessor};
 use etcd_membership::Members;
 use etcd_mvcc::{Mvcc, Writer};
 use etcd_nesting::with_stack;
-use etcd_proto::etcdserverpb::{AlarmResponse, AlarmType, CompactionResponse, LeaseRevokeResponse};
+use etcd_proto::etcdserverpb::{
+    AlarmResponse, AlarmType, CompactionResponse, LeaseRevokeResponse, TxnRequest,
+};
 use etcd_raft::{
     Applied, Entry, Membership, Payload, Position, Proposal, StateMachine, StateMachineError,
 };
@@ -21,6 +23,7 @@ use crate::alarm_checks::check_alarms;
 use crate::command::Command;
 use crate::execute::{self, ResponseUse};
 use crate::leased_txn::LeasedTxn;
+use crate::paged_results::{Delivery, PagedResults, Selections};
 use crate::permission_checks::PermissionChecks;
 use crate::prefix_quotas::QuotaTracker;
 use crate::{
@@ -41,10 +44,14 @@ pub struct Applier {
     auth: Arc<Store>,
     /// The position of the entry that is executed.
     position: Position,
+    /// The id of the proposal that is executed.
+    proposal_id: u64,
     /// The views share the cluster, so the first change of a batch copies it.
     cluster: Arc<Cluster>,
     /// The events of the current batch, for watchers.
     events: EventBatch,
+    /// The paged results of the current batch.
+    paged: Vec<(PagedResults, Selections)>,
     views: Views,
 }
 
@@ -81,8 +88,10 @@ impl Applier {
             quotas,
             auth,
             position,
+            proposal_id: 0,
             cluster,
             events,
+            paged: Vec::new(),
             views: views.clone(),
         };
         applier.record_version();
@@ -123,6 +132,10 @@ impl Applier {
         applied.save(&mut batch);
         self.views.quota.count(batch.byte_size());
         self.storage.commit(batch)?;
+        // The storage has the records of this batch now, and its compactions have not begun.
+        for (results, selections) in self.paged.drain(..) {
+            results.deliver(selections, self.storage.freeze_revisions());
+        }
         Ok(replies)
     }
 
@@ -162,6 +175,7 @@ impl Applier {
             true => ResponseUse::Needed,
             false => ResponseUse::Skipped,
         };
+        self.proposal_id = proposal.id;
         let mut kind = Kind::Unknown;
         let answer = Command::decode(proposal.command.clone()).map_err(Error::from).and_then(
             |(caller, command)| {
@@ -223,11 +237,7 @@ impl Applier {
                     self.write(batch, |txn| execute::delete_range(txn, &request, response_use))?;
                 CommandResponse::DeleteRange(response)
             }
-            Command::Txn(request) => {
-                let response =
-                    self.write(batch, |txn| execute::txn(txn, &request, response_use))?;
-                CommandResponse::Txn(response.into())
-            }
+            Command::Txn(request) => self.txn(&request, response_use, batch)?,
             Command::Compaction(request) => {
                 self.writer.compact(request.revision, batch)?;
                 // etcd reads the revision for its response with a range, which its metrics count.
@@ -284,6 +294,27 @@ impl Applier {
             }
             Command::Unsupported(field) => return Err(Refusal::Unsupported(field).into()),
         })
+    }
+
+    fn txn(
+        &mut self,
+        request: &TxnRequest,
+        response_use: ResponseUse,
+        batch: &mut Batch,
+    ) -> Result<CommandResponse, Error> {
+        let is_awaited = response_use == ResponseUse::Needed;
+        let (response_use, mut paged) = match is_awaited
+            .then(|| self.views.take_delivery(self.proposal_id))
+        {
+            Some(Delivery::InReply) => (ResponseUse::Needed, None),
+            Some(Delivery::Paged(results)) => (ResponseUse::Skipped, Some((results, Vec::new()))),
+            Some(Delivery::Abandoned) | None => (ResponseUse::Skipped, None),
+        };
+        let selections = paged.as_mut().map(|(_, selections)| selections);
+        let response =
+            self.write(batch, |txn| execute::txn(txn, request, response_use, selections))?;
+        self.paged.extend(paged);
+        Ok(CommandResponse::Txn(response.into()))
     }
 
     /// Adds the cluster version to the metrics.

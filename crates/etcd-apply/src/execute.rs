@@ -1,13 +1,14 @@
 //! Executes commands on keys.
 
-use etcd_mvcc::{KeyRange, LeaseChange, Previous, PutArgs};
+use etcd_mvcc::{KeyRange, LeaseChange, Previous, PutArgs, RangeQuery};
 use etcd_proto::etcdserverpb::response_op::Response;
 use etcd_proto::etcdserverpb::{
-    DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, ResponseHeader, ResponseOp,
-    TxnRequest, TxnResponse,
+    DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse, RangeResponse,
+    ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
 
 use crate::leased_txn::LeasedTxn;
+use crate::paged_results::Selections;
 use crate::plan::{Plan, Step, check_lease};
 use crate::{Error, range};
 
@@ -86,11 +87,12 @@ pub(crate) fn delete_range(
 }
 
 /// Executes a transaction: evaluates its comparisons and checks on the state before it, then executes
-/// its operations in order.
+/// its operations in order. `selections` collects the key-values that the response skips.
 pub(crate) fn txn(
     txn: &mut LeasedTxn<'_>,
     request: &TxnRequest,
     response_use: ResponseUse,
+    selections: Option<&mut Selections>,
 ) -> Result<TxnResponse, Error> {
     let plan = {
         let reader = txn.reader();
@@ -104,7 +106,7 @@ pub(crate) fn txn(
         plan
     };
     txn.count_reads(plan.reads());
-    let response = run(txn, &plan, response_use)?;
+    let response = run(txn, &plan, response_use, selections)?;
     Ok(TxnResponse { header: range::header(txn.revision()), ..response })
 }
 
@@ -114,10 +116,18 @@ fn run(
     txn: &mut LeasedTxn<'_>,
     plan: &Plan<'_>,
     response_use: ResponseUse,
+    mut selections: Option<&mut Selections>,
 ) -> Result<TxnResponse, Error> {
     let mut responses = Vec::new();
     for step in &plan.steps {
+        if let Some(selections) = &mut selections {
+            select(txn, step, selections)?;
+        }
         let response = match step {
+            Step::Range(_) if selections.is_some() => {
+                txn.count_range();
+                Response::ResponseRange(RangeResponse::default())
+            }
             Step::Range(_) if response_use == ResponseUse::Skipped => continue,
             Step::Range(request) => {
                 let result = txn.range(&range::query(request))?;
@@ -127,10 +137,30 @@ fn run(
             Step::DeleteRange(request) => {
                 Response::ResponseDeleteRange(delete_range(txn, request, response_use)?)
             }
-            Step::Txn(plan) => Response::ResponseTxn(run(txn, plan, response_use)?),
+            Step::Txn(plan) => {
+                Response::ResponseTxn(run(txn, plan, response_use, selections.as_deref_mut())?)
+            }
         };
         responses.push(ResponseOp { response: Some(response) });
     }
     let header = Some(ResponseHeader::default());
     Ok(TxnResponse { header, succeeded: plan.succeeded, responses })
+}
+
+/// Finds the key-values that an operation returns, before it is executed.
+fn select(txn: &LeasedTxn<'_>, step: &Step<'_>, selections: &mut Selections) -> Result<(), Error> {
+    let query = match step {
+        Step::Range(request) => Some(range::query(request)),
+        Step::Put(put) => {
+            put.prev_kv.then(|| RangeQuery { key: put.key.clone(), ..RangeQuery::default() })
+        }
+        Step::DeleteRange(delete) => delete.prev_kv.then(|| RangeQuery {
+            key: delete.key.clone(),
+            range_end: delete.range_end.clone(),
+            ..RangeQuery::default()
+        }),
+        Step::Txn(_) => return Ok(()),
+    };
+    selections.push(query.map(|query| txn.reader().selection(&query)).transpose()?);
+    Ok(())
 }

@@ -15,6 +15,7 @@ use etcd_storage::Storage;
 use etcd_watch::Hub;
 use parking_lot::RwLock;
 
+use crate::paged_results::{Delivery, PagedProposals, PagedResults};
 use crate::plan::{Plan, Step};
 use crate::{Buckets, Cluster, Error, List, Metrics, PrefixUsage, Quota, Refusal, range};
 
@@ -50,6 +51,7 @@ struct Shared {
     cluster: ArcSwap<Cluster>,
     applied: RwLock<Position>,
     quotas: ArcSwap<Vec<PrefixUsage>>,
+    paged: PagedProposals,
 }
 
 /// The result of a read-only transaction whose key-values are still on disk.
@@ -78,6 +80,7 @@ impl Views {
             cluster: ArcSwap::new(cluster),
             applied: RwLock::new(applied),
             quotas: ArcSwap::default(),
+            paged: PagedProposals::default(),
         };
         let figures = Arc::default();
         Views { mvcc, hub, lessor, auth, storage, quota, figures, shared: Arc::new(shared) }
@@ -95,6 +98,16 @@ impl Views {
         if self.shared.quotas.load()[..] != *quotas {
             self.shared.quotas.store(Arc::new(quotas.to_vec()));
         }
+    }
+
+    /// Makes the txn of a proposal leave its key-values in `results` instead of its reply. Call this
+    /// before the proposal is sent.
+    pub fn page_results(&self, proposal_id: u64, results: &PagedResults) {
+        self.shared.paged.register(proposal_id, results);
+    }
+
+    pub(crate) fn take_delivery(&self, proposal_id: u64) -> Delivery {
+        self.shared.paged.take(proposal_id)
     }
 
     /// The quotas of prefixes that are in force.

@@ -6,7 +6,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len};
 
 /// The number of the field `kvs` of `RangeResponse`.
-const KVS: u32 = 2;
+pub(crate) const KVS: u32 = 2;
 /// The length of a buffer that several fields share.
 const BUFFER_BYTES: usize = 64 << 10;
 

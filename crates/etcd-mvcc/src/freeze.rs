@@ -11,6 +11,33 @@ use crate::{Error, Revision};
 /// A sort by value keeps this many bytes of all values in memory.
 const SORTED_BYTES: usize = 8 << 20;
 
+/// The revisions that a query may return.
+#[derive(Debug)]
+pub struct Selection {
+    query: RangeQuery,
+    revisions: Vec<Revision>,
+    count: i64,
+    revision: i64,
+}
+
+impl Selection {
+    /// Completes the query with the records in `rows`. For a transaction, these must be frozen after
+    /// its batch is committed and before it is published.
+    ///
+    /// # Errors
+    /// `Storage`, `Damaged`, or `Missing` if `rows` lack a record.
+    pub fn measure(self, rows: FrozenRevisions) -> Result<RangeResult<FrozenRange>, Error> {
+        let Selection { query, mut revisions, count, revision } = self;
+        if query.sort_target == SortTarget::Value {
+            sort_by_value(&rows, query.sort_order, &mut revisions)?;
+        }
+        let more = revisions.len() > query.limit();
+        revisions.truncate(query.limit());
+        let kvs = FrozenRange::measure(rows, &query, &revisions)?;
+        Ok(RangeResult { kvs, count, more, revision })
+    }
+}
+
 impl Reader<'_> {
     /// Executes a query like [`Reader::range`], and leaves the key-values on disk. The reader must
     /// not be that of a transaction.
@@ -18,21 +45,24 @@ impl Reader<'_> {
     /// # Errors
     /// As [`Reader::range`].
     pub fn frozen_range(&self, query: &RangeQuery) -> Result<RangeResult<FrozenRange>, Error> {
-        let at = self.resolve(query.revision)?;
         let rows = self.freeze();
+        self.selection(query)?.measure(rows)
+    }
+
+    /// Finds the keys of a query in the index, and reads no record. The reader may be that of a
+    /// transaction.
+    ///
+    /// # Errors
+    /// As [`Reader::range`].
+    pub fn selection(&self, query: &RangeQuery) -> Result<Selection, Error> {
+        let at = self.resolve(query.revision)?;
         let RangeResult { count, revision, .. } = self.result(self.count(&query.range(), at)?);
         let mut revisions = self.candidates(Cursor::new(query.range(), at), query)?;
-        if query.sort_target == SortTarget::Value {
-            sort_by_value(&rows, query.sort_order, &mut revisions)?;
+        if query.sort_target != SortTarget::Value {
+            revisions.truncate(query.limit().saturating_add(1));
         }
-        let more = revisions.len() > query.limit();
-        revisions.truncate(query.limit());
-        Ok(RangeResult {
-            kvs: FrozenRange::measure(rows, query, &revisions)?,
-            count,
-            more,
-            revision,
-        })
+        revisions.shrink_to_fit();
+        Ok(Selection { query: query.clone(), revisions, count, revision })
     }
 
     /// The stored rows. They have every record that a later step of a cursor finds, as that fails

@@ -2,15 +2,19 @@
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use etcd_storage::{FrozenRevisions, Seek};
-use prost::encoding::{decode_varint, encode_varint};
+use prost::encoding::{WireType, decode_varint, encode_key, encode_varint};
 
+use crate::fields::KVS;
 use crate::query::{Content, RangeQuery};
 use crate::reader::parse;
 use crate::record::{Record, strip_value};
-use crate::{Error, Revision, fetch, field_bytes, put_field_header};
+use crate::{Error, Revision, fetch, field_bytes};
 
 /// How many records are measured at a time.
 const MEASURED_KEYS: usize = 16 << 10;
+
+/// The number of the field `prev_kvs` of `DeleteRangeResponse`.
+const PREV_KVS: u32 = 3;
 
 /// The key-values of a result, which are read page by page as fields of a `RangeResponse`. It takes
 /// about five bytes for each key, and no compaction can make it fail.
@@ -22,6 +26,7 @@ pub struct FrozenRange {
     /// and the length of its field.
     entries: Bytes,
     previous_main: i64,
+    field_number: u32,
     /// The number of key-values.
     pub keys: usize,
     /// The length of all their fields.
@@ -60,10 +65,17 @@ impl FrozenRange {
             query: query.clone(),
             entries,
             previous_main: 0,
+            field_number: KVS,
             keys,
             bytes,
             longest_bytes,
         })
+    }
+
+    /// Encodes the key-values as fields of a `DeleteRangeResponse` instead.
+    #[must_use]
+    pub fn into_deleted(self) -> FrozenRange {
+        FrozenRange { field_number: PREV_KVS, ..self }
     }
 
     /// The memory that the list of the unread keys takes.
@@ -94,7 +106,8 @@ impl FrozenRange {
             let stripped = stripped(&self.query, revisions[index], record)?;
             let record = stripped.as_deref().unwrap_or(record);
             let mut field = &mut page[offsets[index]..];
-            put_field_header(record.len(), &mut field);
+            encode_key(self.field_number, WireType::LengthDelimited, &mut field);
+            encode_varint(record.len() as u64, &mut field);
             field.put_slice(record);
             Ok(())
         })

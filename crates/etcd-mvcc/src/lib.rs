@@ -52,6 +52,7 @@ pub use deprecated::{Figures, Listing, put_field_head};
 pub use error::Error;
 pub use event::Event;
 pub use fields::{Fields, field_bytes, put_field_header};
+pub use freeze::Selection;
 pub use frozen_range::FrozenRange;
 pub use hash_cache::KeyValueHash;
 pub use history::{History, HistoryLimits};

@@ -8,6 +8,7 @@ use crate::revisions::Contents;
 use crate::{Error, Seek};
 
 /// [`Table::Key`](crate::Table::Key) as it was. Its rows stay on disk until this is dropped.
+#[derive(Clone)]
 pub struct FrozenRevisions {
     generation: Arc<Generation>,
     contents: Contents,

@@ -110,7 +110,11 @@ impl Maintainer {
             return POLL_INTERVAL;
         }
         let Some((task, file)) = self.pick(&generation, now, compression) else {
-            return if self.is_busy { POLL_INTERVAL / 4 } else { POLL_INTERVAL };
+            return if self.is_busy || now < self.next_small_index {
+                POLL_INTERVAL / 4
+            } else {
+                POLL_INTERVAL
+            };
         };
         let started = Instant::now();
         let state = self.files.entry(file.file.number).or_default();

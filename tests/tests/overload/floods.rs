@@ -7,7 +7,7 @@ use etcd_proto::etcdserverpb as pb;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::stalled_clients::watch_from;
-use etcd_tests::{Cluster, ClusterConfig, Member, random};
+use etcd_tests::{Cluster, ClusterConfig, Member, Scrape, random};
 use pb::request_op::Request as Op;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -89,10 +89,12 @@ impl Floods {
             assert!(many < 15 * few, "tenfold, and a half for noise");
         }
         let sorted = pb::RangeRequest { sort_order: 2, sort_target: 3, ..everything() };
+        let write = txn([put("w", ""), Op::RequestRange(everything())]);
         for (name, call) in [
             ("sorted lists", Call::grpc(url, "KV/Range", &sorted)),
             ("streamed lists", Call::grpc(url, "KV/RangeStream", &everything())),
             ("lists in txns", Call::grpc(url, "KV/Txn", &txn([Op::RequestRange(everything())]))),
+            ("lists in writes", Call::grpc(url, "KV/Txn", &write)),
         ] {
             self.flood(name, clients, &call, bytes, ALL);
         }
@@ -115,6 +117,16 @@ impl Floods {
         let url = &self.member().client_url;
         let large = Call::grpc(url, "KV/Txn", &txn([put("w", vec![7; 1_500_000])]));
         self.flood("large txns", 200, &large, 1, ALL);
+        let own = pb::RangeRequest { key: "o".into(), range_end: "p".into(), ..everything() };
+        let echoes =
+            [vec![put("own", vec![7; 1_500_000])], vec![Op::RequestRange(own); 100]].concat();
+        self.flood(
+            "ranges of the txn's own put",
+            1,
+            &Call::grpc(url, "KV/Txn", &txn(echoes)),
+            1,
+            1,
+        );
         let json = format!(r#"{{"key":"dw==","value":"{}"}}"#, "A".repeat(2_000_000));
         self.flood(
             "large JSON puts",
@@ -139,7 +151,8 @@ impl Floods {
                 let open = calls.join_all().await;
                 // The load is that they stay.
                 tokio::time::sleep(Duration::from_secs(self.size(1, 10))).await;
-                format!("{} streams", open.len())
+                let watchers = Scrape::of(url).value("etcd_debugging_mvcc_watcher_total");
+                format!("{} streams with {watchers} watchers", open.len())
             });
         }
         for (name, url, count) in [

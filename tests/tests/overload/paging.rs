@@ -86,6 +86,78 @@ fn a_slow_list_takes_little_memory_and_outlives_a_compaction() {
     assert!(pb::RangeResponse::decode(body.slice(5..)).expect("a response") == expected);
 }
 
+fn delete_returning(key: &'static str, range_end: &'static str) -> pb::DeleteRangeRequest {
+    pb::DeleteRangeRequest { key: key.into(), range_end: range_end.into(), prev_kv: true }
+}
+
+/// A txn with every kind of result, on the eleven keys that start with `k/59`.
+fn mixed_txn() -> pb::TxnRequest {
+    let few = pb::RangeRequest { key: "k/59".into(), range_end: "k/6".into(), ..everything() };
+    let replace = |key: &'static str| {
+        Op::RequestPut(pb::PutRequest { key: key.into(), prev_kv: true, ..Default::default() })
+    };
+    txn([
+        Op::RequestRange(pb::RangeRequest { limit: 2, ..few.clone() }),
+        replace("k/590"),
+        replace("k/59/new"),
+        Op::RequestTxn(txn([
+            put("k/591", "w"),
+            Op::RequestTxn(txn([])),
+            Op::RequestDeleteRange(delete_returning("k/595", "k/598")),
+            Op::RequestRange(pb::RangeRequest { count_only: true, ..few.clone() }),
+        ])),
+        Op::RequestRange(pb::RangeRequest {
+            sort_order: 2,
+            sort_target: 4,
+            limit: 4,
+            ..few.clone()
+        }),
+        Op::RequestRange(pb::RangeRequest { keys_only: true, limit: 3, ..few.clone() }),
+        Op::RequestRange(few),
+    ])
+}
+
+#[test]
+fn a_txn_that_writes_returns_the_same_whole_and_paged() {
+    if !server_is_ours() {
+        return;
+    }
+    // A long range in the branch that is not taken makes the member page the other one.
+    let [whole, paged] = [txn([]), txn([Op::RequestRange(everything())])].map(|other| {
+        let fixture = Fixture::new();
+        let member = fixture.start(TIGHT);
+        fill(&member.client(), KEYS, 10);
+        let request = pb::TxnRequest { failure: other.success, ..mixed_txn() };
+        let response = member.client().txn(request).expect("a txn");
+        (response.header.map(|header| header.revision), response.succeeded, response.responses)
+    });
+    assert_eq!(whole, paged);
+}
+
+#[test]
+fn a_slow_reader_of_deleted_values_takes_little_memory_and_outlives_a_compaction() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(TIGHT);
+    let (client, runtime) = (member.client(), Runtime::new().expect("threads"));
+    fill(&client, KEYS, VALUE_BYTES);
+    let expected = client.range(everything()).expect("a range").kvs;
+    let request = txn([Op::RequestDeleteRange(delete_returning("k/", "k0"))]);
+    let call = runtime.block_on(Call::grpc(&member.client_url, "KV/Txn", &request).open());
+    let revision = client.put("other", "").expect("a put");
+    client.compact(pb::CompactionRequest { revision, physical: true }).expect("a compaction");
+    client.defragment().expect("a defragmentation");
+    assert!((1.0..3e6).contains(&used(&member, "lists")));
+    let body = runtime.block_on(call.into_body().collect()).expect("a body").to_bytes();
+    let mut results = pb::TxnResponse::decode(body.slice(5..)).expect("a response").responses;
+    let Some(Response::ResponseDeleteRange(deleted)) = results.remove(0).response else {
+        panic!("no delete")
+    };
+    assert!(deleted.prev_kvs == expected);
+}
+
 #[test]
 fn results_that_cannot_be_paged_are_reserved_or_refused() {
     if !server_is_ours() {
@@ -95,13 +167,11 @@ fn results_that_cannot_be_paged_are_reserved_or_refused() {
     let member = fixture.start(TIGHT);
     let client = member.client();
     fill(&client, KEYS, VALUE_BYTES);
-    let write = |key, limit| {
-        client
-            .txn(txn([put(key, ""), Op::RequestRange(pb::RangeRequest { limit, ..everything() })]))
-    };
-    assert_eq!(write("w/refused", 0).expect_err("too large").code, Code::ResourceExhausted);
-    let revision = write("w/served", 100).expect("it fits").header.expect("a header").revision;
-    assert_eq!(client.get_prefix("w/").expect("a range").len(), 1);
+    let refused = client.delete(delete_returning("k/", "k0"));
+    assert_eq!(refused.expect_err("too large").code, Code::ResourceExhausted);
+    let served = client.delete(delete_returning("k/1", "k/2")).expect("it fits");
+    assert_eq!(served.prev_kvs.len(), 111);
+    let revision = served.header.expect("a header").revision + 1;
     client.delete_prefix("k/").expect("a delete");
     let events = Runtime::new().expect("threads").block_on(async {
         let mut request = stalled_clients::watch_from("k/", "k0", revision);
@@ -119,5 +189,5 @@ fn results_that_cannot_be_paged_are_reserved_or_refused() {
         stream.message().await.expect("no error").expect("a response").events
     });
     let previous = events.into_iter().filter_map(|event| event.prev_kv);
-    assert_eq!(previous.map(|kv| kv.value.len()).sum::<usize>(), KEYS * VALUE_BYTES);
+    assert_eq!(previous.map(|kv| kv.value.len()).sum::<usize>(), (KEYS - 111) * VALUE_BYTES);
 }
