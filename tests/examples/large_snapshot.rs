@@ -18,6 +18,8 @@ use rand::distr::{Alphanumeric, SampleString};
 
 const VALUE_BYTES: usize = 12_000;
 const PUTS_PER_TXN: usize = 64;
+/// The txns of 5 GB.
+const SLICE_TXNS: usize = 5_000_000_000 / VALUE_BYTES / PUTS_PER_TXN;
 const FILLERS: usize = 4;
 const WRITERS: u32 = 20;
 /// How long puts are timed before and after the join.
@@ -34,7 +36,7 @@ struct Arguments {
     /// The members before the join.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..))]
     members: u8,
-    /// The pause after the fill, in which files are compressed.
+    /// The pause after each 5 GB of the fill, in which files are compressed.
     #[arg(long, default_value_t = 0)]
     rest_seconds: u64,
     /// Saves a snapshot with this etcdctl. May be repeated.
@@ -53,8 +55,11 @@ fn main() {
     let config = ClusterConfig::loopback(arguments.members.into());
     let cluster = Cluster::start(&config.flag(QUOTA));
     let leader = &cluster.members[cluster.leader()];
-    fill(&leader.client_url, (arguments.gigabytes * 1e9) as usize);
-    thread::sleep(Duration::from_secs(arguments.rest_seconds));
+    let txns = (arguments.gigabytes * 1e9) as usize / VALUE_BYTES / PUTS_PER_TXN;
+    for first in (0..txns).step_by(SLICE_TXNS) {
+        fill(&leader.client_url, first, txns.min(first + SLICE_TXNS));
+        thread::sleep(Duration::from_secs(arguments.rest_seconds));
+    }
     for etcdctl in &arguments.save {
         save(leader, etcdctl, &cluster.home.path().join("snapshot.db"));
     }
@@ -71,13 +76,14 @@ fn value() -> String {
     TEXT[start..][..VALUE_BYTES / 3].repeat(3)
 }
 
-fn fill(url: &str, bytes: usize) {
+/// Sends the txns with the numbers from `first` to before `end`.
+fn fill(url: &str, first: usize, end: usize) {
     let started = Instant::now();
     thread::scope(|scope| {
         for filler in 0..FILLERS {
             scope.spawn(move || {
                 let client = Client::new(url).with_deadline(TIMEOUT);
-                for txn in (filler..bytes / VALUE_BYTES / PUTS_PER_TXN).step_by(FILLERS) {
+                for txn in (first + filler..end).step_by(FILLERS) {
                     let put = |number| churn::put(&format!("/pods/{txn}/{number}"), &value());
                     let success = (0..PUTS_PER_TXN).map(put).collect();
                     client.txn(TxnRequest { success, ..TxnRequest::default() }).expect("a txn");
