@@ -148,3 +148,6 @@ documented README/replacing-a-member-1
 eventually prints "m1 m2 m4" names
 has hello --endpoints 127.0.0.1:2409
 stop_servers
+
+mv m1.etcd DIRECTORY
+documented UPGRADE/going-back-1
