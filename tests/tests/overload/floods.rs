@@ -151,7 +151,8 @@ impl Floods {
                 let open = calls.join_all().await;
                 // The load is that they stay.
                 tokio::time::sleep(Duration::from_secs(self.size(1, 10))).await;
-                let watchers = Scrape::of(url).value("etcd_debugging_mvcc_watcher_total");
+                let watchers = tokio::task::block_in_place(|| Scrape::of(url))
+                    .value("etcd_debugging_mvcc_watcher_total");
                 format!("{} streams with {watchers} watchers", open.len())
             });
         }
