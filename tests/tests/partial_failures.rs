@@ -100,7 +100,7 @@ fn a_put_succeeds_although_the_stream_to_its_member_loses_its_entry() {
 
 /// As when a virtual machine is restored from an old snapshot.
 #[test]
-fn a_member_whose_disk_was_replaced_by_an_old_copy_stops_and_says_why() {
+fn a_member_whose_disk_was_replaced_by_an_old_copy_stops_and_votes_no_more_with_it() {
     let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let follower = (cluster.leader() + 1) % 3;
     use_cluster(&cluster.members[follower], "in the copy");
@@ -120,6 +120,19 @@ fn a_member_whose_disk_was_replaced_by_an_old_copy_stops_and_says_why() {
     assert!(!process.wait_for_exit(LIMIT).success());
     process.wait_for_line("is out of range [lastIndex(", LIMIT);
     use_cluster(&cluster.members[(follower + 1) % 3], "without it");
+    if !server_is_ours() {
+        return;
+    }
+    // With its vote, the remaining member could lead without the entries that only the leader has.
+    let leader = cluster.leader();
+    cluster.members[leader].stop(Signal::KILL);
+    cluster.members[follower].start();
+    let mut process = cluster.members[follower].take_process();
+    assert!(!process.wait_for_exit(LIMIT * 6).success());
+    process.wait_for_line("cannot recover from the other members", LIMIT);
+    cluster.members[leader].start_serving();
+    cluster.members[follower].start_serving();
+    use_cluster(&cluster.members[follower], "with the data of the others");
 }
 
 fn copy_folder(from: &Path, to: &Path) {

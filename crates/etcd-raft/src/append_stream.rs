@@ -5,7 +5,9 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use etcd_proto::raftpb::{Message, MessageType};
-use futures_util::future::{BoxFuture, FutureExt as _};
+use futures_util::future::{
+    AbortHandle, Abortable, BoxFuture, FutureExt as _, Pending, abortable, pending,
+};
 use futures_util::{Stream, StreamExt as _};
 use tokio::time::{Instant, Sleep, sleep_until};
 
@@ -35,6 +37,8 @@ pub(crate) struct AppendStream<S> {
     queue: ThriftyQueue,
     /// Runs until the deadline of `queue`.
     timer: Option<Pin<Box<Sleep>>>,
+    /// Completes when the stream is aborted.
+    aborted: Option<Abortable<Pending<()>>>,
     calls: Calls,
 }
 
@@ -75,8 +79,16 @@ impl<S: Stream<Item = AppendEntriesRequest> + Unpin> AppendStream<S> {
             requests: Some(requests),
             queue: ThriftyQueue::default(),
             timer: None,
+            aborted: None,
             calls,
         }
+    }
+
+    /// A handle that makes the stream fail without waiting for its responses.
+    pub(crate) fn abort_handle(&mut self) -> AbortHandle {
+        let (aborted, handle) = abortable(pending());
+        self.aborted = Some(aborted);
+        handle
     }
 
     /// Sends all requests that are due.
@@ -106,6 +118,9 @@ impl<S: Stream<Item = AppendEntriesRequest> + Unpin> Stream for AppendStream<S> 
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = self.get_mut();
+        if this.aborted.as_mut().is_some_and(|aborted| aborted.poll_unpin(cx).is_ready()) {
+            return Poll::Ready(Some(Err(CallError::Lost("the member lags too far".to_owned()))));
+        }
         this.poll_requests(cx);
         let Some((sent, response)) = this.calls.in_flight.front_mut() else {
             return if this.requests.is_none() { Poll::Ready(None) } else { Poll::Pending };

@@ -251,6 +251,9 @@ impl ConnectionDriver {
                         }
                         keep_alive.received(&received);
                         self.receive(received);
+                        if let Err(stuck) = self.pending.check_abandoned(keep_alive.last_response()) {
+                            return stuck.to_string();
+                        }
                     }
                     None => return "the peer closed the stream".to_owned(),
                     Some(Err(status)) => {

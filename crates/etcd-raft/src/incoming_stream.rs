@@ -13,7 +13,6 @@ use tokio::task::unconstrained;
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
-use crate::disk_space::DiskSpace;
 use crate::message_counts::MessageCounts;
 use crate::message_handler::MessageHandler;
 use crate::message_stream::MessageStream;
@@ -143,7 +142,7 @@ impl<M: StateMachine> IncomingStream<M> {
         if let Some(reverse) = &self.reverse {
             reverse.record_received();
         }
-        match self.handler.peers.disk_spaces().own() == DiskSpace::Full && has_entries(&batch) {
+        match batch.messages.iter().any(|message| self.handler.lacks_space_for(message)) {
             true => self.held = Some(batch),
             false => self.handle(batch),
         }
@@ -186,6 +185,9 @@ impl<M: StateMachine> IncomingStream<M> {
 
     /// Sends a request of this member.
     async fn call(&mut self, mut call: PeerCall) -> Result<(), Closed> {
+        if let Err(stuck) = self.reverse_pending.check_abandoned(self.last_sent) {
+            return self.close(Status::unavailable(stuck.to_string())).await;
+        }
         (call.request.from, call.request.to) = (self.handler.member.0, self.from.0);
         self.unsent.push(self.reverse_pending.insert(call).0);
         self.flush().await
@@ -224,11 +226,6 @@ async fn handle_request<M: StateMachine>(
     } else {
         Handled::Respond(response)
     })
-}
-
-fn has_entries(batch: &MessageBatch) -> bool {
-    let appends = MessageType::MsgApp as i32;
-    batch.messages.iter().any(|message| message.r#type == appends && !message.entries.is_empty())
 }
 
 async fn next_call(reverse: &mut Option<ReverseReceiver>) -> PeerCall {

@@ -76,6 +76,10 @@ impl KeepAlive {
         self.last_ping = self.last_response;
     }
 
+    pub(crate) fn last_response(&self) -> Instant {
+        self.last_response
+    }
+
     pub(crate) fn received(&mut self, batch: &MessageBatch) {
         self.last_response = Instant::now();
         if !batch.messages.is_empty() {

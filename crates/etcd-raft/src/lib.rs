@@ -21,6 +21,7 @@ mod entry;
 mod applied;
 mod state_machine;
 mod retention_pins;
+mod lagging_followers;
 mod tasks;
 mod first_error;
 mod log_records;

@@ -21,7 +21,7 @@ use crate::peer_route::removed_status;
 use crate::proposer::{ForwardResult, NO_DISK_SPACE, Submission};
 use crate::state_machine_adapter::OpenRaft;
 use crate::tasks::Tasks;
-use crate::{Position, StateMachine, codec, reconfiguration};
+use crate::{DiskSpace, Position, StateMachine, codec, reconfiguration};
 
 /// Handles the messages of other members.
 pub(crate) struct MessageHandler<M: StateMachine> {
@@ -43,6 +43,13 @@ impl<M: StateMachine> MessageHandler<M> {
     /// Refuses members that were removed from the cluster.
     pub(crate) fn check_removed(&self, member: MemberId) -> Result<(), Status> {
         if self.members.borrow().is_removed(member) { Err(removed_status()) } else { Ok(()) }
+    }
+
+    /// Whether a request has entries, and the disk is too full for them.
+    pub(crate) fn lacks_space_for(&self, request: &Message) -> bool {
+        request.r#type == MessageType::MsgApp as i32
+            && !request.entries.is_empty()
+            && self.peers.disk_spaces().own() == DiskSpace::Full
     }
 
     pub(crate) async fn respond(&self, message: Message) -> Result<Message, Status> {
@@ -149,10 +156,10 @@ impl<M: StateMachine> MessageHandler<M> {
         let last = Position::of(last.await.map_err(stopped)?).index;
         let acknowledged = Position::of(acknowledged).index;
         if self.had_log && last < acknowledged {
-            self.tasks.fail(format!(
+            self.tasks.report_damage(format!(
                 "tocommit({acknowledged}) is out of range [lastIndex({last})]: the raft log has lost entries that \
-                 this member had acknowledged, as if its disk had been replaced by an old copy; delete its data, and \
-                 start it as a member of the existing cluster"
+                 this member had acknowledged, as if its disk had been replaced by an old copy; start it again, and \
+                 it recovers its data from the other members"
             ));
             return Err(Status::data_loss("this member has lost entries that it had acknowledged"));
         }

@@ -10,6 +10,7 @@ use etcd_figures::Stopwatch;
 use etcd_membership::{ClusterId, MemberId};
 use etcd_proto::raftpb::{Message, MessageType};
 use etcd_storage::Storage;
+use futures_util::stream::AbortHandle;
 use futures_util::{Stream, StreamExt};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
@@ -26,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::acknowledged_log::AcknowledgedLog;
 use crate::append_stream::{AppendStream, SentAppend};
-use crate::backoff::pause_after;
+use crate::backoff::{pause_after, snapshot_pause};
 use crate::codec;
 use crate::confirmations::Confirmations;
 use crate::connection_driver::{ConnectionOptions, RequestHandler};
@@ -42,10 +43,6 @@ use crate::snapshot_transfer;
 use crate::tasks::{TaskGuard, Tasks};
 use crate::timing::Timing;
 use crate::{Metrics, PeerMetrics};
-
-/// After a failure the next snapshot is sent after this many times the time that the last one took: the other
-/// member's disk may be full for hours.
-const SNAPSHOT_BACKOFF: u32 = 9;
 
 /// What a connection is for. Each purpose has its own, so a large append never delays a heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -104,6 +101,8 @@ struct KnownPeers {
     urls: HashMap<u64, PeerUrls>,
     connections: HashMap<(u64, Purpose), PeerConnection>,
     acknowledged: HashMap<u64, AcknowledgedLog>,
+    /// The latest stream of entries to each.
+    appends: HashMap<u64, AbortHandle>,
 }
 
 impl Peers {
@@ -154,7 +153,7 @@ impl Peers {
         }
         let response_timeout = match purpose {
             Purpose::Control => shared.election_timeout,
-            Purpose::Append | Purpose::Propose => shared.election_timeout * DISK_TIMEOUTS,
+            Purpose::Append | Purpose::Propose => self.disk_timeout(),
             Purpose::Change => CHANGE_TIMEOUT,
         };
         // Entries would get out of order if they changed streams at each short interruption. And a leader closes its
@@ -191,6 +190,7 @@ impl Peers {
         known.urls.retain(|member, _| members.contains_key(member));
         known.connections.retain(|(member, _), _| members.contains_key(member));
         known.acknowledged.retain(|member, _| members.contains_key(member));
+        known.appends.retain(|member, _| members.contains_key(member));
         for (member, urls) in members {
             known.urls(*member, urls).set(urls);
         }
@@ -218,6 +218,16 @@ impl Peers {
     /// The entries that a member has acknowledged to this one.
     pub(crate) fn acknowledged(&self, member: u64) -> AcknowledgedLog {
         self.shared.known.lock().acknowledged.entry(member).or_default().clone()
+    }
+
+    /// Fails the appends that wait for a member. Openraft then starts anew, with a snapshot if it must.
+    pub(crate) fn abort_appends(&self, member: u64) {
+        self.shared.known.lock().appends.get(&member).inspect(|appends| appends.abort());
+    }
+
+    /// How long a healthy member may take to write entries.
+    pub(crate) fn disk_timeout(&self) -> Duration {
+        self.shared.election_timeout * DISK_TIMEOUTS
     }
 
     pub(crate) fn confirmations(&self) -> &Confirmations {
@@ -338,6 +348,7 @@ impl NetworkFactory {
             connect: self.peers.shared.connector.grpc.clone(),
             storage: self.storage.clone(),
             last_heartbeat: None,
+            first_failed_snapshot: None,
             late_heartbeat: self.peers.shared.heartbeat_interval * 2,
             metrics: self.peers.shared.metrics.clone(),
             peers: self.peers.clone(),
@@ -358,6 +369,8 @@ pub(crate) struct Network {
     storage: Storage,
     /// The time since the last heartbeat.
     last_heartbeat: Option<Stopwatch>,
+    /// The end of the first of the snapshots that have failed in a row.
+    first_failed_snapshot: Option<Instant>,
     /// A heartbeat is late if the previous one was sent longer ago than this.
     late_heartbeat: Duration,
     metrics: Arc<Metrics>,
@@ -451,11 +464,13 @@ impl RaftNetworkV2<TypeConfig> for Network {
     {
         // The connection has a timeout of its own.
         let _ = option;
+        let mut appends =
+            AppendStream::new(input, self.kind, self.entries.clone(), self.acknowledged.clone());
         if self.kind == MessageType::MsgHeartbeat {
             self.record_heartbeat();
+        } else {
+            self.peers.shared.known.lock().appends.insert(self.route.to.0, appends.abort_handle());
         }
-        let appends =
-            AppendStream::new(input, self.kind, self.entries.clone(), self.acknowledged.clone());
         let responses = appends.map(move |response| {
             let (sent, response) = response.map_err(rpc_error)?;
             self.append_result(sent, &response)
@@ -500,6 +515,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
             // A member may be down for days. It gets no snapshot, and no log is kept for it, until a heartbeat
             // reaches it. Then openraft asks for a new snapshot.
             drop(snapshot);
+            self.first_failed_snapshot = None;
             return tokio::select! {
                 closed = cancel => Err(StreamingError::Closed(closed)),
                 () = self.control.connected() => {
@@ -526,8 +542,9 @@ impl RaftNetworkV2<TypeConfig> for Network {
             tracing::warn!(peer = %self.route.to, %error, "failed to send database snapshot");
             // Unpins the log entries after it: the next snapshot ends at a later entry.
             drop(snapshot);
-            tokio::time::sleep((started.elapsed() * SNAPSHOT_BACKOFF).min(error.max_backoff()))
-                .await;
+            let failing_for = self.first_failed_snapshot.get_or_insert_with(Instant::now).elapsed();
+            let pause = snapshot_pause(started.elapsed(), error.max_backoff(), failing_for);
+            tokio::time::sleep(pause).await;
             Err(StreamingError::Unreachable(Unreachable::from_string(error.to_string())))
         };
         tokio::select! {

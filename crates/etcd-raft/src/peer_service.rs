@@ -29,7 +29,7 @@ use crate::peer_route::{MAX_MESSAGE_BYTES, header};
 use crate::reverse_calls::ReverseCalls;
 use crate::snapshot::{self, SnapshotFiles};
 use crate::snapshot_transfer::{self, Duplex, SnapshotReceiver};
-use crate::{Applied, Metrics, Position, StateMachine, codec};
+use crate::{Applied, DiskSpace, Metrics, Position, StateMachine, codec};
 
 /// The limit of a message of a snapshot transfer. The largest lists the files, with about 100 bytes for each.
 const MAX_OFFER_BYTES: usize = 16 << 20;
@@ -97,6 +97,10 @@ impl<M: StateMachine> PeerService<M> {
             async move {
                 let handler = &shared.ok()?.handler;
                 handler.check_removed(MemberId(request.from)).ok()?;
+                // The leader sends the entries again when its call has timed out.
+                if handler.lacks_space_for(&request) {
+                    return None;
+                }
                 handler.respond(request).await.ok()
             }
             .boxed()
@@ -178,6 +182,18 @@ impl<M: StateMachine> Shared<M> {
         self.handler.check_removed(sender(request))
     }
 
+    /// Refuses a snapshot while the disk is full or hangs. That spares its sender the checkpoint.
+    fn check_disk(&self) -> Result<(), Status> {
+        let MessageHandler { peers, log, .. } = &*self.handler;
+        if peers.disk_spaces().own() == DiskSpace::Full {
+            return Err(Status::resource_exhausted("the member's disk is full"));
+        }
+        if log.writing_for() > peers.disk_timeout() {
+            return Err(Status::resource_exhausted("the member's disk hangs"));
+        }
+        Ok(())
+    }
+
     /// Receives a snapshot and installs it. Returns the response for its sender.
     async fn install_snapshot(
         &self,
@@ -242,6 +258,7 @@ impl<M: StateMachine> Peer for PeerService<M> {
     ) -> Result<Response<Message>, Status> {
         let shared = self.shared()?;
         shared.check_metadata(&request)?;
+        shared.check_disk()?;
         let sender = sender(&request);
         let (chunks, tasks) = (request.into_inner(), &shared.handler.tasks);
         let receiving = snapshot::receive(&shared.storage, &shared.metrics, chunks, tasks);
@@ -259,6 +276,7 @@ impl<M: StateMachine> Snapshots for PeerService<M> {
     ) -> Result<Response<Self::TransferStream>, Status> {
         let shared = self.shared()?;
         shared.check_metadata(&request)?;
+        shared.check_disk()?;
         let sender = sender(&request);
         let (sent, responses) = snapshot_transfer::outgoing();
         let duplex = Duplex::new(sent, request.into_inner());

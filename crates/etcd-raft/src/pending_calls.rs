@@ -1,15 +1,24 @@
 //! The calls on one stream that have no response yet.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use etcd_proto::raftpb::Message;
 use prost::Message as _;
 use tokio::sync::oneshot;
+use tokio::time::Instant;
 
 use crate::peer_call::{CallError, CallResult, PeerCall};
 
 /// A batch takes no further request once it has so many bytes.
 pub(crate) const BATCH_BYTES: usize = 1 << 20;
+/// How long a call whose caller has given up may stay without a response, at least.
+const ABANDONED_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The other member keeps the stream open, but has stopped to respond, as when its disk hangs.
+#[derive(Debug, thiserror::Error)]
+#[error("a call has had no response for {ABANDONED_TIMEOUT:?}")]
+pub(crate) struct Stuck;
 
 /// Pending calls by sequence number.
 #[derive(Default)]
@@ -20,6 +29,8 @@ pub(crate) struct PendingCalls {
     bytes: usize,
     /// No request in `calls` has more bytes.
     largest: usize,
+    /// When abandoned calls were last looked for, and `next_sequence` at that time.
+    last_check: Option<(Instant, u64)>,
 }
 
 struct Pending {
@@ -66,6 +77,18 @@ impl PendingCalls {
         }
     }
 
+    /// Fails if an old call has neither a response nor a caller. Its stream must be closed then: callers that time
+    /// out make new calls, which would accumulate.
+    pub(crate) fn check_abandoned(&mut self, now: Instant) -> Result<(), Stuck> {
+        let (checked_at, end) = *self.last_check.get_or_insert((now, self.next_sequence));
+        if now < checked_at + ABANDONED_TIMEOUT {
+            return Ok(());
+        }
+        self.last_check = Some((now, self.next_sequence));
+        let mut old = self.calls.iter().filter(|(sequence, _)| **sequence < end);
+        if old.any(|(_, call)| call.result.is_closed()) { Err(Stuck) } else { Ok(()) }
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.calls.is_empty()
     }
@@ -88,6 +111,18 @@ mod tests {
             pending.insert(PeerCall::new(request.clone()).0);
         }
         assert!((BATCH_BYTES..2 * BATCH_BYTES).contains(&pending.bytes_before_response()));
+    }
+
+    #[test]
+    fn only_an_old_call_without_a_caller_closes_the_stream() {
+        let (mut pending, start) = (PendingCalls::new(1), Instant::now());
+        let (awaited, _result) = PeerCall::new(Message::default());
+        pending.insert(awaited);
+        assert!(pending.check_abandoned(start).is_ok());
+        pending.insert(PeerCall::new(Message::default()).0);
+        assert!(pending.check_abandoned(start + ABANDONED_TIMEOUT).is_ok());
+        assert!(pending.check_abandoned(start + ABANDONED_TIMEOUT * 3 / 2).is_ok());
+        assert!(pending.check_abandoned(start + ABANDONED_TIMEOUT * 2).is_err());
     }
 
     #[test]

@@ -36,7 +36,7 @@ use crate::reconfiguration::Context;
 use crate::retention::purge_log;
 use crate::state_machine_adapter::{Applier, OpenRaft, PublishedState, StateMachineAdapter};
 use crate::state_proposal::StateProposal;
-use crate::tasks::{BlockingExecutor, Tasks, Thread};
+use crate::tasks::{BlockingExecutor, Failure, Tasks, Thread};
 use crate::transfer::transfer_leader;
 use crate::waiters::Waiters;
 use crate::{
@@ -537,14 +537,18 @@ impl<R: Send + 'static> Raft<R> {
         self.shared.waiters.clear();
     }
 
-    /// Completes with the error when the consensus has failed. The process must end then.
+    /// Completes with the error when the consensus has failed. The process must end then. After
+    /// [`Error::Damaged`] the member must not vote again before it has rejoined: see [`Raft::rejoin`].
     pub async fn failed(&self) -> Error {
         let shared = &self.shared;
         // The metrics with the error change with every entry, so this waits for the end of others.
         let mut servers = shared.leader.servers.clone();
         tokio::select! {
             () = servers.ended() => {}
-            reason = shared.tasks.failed() => return Error::Stopped(reason),
+            failure = shared.tasks.failed() => return match failure {
+                Failure::Panic(reason) => Error::Stopped(reason),
+                Failure::Damage(reason) => Error::Damaged(reason),
+            },
         }
         let failed = shared.leader.metrics.with(|metrics| metrics.running_state.clone().err());
         let reason = failed.map_or_else(|| "its task ended".to_owned(), |f| f.to_string());

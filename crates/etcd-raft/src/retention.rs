@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::StateMachine;
+use crate::lagging_followers::LaggingFollowers;
 use crate::log_store::LogStore;
 use crate::network::Peers;
 use crate::openraft_metrics::OpenRaftMetrics;
@@ -24,6 +25,7 @@ pub(crate) async fn purge_log<M: StateMachine>(
 ) {
     let mut snapshots = raft.watch_snapshot_progress();
     let metrics = OpenRaftMetrics::of(&raft);
+    let mut followers = LaggingFollowers::new(peers.disk_timeout());
     let mut last = None;
     loop {
         tokio::select! {
@@ -42,10 +44,12 @@ pub(crate) async fn purge_log<M: StateMachine>(
                         Some(matched.map_or(0, |log_id| log_id.index))
                     })
                 });
-                if let Some(upto) = first_kept.checked_sub(1)
-                    && raft.trigger().purge_log(upto).await.is_err()
-                {
+                let Some(upto) = first_kept.checked_sub(1) else { continue };
+                if raft.trigger().purge_log(upto).await.is_err() {
                     return;
+                }
+                for member in followers.overdue(lacking(&metrics, upto), log.retention_pins()) {
+                    peers.abort_appends(member);
                 }
             }
             () = log.snapshot_due() => {
@@ -56,4 +60,13 @@ pub(crate) async fn purge_log<M: StateMachine>(
             }
         }
     }
+}
+
+/// The members that lack the entry at `index`, with their last indexes. Empty unless this member leads.
+fn lacking(metrics: &OpenRaftMetrics, index: u64) -> Vec<(u64, Option<u64>)> {
+    metrics.with(|metrics| {
+        let members = metrics.replication.iter().flatten();
+        let matched = members.map(|(member, last)| (*member, last.map(|last| last.index)));
+        matched.filter(|(_, matched)| *matched < Some(index)).collect()
+    })
 }

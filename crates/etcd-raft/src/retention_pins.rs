@@ -89,9 +89,19 @@ impl RetentionPins {
         bytes.max(MIN_LIMIT_BYTES)
     }
 
+    /// The bytes of entries that were appended since the start.
+    pub(crate) fn appended(&self) -> u64 {
+        self.shared.appended.load(Ordering::Relaxed)
+    }
+
+    /// Whether the log may keep all entries since [`RetentionPins::appended`] had this value.
+    pub(crate) fn can_keep_since(&self, appended: u64) -> bool {
+        self.appended() - appended <= self.limit()
+    }
+
     /// Keeps the entries after index `after`.
     pub(crate) fn pin(&self, after: u64) -> RetentionPin {
-        let start = Start { after, appended: self.shared.appended.load(Ordering::Relaxed) };
+        let start = Start { after, appended: self.appended() };
         let mut pins = self.shared.pins.lock();
         let id = pins.next_id;
         pins.next_id += 1;
@@ -107,9 +117,7 @@ impl RetentionPins {
         unpinned: u64,
         matched: impl Fn(u64, Duration) -> Option<u64>,
     ) -> u64 {
-        let appended = self.shared.appended.load(Ordering::Relaxed);
-        let limit = self.limit();
-        let is_affordable = |start: &Start| appended - start.appended <= limit;
+        let is_affordable = |start: &Start| self.can_keep_since(start.appended);
         let mut first = unpinned;
         let mut pins = self.shared.pins.lock();
         pins.in_progress.retain(|_, start| is_affordable(start));

@@ -69,7 +69,7 @@ pub(crate) enum SendError {
 }
 
 impl SendError {
-    /// The longest pause before the next attempt. A broken connection may work again at once, but a disk may be full
+    /// The longest pause after a first failure. A broken connection may work again at once, but a disk may be full
     /// for hours.
     pub(crate) fn max_backoff(&self) -> Duration {
         let broken = [Code::Unavailable, Code::Unknown, Code::Cancelled];

@@ -76,7 +76,15 @@ pub(crate) struct Tasks {
     /// Takes the place of tokio's blocking threads in a simulation.
     executor: Option<BlockingExecutor>,
     /// Why the member has failed: the first reason.
-    failure: Arc<SetOnce<String>>,
+    failure: Arc<SetOnce<Failure>>,
+}
+
+/// Why a member cannot go on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Failure {
+    Panic(String),
+    /// Its data must not be used again.
+    Damage(String),
 }
 
 impl Tasks {
@@ -169,20 +177,20 @@ impl Tasks {
             // It was cancelled, completed or panicked.
             if let Some(Err(payload)) = stop.run_until_cancelled(task).await {
                 // Later failures follow from the first.
-                let _ = failure.set(panic_message(&*payload));
+                let _ = failure.set(Failure::Panic(panic_message(&*payload)));
             }
         }
     }
 
-    /// Reports that the member cannot go on.
-    pub(crate) fn fail(&self, reason: String) {
+    /// Reports that the member cannot go on with its data.
+    pub(crate) fn report_damage(&self, reason: String) {
         // Later failures follow from the first.
-        let _ = self.failure.set(reason);
+        let _ = self.failure.set(Failure::Damage(reason));
     }
 
     /// Completes with the reason when the member cannot go on, also after the panic of a task: nothing does its work
     /// then.
-    pub(crate) async fn failed(&self) -> String {
+    pub(crate) async fn failed(&self) -> Failure {
         self.failure.wait().await.clone()
     }
 
@@ -224,6 +232,7 @@ mod tests {
         let tasks = Tasks::new(Handle::current(), Handle::current());
         tasks.spawn(async {});
         tasks.spawn(async { panic!("the number {} is wrong", 7) });
-        assert_eq!(tasks.failed().await, "a task panicked: the number 7 is wrong");
+        let expected = Failure::Panic("a task panicked: the number 7 is wrong".to_owned());
+        assert_eq!(tasks.failed().await, expected);
     }
 }

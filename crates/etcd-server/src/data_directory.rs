@@ -115,7 +115,8 @@ const DAMAGE_MARKER: &str = "damaged";
 pub(crate) fn mark_damaged(member: &Path, reason: &str) -> Result<(), Error> {
     let path = member.join(DAMAGE_MARKER);
     let written = fs::write(&path, reason);
-    written.map_err(|error| Error::Data(format!("cannot write {}: {error}", path.display())))
+    written.map_err(|error| Error::Data(format!("cannot write {}: {error}", path.display())))?;
+    sync_parents(&path)
 }
 
 /// Refuses data that were marked as damaged.

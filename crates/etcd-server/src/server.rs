@@ -188,7 +188,7 @@ impl Server {
     /// Completes with a fatal error, after which the process must exit.
     pub async fn failed(&self) -> Error {
         tokio::select! {
-            error = self.raft.failed() => error.into(),
+            error = damage::wait_for_raft_failure(&self.raft, &self.paths) => error,
             error = self.compactor.failed() => error,
             () = self.task_panicked.cancelled() => {
                 Error::Data("a background task panicked; see above".to_owned())

@@ -37,3 +37,31 @@ fn a_leader_whose_disk_hangs_hands_over() {
     disks[leader].release();
     cluster.wait_for_same_revision();
 }
+
+#[test]
+fn a_follower_whose_disk_hangs_gets_a_snapshot_only_afterwards() {
+    if !server_is_ours() {
+        return;
+    }
+    let config = ClusterConfig::loopback(3).flag("--snapshot-count=10");
+    let mut cluster = Cluster::prepare(&config.flag("--snapshot-catchup-entries=2"));
+    let home = cluster.home.path();
+    let members = cluster.members.iter_mut();
+    let disks: Vec<_> = members.map(|member| StalledDisk::under(member, home)).collect();
+    cluster.start_all();
+    let follower = (cluster.leader() + 1) % 3;
+    let others = [1, 2].map(|offset| &cluster.members[(follower + offset) % 3]);
+    let have_logged = |part: &str| {
+        others.iter().flat_map(|member| member.process().lines()).any(|line| line.contains(part))
+    };
+
+    disks[follower].hold();
+    // A snapshot is offered only when the entries that the follower lacks are purged.
+    eventually(LIMIT, "a refused snapshot", || {
+        others[0].client().put("key", "value").ok()?;
+        have_logged("the member's disk hangs").then_some(())
+    });
+    disks[follower].release();
+    cluster.wait_for_same_revision();
+    eventually(LIMIT, "a snapshot", || have_logged("sent database snapshot").then_some(()));
+}

@@ -1,6 +1,6 @@
 //! Both directions of a transfer's call.
 //!
-//! A step may take minutes, so it has no timeout. Numbered keep-alives detect a silent peer and lost messages.
+//! A step may take minutes, so numbered keep-alives detect a silent peer and lost messages.
 
 use std::time::Duration;
 

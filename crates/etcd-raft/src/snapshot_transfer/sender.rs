@@ -1,6 +1,7 @@
 //! The leader's side of a transfer.
 
 use std::path::Path;
+use std::time::Duration;
 
 use etcd_proto::raftpb::snapshots_client::SnapshotsClient;
 use etcd_proto::raftpb::transfer_message::Step;
@@ -18,6 +19,12 @@ use crate::peer_route::{Connect, MAX_MESSAGE_BYTES, Route, with_metadata};
 use crate::snapshot::{self, ScratchDirectory, SendError, invalid, scratch_directory};
 use crate::tasks::Tasks;
 use crate::{Applied, codec};
+
+/// A receiver whose disk hangs still sends keep-alives. So each of its steps may take this long, plus the time to
+/// process its bytes at [`MIN_DISK_SPEED`].
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
+/// In bytes a second.
+const MIN_DISK_SPEED: u64 = 4 << 20;
 
 /// Sends a checkpoint of the state, and returns the response of the member once it has installed it.
 ///
@@ -96,14 +103,15 @@ impl Sender {
         let (peer, index) = (self.route.to, offer.header.as_ref().map(|header| header.index));
         let total_bytes: u64 = offer.files.iter().map(|file| file.size).sum();
         tracing::info!(%peer, index, "sending database snapshot");
-        let mut missing = self.negotiate(&mut duplex, directory, offer).await?;
+        let mut missing =
+            step(total_bytes, self.negotiate(&mut duplex, directory, offer)).await??;
         let bytes = missing.bytes();
         while missing.bytes() > 0 {
             let chunk;
             (chunk, missing) = self.tasks.run_blocking(move || (missing.read(), missing)).await?;
-            duplex.send(Step::Data(chunk?)).await?;
+            step(0, duplex.send(Step::Data(chunk?))).await??;
         }
-        let Step::Response(response) = duplex.receive().await? else {
+        let Step::Response(response) = step(total_bytes, duplex.receive()).await?? else {
             return Err(out_of_order().into());
         };
         let reused = total_bytes - bytes;
@@ -136,4 +144,11 @@ impl Sender {
         duplex.send(Step::Offsets(FileOffsets { offsets })).await?;
         Ok(missing)
     }
+}
+
+/// Waits for a step in which the receiver processes up to `bytes`.
+async fn step<T>(bytes: u64, step: impl Future<Output = T>) -> Result<T, Status> {
+    let limit = STEP_TIMEOUT + Duration::from_secs(bytes / MIN_DISK_SPEED);
+    let late = |_| Status::deadline_exceeded(format!("the member made no progress for {limit:?}"));
+    tokio::time::timeout(limit, step).await.map_err(late)
 }

@@ -9,6 +9,7 @@ mod member;
 mod cluster;
 mod nemesis;
 mod scenarios;
+mod unhealthy_follower;
 
 use std::num::NonZero;
 use std::thread;

@@ -11,7 +11,7 @@ use crate::member::deadline;
 use crate::network::url;
 use crate::process::Simulator;
 
-const PAIR: Config = Config {
+pub(crate) const PAIR: Config = Config {
     members: 2,
     latency: Duration::from_millis(5),
     snapshot_entries: 10,
@@ -20,7 +20,7 @@ const PAIR: Config = Config {
 };
 
 /// Runs the scenario of the calling test with this many seeds.
-fn check(seeds: u64, scenario: impl Future<Output = ()>) {
+pub(crate) fn check(seeds: u64, scenario: impl Future<Output = ()>) {
     let simulator = Simulator::new(scenario);
     for seed in 1..=seeds {
         simulator.run(seed).assert_passed();

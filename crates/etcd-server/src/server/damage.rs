@@ -37,12 +37,23 @@ pub(super) async fn wait_for_damage(raft: &Raft<Reply>, views: &Views, paths: &D
             // If this fails, the others elect a new leader.
             let _ = raft.transfer_leader(successor, Instant::now() + TRANSFER_TIMEOUT).await;
         }
-        let (directory, text) = (paths.member(), damage.to_string());
-        return match blocking(move || mark_damaged(&directory, &text)).await {
-            Ok(()) => damage.into(),
-            Err(error) => error,
-        };
+        return record(damage.into(), paths).await;
     }
+}
+
+/// Completes when raft fails. If its log has lost entries, the data are marked as damaged: no later start could
+/// tell, and the member would vote without them.
+pub(super) async fn wait_for_raft_failure(raft: &Raft<Reply>, paths: &DataPaths) -> Error {
+    match raft.failed().await {
+        damage @ etcd_raft::Error::Damaged(_) => record(damage.into(), paths).await,
+        error => error.into(),
+    }
+}
+
+/// Marks the data as damaged, and returns the error with which the member ends.
+async fn record(damage: Error, paths: &DataPaths) -> Error {
+    let (directory, text) = (paths.member(), damage.to_string());
+    blocking(move || mark_damaged(&directory, &text)).await.err().unwrap_or(damage)
 }
 
 fn others_have_quorum(raft: &Raft<Reply>) -> bool {
