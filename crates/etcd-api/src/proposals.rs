@@ -143,7 +143,8 @@ impl Api {
                 }
             }
             ProposeError::Dropped if self.raft.lacks_disk_space() => Error::NoSpace,
-            ProposeError::Dropped => Error::ProposalDropped,
+            // Too many proposals wait for a leader. Clients do not retry etcd's "raft proposal dropped".
+            ProposeError::Dropped => Error::NoLeader,
             ProposeError::Stopped => Error::Stopped,
         }
     }
