@@ -9,6 +9,7 @@ use etcd_proto::leasepb::{
 };
 use tonic::{Request, Response, Status};
 
+use crate::admission::holding;
 use crate::caller::Caller;
 use crate::lease_leader::{CLUSTER, LeaseReply};
 use crate::{Api, Error};
@@ -60,13 +61,13 @@ impl Leader for LeaderService {
         check_cluster(&self.api, &request)?;
         let (caller, request) = Caller::split(request);
         let request = request.lease_time_to_live_request.unwrap_or_default();
-        let _memory = self.api.reserve_lease_keys(&caller, &request).await?;
+        let memory = self.api.reserve_lease_keys(&caller, &request).await?;
         let lease_time_to_live_response =
             match self.api.lease_time_to_live_locally(&request).await? {
                 LeaseReply::Found(response) => Some(response),
                 LeaseReply::NotFound => None,
                 LeaseReply::NotPrimary => return Err(Error::NotLeader.into()),
             };
-        Ok(Response::new(LeaseInternalResponse { lease_time_to_live_response }))
+        Ok(holding(LeaseInternalResponse { lease_time_to_live_response }, memory))
     }
 }

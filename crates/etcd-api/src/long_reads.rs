@@ -18,6 +18,8 @@ use crate::{Api, Error};
 pub(crate) const FIRST_BYTES: usize = 4 * PAGE_BYTES;
 /// A page that a client asks for is first read with this limit.
 pub(crate) const CLIENT_PAGE_BYTES: usize = 8 << 20;
+/// The most keys of such a page.
+const CLIENT_PAGE_KEYS: usize = CLIENT_PAGE_BYTES / 1024;
 /// The memory for each key while a range is selected: in key order, sorted, and read whole.
 const PLAIN_KEY_BYTES: usize = 24;
 const SORTED_KEY_BYTES: usize = 80;
@@ -94,11 +96,14 @@ impl Api {
         bytes: usize,
         read: impl FnOnce(&Views, &mut Reservation) -> Result<T, etcd_apply::Error> + Send + 'static,
     ) -> Result<(T, Reservation), Error> {
-        let mut memory =
-            self.budget().reserve(Pool::Lists, &self.client(caller), FIRST_BYTES + bytes).await?;
-        let views = self.views.clone();
-        let read = self.budget().read(move || Ok((read(&views, &mut memory)?, memory)));
-        read.await.ok_or(Error::Stopped)?
+        let (budget, client, views) = (self.budget(), self.client(caller), self.views.clone());
+        let mut memory = budget.reserve(Pool::Lists, &client, FIRST_BYTES + bytes).await?;
+        let read = move || Ok((read(&views, &mut memory)?, memory));
+        let result = match bytes > CLIENT_PAGE_KEYS * PLAIN_KEY_BYTES {
+            true => budget.read_large(&client, read).await,
+            false => budget.read(read).await,
+        };
+        result.ok_or(Error::Stopped)?
     }
 }
 
@@ -107,8 +112,7 @@ fn read_range(
     request: &RangeRequest,
     memory: &mut Reservation,
 ) -> Result<Read, etcd_apply::Error> {
-    let is_page =
-        is_plain(request) && (1..=CLIENT_PAGE_BYTES / 1024).contains(&(request.limit as usize));
+    let is_page = is_plain(request) && (1..=CLIENT_PAGE_KEYS).contains(&(request.limit as usize));
     if is_page
         && memory.try_spare(memory.bytes() + CLIENT_PAGE_BYTES)
         && let Some(result) = views.range_if_short(request, CLIENT_PAGE_BYTES)?

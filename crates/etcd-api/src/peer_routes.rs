@@ -2,12 +2,17 @@
 
 use std::sync::Arc;
 
+use axum::body::Body;
+use axum::middleware::map_response;
+use axum::response::Response;
 use etcd_proto::leasepb::leader_server::LeaderServer;
 use etcd_proto::leasepb::waiting_keys_server::WaitingKeysServer;
 use etcd_proto::membershippb::promotion_server::PromotionServer;
+use http_body_util::BodyExt as _;
 use tonic::service::Routes;
 
 use crate::Api;
+use crate::admission::Held;
 use crate::lease_peer::LeaderService;
 use crate::limits::MAX_SENT_BYTES;
 use crate::promotion_peer::PromotionService;
@@ -19,5 +24,17 @@ pub fn add_peer_routes(api: Api, routes: Routes) -> Routes {
     let leader = LeaderServer::new(LeaderService { api: api.clone() });
     let routes = routes.add_service(leader.max_encoding_message_size(MAX_SENT_BYTES));
     let routes = routes.add_service(PromotionServer::new(PromotionService { api: api.clone() }));
-    routes.add_service(WaitingKeysServer::new(WaitingKeysService { api }))
+    let routes = routes.add_service(WaitingKeysServer::new(WaitingKeysService { api }));
+    routes.into_axum_router().layer(map_response(hold_memory)).into()
+}
+
+/// Moves the reservation of a response into its body, which lives until it is sent.
+async fn hold_memory(mut response: Response) -> Response {
+    let Some(memory) = response.extensions_mut().remove::<Held>() else { return response };
+    response.map(|body| {
+        Body::new(body.map_frame(move |frame| {
+            let _held = &memory;
+            frame
+        }))
+    })
 }

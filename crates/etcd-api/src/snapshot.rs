@@ -4,11 +4,12 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use etcd_budget::{Client, Cost, Pool};
+use etcd_budget::{Budget, Client, Cost, MAX_WAIT, Pool, Reservation};
 use etcd_figures::Stopwatch;
 use etcd_proto::etcdserverpb::{ResponseHeader, SnapshotResponse};
 use sha2::{Digest as _, Sha256};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
+use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
@@ -38,16 +39,12 @@ static PERMITS: Semaphore = Semaphore::const_new(MAX_SNAPSHOTS);
 pub(crate) fn start(api: Arc<Api>, client: Client) -> Messages {
     let (sender, messages) = mpsc::channel(MESSAGE_QUEUE);
     tokio::spawn(async move {
-        let permit = tokio::select! {
-            permit = PERMITS.acquire() => permit.expect("the semaphore is never closed"),
+        let admitted = tokio::select! {
+            admitted = admit(&PERMITS, api.budget(), &client) => admitted,
             () = sender.closed() => return,
         };
-        let reserved = tokio::select! {
-            reserved = api.budget().reserve(Pool::Lists, &client, SNAPSHOT_BYTES) => reserved,
-            () = sender.closed() => return,
-        };
-        let memory = match reserved {
-            Ok(memory) => memory,
+        let (permit, memory) = match admitted {
+            Ok(admitted) => admitted,
             Err(error) => return drop(sender.send(Err(Error::from(error).into())).await),
         };
         // Use a dedicated thread, because waiting for clients would exhaust the runtime's blocking
@@ -69,6 +66,19 @@ pub(crate) fn start(api: Arc<Api>, client: Client) -> Messages {
         }
     });
     ReceiverStream::new(messages)
+}
+
+/// Waits for the thread and the memory of a snapshot.
+async fn admit<'p>(
+    permits: &'p Semaphore,
+    budget: &Budget,
+    client: &Client,
+) -> Result<(SemaphorePermit<'p>, Reservation), etcd_budget::Error> {
+    let Ok(permit) = timeout(MAX_WAIT, permits.acquire()).await else {
+        return Err(budget.refuse(Pool::Lists, client).await);
+    };
+    let memory = budget.reserve(Pool::Lists, client, SNAPSHOT_BYTES).await?;
+    Ok((permit.expect("the semaphore is never closed"), memory))
 }
 
 /// Logs the end of a snapshot, or sends the error to the client.
@@ -167,5 +177,20 @@ impl io::Write for Chunks<'_> {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_snapshot_that_gets_no_thread_in_time_is_refused() {
+        let (budget, client, permits) = (Budget::default(), Client::default(), Semaphore::new(1));
+        let first = admit(&permits, &budget, &client).await.unwrap();
+        let second = admit(&permits, &budget, &client).await;
+        assert!(matches!(second, Err(etcd_budget::Error::Exhausted)));
+        drop(first);
+        assert!(admit(&permits, &budget, &client).await.is_ok());
     }
 }

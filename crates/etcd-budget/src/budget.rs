@@ -8,12 +8,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
 use crate::fair_queue::FairQueue;
 use crate::limit_log::LimitLog;
 use crate::rate_limits::Buckets;
+use crate::readers::Readers;
 use crate::{Client, Error, Pool, RateLimits, Usage};
 
 /// A refusal takes between this and twice as long, so that retries come slowly and not together.
@@ -66,7 +66,7 @@ struct Shared {
     has_rates: AtomicBool,
     buckets: Mutex<Buckets>,
     usage: Usage,
-    readers: OnceLock<Arc<Semaphore>>,
+    readers: OnceLock<Readers>,
 }
 
 #[derive(Debug, Default)]
@@ -188,14 +188,31 @@ impl Budget {
         &self,
         read: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
-        let processors = || std::thread::available_parallelism().map_or(1, usize::from);
-        let readers = self.0.readers.get_or_init(|| Arc::new(Semaphore::new(processors().max(2))));
-        let permit = Arc::clone(readers).acquire_owned().await.ok()?;
+        let permit = self.readers().acquire().await;
         let read = tokio::task::spawn_blocking(move || {
             let _permit = permit;
             read()
         });
         read.await.ok()
+    }
+
+    /// As [`Budget::read`], for a step that may take seconds. A flood of them from one user or host
+    /// does not hold up other reads.
+    pub async fn read_large<T: Send + 'static>(
+        &self,
+        client: &Client,
+        read: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        let permit = self.readers().admit_large(client).await;
+        self.read(move || {
+            let _permit = permit;
+            read()
+        })
+        .await
+    }
+
+    fn readers(&self) -> &Readers {
+        self.0.readers.get_or_init(Readers::default)
     }
 
     /// Counts that a client has reached a limit. Logs it once a minute for each user or host.

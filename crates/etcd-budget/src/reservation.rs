@@ -10,7 +10,7 @@ use crate::{Budget, Client, Error, Pool};
 /// clients that have nothing in the pool.
 pub(crate) const MAX_WAITING: usize = 2048;
 /// How long a new request waits at most.
-pub(crate) const MAX_WAIT: Duration = Duration::from_secs(30);
+pub const MAX_WAIT: Duration = Duration::from_secs(30);
 
 /// Bytes that a client holds until this is dropped.
 #[derive(Debug)]

@@ -65,6 +65,8 @@ pub(crate) async fn connect(url: &str) -> TcpStream {
 pub(crate) struct Call {
     url: String,
     path: String,
+    /// The cluster that a call between members names.
+    cluster: Option<u64>,
     pub(crate) body: Bytes,
 }
 
@@ -74,13 +76,22 @@ impl Call {
     }
 
     pub(crate) fn http(url: &str, path: &str, body: impl Into<Bytes>) -> Call {
-        Call { url: url.to_owned(), path: path.to_owned(), body: body.into() }
+        Call { url: url.to_owned(), path: path.to_owned(), cluster: None, body: body.into() }
+    }
+
+    /// A call that another member of the cluster would make.
+    pub(crate) fn from_peer(member: &Member, path: &str, message: &impl Message) -> Call {
+        let cluster = member.client().status().expect("a status").header.map(|it| it.cluster_id);
+        Call {
+            cluster,
+            ..Call::http(&member.peer_url, path, with_prefix(&message.encode_to_vec()))
+        }
     }
 
     /// Waits for the headers of the response.
     pub(crate) async fn open(self) -> Response<Incoming> {
         let (socket, body) = (TokioIo::new(connect(&self.url).await), Full::new(self.body));
-        if self.path.starts_with("/etcdserverpb.") {
+        if self.path.contains("pb.") {
             let mut builder = http2::Builder::new(TokioExecutor::new());
             let (mut sender, connection) = builder
                 .initial_stream_window_size(256 << 10)
@@ -88,8 +99,11 @@ impl Call {
                 .await
                 .expect("HTTP/2");
             tokio::spawn(connection);
-            let request =
+            let mut request =
                 Request::post(self.url + &self.path).header("content-type", "application/grpc");
+            if let Some(cluster) = self.cluster {
+                request = request.header("x-etcd-cluster-id", format!("{cluster:x}"));
+            }
             return sender
                 .send_request(request.body(body).expect("a request"))
                 .await

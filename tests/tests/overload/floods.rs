@@ -4,6 +4,7 @@
 
 use crate::calls::{Call, EVERYTHING_JSON, TIMEOUT, connect, everything, fill, put, txn, used};
 use etcd_proto::etcdserverpb as pb;
+use etcd_proto::leasepb::LeaseInternalRequest;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::stalled_clients::watch_from;
@@ -38,6 +39,7 @@ fn a_flooded_member_stays_within_its_limit_and_serves_others() {
     let term = client.status().expect("a status").raft_term;
     floods.reads(keys * value_bytes);
     floods.writes();
+    floods.lease_keys_for_peers();
     floods.idle_clients();
     assert_eq!(
         floods.member().client().status().expect("a status").raft_term,
@@ -101,8 +103,11 @@ impl Floods {
         // A debug build takes too long for all the JSON and SHA-256.
         let (least, enough) = self.size((1 << 19, 1 << 19), (bytes, ALL));
         let watch = r#"{"create_request":{"key":"ay8=","range_end":"azA=","start_revision":1}}"#;
+        let json_txn = format!(r#"{{"success":[{{"request_range":{EVERYTHING_JSON}}}]}}"#);
         for (name, call, enough) in [
             ("JSON lists", Call::http(url, "/v3/kv/range", EVERYTHING_JSON), enough),
+            ("JSON txns", Call::http(url, "/v3/kv/txn", json_txn), enough),
+            ("JSON snapshots", Call::http(url, "/v3/maintenance/snapshot", "{}"), enough),
             ("snapshots", Call::grpc(url, "Maintenance/Snapshot", &()), enough),
             ("watches", Call::grpc(url, "Watch/Watch", &watch_from("k/", "k0", 1)), bytes),
             ("JSON watches", Call::http(url, "/v3/watch", watch), least),
@@ -135,6 +140,19 @@ impl Floods {
             1,
             ALL,
         );
+    }
+
+    /// Followers ask the leader for the keys of a lease.
+    fn lease_keys_for_peers(&self) {
+        let (client, key_bytes) = (self.member().client().with_deadline(TIMEOUT), 10_000);
+        let (lease, keys) = (client.grant(0, 3600).expect("a lease"), self.size(50, 500));
+        for key in 0..keys {
+            client.put_leased(&format!("{key:0key_bytes$}"), "", lease).expect("a put");
+        }
+        let request = pb::LeaseTimeToLiveRequest { id: lease, keys: true };
+        let request = LeaseInternalRequest { lease_time_to_live_request: Some(request) };
+        let call = Call::from_peer(self.member(), "/leasepb.Leader/TimeToLive", &request);
+        self.flood("keys of a lease for peers", self.size(20, 200), &call, keys * key_bytes, ALL);
     }
 
     fn idle_clients(&self) {
