@@ -110,6 +110,7 @@ fn one_member_over_quota_blocks_writes_through_all_members() {
         assert_no_space(client.put("another", ""));
     }
     assert_eq!(alarm(&all[1], AlarmAction::Deactivate, small).len(), 1);
+    cluster.members[1].process().wait_for_line("alarm disarmed", ALARM_TIMEOUT);
     for client in &all {
         eventually(ALARM_TIMEOUT, "a put", || client.put("another", "").ok());
     }

@@ -61,6 +61,32 @@ fn snapshots_of_every_server_are_restored() {
     }
 }
 
+#[test]
+fn etcd_starts_on_three_exports_of_one_member() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let revision = cluster.members[0].client().put("key", "value").expect("a put");
+    cluster.wait_for_same_revision();
+    cluster.members.iter_mut().for_each(|member| member.stop(Signal::TERM));
+    let source = cluster.members[0].data_dir.clone();
+    for member in &mut cluster.members {
+        let exported = member.data_dir.with_extension("back");
+        let mut export = command_without_etcd_env(built_program("etcdutl"));
+        export.args(["export", "--member", &member.name, "--data-dir"]).arg(&source);
+        let output = export.arg("--to").arg(&exported).output().expect("etcdutl runs");
+        assert!(output.status.success(), "{output:?}");
+        member.set_data_dir(exported);
+        member.program = Some(Release::V3_7.server());
+    }
+    cluster.start_all();
+    for member in &cluster.members {
+        let found = member.client().get("key", Consistency::Linearizable).expect("a get");
+        assert_eq!(found.expect("the key").mod_revision, revision);
+    }
+}
+
 /// An etcd does not start on data of a later version.
 fn is_possible(backup: &Backup, case: Case) -> bool {
     case.target != Some(Release::V3_6) || backup.source.is_some_and(|it| it <= Release::V3_6)

@@ -5,3 +5,6 @@ kill $!
 wait $! && verdict=PASS || verdict=FAIL
 prints "Compacted.*Defragmented.*Throughput.*writes/s.*Slowest request took.*Stddev.*$verdict\$" cat report
 prints 'Count" : 0' etcdctl get '' --prefix --count-only -w fields
+
+prints 'PASS: Approximate system memory used : -?[0-9]+\.[0-9]{2} MB' etcdctl check datascale
+prints 'Count" : 0' etcdctl get '' --prefix --count-only -w fields

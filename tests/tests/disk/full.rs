@@ -158,6 +158,7 @@ fn a_leader_whose_disk_fills_up_hands_over_to_one_that_has_room() {
     let second = eventually(DETECTION_TIMEOUT, "another leader", || {
         Some(cluster.leader()).filter(|leader| *leader != first)
     });
+    cluster.members[first].process().wait_for_line("the disk is nearly full", DETECTION_TIMEOUT);
     clients.iter().for_each(wait_until_puts_succeed);
     // Now the former leader cannot even follow, and the others continue without it.
     fs::remove_file(&ballast[0]).expect("the ballast");

@@ -37,6 +37,7 @@ fn kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file() {
     for key in 0..KEYS {
         put(key, 0);
     }
+    cluster.members[0].process().wait_for_line("compression of revisions is enabled", TIMEOUT);
     for round in 1..=rounds(2) {
         let victim = 1 + round % 2;
         let member = &mut cluster.members[victim];

@@ -1,12 +1,15 @@
 //! The log tells of leaders, members, disks and clocks.
 
 use crate::log_reader::{TIMEOUT, id, lines, wait_for};
+use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::torture::preload;
 use etcd_tests::{
     Cluster, ClusterConfig, Fixture, Scrape, Signal, StalledDisk, http_client, ports,
 };
+use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// Waits until all running members have logged the current leader, and returns its index.
 fn logged_leader(cluster: &Cluster) -> usize {
@@ -88,6 +91,50 @@ fn a_leader_logs_that_it_has_lost_its_quorum() {
 }
 
 #[test]
+fn both_sides_log_a_partition_and_each_election_once() {
+    let cluster = Cluster::start(&ClusterConfig::namespaces());
+    let network = cluster.network.as_ref().expect("the members have namespaces");
+    let leader = logged_leader(&cluster);
+    let (cut_off, other) = (&cluster.members[leader], &cluster.members[(leader + 1) % 3]);
+    let ids = [id(cut_off), id(other)];
+    network.partition(leader);
+    wait_for(cut_off, &["peer became inactive", &ids[1]]);
+    wait_for(cut_off, &["raft.node: ", " lost leader "]);
+    wait_for(other, &["peer became inactive", &ids[0]]);
+    eventually(TIMEOUT, "another leader", || other.client().put("key", "value").ok());
+    network.heal(leader);
+    logged_leader(&cluster);
+    eventually(TIMEOUT, "a peer that is active again", || {
+        (lines(other, &["peer became active", &ids[0]]).len() > 1).then_some(())
+    });
+    for member in &cluster.members {
+        let elections = lines(member, &[" became leader at term "]);
+        let distinct: BTreeSet<_> = elections.iter().map(|line| line["msg"].as_str()).collect();
+        assert_eq!(distinct.len(), elections.len(), "{elections:?}");
+    }
+}
+
+#[test]
+fn late_heartbeats_and_slow_read_indexes_are_logged() {
+    // etcd logs its late heartbeats only after a slow write.
+    if !server_is_ours() {
+        return;
+    }
+    let cluster = Cluster::start(&ClusterConfig::loopback(2));
+    // The leader may change before it is paused.
+    eventually(TIMEOUT, "both lines", || {
+        let leader = cluster.leader();
+        let (leader, follower) = (&cluster.members[leader], &cluster.members[1 - leader]);
+        leader.process().pause();
+        let client = follower.client().with_deadline(Duration::from_secs(1));
+        client.get("key", Consistency::Linearizable).expect_err("there is no quorum");
+        leader.process().signal(Signal::CONT);
+        lines(follower, &["waiting for ReadIndex response took too long"]).pop()?;
+        leader.process().find_line("leader failed to send out heartbeat on time", TIMEOUT / 18)
+    });
+}
+
+#[test]
 fn changes_of_the_members_are_logged() {
     let mut cluster =
         Cluster::prepare(&ClusterConfig::loopback(2).flag("--strict-reconfig-check=false"));
@@ -124,7 +171,7 @@ fn a_sync_that_hangs_is_logged_before_it_returns() {
     let fixture = Fixture::new();
     let mut member = fixture.member(&[]);
     let disk = StalledDisk::under(&mut member, fixture.home());
-    let client = member.start_serving().with_deadline(std::time::Duration::from_millis(500));
+    let client = member.start_serving().with_deadline(Duration::from_millis(500));
     disk.hold();
     eventually(TIMEOUT, "a sync", || {
         client.put("key", "value").expect_err("the disk hangs");

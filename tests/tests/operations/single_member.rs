@@ -3,7 +3,7 @@
 use crate::log_reader::{TIMEOUT, id, lines, wait_for};
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Fixture, Member, RawClient, Release, Scrape, Signal, http_client};
+use etcd_tests::{Etcdctl, Fixture, Member, RawClient, Release, Scrape, Signal, http_client};
 use flate2::read::GzDecoder;
 use prost::Message as _;
 use std::io::{Read as _, Write as _};
@@ -25,7 +25,7 @@ fn send(member: &Member, bytes: &[u8]) -> TcpStream {
 #[test]
 fn a_slow_read_is_logged_with_its_range_and_its_client() {
     let fixture = Fixture::new();
-    let member = fixture.start(&["--warning-apply-duration=1ns"]);
+    let member = fixture.start(&["--warning-apply-duration=1ns", "--bcrypt-cost=4"]);
     let client = member.client();
     client.put("key", "somevalue").expect("served");
     let range = |end: &'static str| pb::RangeRequest {
@@ -55,6 +55,15 @@ fn a_slow_read_is_logged_with_its_range_and_its_client() {
         assert_eq!(remote.starts_with("127.0.0.1:"), server_is_ours(), "{line}");
     }
     assert!(lines(&member, &["somevalue"]).is_empty());
+    if server_is_ours() {
+        let client = client.with_deadline(TIMEOUT);
+        client.add_user("root", "secret").expect("served");
+        client.grant_role("root", "root").expect("served");
+        client.enable_auth().expect("served");
+        let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]).with_long_timeouts();
+        etcdctl.succeed(&["get", "a", "user-end", "--user=root:secret"]);
+        assert_eq!(wait_for(&member, &["apply request took too long", "user-end"])["user"], "root");
+    }
 }
 
 #[test]

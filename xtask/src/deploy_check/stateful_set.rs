@@ -33,6 +33,18 @@ pub(crate) fn check_same(one: &Documents, other: &Documents) -> Result<()> {
     Ok(())
 }
 
+/// Fails if the NetworkPolicy keeps the pods from a DNS cache on their node, which no selector matches.
+fn check_dns_egress(documents: &Documents) -> Result<()> {
+    let rules = documents.only("NetworkPolicy")?["spec"]["egress"].as_array().into_iter().flatten();
+    let to_anywhere = rules.filter(|rule| rule["to"].is_null());
+    let ports: Vec<_> = to_anywhere.filter_map(|rule| rule["ports"].as_array()).flatten().collect();
+    for protocol in ["UDP", "TCP"] {
+        let is_open = ports.iter().any(|port| port["port"] == 53 && port["protocol"] == protocol);
+        ensure!(is_open, "the NetworkPolicy blocks node-local DNS over {protocol}");
+    }
+    Ok(())
+}
+
 /// Runs all pods, uses them, stops and starts them, and returns the metrics that they expose.
 pub(crate) fn run(context: &RunContext, documents: &Documents) -> Result<BTreeSet<String>> {
     let cluster = Cluster::prepare(context, documents)?;
@@ -93,6 +105,7 @@ struct Cluster<'a> {
 
 impl<'a> Cluster<'a> {
     fn prepare(context: &'a RunContext, documents: &'a Documents) -> Result<Cluster<'a>> {
+        check_dns_egress(documents)?;
         let set = documents.only("StatefulSet")?;
         ensure!(
             set["spec"]["updateStrategy"]["type"] == "OnDelete",
@@ -109,6 +122,10 @@ impl<'a> Cluster<'a> {
                 namespace: namespace.to_owned(),
                 spec: &set["spec"]["template"]["spec"],
             });
+        }
+        for pod in &pods {
+            let is_compacted = pod.environment()?.contains_key("ETCD_AUTO_COMPACTION_RETENTION");
+            ensure!(is_compacted, "without compaction, history would fill the quota");
         }
         let [a, b, c, first] = FIRST_ADDRESS;
         let addresses: Vec<_> =
