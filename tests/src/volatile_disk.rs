@@ -6,8 +6,10 @@ use std::process::Command;
 use std::time::Duration;
 
 use rustix::fs::{FallocateFlags, fallocate};
+use rustix::io::Errno;
 
 use crate::Member;
+use crate::cluster::eventually;
 use crate::process::server_is_ours;
 
 /// A program that shuts a file system down without flushing its journal. xfs and ext4 offer this
@@ -32,6 +34,7 @@ int main(int count, char **arguments) {
 
 /// The capacity of the disk. The image file is sparse.
 const BYTES: u64 = 4 << 30;
+const REMOUNT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An ext4 file system on a loop device, unmounted on drop.
 pub struct VolatileDisk {
@@ -83,8 +86,13 @@ impl VolatileDisk {
     ///
     /// When the disk is still in use, or does not recover.
     pub fn restore_power(&self) {
-        run(Command::new("umount").arg(&self.path));
-        self.mount();
+        // While another mount namespace still refers to the shut-down file system, a mount reuses it.
+        eventually(REMOUNT_TIMEOUT, "a file system that works", || {
+            run(Command::new("umount").arg(&self.path));
+            self.mount();
+            let probe = tempfile::tempfile_in(&self.path).map_err(|error| error.raw_os_error());
+            (probe.err() != Some(Some(Errno::IO.raw_os_error()))).then_some(())
+        });
     }
 
     /// Syncs the file system, and blocks all writes to it for `duration`.
@@ -152,6 +160,27 @@ mod tests {
     use crate::Fixture;
 
     #[test]
+    fn power_returns_only_after_the_last_reference_to_the_file_system() {
+        let fixture = Fixture::new();
+        let disk = VolatileDisk::under(&mut fixture.member(&[]), fixture.home());
+        // A detached mount with an open file stands for the mount namespace of another process.
+        let other = fixture.home().join("other");
+        fs::create_dir(&other).expect("a directory to mount it on");
+        run(Command::new("mount").args(["--bind", "--make-private"]).args([&disk.path, &other]));
+        let reference = File::open(&other).expect("it is mounted");
+        run(Command::new("umount").arg("--lazy").arg(&other));
+        disk.cut_power();
+        std::thread::scope(|scope| {
+            scope.spawn(move || {
+                std::thread::sleep(Duration::from_millis(500));
+                drop(reference);
+            });
+            disk.restore_power();
+            fs::write(disk.path.join("file"), "written").expect("it has power");
+        });
+    }
+
+    #[test]
     fn only_synced_writes_survive_a_power_cut() {
         let fixture = Fixture::new();
         let disk = VolatileDisk::under(&mut fixture.member(&[]), fixture.home());
@@ -166,7 +195,7 @@ mod tests {
 
         disk.cut_power();
         let error = fs::write(&synced, "too late").expect_err("it has no power");
-        assert_eq!(error.raw_os_error(), Some(rustix::io::Errno::IO.raw_os_error()));
+        assert_eq!(error.raw_os_error(), Some(Errno::IO.raw_os_error()));
         disk.restore_power();
 
         assert_eq!(fs::read_to_string(&synced).expect("it was synced"), "synced");
