@@ -10,6 +10,8 @@ use tokio::time::Instant;
 
 /// So many bytes of entries are kept after a snapshot of any size.
 const MIN_LIMIT_BYTES: u64 = 1 << 30;
+/// A member that has installed a snapshot may acknowledge nothing for this long, or for as long as the snapshot took.
+const MIN_STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pins of one log. Indexes start at 0, as openraft's. Cheap to clone; clones share the pins.
 ///
@@ -46,6 +48,9 @@ struct Installed {
     start: Start,
     /// The time from taking the snapshot to its installation.
     took: Duration,
+    /// The last index that the member is known to have, and since when.
+    matched: u64,
+    matched_at: Instant,
 }
 
 /// The start of pinned entries.
@@ -124,10 +129,14 @@ impl RetentionPins {
         for start in pins.in_progress.values() {
             first = first.min(start.after + 1);
         }
-        pins.installed.retain(|member, Installed { start, took }| {
-            let Some(matched) = matched(*member, *took) else { return false };
-            let next = matched.max(start.after) + 1;
-            let needs_entries = next < unpinned && is_affordable(start);
+        pins.installed.retain(|member, pin| {
+            let Some(matched) = matched(*member, pin.took) else { return false };
+            if matched > pin.matched {
+                (pin.matched, pin.matched_at) = (matched, Instant::now());
+            }
+            let is_stalled = pin.matched_at.elapsed() > pin.took.max(MIN_STALL_TIMEOUT);
+            let next = pin.matched + 1;
+            let needs_entries = next < unpinned && is_affordable(&pin.start) && !is_stalled;
             if needs_entries {
                 first = first.min(next);
             }
@@ -139,9 +148,10 @@ impl RetentionPins {
 
 impl RetentionPin {
     /// Must be called when `member` has installed the snapshot. The entries after it are kept until the member has
-    /// them.
+    /// them, or stalls.
     pub(crate) fn installed_by(self, member: u64) {
-        let installed = Installed { start: self.start, took: self.created_at.elapsed() };
+        let (start, took) = (self.start, self.created_at.elapsed());
+        let installed = Installed { start, took, matched: start.after, matched_at: Instant::now() };
         let mut pins = self.retention_pins.shared.pins.lock();
         if pins.in_progress.contains_key(&self.id) {
             pins.installed.insert(member, installed);

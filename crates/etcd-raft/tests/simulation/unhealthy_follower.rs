@@ -66,10 +66,10 @@ fn a_follower_whose_log_hangs_does_not_stop_the_purge() {
     check(1, async {
         let (cluster, follower) = start().await;
         member(&cluster, follower).disk.log_speed.send_replace(Speed::Stalled);
-        let before = write(&cluster).await;
-        sleep(Duration::from_secs(70)).await;
-        let after = write(&cluster).await;
-        assert!(after.first > before.last - TRIO.snapshot_entries, "{before:?}, {after:?}");
+        let before = write(&cluster).await.last;
+        write(&cluster).await;
+        let after = write(&cluster).await.first;
+        assert!(after > before, "the log starts at {after}");
         cluster.recover().await;
     });
 }
