@@ -21,6 +21,8 @@ const HOT_FILES_MIN: usize = 8;
 
 /// The state is busy while more bytes than this are appended in a second.
 const BUSY_BYTES: f64 = 2e6;
+/// Indexes of small rows also wait while more bytes than this are read from closed files in a second.
+const BUSY_READ_BYTES: f64 = 20e6;
 /// While it is busy, conversions take one part in this many of the time.
 const BUSY_SHARE: u32 = 16;
 /// The pause when there is no work, and the period over which appended bytes are counted.
@@ -49,6 +51,7 @@ pub struct Maintainer {
     generation: u64,
     files: HashMap<u64, FileState>,
     is_busy: bool,
+    is_busy_reading: bool,
     /// When the appended bytes were last counted, and how many they were.
     appended: (Instant, u64),
     heat_counted: Instant,
@@ -62,6 +65,8 @@ pub struct Maintainer {
 #[derive(Debug, Clone, Copy, Default)]
 struct FileState {
     verified: Option<Instant>,
+    /// What others have read since the heat was last counted.
+    read_bytes: u64,
     hot_until: Option<Instant>,
     is_incompressible: bool,
     is_damaged: bool,
@@ -84,6 +89,7 @@ impl Maintainer {
             generation: 0,
             files: HashMap::new(),
             is_busy: false,
+            is_busy_reading: false,
             appended: (now, 0),
             heat_counted: now,
             next_conversion: now,
@@ -119,6 +125,8 @@ impl Maintainer {
         let started = Instant::now();
         let state = self.files.entry(file.file.number).or_default();
         let done = generation.record_damage(run(task, &generation, &file, state, now));
+        // The task's own reads are no load.
+        file.file.take_read_bytes();
         let (took, path) = (started.elapsed(), file.file.path.display());
         match done {
             Ok(()) => tracing::debug!(?task, %path, ?took, "maintained a file of revisions"),
@@ -156,9 +164,8 @@ impl Maintainer {
             found.map(|file| (task, file.clone()))
         };
         let can_index = generation.revisions.summarizer.get().is_some();
-        // An index of small rows costs the most and saves the least, so it can wait. It is
-        // paced in any case, since reads do not make the state busy.
-        let is_small_due = !self.is_busy && now >= self.next_small_index;
+        // An index of small rows costs the most and saves the least, so it can wait.
+        let is_small_due = !self.is_busy && !self.is_busy_reading && now >= self.next_small_index;
         let index = find(Task::Index, &|file, _| {
             can_index && !file.file.has_index() && (file.has_large_rows() || is_small_due)
         });
@@ -189,8 +196,9 @@ impl Maintainer {
         let (since, before) = self.appended;
         if now >= since + POLL_INTERVAL {
             let bytes = generation.revisions.appender().appended_bytes;
-            self.is_busy =
-                bytes.saturating_sub(before) as f64 > BUSY_BYTES * (now - since).as_secs_f64();
+            let seconds = (now - since).as_secs_f64();
+            self.is_busy = bytes.saturating_sub(before) as f64 > BUSY_BYTES * seconds;
+            self.is_busy_reading = self.count_reads(files) as f64 > BUSY_READ_BYTES * seconds;
             self.appended = (now, bytes);
         }
         if now < self.heat_counted + HEAT_WINDOW {
@@ -201,7 +209,7 @@ impl Maintainer {
         let mut room = HOT_FILES_MIN.max(files.len() / FILES_PER_HOT_FILE).saturating_sub(hot);
         let states = files.iter().map(|file| {
             let mut state = self.state(file);
-            let is_hot = file.file.take_read_bytes() >= HOT_READS * u64::from(file.bytes);
+            let is_hot = std::mem::take(&mut state.read_bytes) >= HOT_READS * u64::from(file.bytes);
             if is_hot && file.is_large() && (state.hot_until.is_some() || room > 0) {
                 room -= usize::from(state.hot_until.is_none());
                 state.hot_until = Some(now + HOT_FOR);
@@ -210,6 +218,17 @@ impl Maintainer {
             (file.file.number, state)
         });
         self.files = states.collect();
+    }
+
+    /// Adds the reads since the last call to the states of their files, and returns their bytes.
+    fn count_reads(&mut self, files: &[IndexedFile]) -> u64 {
+        let mut total = 0;
+        for file in files {
+            let bytes = file.file.take_read_bytes();
+            self.files.entry(file.file.number).or_default().read_bytes += bytes;
+            total += bytes;
+        }
+        total
     }
 
     /// The oldest file that should be compressed.

@@ -255,6 +255,25 @@ fn a_file_is_plain_while_it_is_read_often() {
 }
 
 #[test]
+fn the_index_of_small_rows_waits_while_much_is_read() {
+    let root = tempfile::tempdir().unwrap();
+    let (storage, mut batch) = (open(root.path()).unwrap(), Batch::new());
+    (0..5000_u32).for_each(|row| batch.put(Table::Key, &row.to_be_bytes(), &[7; 400]));
+    storage.commit(batch).unwrap();
+    storage.flush().unwrap();
+    drop(storage);
+    let storage = open(root.path()).unwrap();
+    let (mut maintainer, begin) = (Maintainer::new(storage.clone()), Instant::now());
+    for _ in 0..50 {
+        storage.scan(Table::Key, &[]..&[], |_, _| ControlFlow::Continue(())).unwrap();
+    }
+    maintainer.step(begin + Duration::from_secs(1), Compression::Allowed);
+    assert!(!path(root.path(), FIRST_INDEX).exists());
+    work(&mut maintainer, begin + Duration::from_secs(1), Compression::Allowed);
+    assert!(path(root.path(), FIRST_INDEX).exists());
+}
+
+#[test]
 fn a_conversion_that_cannot_write_loses_nothing_and_is_tried_again() {
     let root = tempfile::tempdir().unwrap();
     let storage = filled(root.path());
