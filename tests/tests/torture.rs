@@ -4,7 +4,7 @@ use clap::Parser as _;
 use etcd_tests::torture::{self, Defect, Options, Property};
 
 /// A run may miss a defect that hits only some calls, so longer ones follow.
-const FAULT_MS: [u64; 3] = [500, 3000, 10_000];
+const FAULT_MS: [u64; 4] = [500, 3000, 10_000, 60_000];
 
 #[test]
 fn a_cluster_keeps_its_guarantees_through_every_kind_of_fault() {

@@ -117,9 +117,12 @@ impl Nemesis {
             Fault::ReplaceMember => self.replace(target)?,
             Fault::Snapshot => {
                 self.stop(&[target], Signal::KILL, Duration::ZERO);
-                let purged = self.history.lock().events.last() + SNAPSHOT_ENTRIES * 2;
-                let is_purged = || (self.history.lock().events.last() > purged).then_some(());
-                self.wait(Property::Recovery, "writes without one member", is_purged)?;
+                let last = self.history.lock().events.last();
+                // The time limit is for each write, so it does not depend on the machine's speed.
+                for revision in last..=last + SNAPSHOT_ENTRIES * 2 {
+                    let is_past = || (self.history.lock().events.last() > revision).then_some(());
+                    self.wait(Property::Recovery, "a write without one member", is_past)?;
+                }
             }
         }
         if self.defect == Some(Defect::UnsafeVote) {
