@@ -7,6 +7,7 @@ use etcd_proto::leasepb::leader_server::Leader;
 use etcd_proto::leasepb::{
     LeaseInternalRequest, LeaseInternalResponse, RenewAllRequest, RenewAllResponse,
 };
+use tokio::sync::Mutex;
 use tonic::{Request, Response, Status};
 
 use crate::admission::holding;
@@ -24,7 +25,15 @@ pub(crate) fn check_cluster<T>(api: &Api, request: &Request<T>) -> Result<(), St
 }
 
 pub(crate) struct LeaderService {
-    pub(crate) api: Arc<Api>,
+    api: Arc<Api>,
+    /// Held by the large response that is encoded next.
+    encoding: Mutex<()>,
+}
+
+impl LeaderService {
+    pub(crate) fn new(api: Arc<Api>) -> LeaderService {
+        LeaderService { api, encoding: Mutex::default() }
+    }
 }
 
 #[tonic::async_trait]
@@ -68,6 +77,11 @@ impl Leader for LeaderService {
                 LeaseReply::NotFound => None,
                 LeaseReply::NotPrimary => return Err(Error::NotLeader.into()),
             };
+        if memory.is_some() {
+            // It is encoded on the thread of the consensus, whose tasks must run between any two.
+            let _next = self.encoding.lock().await;
+            tokio::task::yield_now().await;
+        }
         Ok(holding(LeaseInternalResponse { lease_time_to_live_response }, memory))
     }
 }

@@ -8,11 +8,11 @@ use axum::response::Response;
 use etcd_proto::leasepb::leader_server::LeaderServer;
 use etcd_proto::leasepb::waiting_keys_server::WaitingKeysServer;
 use etcd_proto::membershippb::promotion_server::PromotionServer;
-use http_body_util::BodyExt as _;
 use tonic::service::Routes;
 
 use crate::Api;
 use crate::admission::Held;
+use crate::counted_body::ResponseBody;
 use crate::lease_peer::LeaderService;
 use crate::limits::MAX_SENT_BYTES;
 use crate::promotion_peer::PromotionService;
@@ -21,7 +21,7 @@ use crate::waiting_keys_peer::WaitingKeysService;
 /// Adds these services to those of the peer listener.
 pub fn add_peer_routes(api: Api, routes: Routes) -> Routes {
     let api = Arc::new(api);
-    let leader = LeaderServer::new(LeaderService { api: api.clone() });
+    let leader = LeaderServer::new(LeaderService::new(api.clone()));
     let routes = routes.add_service(leader.max_encoding_message_size(MAX_SENT_BYTES));
     let routes = routes.add_service(PromotionServer::new(PromotionService { api: api.clone() }));
     let routes = routes.add_service(WaitingKeysServer::new(WaitingKeysService { api }));
@@ -32,9 +32,6 @@ pub fn add_peer_routes(api: Api, routes: Routes) -> Routes {
 async fn hold_memory(mut response: Response) -> Response {
     let Some(memory) = response.extensions_mut().remove::<Held>() else { return response };
     response.map(|body| {
-        Body::new(body.map_frame(move |frame| {
-            let _held = &memory;
-            frame
-        }))
+        Body::new(ResponseBody::uncounted(tonic::body::Body::new(body)).holding(Some(memory)))
     })
 }
