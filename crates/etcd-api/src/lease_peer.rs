@@ -78,7 +78,7 @@ impl Leader for LeaderService {
                 LeaseReply::NotPrimary => return Err(Error::NotLeader.into()),
             };
         if memory.is_some() {
-            // It is encoded on the thread of the consensus, whose tasks must run between any two.
+            // Responses are encoded on Raft's thread, so Raft must get a turn between two large ones.
             let _next = self.encoding.lock().await;
             tokio::task::yield_now().await;
         }

@@ -1,4 +1,4 @@
-//! Decides when a follower that lacks old entries may no longer keep them in the log.
+//! Decides how long the leader keeps old entries for a follower that lacks them.
 //!
 //! Openraft postpones a purge while it sends the entries to any follower. That spares a briefly slow
 //! one a snapshot, but one whose disk is full or hangs would make the leader's log grow without end.
