@@ -95,6 +95,7 @@ pub use identity::Identity;
 pub use log_import::LogImport;
 pub use log_stats::LogStats;
 pub use membership::{Membership, RaftMember};
+pub use message_stream::ConnectFramed;
 pub use metrics::{Metrics, PeerMetrics, Transfers};
 pub use peer_route::Connect;
 pub use position::Position;

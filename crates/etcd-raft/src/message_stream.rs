@@ -1,10 +1,13 @@
 //! A two-way stream of messages between two members, in the framed protocol or over gRPC.
 
 use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 
+use axum::http::HeaderMap;
 use etcd_proto::raftpb::MessageBatch;
-use etcd_transport::{Dialer, Upgraded};
+use etcd_transport::{Dialer, Upgrade, Upgraded};
+use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use futures_util::{Sink, SinkExt as _};
 use tokio::sync::mpsc;
@@ -64,12 +67,34 @@ impl MessageStream {
     }
 }
 
+/// Connects to the peer URLs of a member and asks for an upgrade with these headers, as [`Upgrade::dial`] does.
+pub type ConnectFramed = Arc<
+    dyn Fn(
+            Upgrade,
+            &[String],
+            HeaderMap,
+        ) -> BoxFuture<'static, Result<Option<(HeaderMap, Upgraded)>, Status>>
+        + Send
+        + Sync,
+>;
+
+/// Connects over the real network.
+pub(crate) fn connect_framed(dialer: Dialer) -> ConnectFramed {
+    Arc::new(move |upgrade, urls, headers| {
+        let (dialer, urls) = (dialer.clone(), urls.to_vec());
+        Box::pin(async move {
+            let dialed = upgrade.dial(&dialer, &urls, headers).await;
+            dialed.map_err(|error| Status::from_error(error.into()))
+        })
+    })
+}
+
 /// Opens streams.
 #[derive(Clone)]
 pub(crate) struct Connector {
     pub(crate) grpc: Connect,
     /// Dials the framed protocol; `None` to use only gRPC.
-    pub(crate) framed: Option<Dialer>,
+    pub(crate) framed: Option<ConnectFramed>,
 }
 
 impl Connector {
@@ -83,10 +108,9 @@ impl Connector {
         limit: Duration,
     ) -> Result<(MessageStream, MetadataMap), Status> {
         let late = |_| Status::unavailable("no answer in time");
-        if let Some(dialer) = &self.framed {
-            let dialing = UPGRADE.dial(dialer, urls, metadata.clone().into_headers());
-            let dialed = timeout(limit, dialing).await.map_err(late)?;
-            match dialed.map_err(|error| Status::from_error(error.into())) {
+        if let Some(connect) = &self.framed {
+            let dialing = connect(UPGRADE, urls, metadata.clone().into_headers());
+            match timeout(limit, dialing).await.map_err(late)? {
                 Ok(Some((headers, connection))) => {
                     return Ok((
                         MessageStream::framed(connection),

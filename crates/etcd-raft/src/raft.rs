@@ -27,6 +27,7 @@ use crate::leader::{Leader, LeaderWatch};
 use crate::leader_confirmation::confirm_leader;
 use crate::leader_loss::LeaderLoss;
 use crate::log_store::LogView;
+use crate::message_stream::{ConnectFramed, connect_framed};
 use crate::network::{NetworkFactory, Peers};
 use crate::openraft_types::TypeConfig;
 use crate::peer_route::Connect;
@@ -180,32 +181,33 @@ impl<R: Send + 'static> Raft<R> {
         machine: M,
         dialer: Dialer,
     ) -> Result<Raft<R>, Error> {
-        Raft::start_with(options, machine, Some(dialer), None).await
+        Raft::start_with(options, machine, Some(connect_framed(dialer)), None).await
     }
 
     /// As [`Raft::start`] for a deterministic simulation. The member starts no thread: its tasks run on the current
-    /// runtime, and its blocking work on `executor`.
+    /// runtime, and its blocking work on `executor`. Without `framed` it uses only gRPC.
     ///
     /// # Errors
     /// As [`Raft::start`].
     pub async fn start_simulated<M: StateMachine<Reply = R>>(
         options: Options,
         machine: M,
+        framed: Option<ConnectFramed>,
         executor: BlockingExecutor,
     ) -> Result<Raft<R>, Error> {
-        Raft::start_with(options, machine, None, Some(executor)).await
+        Raft::start_with(options, machine, framed, Some(executor)).await
     }
 
     async fn start_with<M: StateMachine<Reply = R>>(
         options: Options,
         machine: M,
-        dialer: Option<Dialer>,
+        framed: Option<ConnectFramed>,
         executor: Option<BlockingExecutor>,
     ) -> Result<Raft<R>, Error> {
         let (tasks, thread) = runtime(executor)?;
         let (config, timing) = (config(&options)?.into(), timing(&options));
         let (first_error, metrics) = (FirstError::default(), Arc::<Metrics>::default());
-        let peers = peers(&options, dialer, &metrics, &tasks);
+        let peers = peers(&options, framed, &metrics, &tasks);
         let applied = Applied::load(machine.storage())?;
         let log = open_log(options.log, &applied, first_error.clone(), tasks.guard()).await?;
         let waiters = Arc::new(Waiters::new(first_proposal_id(options.member)));
@@ -474,7 +476,8 @@ impl<R: Send + 'static> Raft<R> {
     }
 
     /// Transfers leadership to `target`, and waits until this member knows it as the leader. If the target does not
-    /// respond or lacks committed entries for an election timeout, this member remains the leader.
+    /// respond or lacks committed entries for an election timeout, this member remains the leader. If it fails later,
+    /// this member campaigns again.
     ///
     /// # Errors
     /// See [`TransferError`].

@@ -4,19 +4,21 @@ use std::time::Duration;
 
 use etcd_membership::MemberId;
 use openraft::Instant as _;
+use openraft::errors::Fatal;
+use openraft::raft::VoteRequest;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
 use crate::leader::{Leader, LeaderWatch};
+use crate::openraft_types::{RaftState, TypeConfig, Vote};
 use crate::state_machine_adapter::OpenRaft;
 use crate::tasks::Tasks;
 use crate::{StateMachine, TransferError};
 
 /// Makes `target` the leader, if it answers and has all committed entries within an election timeout.
 ///
-/// Openraft refuses proposals from its request to the target until there is another leader, whatever becomes
-/// of the target. So another member is asked to lead if the target does not within an election timeout. A task
-/// does all this, also when the caller stops waiting.
+/// If the target does not lead an election timeout later, this member tries to lead again. A task does all this, also
+/// when the caller stops waiting.
 pub(crate) async fn transfer_leader<M: StateMachine>(
     raft: &OpenRaft<M>,
     leader: &LeaderWatch,
@@ -45,20 +47,39 @@ async fn transfer<M: StateMachine>(
         local_member_id = %own, current_leader_member_id = %own, transferee_member_id = %target,
         "leadership transfer starting"
     );
-    let stopped = |_| TransferError::Stopped;
-    raft.trigger().transfer_leader(target.0).await.map_err(stopped)?;
+    let term = leader.metrics.with(|metrics| metrics.current_term);
+    raft.trigger().transfer_leader(target.0).await.map_err(|_| TransferError::Stopped)?;
     let mut watch = leader.clone();
     let replaced = watch.changed_from(&Leader::This);
     match timeout_at(Instant::now() + election_timeout, replaced).await {
         Ok(replaced) => replaced.map_err(|_| TransferError::Stopped),
         Err(_) => {
-            if let Some(other) = leader.successor_among(own, |id| id != target.0) {
-                tracing::warn!(%target, %other, "leader transfer failed; asking another member");
-                raft.trigger().transfer_leader(other.0).await.map_err(stopped)?;
-            }
+            campaign_again(raft, term, target).await.map_err(|_| TransferError::Stopped)?;
             Err(TransferError::TimedOut)
         }
     }
+}
+
+/// Openraft cannot abort a transfer: a leader that has begun one accepts no proposal in its term. So this member steps
+/// down by giving the target its vote, and campaigns before the election timers of the followers expire.
+async fn campaign_again<M: StateMachine>(
+    raft: &OpenRaft<M>,
+    term: u64,
+    target: MemberId,
+) -> Result<(), Fatal<TypeConfig>> {
+    let state = |state: &RaftState| (*state.vote_ref(), state.log_ids.last().copied());
+    let (vote, last) = raft.with_raft_state(state).await?;
+    // A slow disk delays the news that the target has campaigned.
+    if vote.leader_id.term != term {
+        return Ok(());
+    }
+    tracing::warn!(%target, "leadership transfer timed out; campaigning to lead again");
+    let mut request = VoteRequest::new(Vote::new(term + 1, target.0), last);
+    request.leadership_transfer = true;
+    if raft.vote(request).await.is_ok_and(|response| response.vote_granted) {
+        raft.trigger().elect(true).await?;
+    }
+    Ok(())
 }
 
 /// Waits until a member has acknowledged this leader since now, and has the entries committed by now.

@@ -9,10 +9,10 @@ use http::{HeaderMap, HeaderValue, StatusCode, header};
 use http_body_util::Empty;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::Error;
-use crate::client_stream::Stream;
 use crate::dial::{Dialer, Protocol};
 
 /// The bytes of a connection after the upgrade.
@@ -72,9 +72,10 @@ impl Upgrade {
         Err(Error::DialAll(errors))
     }
 
-    async fn request(
+    /// As [`Upgrade::dial`], on a connection that is open already.
+    pub async fn request(
         self,
-        stream: Stream,
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
         host: &str,
         headers: HeaderMap,
     ) -> Option<(HeaderMap, Upgraded)> {

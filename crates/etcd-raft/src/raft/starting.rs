@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use etcd_membership::{ClusterId, MemberId};
 use etcd_storage::{Log, Storage};
-use etcd_transport::Dialer;
 use openraft::errors::Fatal;
 use openraft::{Config, SnapshotPolicy};
 use tokio::runtime::Handle;
@@ -22,7 +21,7 @@ use crate::log_records::purged_of;
 use crate::log_store::{LogStore, LogView};
 use crate::member_log;
 use crate::message_handler::MessageHandler;
-use crate::message_stream::Connector;
+use crate::message_stream::{ConnectFramed, Connector};
 use crate::network::Peers;
 use crate::openraft_types::TypeConfig;
 use crate::peer_service::{PeerService, Shared};
@@ -158,7 +157,7 @@ pub(super) fn peer_service<M: StateMachine>(
 /// The connections to the other members.
 pub(super) fn peers(
     options: &Options,
-    dialer: Option<Dialer>,
+    framed: Option<ConnectFramed>,
     metrics: &Arc<Metrics>,
     tasks: &Tasks,
 ) -> Peers {
@@ -166,7 +165,7 @@ pub(super) fn peers(
         options.cluster,
         options.member,
         options.version,
-        Connector { grpc: options.connect.clone(), framed: dialer },
+        Connector { grpc: options.connect.clone(), framed },
         timing(options),
         metrics.clone(),
         tasks.clone(),

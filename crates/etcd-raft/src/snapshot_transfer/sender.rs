@@ -104,14 +104,15 @@ impl Sender {
         let total_bytes: u64 = offer.files.iter().map(|file| file.size).sum();
         tracing::info!(%peer, index, "sending database snapshot");
         let mut missing =
-            step(total_bytes, self.negotiate(&mut duplex, directory, offer)).await??;
+            with_step_timeout(total_bytes, self.negotiate(&mut duplex, directory, offer)).await??;
         let bytes = missing.bytes();
         while missing.bytes() > 0 {
             let chunk;
             (chunk, missing) = self.tasks.run_blocking(move || (missing.read(), missing)).await?;
-            step(0, duplex.send(Step::Data(chunk?))).await??;
+            with_step_timeout(0, duplex.send(Step::Data(chunk?))).await??;
         }
-        let Step::Response(response) = step(total_bytes, duplex.receive()).await?? else {
+        let Step::Response(response) = with_step_timeout(total_bytes, duplex.receive()).await??
+        else {
             return Err(out_of_order().into());
         };
         let reused = total_bytes - bytes;
@@ -147,7 +148,7 @@ impl Sender {
 }
 
 /// Waits for a step in which the receiver processes up to `bytes`.
-async fn step<T>(bytes: u64, step: impl Future<Output = T>) -> Result<T, Status> {
+async fn with_step_timeout<T>(bytes: u64, step: impl Future<Output = T>) -> Result<T, Status> {
     let limit = STEP_TIMEOUT + Duration::from_secs(bytes / MIN_DISK_SPEED);
     let late = |_| Status::deadline_exceeded(format!("the member made no progress for {limit:?}"));
     tokio::time::timeout(limit, step).await.map_err(late)

@@ -29,6 +29,8 @@ pub(crate) struct Config {
     pub(crate) latency: Duration,
     pub(crate) snapshot_entries: u64,
     pub(crate) pre_vote: bool,
+    /// Without the framed protocol the members use gRPC, as they do behind a proxy.
+    pub(crate) is_framed: bool,
     pub(crate) syncs: Syncs,
 }
 
@@ -108,9 +110,11 @@ impl Cluster {
         };
         let checker = self.checker.clone();
         let machine = HashChain { member: id, storage: storage.clone(), checker: checker.clone() };
-        let starting = Raft::start_simulated(options, machine, disk.clone().executor());
+        let framed = self.config.is_framed.then(|| self.network.framed_dialer(id));
+        let starting = Raft::start_simulated(options, machine, framed, disk.clone().executor());
         let raft = timeout(RECOVERY, starting).await.expect("a start in time").expect("a start");
-        self.network.serve(id, raft.peer_routes());
+        self.network
+            .serve(id, raft.peer_routes().into_axum_router().merge(raft.peer_upgrade_route()));
         let member = Member { id, raft, disk, storage, checker };
         member.spawn(Member::monitor);
         self.running.lock().insert(id, member);

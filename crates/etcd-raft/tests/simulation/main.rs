@@ -44,6 +44,8 @@ fn random_faults_cause_no_violation() {
         "result=Ok(()) change=Add",
         "result=Ok(()) change=Remove",
         "wiped",
+        "is_framed: true",
+        "is_framed: false",
     ];
     for event in faults.iter().map(String::as_str).chain(effects) {
         assert!(traces.contains(event), "no run had {event:?}");

@@ -77,11 +77,17 @@ pub(crate) async fn run(seconds: u64, syncs: Syncs) {
         latency: Duration::from_millis(choose([1, 5, 40])),
         snapshot_entries: choose([10, 30, 200]),
         pre_vote: random_bool(0.8),
+        is_framed: random_bool(0.75),
         syncs,
     };
     let end = Instant::now() + Duration::from_secs(seconds);
     let cluster = Cluster::new(config).await;
-    let mut nemesis = Nemesis { cluster: &cluster, last_id: config.members, faults: Vec::new() };
+    let mut nemesis = Nemesis {
+        cluster: &cluster,
+        longest_fault_ms: seconds * 100,
+        last_id: config.members,
+        faults: Vec::new(),
+    };
     while Instant::now() < end {
         nemesis.round().await;
     }
@@ -90,6 +96,8 @@ pub(crate) async fn run(seconds: u64, syncs: Syncs) {
 
 struct Nemesis<'c> {
     cluster: &'c Cluster,
+    /// A tenth of the run, so that long runs reach the timeouts of minutes.
+    longest_fault_ms: u64,
     last_id: u64,
     /// The next ones. Each kind comes once before any comes again.
     faults: Vec<Fault>,
@@ -117,7 +125,7 @@ impl Nemesis<'_> {
                     }
                 }
             }
-            self.load(Duration::from_millis(choose([20, 300, 2_000, 6_000]))).await;
+            self.load(Duration::from_millis(choose([20, 300, 2_000, self.longest_fault_ms]))).await;
             match random_range(0..4) {
                 0 => cluster.heal(),
                 1 => cluster.start(choose(cluster.ids())).await,

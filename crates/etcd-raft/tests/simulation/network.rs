@@ -1,4 +1,4 @@
-//! The simulated network: ordered byte streams between hosts, under the real gRPC and HTTP/2.
+//! The simulated network: ordered byte streams between hosts, under the real framed protocol and gRPC.
 //!
 //! Nothing here depends on the number of bytes, since the files of RocksDB differ between runs.
 
@@ -10,18 +10,20 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
+use axum::Router;
 use bytes::BytesMut;
-use etcd_raft::Connect;
+use etcd_raft::{Connect, ConnectFramed};
 use etcd_transport::DialOptions;
-use hyper_util::rt::TokioIo;
+use futures_util::TryFutureExt as _;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::server::conn::auto;
+use hyper_util::service::TowerToHyperService;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Sleep, sleep};
-use tokio_stream::wrappers::UnboundedReceiverStream;
-use tonic::service::Routes;
-use tonic::transport::server::Connected;
-use tonic::transport::{Endpoint, Server, Uri};
+use tonic::Status;
+use tonic::transport::{Endpoint, Uri};
 
 /// Larger than any snapshot, so that HTTP/2 splits no message.
 const WINDOW: u32 = 8 << 20;
@@ -53,7 +55,7 @@ struct State {
     latency: Duration,
     faults: Faults,
     powered_off: BTreeSet<u64>,
-    listeners: BTreeMap<u64, mpsc::UnboundedSender<io::Result<Socket>>>,
+    listeners: BTreeMap<u64, mpsc::UnboundedSender<Socket>>,
     /// By the socket that reads them. A client has an even number, and its server the next one.
     pipes: BTreeMap<u64, Pipe>,
     sockets: u64,
@@ -111,14 +113,21 @@ impl Network {
         self.0.lock().powered_off.insert(host);
     }
 
-    pub(crate) fn serve(&self, host: u64, routes: Routes) {
-        let (listener, incoming) = mpsc::unbounded_channel();
-        let mut server = Server::builder()
+    pub(crate) fn serve(&self, host: u64, router: Router) {
+        let (listener, mut incoming) = mpsc::unbounded_channel();
+        let mut server = auto::Builder::new(TokioExecutor::new());
+        server
+            .http2()
             .initial_stream_window_size(WINDOW)
             .initial_connection_window_size(WINDOW)
             .max_frame_size(WINDOW);
-        let incoming = UnboundedReceiverStream::new(incoming);
-        tokio::spawn(server.add_routes(routes).serve_with_incoming(incoming));
+        tokio::spawn(async move {
+            while let Some(socket) = incoming.recv().await {
+                let (socket, service) =
+                    (TokioIo::new(socket), TowerToHyperService::new(router.clone()));
+                tokio::spawn(server.serve_connection_with_upgrades(socket, service).into_owned());
+            }
+        });
         let mut state = self.0.lock();
         state.listeners.insert(host, listener);
         state.powered_off.remove(&host);
@@ -131,7 +140,7 @@ impl Network {
         Arc::new(move |urls| {
             let (network, options) = (network.clone(), DialOptions::default());
             let connector = tower::service_fn(move |uri: Uri| {
-                network.clone().connect(host, uri.port_u16().expect("a port").into())
+                network.clone().connect(host, uri).map_ok(TokioIo::new)
             });
             let endpoint = Endpoint::from_shared(urls[0].clone())
                 .expect("a URL")
@@ -142,12 +151,25 @@ impl Network {
         })
     }
 
+    /// Dials the framed protocol from a host.
+    pub(crate) fn framed_dialer(&self, host: u64) -> ConnectFramed {
+        let network = self.clone();
+        Arc::new(move |upgrade, urls, headers| {
+            let connecting = network.clone().connect(host, urls[0].parse().expect("a URL"));
+            Box::pin(async move {
+                let socket = connecting.await.map_err(|error| Status::from_error(error.into()))?;
+                Ok(upgrade.request(socket, "simulated.invalid", headers).await)
+            })
+        })
+    }
+
     /// A hash of the sockets and times of all writes.
     pub(crate) fn traffic(&self) -> u64 {
         self.0.lock().traffic.finish()
     }
 
-    async fn connect(self, client: u64, server: u64) -> io::Result<TokioIo<Socket>> {
+    async fn connect(self, client: u64, url: Uri) -> io::Result<Socket> {
+        let server = url.port_u16().expect("a port").into();
         let round_trip = self.0.lock().delay(client, server) * 2;
         sleep(round_trip).await;
         if !self.0.lock().can_connect(client, server) {
@@ -163,8 +185,8 @@ impl Network {
             Socket { network: self.clone(), number, timer: Box::pin(sleep(Duration::ZERO)) }
         });
         drop(state);
-        listener.send(Ok(accepted)).map_err(|_| ErrorKind::ConnectionRefused)?;
-        Ok(TokioIo::new(own))
+        listener.send(accepted).map_err(|_| ErrorKind::ConnectionRefused)?;
+        Ok(own)
     }
 }
 
@@ -278,12 +300,6 @@ impl AsyncWrite for Socket {
     fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))
     }
-}
-
-impl Connected for Socket {
-    type ConnectInfo = ();
-
-    fn connect_info(&self) {}
 }
 
 impl Drop for Socket {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use etcd_membership::{Change, Member, MemberId};
+use etcd_raft::TransferError;
 use tokio::time::{sleep, timeout};
 
 use crate::cluster::{Cluster, Config};
@@ -16,6 +17,7 @@ pub(crate) const PAIR: Config = Config {
     latency: Duration::from_millis(5),
     snapshot_entries: 10,
     pre_vote: true,
+    is_framed: true,
     syncs: Syncs::Honest,
 };
 
@@ -84,6 +86,27 @@ fn a_pair_recovers_if_the_target_of_a_transfer_crashes() {
             cluster.crash([target], Crash::PowerCut).await;
             cluster.recover().await;
         }
+    });
+}
+
+#[test]
+fn the_leader_goes_on_if_the_target_of_a_transfer_crashes_after_its_check() {
+    check(4, async {
+        let cluster = Cluster::new(Config { members: 3, ..PAIR }).await;
+        let leader = cluster.member(cluster.leader()).expect("it runs");
+        let target = leader.id % 3 + 1;
+        sleep(Duration::from_secs(1)).await;
+        // The target passes the check, but cannot save its own vote.
+        cluster.member(target).expect("it runs").disk.log_speed.send_replace(Speed::Stalled);
+        let crash = async {
+            sleep(Duration::from_millis(100)).await;
+            cluster.crash([target], Crash::PowerCut).await;
+            timeout(Duration::from_millis(1100), leader.clone().write()).await
+        };
+        let results =
+            tokio::join!(leader.raft.transfer_leader(MemberId(target), deadline()), crash);
+        assert!(matches!(results, (Err(TransferError::TimedOut), Ok(true))), "{results:?}");
+        assert_eq!(cluster.leader(), leader.id);
     });
 }
 
