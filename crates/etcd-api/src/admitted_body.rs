@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use axum::body::HttpBody;
 use axum::http::Request;
 use bytes::Bytes;
-use etcd_budget::{Budget, Client, Pool, Reservation};
+use etcd_budget::{Pool, Reservation};
 use etcd_proto::grpc_framing::PREFIX_BYTES;
 use etcd_transport::Connection;
 use futures_util::future::BoxFuture;
@@ -19,6 +19,7 @@ use tonic::Status;
 use tonic::body::Body;
 
 use crate::admission::SMALL_BYTES;
+use crate::caller::Caller;
 use crate::{Api, Error};
 
 /// The memory of a request. The caller keeps it for as long as the decoded message.
@@ -34,23 +35,22 @@ pub(crate) fn shrink(memory: &RequestMemory, bytes: usize) {
 }
 
 /// Wraps a request of one message.
-pub(crate) fn admit<B>(api: &Api, request: Request<B>) -> (Request<Body>, RequestMemory)
+pub(crate) fn admit<B>(api: &Arc<Api>, request: Request<B>) -> (Request<Body>, RequestMemory)
 where
     B: HttpBody<Data = Bytes> + Send + 'static,
     B::Error: Into<axum::BoxError>,
 {
     let (request, memory) = (request.map(Body::new), RequestMemory::default());
     // The JSON gateway counts its requests itself.
-    let Some(connection) = request.extensions().get::<Connection>() else {
+    if request.extensions().get::<Connection>().is_none() {
         return (request, memory);
-    };
-    let client = Client::at(connection.remote.socket_address());
+    }
+    let caller = Caller::peek(&request);
     let request = request.map(|body| {
         Body::new(AdmittedBody {
             body: Some(body),
-            budget: api.budget().clone(),
-            client,
-            limit: api.limits.max_message_bytes(),
+            api: api.clone(),
+            caller,
             prefix: Vec::new(),
             received: 0,
             memory: memory.clone(),
@@ -63,9 +63,8 @@ where
 struct AdmittedBody {
     /// `None` once it is refused, which discards what else arrives.
     body: Option<Body>,
-    budget: Budget,
-    client: Client,
-    limit: usize,
+    api: Arc<Api>,
+    caller: Caller,
     prefix: Vec<u8>,
     /// The bytes that have arrived since the time limit was started.
     received: usize,
@@ -77,11 +76,11 @@ struct AdmittedBody {
 impl AdmittedBody {
     /// The limit is for each part, as a busy member may take long for the whole.
     fn start_time_limit(&mut self) {
-        let (budget, client) = (self.budget.clone(), self.client.clone());
+        let (api, caller) = (self.api.clone(), self.caller.clone());
         self.received = 0;
         self.failure = Some(Box::pin(async move {
-            budget.clone().stall_timeout().await;
-            budget.report("stalled-client", &client);
+            api.budget().clone().stall_timeout().await;
+            api.budget().report("stalled-client", &api.client(&caller));
             Error::Timeout.into()
         }));
     }
@@ -95,12 +94,13 @@ impl AdmittedBody {
         self.prefix.extend(data.iter().take(missing));
         let (1.., &[is_compressed, a, b, c, d]) = (missing, &self.prefix[..]) else { return };
         let len = u32::from_be_bytes([a, b, c, d]) as usize;
+        let limit = self.api.limits.max_message_bytes();
         // Deflate shrinks data about a thousandfold at most.
-        let bytes = if is_compressed == 0 { len } else { len.saturating_mul(1024).min(self.limit) };
-        if bytes <= SMALL_BYTES || len > self.limit {
+        let bytes = if is_compressed == 0 { len } else { len.saturating_mul(1024).min(limit) };
+        if bytes <= SMALL_BYTES || len > limit {
             return;
         }
-        let (budget, client) = (self.budget.clone(), self.client.clone());
+        let (budget, client) = (self.api.budget().clone(), self.api.client(&self.caller));
         let mut memory = budget.reservation(Pool::Requests, client.clone());
         if memory.try_resize(bytes) {
             self.memory.get_or_init(|| Mutex::new(memory));

@@ -47,6 +47,21 @@ impl Caller {
         Caller { metadata, extensions: std::mem::take(request.extensions_mut()) }
     }
 
+    /// Copies what identifies the caller of a request that is yet to be served.
+    pub(crate) fn peek<B>(request: &http::Request<B>) -> Caller {
+        let mut headers = http::HeaderMap::new();
+        for name in [TOKEN, AUTHORIZATION, GATEWAY_ACCEPT] {
+            if let Some(value) = request.headers().get(name) {
+                headers.insert(name, value.clone());
+            }
+        }
+        let mut extensions = Extensions::new();
+        if let Some(connection) = request.extensions().get::<Connection>() {
+            extensions.insert(connection.clone());
+        }
+        Caller { metadata: MetadataMap::from_headers(headers), extensions }
+    }
+
     pub(crate) fn metadata(&self) -> &MetadataMap {
         &self.metadata
     }

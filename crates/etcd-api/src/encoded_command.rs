@@ -24,7 +24,7 @@ pub(crate) struct EncodedCommand {
     fields: BytesMut,
     /// The length of the header, once it is appended.
     header_len: Option<usize>,
-    /// Receives the key-values of a txn, if they are too large for its reply.
+    /// Receives the key-values of a txn or a delete, if they are too large for its reply.
     pub(crate) paged: Option<PagedResults>,
 }
 

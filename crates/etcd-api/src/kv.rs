@@ -39,7 +39,7 @@ use crate::slow_read::SlowRead;
 use crate::span_attributes::{self, READ_INDEX};
 use crate::txn_duplicate_keys::check_overlaps;
 use crate::write_admission::previous;
-use crate::{Api, Error, paged_txn_response};
+use crate::{Api, Error, paged_response};
 
 /// The response to a txn. A short one has its memory with it, unless it is small.
 pub(crate) type TxnResult = ReadResponse<(Deep<TxnResponse>, Option<Reservation>)>;
@@ -103,6 +103,48 @@ impl KvService {
         response.header = self.api.complete_header(response.header);
         stats.responded(ended, || ResponseSize { count: 0, bytes: response.encoded_len() });
         self.api.record_cost(caller, "Put", &request.key, bytes);
+        Ok(response)
+    }
+
+    /// Executes a delete.
+    pub(crate) async fn execute_delete(
+        &self,
+        caller: &Caller,
+        request: DeleteRangeRequest,
+    ) -> Result<ReadResponse<DeleteRangeResponse>, Status> {
+        let mut deadline = self.deadline(caller);
+        let stats =
+            self.stats(deadline, DELETE_RANGE, caller, RequestSummary::delete_range(&request));
+        check_delete_range(&request)?;
+        let _step =
+            self.api.step(caller, "delete_range", || span_attributes::delete_range(&request));
+        let (range, mut paging) = (previous(&request.key, &request.range_end), None);
+        if request.prev_kv && self.api.returned_keys(&range) > self.api.inline_keys() {
+            let memory = Box::pin(self.api.reserve_deleted(caller, &range, deadline)).await?;
+            paging = memory.map(|memory| (PagedResults::default(), memory));
+            deadline = self.deadline(caller);
+        }
+        let delete_range = Some(request);
+        let mut command =
+            EncodedCommand::of(&InternalRaftRequest { delete_range, ..Default::default() });
+        command.paged = paging.as_ref().map(|(results, _)| results.clone());
+        let (answer, ended) = self.api.propose_for(caller, command, &deadline).await?;
+        let CommandResponse::DeleteRange(mut reply) = answer else {
+            return Err(Error::unexpected_reply().into());
+        };
+        reply.header = self.api.complete_header(reply.header);
+        let count = reply.deleted;
+        let (bytes, response) = match paging {
+            None => (reply.encoded_len(), ReadResponse::Short(reply)),
+            Some((results, memory)) => {
+                let header = self.api.with_leader(reply.header.take().unwrap_or_default());
+                let lay_out = |results| paged_response::of_delete(&header, &reply, results);
+                let response = Box::pin(self.api.page_results(results, memory, lay_out)).await?;
+                (response.len, ReadResponse::Long(response))
+            }
+        };
+        stats.responded(ended, || ResponseSize { count, bytes });
+        self.api.record_usage(caller, "DeleteRange", &range.key, bytes);
         Ok(response)
     }
 
@@ -190,12 +232,9 @@ impl KvService {
         results: PagedResults,
         memory: Reservation,
     ) -> Result<ExecutedTxn, Error> {
-        let measured = self.api.budget().read(move || (results.measure(), memory));
-        let (results, memory) = measured.await.ok_or(Error::Stopped)?;
         let header = self.api.with_leader(reply.header.unwrap_or_default());
-        let contents =
-            reply.visit(|reply| paged_txn_response::of_reply(header, reply, results?))?;
-        let response = LongResponse::new(contents, memory).await;
+        let lay_out = |results| reply.visit(|reply| paged_response::of_txn(header, reply, results));
+        let response = self.api.page_results(results, memory, lay_out).await?;
         let (bytes, succeeded) = (response.len, reply.succeeded);
         Ok(ExecutedTxn { result: ReadResponse::Long(response), succeeded, bytes })
     }
@@ -276,7 +315,7 @@ impl KvService {
         let (succeeded, keys) =
             (txn.succeeded, txn.ranges.iter().map(|range| range.kvs.keys).collect());
         let header = self.api.with_leader(self.api.header(txn.revision));
-        let response = LongResponse::new(paged_txn_response::of_read(header, txn)?, memory).await;
+        let response = LongResponse::new(paged_response::of_read(header, txn)?, memory).await;
         Ok((
             ExecutedTxn { bytes: response.len, result: ReadResponse::Long(response), succeeded },
             keys,
@@ -453,32 +492,10 @@ impl Kv for KvService {
         request: Request<DeleteRangeRequest>,
     ) -> Result<Response<DeleteRangeResponse>, Status> {
         let (caller, request) = Caller::split(request);
-        let mut deadline = self.deadline(&caller);
-        let summary = RequestSummary::delete_range(&request);
-        let stats = self.stats(deadline, DELETE_RANGE, &caller, summary);
-        check_delete_range(&request)?;
-        let _step =
-            self.api.step(&caller, "delete_range", || span_attributes::delete_range(&request));
-        let (range, mut results) = (previous(&request.key, &request.range_end), None);
-        if request.prev_kv
-            && self.api.returned_keys(&range) > self.api.inline_keys()
-            && self.api.permit_read(&caller, deadline, &range.key, &range.range_end).await.is_ok()
-        {
-            results = self.api.reserve_deleted(&caller, range.clone()).await?;
-            deadline = self.deadline(&caller);
-        }
-        let delete_range = Some(request);
-        let command =
-            EncodedCommand::of(&InternalRaftRequest { delete_range, ..Default::default() });
-        let (answer, ended) = self.api.propose_for(&caller, command, &deadline).await?;
-        let CommandResponse::DeleteRange(mut response) = answer else {
-            return Err(Error::unexpected_reply().into());
-        };
-        response.header = self.api.complete_header(response.header);
-        let bytes = response.encoded_len();
-        stats.responded(ended, || ResponseSize { count: response.deleted, bytes });
-        self.api.record_usage(&caller, "DeleteRange", &range.key, bytes);
-        Ok(holding(response, self.api.count_response(&caller, results, bytes)))
+        Ok(Response::new(match self.execute_delete(&caller, request).await? {
+            ReadResponse::Short(response) => response,
+            ReadResponse::Long(response) => response.decode().await?,
+        }))
     }
 
     async fn txn(&self, request: Request<TxnRequest>) -> Result<Response<TxnResponse>, Status> {

@@ -1,8 +1,8 @@
 //! Adds `leader_id`, a field of etcd 3.8, to the headers of encoded responses.
 //!
 //! The struct `ResponseHeader` cannot have it: programs construct that with its four fields. The
-//! routes of Put, Range, Txn and Watch encode a [`Header`]. The responses of the generated servers
-//! are rewritten.
+//! routes of Put, Range, DeleteRange, Txn and Watch encode a [`Header`]. The responses of the
+//! generated servers are rewritten.
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use etcd_proto::etcdserverpb::ResponseHeader;

@@ -18,7 +18,7 @@ const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 
 /// The methods whose routes admit their requests and encode their responses themselves.
-pub(crate) const OWN_ROUTES: &[&str] = &[PUT, RANGE, TXN, WATCH, RANGE_STREAM];
+pub(crate) const OWN_ROUTES: &[&str] = &[PUT, RANGE, TXN, DELETE_RANGE, WATCH, RANGE_STREAM];
 
 /// The methods that a learner serves. It serves a range only if that is serializable, which the
 /// service checks.

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::future::{Ready, ready};
+use std::sync::Arc;
 
 use axum::body::HttpBody;
 use axum::http::{Request, Response};
@@ -21,7 +22,7 @@ use crate::grpc_options::with_grpc_options;
 /// # Errors
 /// The response to a request that is refused.
 pub(crate) async fn one<D, B>(
-    api: &Api,
+    api: &Arc<Api>,
     decoder: D,
     request: Request<B>,
 ) -> Result<(Caller, D::Item, Option<RequestMemory>), Response<Body>>

@@ -40,8 +40,8 @@ use crate::methods::{self, GrpcService, RpcType};
 use crate::metrics::{Call, MethodMetrics};
 use crate::traced_body::TraceGuard;
 use crate::{
-    Api, admitted_body, interceptor, put_route, range_route, request_stats, status_compat,
-    txn_route, watch_route,
+    Api, admitted_body, delete_route, interceptor, put_route, range_route, request_stats,
+    status_compat, txn_route, watch_route,
 };
 
 /// The gRPC services of a member. A call of any other method is answered with `Unimplemented`.
@@ -196,6 +196,7 @@ impl Servers {
                 methods::RANGE_STREAM => Box::pin(range_route::serve_range_stream(api(), request)),
                 methods::TXN => Box::pin(txn_route::serve(api(), request)),
                 methods::PUT => Box::pin(put_route::serve(api(), request)),
+                methods::DELETE_RANGE => Box::pin(delete_route::serve(api(), request)),
                 _ => self.kv.clone().call(request),
             },
             GrpcService::Cluster => self.cluster.clone().call(request),

@@ -20,10 +20,6 @@ use crate::{Api, Error};
 
 /// How often a command is in memory: encoded, in the log, for each follower, and in a batch.
 const COMMAND_COPIES: usize = 5;
-/// How often the key-values of a delete's response are: read, encoded, and framed.
-const RESPONSE_COPIES: usize = 3;
-/// The size of a decoded key-value, beside its key and value.
-const DECODED_BYTES: usize = 128;
 /// Each range of a txn may return the txn's own puts. It is paged if they could add up to this.
 const OWN_PUTS_BYTES: usize = 4 << 20;
 
@@ -50,22 +46,21 @@ impl Api {
         if is_limited { range.limit.min(keys) } else { keys }
     }
 
-    /// Measures what a delete would return now, and waits for the memory of that.
+    /// Waits for the memory to page the previous key-values of a delete; `None` if they are short.
     pub(crate) async fn reserve_deleted(
         &self,
         caller: &Caller,
-        range: RangeRequest,
+        range: &RangeRequest,
+        deadline: Deadline,
     ) -> Result<Option<Reservation>, Error> {
-        if are_short(&self.views, std::iter::once(&range)) {
+        if self.permit_read(caller, deadline, &range.key, &range.range_end).await.is_err() {
+            return Ok(Some(self.unpermitted_paging(caller)));
+        }
+        let ranges = std::slice::from_ref(range);
+        if are_short(&self.views, ranges.iter()) {
             return Ok(None);
         }
-        let selection = selection_bytes(&self.views, &range);
-        let measured = self.read_admitted(caller, selection, move |views, _| {
-            let kvs = views.frozen_range(&range)?.kvs;
-            Ok(RESPONSE_COPIES * kvs.bytes + DECODED_BYTES * kvs.keys)
-        });
-        let bytes = measured.await?.0;
-        self.reserve_whole(caller, bytes).await
+        self.reserve_selections(caller, ranges).await.map(Some)
     }
 
     /// Whether the response to a txn of `bytes` may need pages. Reads only the index.
@@ -87,24 +82,35 @@ impl Api {
         deadline: Deadline,
     ) -> Result<Option<Reservation>, Error> {
         let check = |views: &Views, user: &Identity| txn.visit(|txn| views.check_txn(user, txn));
-        let client = self.client(caller);
         if self.permit(caller, deadline, check).await.is_err() {
-            // The command is refused, unless this member has yet to apply a new permission.
-            return Ok(Some(self.budget().reservation(Pool::Lists, client)));
+            return Ok(Some(self.unpermitted_paging(caller)));
         }
         let mut ranges = Vec::new();
         txn.visit(|txn| returned_ranges(txn, &mut |range| ranges.push(range.clone())));
         if ranges.len() * bytes <= OWN_PUTS_BYTES && are_short(&self.views, ranges.iter()) {
             return Ok(None);
         }
-        // The ranges are selected one after the other, and each keeps only what it returns.
-        let (mut largest, mut kept) = (0, 0);
+        self.reserve_selections(caller, &ranges).await.map(Some)
+    }
+
+    /// The command will be refused, unless this member has yet to apply a new permission.
+    fn unpermitted_paging(&self, caller: &Caller) -> Reservation {
+        self.budget().reservation(Pool::Lists, self.client(caller))
+    }
+
+    /// The ranges are selected one after the other, and each keeps only what it returns.
+    async fn reserve_selections(
+        &self,
+        caller: &Caller,
+        ranges: &[RangeRequest],
+    ) -> Result<Reservation, Error> {
+        let (client, mut largest, mut kept) = (self.client(caller), 0, 0);
         for range in ranges {
-            largest = selection_bytes(&self.views, &range).max(largest);
-            kept += RANGE_BYTES + self.returned_keys(&range) as usize * size_of::<Revision>();
+            largest = selection_bytes(&self.views, range).max(largest);
+            kept += RANGE_BYTES + self.returned_keys(range) as usize * size_of::<Revision>();
         }
         self.budget().check_whole(&client, kept)?;
-        Ok(Some(self.budget().reserve(Pool::Lists, &client, FIRST_BYTES + largest + kept).await?))
+        Ok(self.budget().reserve(Pool::Lists, &client, FIRST_BYTES + largest + kept).await?)
     }
 }
 

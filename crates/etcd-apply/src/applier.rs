@@ -10,9 +10,7 @@ use etcd_lease::{Clock, Lessor};
 use etcd_membership::Members;
 use etcd_mvcc::{Mvcc, Writer};
 use etcd_nesting::with_stack;
-use etcd_proto::etcdserverpb::{
-    AlarmResponse, AlarmType, CompactionResponse, LeaseRevokeResponse, TxnRequest,
-};
+use etcd_proto::etcdserverpb::{AlarmResponse, AlarmType, CompactionResponse, LeaseRevokeResponse};
 use etcd_raft::{
     Applied, Entry, Membership, Payload, Position, Proposal, StateMachine, StateMachineError,
 };
@@ -233,11 +231,17 @@ impl Applier {
                 self.write(batch, |txn| execute::put(txn, &request, response_use))?,
             ),
             Command::DeleteRange(request) => {
-                let response =
-                    self.write(batch, |txn| execute::delete_range(txn, &request, response_use))?;
+                let response = self.write_paged(batch, response_use, |txn, used, selections| {
+                    execute::delete_range(txn, &request, used, selections)
+                })?;
                 CommandResponse::DeleteRange(response)
             }
-            Command::Txn(request) => self.txn(&request, response_use, batch)?,
+            Command::Txn(request) => {
+                let response = self.write_paged(batch, response_use, |txn, used, selections| {
+                    execute::txn(txn, &request, used, selections)
+                })?;
+                CommandResponse::Txn(response.into())
+            }
             Command::Compaction(request) => {
                 self.writer.compact(request.revision, batch)?;
                 // etcd reads the revision for its response with a range, which its metrics count.
@@ -296,12 +300,17 @@ impl Applier {
         })
     }
 
-    fn txn(
+    /// Executes a write whose caller may have asked for its key-values in pages.
+    fn write_paged<T>(
         &mut self,
-        request: &TxnRequest,
-        response_use: ResponseUse,
         batch: &mut Batch,
-    ) -> Result<CommandResponse, Error> {
+        response_use: ResponseUse,
+        execute: impl FnOnce(
+            &mut LeasedTxn<'_>,
+            ResponseUse,
+            Option<&mut Selections>,
+        ) -> Result<T, Error>,
+    ) -> Result<T, Error> {
         let is_awaited = response_use == ResponseUse::Needed;
         let (response_use, mut paged) = match is_awaited
             .then(|| self.views.take_delivery(self.proposal_id))
@@ -311,10 +320,9 @@ impl Applier {
             Some(Delivery::Abandoned) | None => (ResponseUse::Skipped, None),
         };
         let selections = paged.as_mut().map(|(_, selections)| selections);
-        let response =
-            self.write(batch, |txn| execute::txn(txn, request, response_use, selections))?;
+        let response = self.write(batch, |txn| execute(txn, response_use, selections))?;
         self.paged.extend(paged);
-        Ok(CommandResponse::Txn(response.into()))
+        Ok(response)
     }
 
     /// Adds the cluster version to the metrics.

@@ -67,12 +67,16 @@ fn put_checked(
     Ok(PutResponse { header: range::header(txn.revision()), prev_kv })
 }
 
-/// Executes a delete.
+/// Executes a delete. `selections` collects the key-values that the response skips.
 pub(crate) fn delete_range(
     txn: &mut LeasedTxn<'_>,
     request: &DeleteRangeRequest,
     response_use: ResponseUse,
+    selections: Option<&mut Selections>,
 ) -> Result<DeleteRangeResponse, Error> {
+    if let Some(selections) = selections {
+        select(txn, &Step::DeleteRange(request), selections)?;
+    }
     if response_use.skips_previous(request.prev_kv) {
         txn.count_range();
     }
@@ -135,7 +139,7 @@ fn run(
             }
             Step::Put(request) => Response::ResponsePut(put_checked(txn, request, response_use)?),
             Step::DeleteRange(request) => {
-                Response::ResponseDeleteRange(delete_range(txn, request, response_use)?)
+                Response::ResponseDeleteRange(delete_range(txn, request, response_use, None)?)
             }
             Step::Txn(plan) => {
                 Response::ResponseTxn(run(txn, plan, response_use, selections.as_deref_mut())?)

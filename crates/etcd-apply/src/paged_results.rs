@@ -1,4 +1,4 @@
-//! Hands the key-values of a txn's response to its caller while they are still on disk.
+//! Hands the key-values that a txn or a delete returns to its caller while they are still on disk.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -16,13 +16,13 @@ const REGISTRATIONS_MAX: usize = 1024;
 pub(crate) type Selections = Vec<Option<Selection>>;
 type Slot = Mutex<Option<(Selections, FrozenRevisions)>>;
 
-/// Receives the key-values of one txn. Its reply then has neither previous key-values nor the results
+/// Receives the key-values of one txn or delete. Its reply then has neither previous key-values nor the results
 /// of ranges. See [`Views::page_results`](crate::Views::page_results).
 #[derive(Debug, Clone, Default)]
 pub struct PagedResults(Arc<Slot>);
 
 impl PagedResults {
-    /// Takes and measures the results once the txn has its reply: one for each range, put and delete
+    /// Takes and measures the results once the command has its reply: one for each range, put and delete
     /// in the order of execution, and `None` for writes without `prev_kv`. Blocks on storage.
     ///
     /// # Errors

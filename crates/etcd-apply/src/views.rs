@@ -100,7 +100,7 @@ impl Views {
         }
     }
 
-    /// Makes the txn of a proposal leave its key-values in `results` instead of its reply. Call this
+    /// Makes the txn or delete of a proposal leave its key-values in `results` instead of its reply. Call this
     /// before the proposal is sent.
     pub fn page_results(&self, proposal_id: u64, results: &PagedResults) {
         self.shared.paged.register(proposal_id, results);

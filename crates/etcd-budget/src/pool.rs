@@ -76,7 +76,7 @@ impl Pool {
             Pool::Requests => 10 * percent,
             Pool::History => 7 * percent,
             // Small writes wait in the log behind these, however much memory there is.
-            Pool::Proposals => (5 * percent).min(96 << 20),
+            Pool::Proposals => (5 * percent).min(32 << 20),
             Pool::Responses | Pool::Events => 4 * percent,
             Pool::Peers => 2 * percent,
             Pool::Hashes => 0,

@@ -8,7 +8,7 @@ use etcd_proto::leasepb::LeaseInternalRequest;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::stalled_clients::watch_from;
-use etcd_tests::{Cluster, ClusterConfig, Member, Scrape, random};
+use etcd_tests::{Cluster, ClusterConfig, Member, Scrape, Signal, random};
 use pb::request_op::Request as Op;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -39,6 +39,7 @@ fn a_flooded_member_stays_within_its_limit_and_serves_others() {
     let term = client.status().expect("a status").raft_term;
     floods.reads(keys * value_bytes);
     floods.writes();
+    floods.writes_beside_a_paused_follower();
     floods.lease_keys_for_peers();
     floods.idle_clients();
     assert_eq!(
@@ -140,6 +141,26 @@ impl Floods {
             1,
             ALL,
         );
+    }
+
+    /// What waits for a slow member counts too.
+    fn writes_beside_a_paused_follower(&self) {
+        let members = &self.cluster.members;
+        if members.len() < 3 {
+            return;
+        }
+        let follower = members[(self.leader + 1) % members.len()].process();
+        let large =
+            Call::grpc(&self.member().client_url, "KV/Txn", &txn([put("w", vec![7; 1_500_000])]));
+        follower.pause();
+        self.beside_puts("large txns beside a paused follower", async {
+            let mut served = 0;
+            for _ in 0..200 {
+                served += usize::from(large.clone().read(ALL).await.is_some());
+            }
+            format!("{served} served")
+        });
+        follower.signal(Signal::CONT);
     }
 
     /// Followers ask the leader for the keys of a lease.

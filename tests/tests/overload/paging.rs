@@ -9,7 +9,6 @@ use pb::request_op::Request as Op;
 use pb::response_op::Response;
 use prost::Message as _;
 use tokio::runtime::Runtime;
-use tonic::Code;
 
 /// With this limit, no list of the data has memory to spare.
 const TIGHT: &[&str] = &["--memory-limit=128MiB", "--stalled-client-timeout=0"];
@@ -142,24 +141,36 @@ fn a_slow_reader_of_deleted_values_takes_little_memory_and_outlives_a_compaction
     let fixture = Fixture::new();
     let member = fixture.start(TIGHT);
     let (client, runtime) = (member.client(), Runtime::new().expect("threads"));
-    fill(&client, KEYS, VALUE_BYTES);
-    let expected = client.range(everything()).expect("a range").kvs;
-    let request = txn([Op::RequestDeleteRange(delete_returning("k/", "k0"))]);
-    let call = runtime.block_on(Call::grpc(&member.client_url, "KV/Txn", &request).open());
-    let revision = client.put("other", "").expect("a put");
-    client.compact(pb::CompactionRequest { revision, physical: true }).expect("a compaction");
-    client.defragment().expect("a defragmentation");
-    assert!((1.0..3e6).contains(&used(&member, "lists")));
-    let body = runtime.block_on(call.into_body().collect()).expect("a body").to_bytes();
-    let mut results = pb::TxnResponse::decode(body.slice(5..)).expect("a response").responses;
-    let Some(Response::ResponseDeleteRange(deleted)) = results.remove(0).response else {
-        panic!("no delete")
-    };
-    assert!(deleted.prev_kvs == expected);
+    let (url, delete) = (&member.client_url, delete_returning("k/", "k0"));
+    let in_txn = txn([Op::RequestDeleteRange(delete.clone())]);
+    for (is_txn, call) in [
+        (true, Call::grpc(url, "KV/Txn", &in_txn)),
+        (false, Call::grpc(url, "KV/DeleteRange", &delete)),
+    ] {
+        fill(&client, KEYS, VALUE_BYTES);
+        let expected = client.range(everything()).expect("a range").kvs;
+        let call = runtime.block_on(call.open());
+        let revision = client.put("other", "").expect("a put");
+        client.compact(pb::CompactionRequest { revision, physical: true }).expect("a compaction");
+        client.defragment().expect("a defragmentation");
+        assert!((1.0..3e6).contains(&used(&member, "lists")));
+        let body = runtime.block_on(call.into_body().collect()).expect("a body").to_bytes();
+        let deleted = if is_txn {
+            let mut response = pb::TxnResponse::decode(body.slice(5..)).expect("a response");
+            match response.responses.remove(0).response {
+                Some(Response::ResponseDeleteRange(deleted)) => deleted,
+                _ => panic!("no delete"),
+            }
+        } else {
+            pb::DeleteRangeResponse::decode(body.slice(5..)).expect("a response")
+        };
+        assert_eq!(deleted.header.map(|header| header.revision), Some(revision - 1));
+        assert!(deleted.deleted == KEYS as i64 && deleted.prev_kvs == expected);
+    }
 }
 
 #[test]
-fn results_that_cannot_be_paged_are_reserved_or_refused() {
+fn the_previous_values_in_the_events_of_one_revision_arrive_whole() {
     if !server_is_ours() {
         return;
     }
@@ -167,9 +178,7 @@ fn results_that_cannot_be_paged_are_reserved_or_refused() {
     let member = fixture.start(TIGHT);
     let client = member.client();
     fill(&client, KEYS, VALUE_BYTES);
-    let refused = client.delete(delete_returning("k/", "k0"));
-    assert_eq!(refused.expect_err("too large").code, Code::ResourceExhausted);
-    let served = client.delete(delete_returning("k/1", "k/2")).expect("it fits");
+    let served = client.delete(delete_returning("k/1", "k/2")).expect("a delete");
     assert_eq!(served.prev_kvs.len(), 111);
     let revision = served.header.expect("a header").revision + 1;
     client.delete_prefix("k/").expect("a delete");

@@ -1,16 +1,19 @@
-//! Lays out a `TxnResponse` whose key-values are still on disk.
+//! Lays out the response to a txn or a delete whose key-values are still on disk.
 
 use std::collections::VecDeque;
 
-use etcd_apply::FrozenTxn;
+use etcd_apply::{FrozenTxn, PagedResults};
+use etcd_budget::Reservation;
 use etcd_mvcc::{FrozenRange, RangeResult};
 use etcd_proto::etcdserverpb::response_op::Response;
-use etcd_proto::etcdserverpb::{RangeResponse, ResponseHeader, ResponseOp, TxnResponse};
+use etcd_proto::etcdserverpb::{
+    DeleteRangeResponse, RangeResponse, ResponseHeader, ResponseOp, TxnResponse,
+};
 use prost::Message as _;
 
-use crate::Error;
 use crate::leader_id::Header;
-use crate::long_response::{Contents, Piece, field_start, range_pieces};
+use crate::long_response::{Contents, LongResponse, Piece, field_start, range_pieces};
+use crate::{Api, Error};
 
 /// The field `responses` of `TxnResponse`.
 const RESPONSES: u32 = 3;
@@ -23,16 +26,43 @@ const RESPONSE_TXN: u32 = 4;
 /// What a range, put or delete returns.
 type OperationResult = Option<RangeResult<FrozenRange>>;
 
+impl Api {
+    /// Measures what a write has returned, and makes a response of it.
+    pub(crate) async fn page_results(
+        &self,
+        results: PagedResults,
+        memory: Reservation,
+        lay_out: impl FnOnce(Vec<OperationResult>) -> Result<Contents, Error>,
+    ) -> Result<Box<LongResponse>, Error> {
+        let measured = self.budget().read(move || (results.measure(), memory));
+        let (results, memory) = measured.await.ok_or(Error::Stopped)?;
+        Ok(LongResponse::new(lay_out(results?)?, memory).await)
+    }
+}
+
+/// Joins the reply to a delete, without its header, and the previous key-values.
+pub(crate) fn of_delete(
+    header: &Header,
+    reply: &DeleteRangeResponse,
+    mut results: Vec<OperationResult>,
+) -> Result<Contents, Error> {
+    let previous = results.pop().flatten().ok_or_else(Error::unexpected_reply)?.kvs.into_deleted();
+    let mut head = Vec::new();
+    header.put_field(&mut head);
+    reply.encode_raw(&mut head);
+    Ok(Contents::Paged([Piece::Encoded(head), Piece::KeyValues(Box::new(previous))].into()))
+}
+
 /// The response to a read-only txn.
 pub(crate) fn of_read(header: Header, txn: FrozenTxn) -> Result<Contents, Error> {
     let range = ResponseOp { response: Some(Response::ResponseRange(RangeResponse::default())) };
     let responses = vec![range; txn.ranges.len()];
     let reply = TxnResponse { header: None, succeeded: txn.succeeded, responses };
-    of_reply(header, &reply, txn.ranges.into_iter().map(Some).collect())
+    of_txn(header, &reply, txn.ranges.into_iter().map(Some).collect())
 }
 
 /// Joins a reply without key-values and the results of its operations. Recurses into nested txns.
-pub(crate) fn of_reply(
+pub(crate) fn of_txn(
     header: Header,
     reply: &TxnResponse,
     results: Vec<OperationResult>,

@@ -1,0 +1,43 @@
+//! The route of DeleteRange, whose previous key-values may be sent page by page.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use axum::body::HttpBody;
+use axum::http::{Request, Response};
+use bytes::Bytes;
+use prost::Message as _;
+use tonic::body::Body;
+
+use crate::kv::KvService;
+use crate::long_response::ReadResponse;
+use crate::message_decoder::MessageDecoder;
+use crate::{Api, request_decoding, unary_fast_path};
+
+pub(crate) async fn serve<B>(
+    api: Arc<Api>,
+    request: Request<B>,
+) -> Result<Response<Body>, Infallible>
+where
+    B: HttpBody<Data = Bytes> + Send + 'static,
+    B::Error: Into<axum::BoxError> + Send,
+{
+    let (caller, message, _memory) =
+        match request_decoding::one(&api, MessageDecoder::default(), request).await {
+            Ok(decoded) => decoded,
+            Err(refusal) => return Ok(refusal),
+        };
+    let service = KvService::new(api);
+    let mut response = match service.execute_delete(&caller, message).await {
+        Ok(ReadResponse::Short(response)) => response,
+        Ok(ReadResponse::Long(response)) => return Ok(response.respond()),
+        Err(status) => return Ok(status.into_http()),
+    };
+    let header = service.api.with_leader(response.header.take().unwrap_or_default());
+    let len = header.field_len() + response.encoded_len();
+    let encoded = unary_fast_path::encode(len, |target| {
+        header.put_field(target);
+        response.encode_raw(target);
+    });
+    unary_fast_path::respond_holding(encoded, service.api.count_response(&caller, None, len))
+}
