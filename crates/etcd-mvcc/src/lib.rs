@@ -17,6 +17,7 @@
 mod metrics;
 mod revision;
 mod error;
+mod common_prefix;
 mod key_range;
 mod fields;
 mod query;
@@ -27,6 +28,7 @@ mod index;
 mod schedule;
 mod hash_cache;
 mod sorted_run;
+mod merge;
 mod load;
 mod replica;
 mod store;

@@ -8,9 +8,10 @@ use etcd_storage::{RowSummary, Storage, Summaries, Table};
 
 use crate::Error;
 use crate::index::{Change, Index, TreeBuilder};
+use crate::merge::merge;
 use crate::record::{self, Record};
 use crate::revision::{Kind, RecordKey};
-use crate::sorted_run::{self, RunBuilder, SortedRun};
+use crate::sorted_run::{RunBuilder, SortedRun};
 
 /// The key in `Table::Meta` of the last scheduled compaction. Its value is a record key with sub 0.
 pub(crate) const SCHEDULED: &[u8] = b"scheduledCompactRev";
@@ -82,7 +83,7 @@ fn read_all(storage: &Storage, run_bytes: usize) -> Result<(TreeBuilder, i64), E
         Ok::<_, Error>(runs)
     })?;
     let (mut tree, mut last) = (TreeBuilder::default(), 0);
-    sorted_run::merge(runs, |key, revision, change| {
+    merge(runs, |key, revision, change| {
         last = last.max(revision.main);
         tree.push(key, revision, change);
     });

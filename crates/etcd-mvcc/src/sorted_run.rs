@@ -1,27 +1,27 @@
-//! Sorts the changes of a whole store by key: in runs that are packed in memory, and then merged.
+//! Sorts a part of the changes of a store by key, and packs them in memory.
 
-use std::cmp::Ordering;
-use std::collections::binary_heap::{BinaryHeap, PeekMut};
 use std::ops::Range;
 
 use prost::encoding::{decode_varint, encode_varint};
 
 use crate::Revision;
+use crate::common_prefix::common_prefix_len;
 use crate::index::Change;
 
 /// A run is packed into chunks of about this length, which the merge frees as it goes.
 const CHUNK_BYTES: usize = 16 << 10;
 /// The maximum length of the numbers of a packed change.
 const NUMBERS_BYTES_MAX: usize = 70;
+/// How many bytes of the keys one pass of the sort compares.
+const DIGIT_BYTES: usize = 11;
 
 /// Changes that are not sorted yet.
 #[derive(Default)]
 pub(crate) struct RunBuilder {
     /// The keys of all changes, one after the other.
     keys: Vec<u8>,
-    /// Where the key of each change is, and its index in `changes`.
-    order: Vec<(Range<u32>, u32)>,
-    changes: Vec<(Revision, Change)>,
+    /// Each with the place of its key.
+    changes: Vec<(Range<u32>, Revision, Change)>,
 }
 
 impl RunBuilder {
@@ -30,25 +30,21 @@ impl RunBuilder {
         let narrow = |len: usize| u32::try_from(len).expect("runs are bounded");
         let start = narrow(self.keys.len());
         self.keys.extend_from_slice(key);
-        self.order.push((start..narrow(self.keys.len()), narrow(self.changes.len())));
-        self.changes.push((revision, change));
+        self.changes.push((start..narrow(self.keys.len()), revision, change));
     }
 
     /// About how much memory the changes take.
     pub(crate) fn bytes(&self) -> usize {
-        self.keys.len() + size_of_val(&self.order[..]) + size_of_val(&self.changes[..])
+        self.keys.len() + size_of_val(&self.changes[..])
     }
 
     /// Takes all changes. Each key is packed without the prefix that it shares with the one before.
     pub(crate) fn take_sorted(&mut self) -> SortedRun {
-        let key = |range: &Range<u32>| &self.keys[range.start as usize..range.end as usize];
-        // The sort is stable, so the changes of a key stay in revision order.
-        self.order.sort_by(|a, b| key(&a.0).cmp(key(&b.0)));
         let (mut chunks, mut before) = (Vec::<Vec<u8>>::new(), &[][..]);
-        for (range, index) in self.order.drain(..) {
-            let (key, (Revision { main, sub }, change)) =
-                (key(&range), self.changes[index as usize]);
-            let shared = key.iter().zip(before).take_while(|(a, b)| a == b).count();
+        for index in self.order() {
+            let (key, (_, Revision { main, sub }, change)) =
+                (self.key(index), self.changes[index].clone());
+            let shared = common_prefix_len(key, before);
             let room = key.len() - shared + NUMBERS_BYTES_MAX;
             if chunks.last().is_none_or(|chunk| chunk.capacity() - chunk.len() < room) {
                 chunks.push(Vec::with_capacity(CHUNK_BYTES.max(room)));
@@ -73,25 +69,62 @@ impl RunBuilder {
         let (revision, change) = (Revision::default(), Change::Tombstone);
         SortedRun { key: Vec::new(), revision, change, chunks, offset: 0 }
     }
+
+    fn key(&self, index: usize) -> &[u8] {
+        let Range { start, end } = self.changes[index].0;
+        &self.keys[start as usize..end as usize]
+    }
+
+    /// The indexes of the changes, by key and then by revision.
+    ///
+    /// Keys have long common prefixes, which a comparison would read again each time. So each pass sorts integers:
+    /// the next bytes of the key, how many they are, and the index. Only ties need another pass.
+    fn order(&self) -> impl Iterator<Item = usize> + use<> {
+        let index = |item: u128| item as u32 as usize;
+        let mut items: Vec<u128> = (0..self.changes.len() as u128).collect();
+        let mut ties = vec![(0..items.len(), 0)];
+        while let Some((range, depth)) = ties.pop() {
+            let (mut start, tied) = (range.start, &mut items[range]);
+            for item in tied.iter_mut() {
+                let rest = &self.key(index(*item))[depth..];
+                let (mut bytes, len) = (item.to_be_bytes(), rest.len().min(DIGIT_BYTES));
+                bytes[..DIGIT_BYTES].fill(0);
+                bytes[..len].copy_from_slice(&rest[..len]);
+                bytes[DIGIT_BYTES] = len as u8;
+                *item = u128::from_be_bytes(bytes);
+            }
+            tied.sort_unstable();
+            for equal in tied.chunk_by(|a, b| a >> u32::BITS == b >> u32::BITS) {
+                if equal.len() > 1
+                    && usize::from(equal[0].to_be_bytes()[DIGIT_BYTES]) == DIGIT_BYTES
+                {
+                    ties.push((start..start + equal.len(), depth + DIGIT_BYTES));
+                }
+                start += equal.len();
+            }
+        }
+        items.into_iter().map(index)
+    }
 }
 
 /// Changes in the order of key and revision, of which one is unpacked.
 pub(crate) struct SortedRun {
-    key: Vec<u8>,
-    revision: Revision,
-    change: Change,
+    pub(crate) key: Vec<u8>,
+    pub(crate) revision: Revision,
+    pub(crate) change: Change,
     /// The next chunk is the last one.
     chunks: Vec<Vec<u8>>,
     offset: usize,
 }
 
 impl SortedRun {
-    /// Unpacks the next change. Returns whether there is one.
-    fn advance(&mut self) -> bool {
-        let Some(chunk) = self.chunks.last() else { return false };
+    /// Unpacks the next change. Returns how many bytes its key shares with the one before; `None` at the end.
+    pub(crate) fn advance(&mut self) -> Option<usize> {
+        let chunk = self.chunks.last()?;
         let mut left = &chunk[self.offset..];
         let number = |left: &mut &[u8]| decode_varint(left).expect("it was packed here");
-        self.key.truncate(number(&mut left) as usize);
+        let shared = number(&mut left) as usize;
+        self.key.truncate(shared);
         let len = number(&mut left) as usize;
         self.key.extend_from_slice(&left[..len]);
         left = &left[len..];
@@ -111,39 +144,6 @@ impl SortedRun {
             self.chunks.pop();
             self.offset = 0;
         }
-        true
-    }
-}
-
-/// The run with the least change is the greatest, and so on top of a heap.
-impl Ord for SortedRun {
-    fn cmp(&self, other: &SortedRun) -> Ordering {
-        other.key.cmp(&self.key).then_with(|| other.revision.cmp(&self.revision))
-    }
-}
-
-impl PartialOrd for SortedRun {
-    fn partial_cmp(&self, other: &SortedRun) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl PartialEq for SortedRun {
-    fn eq(&self, other: &SortedRun) -> bool {
-        self.cmp(other).is_eq()
-    }
-}
-
-impl Eq for SortedRun {}
-
-/// Passes the changes of all runs to `visit`, in the order of key and revision.
-pub(crate) fn merge(mut runs: Vec<SortedRun>, mut visit: impl FnMut(&[u8], Revision, Change)) {
-    runs.retain_mut(SortedRun::advance);
-    let mut heap: BinaryHeap<_> = runs.iter_mut().collect();
-    while let Some(mut run) = heap.peek_mut() {
-        visit(&run.key, run.revision, run.change);
-        if !run.advance() {
-            PeekMut::pop(run);
-        }
+        Some(shared)
     }
 }

@@ -2,6 +2,8 @@
 
 use std::cmp::Ordering;
 
+use crate::common_prefix::common_prefix_len;
+
 /// A sorted list of byte strings in one allocation.
 ///
 /// The keys of a node mostly share a prefix, and differ soon after it. So a search compares the
@@ -177,11 +179,6 @@ impl PackedKeys {
             start = slot.end as usize;
         }
     }
-}
-
-/// The length of the common prefix of two keys.
-fn common_prefix_len(one: &[u8], other: &[u8]) -> usize {
-    one.iter().zip(other).take_while(|(a, b)| a == b).count()
 }
 
 /// The four bytes of a key after its first `prefix_len` ones, as a number that compares as they do.

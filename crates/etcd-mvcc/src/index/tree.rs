@@ -9,6 +9,7 @@ use std::ops::ControlFlow;
 use super::key_history::{Change, KeyHistory, KeyState};
 use super::packed_keys::{PackedKeys, grow};
 use crate::Revision;
+use crate::common_prefix::common_prefix_len;
 use crate::revision::Kind;
 
 /// The maximum number of keys of a leaf, and of children of a branch. A node has one more right
@@ -418,7 +419,7 @@ impl TreeBuilder {
 
 /// The shortest prefix of `first` that is greater than `last`. It takes less memory than a whole key.
 fn separator(last: &[u8], first: &[u8]) -> Vec<u8> {
-    let common = last.iter().zip(first).take_while(|(a, b)| a == b).count();
+    let common = common_prefix_len(last, first);
     first[..=common].to_vec()
 }
 
