@@ -21,7 +21,7 @@ use crate::log_records::{
 };
 use crate::openraft_types::{Commands, LogId, RaftEntry, RaftPayload, TypeConfig, Vote};
 use crate::retention_pins::RetentionPins;
-use crate::tasks::TaskGuard;
+use crate::tasks::{TaskGuard, Tasks};
 use crate::{Error, LogStats, Position};
 
 /// The most bytes of recent entries in memory, for replication and for the state machine.
@@ -95,6 +95,7 @@ struct Shared {
     retention_pins: RetentionPins,
     snapshot_due: Notify,
     first_error: FirstError,
+    tasks: Tasks,
     _guard: TaskGuard,
 }
 
@@ -121,7 +122,7 @@ impl LogStore {
     pub(crate) fn open(
         log: Log,
         first_error: FirstError,
-        guard: TaskGuard,
+        tasks: &Tasks,
     ) -> Result<LogStore, Error> {
         let indexes = log.indexes();
         let purged = purged_of(&log)?;
@@ -144,7 +145,8 @@ impl LogStore {
             retention_pins: RetentionPins::default(),
             snapshot_due: Notify::new(),
             first_error,
-            _guard: guard,
+            tasks: tasks.clone(),
+            _guard: tasks.guard(),
         };
         Ok(LogStore { shared: Arc::new(shared) })
     }
@@ -225,6 +227,21 @@ impl LogStore {
         Ok(take_bytes(entries.into_iter(), limit_bytes))
     }
 
+    /// Reads a message of entries from disk on a blocking thread, so that no proposal waits while a follower catches
+    /// up. `None` if they are in memory, if the log has changed under the read, or after an error.
+    async fn read_old(&self, range: Range<u64>) -> Option<Vec<RaftEntry>> {
+        let removals = |tail: &Tail| (tail.truncations, tail.purged);
+        let before = {
+            let tail = self.shared.tail.lock();
+            let is_recent =
+                tail.entries.front().is_some_and(|first| first.log_id.index <= range.start);
+            (!is_recent).then(|| removals(&tail))?
+        };
+        let store = self.clone();
+        let read = self.shared.tasks.run_blocking(move || store.read(range, MESSAGE_BYTES)).await;
+        read.ok()?.ok().filter(|_| removals(&self.shared.tail.lock()) == before)
+    }
+
     fn submit_synced(&self, operation: LogOperation) -> oneshot::Receiver<io::Result<()>> {
         let (done, result) = oneshot::channel();
         let first_error = self.shared.first_error.clone();
@@ -281,6 +298,9 @@ impl RaftLogReader<TypeConfig> for LogStore {
         start: u64,
         end: u64,
     ) -> Result<Vec<RaftEntry>, io::Error> {
+        if let Some(entries) = self.read_old(start..end).await {
+            return Ok(entries);
+        }
         self.read(start..end, MESSAGE_BYTES)
     }
 }

@@ -2,6 +2,7 @@
 
 mod disk;
 mod starting;
+mod transferring;
 mod members;
 mod listening;
 mod reading;
@@ -23,7 +24,7 @@ use tonic::service::Routes;
 
 use crate::channels::Channels;
 use crate::first_error::FirstError;
-use crate::leader::{Leader, LeaderWatch};
+use crate::leader::LeaderWatch;
 use crate::leader_confirmation::confirm_leader;
 use crate::leader_loss::LeaderLoss;
 use crate::log_store::LogView;
@@ -38,7 +39,7 @@ use crate::retention::purge_log;
 use crate::state_machine_adapter::{Applier, OpenRaft, PublishedState, StateMachineAdapter};
 use crate::state_proposal::StateProposal;
 use crate::tasks::{BlockingExecutor, Failure, Tasks, Thread};
-use crate::transfer::transfer_leader;
+use crate::transfer::{Fallback, transfer_leader};
 use crate::waiters::Waiters;
 use crate::{
     Applied, DiskSpace, Error, LogStats, Membership, Metrics, Position, ProposeError, ReadError,
@@ -117,6 +118,7 @@ trait Core: Send + Sync {
         &'c self,
         leader: &'c LeaderWatch,
         target: MemberId,
+        fallback: Fallback,
         election_timeout: Duration,
         tasks: &'c Tasks,
     ) -> BoxFuture<'c, Result<(), TransferError>>;
@@ -135,10 +137,11 @@ impl<M: StateMachine> Core for CoreOf<M> {
         &'c self,
         leader: &'c LeaderWatch,
         target: MemberId,
+        fallback: Fallback,
         election_timeout: Duration,
         tasks: &'c Tasks,
     ) -> BoxFuture<'c, Result<(), TransferError>> {
-        Box::pin(transfer_leader(&self.raft, leader, target, election_timeout, tasks))
+        Box::pin(transfer_leader(&self.raft, leader, target, fallback, election_timeout, tasks))
     }
 
     fn confirm_leader<'c>(&'c self, peers: &'c Peers) -> BoxFuture<'c, Option<Position>> {
@@ -209,7 +212,7 @@ impl<R: Send + 'static> Raft<R> {
         let (first_error, metrics) = (FirstError::default(), Arc::<Metrics>::default());
         let peers = peers(&options, framed, &metrics, &tasks);
         let applied = Applied::load(machine.storage())?;
-        let log = open_log(options.log, &applied, first_error.clone(), tasks.guard()).await?;
+        let log = open_log(options.log, &applied, first_error.clone(), &tasks).await?;
         let waiters = Arc::new(Waiters::new(first_proposal_id(options.member)));
         let (published, applied_position, members) =
             PublishedState::new(&applied, machine.members());
@@ -473,51 +476,6 @@ impl<R: Send + 'static> Raft<R> {
     /// etcd checks it for streams that require a leader. Never completes once the member stops.
     pub fn leader_lost(&self) -> impl Future<Output = ()> + Send + use<R> {
         self.shared.leader_loss.detected()
-    }
-
-    /// Transfers leadership to `target`, and waits until this member knows it as the leader. If the target does not
-    /// respond or lacks committed entries for an election timeout, this member remains the leader. If it fails later,
-    /// this member campaigns again.
-    ///
-    /// # Errors
-    /// See [`TransferError`].
-    pub async fn transfer_leader(
-        &self,
-        target: MemberId,
-        deadline: Instant,
-    ) -> Result<(), TransferError> {
-        let mut metrics = self.shared.leader.metrics.clone();
-        if self.shared.leader.current() != Leader::This {
-            return Err(TransferError::NotLeader);
-        }
-        if !metrics.with(|metrics| metrics.membership_config.voter_ids().any(|id| id == target.0)) {
-            return Err(TransferError::BadTarget);
-        }
-        if target == self.shared.member {
-            return Ok(());
-        }
-        let shared = &self.shared;
-        let transferred = async {
-            let limit = shared.election_timeout;
-            shared.core.transfer_leader(&shared.leader, target, limit, &shared.tasks).await?;
-            let leads = |metrics: &RaftMetrics<TypeConfig>| {
-                (metrics.current_leader == Some(target.0)).then_some(())
-            };
-            metrics.wait_for(leads).await.map_err(|_| TransferError::Stopped)
-        };
-        let transferred = tokio::time::timeout_at(deadline, transferred).await;
-        transferred.unwrap_or(Err(TransferError::TimedOut))
-    }
-
-    /// The other voter with the longest log. `None` if this member does not lead, or there is no other voter.
-    pub fn successor(&self) -> Option<MemberId> {
-        self.shared.leader.successor(self.shared.member)
-    }
-
-    /// The same among the voters that have enough disk space to lead.
-    pub fn successor_with_disk_space(&self) -> Option<MemberId> {
-        let disk_spaces = self.shared.peers.disk_spaces();
-        self.shared.leader.successor_among(self.shared.member, |id| disk_spaces.may_lead(id))
     }
 
     /// Sets the free space of this member's disks. At the start it is `Enough`.

@@ -19,7 +19,7 @@ use crate::openraft_types::{LogId, Membership, Node, StoredMembership, TypeConfi
 use crate::state_machine_adapter::OpenRaft;
 use crate::tasks::Tasks;
 use crate::timing::Timing;
-use crate::transfer::transfer_leader;
+use crate::transfer::{Fallback, transfer_leader};
 use crate::{Position, StateMachine};
 
 /// Changes that wait for the ones before them. More callers wait for room in the queue.
@@ -248,7 +248,9 @@ impl<M: StateMachine> Reconfiguration<M> {
             return false;
         };
         let (raft, limit) = (&self.context.raft, self.context.timing.election_timeout);
-        transfer_leader(raft, &self.leader, successor, limit, &self.tasks).await.is_ok()
+        transfer_leader(raft, &self.leader, successor, Fallback::AskAnother, limit, &self.tasks)
+            .await
+            .is_ok()
     }
 
     /// Appends the entry of a change, if the membership is still `current`.

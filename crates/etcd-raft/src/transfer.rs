@@ -15,14 +15,22 @@ use crate::state_machine_adapter::OpenRaft;
 use crate::tasks::Tasks;
 use crate::{StateMachine, TransferError};
 
+/// What the leader does if the target has not taken over an election timeout after its check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fallback {
+    LeadAgain,
+    /// For a leader that leaves, or cannot serve.
+    AskAnother,
+}
+
 /// Makes `target` the leader, if it answers and has all committed entries within an election timeout.
 ///
-/// If the target does not lead an election timeout later, this member tries to lead again. A task does all this, also
-/// when the caller stops waiting.
+/// A task does this and the `fallback`, also when the caller stops waiting.
 pub(crate) async fn transfer_leader<M: StateMachine>(
     raft: &OpenRaft<M>,
     leader: &LeaderWatch,
     target: MemberId,
+    fallback: Fallback,
     election_timeout: Duration,
     tasks: &Tasks,
 ) -> Result<(), TransferError> {
@@ -30,7 +38,7 @@ pub(crate) async fn transfer_leader<M: StateMachine>(
     let (raft, leader) = (raft.clone(), leader.clone());
     tasks.spawn(async move {
         // The caller may have gone.
-        let _ = done.send(transfer(&raft, &leader, target, election_timeout).await);
+        let _ = done.send(transfer(&raft, &leader, target, fallback, election_timeout).await);
     });
     result.await.unwrap_or(Err(TransferError::Stopped))
 }
@@ -39,6 +47,7 @@ async fn transfer<M: StateMachine>(
     raft: &OpenRaft<M>,
     leader: &LeaderWatch,
     target: MemberId,
+    fallback: Fallback,
     election_timeout: Duration,
 ) -> Result<(), TransferError> {
     wait_until_ready(raft, leader, target, election_timeout).await?;
@@ -54,7 +63,15 @@ async fn transfer<M: StateMachine>(
     match timeout_at(Instant::now() + election_timeout, replaced).await {
         Ok(replaced) => replaced.map_err(|_| TransferError::Stopped),
         Err(_) => {
-            campaign_again(raft, term, target).await.map_err(|_| TransferError::Stopped)?;
+            let done = match (fallback, leader.successor_among(own, |id| id != target.0)) {
+                (Fallback::AskAnother, Some(other)) => {
+                    tracing::warn!(%target, %other, "leader transfer failed; asking another member");
+                    raft.trigger().transfer_leader(other.0).await
+                }
+                (Fallback::AskAnother, None) => Ok(()),
+                (Fallback::LeadAgain, _) => campaign_again(raft, term, target).await,
+            };
+            done.map_err(|_| TransferError::Stopped)?;
             Err(TransferError::TimedOut)
         }
     }

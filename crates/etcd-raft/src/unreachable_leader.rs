@@ -19,7 +19,7 @@ use crate::network::{Peers, Purpose};
 use crate::peer_call::{PeerCall, ping_request};
 use crate::state_machine_adapter::OpenRaft;
 use crate::tasks::Tasks;
-use crate::transfer::transfer_leader;
+use crate::transfer::{Fallback, transfer_leader};
 
 /// The most queued reports. Followers repeat those that are dropped.
 const QUEUE: usize = 16;
@@ -97,7 +97,15 @@ async fn step_down<M: StateMachine>(
             "no quorum can connect to this leader's peer URLs; transferring leadership"
         );
         // If it fails, the followers report again.
-        let _ = transfer_leader(&raft, &leader, successor, election_timeout, &tasks).await;
+        let _ = transfer_leader(
+            &raft,
+            &leader,
+            successor,
+            Fallback::AskAnother,
+            election_timeout,
+            &tasks,
+        )
+        .await;
         reported.clear();
     }
 }

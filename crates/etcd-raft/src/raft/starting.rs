@@ -30,7 +30,7 @@ use crate::read_index::ReadIndexLoop;
 use crate::reconfiguration::{Context, Reconfiguration};
 use crate::snapshot_transfer::SnapshotReceiver;
 use crate::state_machine_adapter::OpenRaft;
-use crate::tasks::{BlockingExecutor, TaskGuard, Tasks, Thread};
+use crate::tasks::{BlockingExecutor, Tasks, Thread};
 use crate::timers;
 use crate::timing::Timing;
 use crate::unreachable_leader;
@@ -202,10 +202,10 @@ pub(super) async fn open_log(
     log: Log,
     applied: &Applied,
     first_error: FirstError,
-    guard: TaskGuard,
+    tasks: &Tasks,
 ) -> Result<LogStore, Error> {
     purge_if_diverged(&log, applied.position).await?;
-    let log = LogStore::open(log, first_error, guard)?;
+    let log = LogStore::open(log, first_error, tasks)?;
     check_continuity(applied.position, log.purged()).map_err(Error::Damaged)?;
     Ok(log)
 }

@@ -89,25 +89,38 @@ fn a_pair_recovers_if_the_target_of_a_transfer_crashes() {
     });
 }
 
+/// Returns whether the old leader leads afterwards.
+async fn transfer_to_a_member_that_crashes_after_its_check(resigns: bool) -> bool {
+    let cluster = Cluster::new(Config { members: 3, ..PAIR }).await;
+    let leader = cluster.member(cluster.leader()).expect("it runs");
+    let target = leader.id % 3 + 1;
+    sleep(Duration::from_secs(1)).await;
+    // The target passes the check, but cannot save its own vote.
+    cluster.member(target).expect("it runs").disk.log_speed.send_replace(Speed::Stalled);
+    let transfer = async {
+        match resigns {
+            true => leader.raft.resign(MemberId(target), deadline()).await,
+            false => leader.raft.transfer_leader(MemberId(target), deadline()).await,
+        }
+    };
+    let crash = async {
+        sleep(Duration::from_millis(100)).await;
+        cluster.crash([target], Crash::PowerCut).await;
+        timeout(Duration::from_millis(1100), leader.clone().write()).await
+    };
+    let results = tokio::join!(transfer, crash);
+    assert!(matches!(results, (Err(TransferError::TimedOut), Ok(true))), "{results:?}");
+    cluster.leader() == leader.id
+}
+
 #[test]
-fn the_leader_goes_on_if_the_target_of_a_transfer_crashes_after_its_check() {
-    check(4, async {
-        let cluster = Cluster::new(Config { members: 3, ..PAIR }).await;
-        let leader = cluster.member(cluster.leader()).expect("it runs");
-        let target = leader.id % 3 + 1;
-        sleep(Duration::from_secs(1)).await;
-        // The target passes the check, but cannot save its own vote.
-        cluster.member(target).expect("it runs").disk.log_speed.send_replace(Speed::Stalled);
-        let crash = async {
-            sleep(Duration::from_millis(100)).await;
-            cluster.crash([target], Crash::PowerCut).await;
-            timeout(Duration::from_millis(1100), leader.clone().write()).await
-        };
-        let results =
-            tokio::join!(leader.raft.transfer_leader(MemberId(target), deadline()), crash);
-        assert!(matches!(results, (Err(TransferError::TimedOut), Ok(true))), "{results:?}");
-        assert_eq!(cluster.leader(), leader.id);
-    });
+fn the_leader_goes_on_after_a_failed_transfer() {
+    check(3, async { assert!(transfer_to_a_member_that_crashes_after_its_check(false).await) });
+}
+
+#[test]
+fn another_member_leads_after_a_failed_resignation() {
+    check(3, async { assert!(!transfer_to_a_member_that_crashes_after_its_check(true).await) });
 }
 
 #[test]

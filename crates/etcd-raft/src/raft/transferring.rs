@@ -1,0 +1,79 @@
+//! Transfers of leadership, and the choice of their target.
+
+use etcd_membership::MemberId;
+use openraft::RaftMetrics;
+use tokio::time::Instant;
+
+use super::Raft;
+use crate::TransferError;
+use crate::leader::Leader;
+use crate::openraft_types::TypeConfig;
+use crate::transfer::Fallback;
+
+impl<R: Send + 'static> Raft<R> {
+    /// Transfers leadership to `target`, and waits until this member knows it as the leader. If the target does not
+    /// respond or lacks committed entries for an election timeout, this member remains the leader. If it fails later,
+    /// this member campaigns again.
+    ///
+    /// # Errors
+    /// See [`TransferError`].
+    pub async fn transfer_leader(
+        &self,
+        target: MemberId,
+        deadline: Instant,
+    ) -> Result<(), TransferError> {
+        self.transfer(target, Fallback::LeadAgain, deadline).await
+    }
+
+    /// As [`Raft::transfer_leader`], for a member that should not lead any longer. If the target fails after it has
+    /// responded, another member is asked to lead.
+    ///
+    /// # Errors
+    /// See [`TransferError`].
+    pub async fn resign(&self, target: MemberId, deadline: Instant) -> Result<(), TransferError> {
+        self.transfer(target, Fallback::AskAnother, deadline).await
+    }
+
+    async fn transfer(
+        &self,
+        target: MemberId,
+        fallback: Fallback,
+        deadline: Instant,
+    ) -> Result<(), TransferError> {
+        let mut metrics = self.shared.leader.metrics.clone();
+        if self.shared.leader.current() != Leader::This {
+            return Err(TransferError::NotLeader);
+        }
+        if !metrics.with(|metrics| metrics.membership_config.voter_ids().any(|id| id == target.0)) {
+            return Err(TransferError::BadTarget);
+        }
+        if target == self.shared.member {
+            return Ok(());
+        }
+        let shared = &self.shared;
+        let transferred = async {
+            let limit = shared.election_timeout;
+            shared
+                .core
+                .transfer_leader(&shared.leader, target, fallback, limit, &shared.tasks)
+                .await?;
+            let leads = |metrics: &RaftMetrics<TypeConfig>| {
+                (metrics.current_leader == Some(target.0)).then_some(())
+            };
+            metrics.wait_for(leads).await.map_err(|_| TransferError::Stopped)
+        };
+        let transferred = tokio::time::timeout_at(deadline, transferred).await;
+        transferred.unwrap_or(Err(TransferError::TimedOut))
+    }
+
+    /// The other voter with the longest log. `None` if this member does not lead, or there is no other voter.
+    pub fn successor(&self) -> Option<MemberId> {
+        self.shared.leader.successor(self.shared.member)
+    }
+
+    /// The same among the voters that have enough disk space to lead.
+    pub fn successor_with_disk_space(&self) -> Option<MemberId> {
+        let disk_spaces = self.shared.peers.disk_spaces();
+        self.shared.leader.successor_among(self.shared.member, |id| disk_spaces.may_lead(id))
+    }
+}
