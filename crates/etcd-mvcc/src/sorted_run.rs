@@ -14,6 +14,8 @@ const CHUNK_BYTES: usize = 16 << 10;
 const NUMBERS_BYTES_MAX: usize = 70;
 /// How many bytes of the keys one pass of the sort compares.
 const DIGIT_BYTES: usize = 11;
+/// How many changes are fetched into the processor's cache at a time.
+const FETCHED_CHANGES: usize = 128;
 
 /// Changes that are not sorted yet.
 #[derive(Default)]
@@ -41,9 +43,9 @@ impl RunBuilder {
     /// Takes all changes. Each key is packed without the prefix that it shares with the one before.
     pub(crate) fn take_sorted(&mut self) -> SortedRun {
         let (mut chunks, mut before) = (Vec::<Vec<u8>>::new(), &[][..]);
-        for index in self.order() {
-            let (key, (_, Revision { main, sub }, change)) =
-                (self.key(index), self.changes[index].clone());
+        for (key, Revision { main, sub }, change) in
+            self.order().chunks(FETCHED_CHANGES).flat_map(|it| self.fetch(it))
+        {
             let shared = common_prefix_len(key, before);
             let room = key.len() - shared + NUMBERS_BYTES_MAX;
             if chunks.last().is_none_or(|chunk| chunk.capacity() - chunk.len() < room) {
@@ -79,7 +81,7 @@ impl RunBuilder {
     ///
     /// Keys have long common prefixes, which a comparison would read again each time. So each pass sorts integers:
     /// the next bytes of the key, how many they are, and the index. Only ties need another pass.
-    fn order(&self) -> impl Iterator<Item = usize> + use<> {
+    fn order(&self) -> Vec<usize> {
         let index = |item: u128| item as u32 as usize;
         let mut items: Vec<u128> = (0..self.changes.len() as u128).collect();
         let mut ties = vec![(0..items.len(), 0)];
@@ -103,7 +105,18 @@ impl RunBuilder {
                 start += equal.len();
             }
         }
-        items.into_iter().map(index)
+        items.into_iter().map(index).collect()
+    }
+
+    /// Nearly each change and key is a cache miss. In these short loops the processor waits for many at once.
+    fn fetch(&self, indexes: &[usize]) -> Vec<(&[u8], Revision, Change)> {
+        let fetch =
+            |index: &usize| (self.key(*index), self.changes[*index].1, self.changes[*index].2);
+        let fetched: Vec<_> = indexes.iter().map(fetch).collect();
+        for (key, ..) in &fetched {
+            std::hint::black_box((key.first().copied(), key.last().copied()));
+        }
+        fetched
     }
 }
 
