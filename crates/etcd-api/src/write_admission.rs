@@ -9,6 +9,7 @@ use etcd_nesting::Deep;
 use etcd_proto::etcdserverpb::range_request::SortTarget;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{RangeRequest, TxnRequest};
+use tokio::time::Instant;
 
 use crate::admission::SMALL_BYTES;
 use crate::caller::Caller;
@@ -53,8 +54,8 @@ impl Api {
         range: &RangeRequest,
         deadline: Deadline,
     ) -> Result<Option<Reservation>, Error> {
-        if self.permit_read(caller, deadline, &range.key, &range.range_end).await.is_err() {
-            return Ok(Some(self.unpermitted_paging(caller)));
+        if let Err(error) = self.permit_read(caller, deadline, &range.key, &range.range_end).await {
+            return self.unpermitted_paging(caller, error, deadline).map(Some);
         }
         let ranges = std::slice::from_ref(range);
         if are_short(&self.views, ranges.iter()) {
@@ -82,8 +83,8 @@ impl Api {
         deadline: Deadline,
     ) -> Result<Option<Reservation>, Error> {
         let check = |views: &Views, user: &Identity| txn.visit(|txn| views.check_txn(user, txn));
-        if self.permit(caller, deadline, check).await.is_err() {
-            return Ok(Some(self.unpermitted_paging(caller)));
+        if let Err(error) = self.permit(caller, deadline, check).await {
+            return self.unpermitted_paging(caller, error, deadline).map(Some);
         }
         let mut ranges = Vec::new();
         txn.visit(|txn| returned_ranges(txn, &mut |range| ranges.push(range.clone())));
@@ -93,9 +94,18 @@ impl Api {
         self.reserve_selections(caller, &ranges).await.map(Some)
     }
 
-    /// The command will be refused, unless this member has yet to apply a new permission.
-    fn unpermitted_paging(&self, caller: &Caller) -> Reservation {
-        self.budget().reservation(Pool::Lists, self.client(caller))
+    /// The command will be refused, unless this member has yet to apply a new permission. So it is proposed if the
+    /// check has left time for that.
+    fn unpermitted_paging(
+        &self,
+        caller: &Caller,
+        error: Error,
+        deadline: Deadline,
+    ) -> Result<Reservation, Error> {
+        if Instant::now() >= deadline.at {
+            return Err(error);
+        }
+        Ok(self.budget().reservation(Pool::Lists, self.client(caller)))
     }
 
     /// The ranges are selected one after the other, and each keeps only what it returns.

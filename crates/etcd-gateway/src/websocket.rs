@@ -160,10 +160,14 @@ async fn write(
         let Ok(frame) = frame else { return };
         // The line is copied into a message, and that into the buffer of the socket.
         let bytes = 3 * text.len();
-        if bytes > 0 && (budget.check_whole(&client, bytes).is_err() || !memory.try_resize(bytes)) {
+        let is_possible = budget.check_whole(&client, bytes);
+        if is_possible.is_err() || bytes > 0 && !memory.try_resize(bytes) {
             drop((text, body, memory));
-            let error = budget.refuse(Pool::Responses, &client).await;
-            let line = GatewayError::new(Code::Unavailable, error.to_string()).line();
+            let (code, error) = match is_possible {
+                Err(too_large) => (Code::ResourceExhausted, too_large),
+                Ok(()) => (Code::Unavailable, budget.refuse(Pool::Responses, &client).await),
+            };
+            let line = GatewayError::new(code, error.to_string()).line();
             send(&mut sink, line.trim_ascii_end()).await;
             return;
         }
