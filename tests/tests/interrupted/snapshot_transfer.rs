@@ -96,10 +96,11 @@ fn check_kills(victim: Victim) {
                 scenario.check();
                 continue;
             }
-            // Later snapshots are larger than the first.
-            std::thread::sleep(usual_time.mul_f64(random.random_range(0.0..2.0)));
+            std::thread::sleep(usual_time.mul_f64(random.random()));
         }
         let was_applied = has_applied(&scenario.cluster.members[lagging]);
+        // The estimate follows the size of the snapshots and the speed of the machine, so that few kills come too late.
+        usual_time = usual_time.mul_f64(if was_applied { 0.5 } else { 1.05 });
         let killed = match victim {
             Victim::Sender => sender,
             Victim::Receiver => lagging,
