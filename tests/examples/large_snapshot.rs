@@ -21,7 +21,8 @@ const PUTS_PER_TXN: usize = 64;
 /// The txns of 5 GB.
 const SLICE_TXNS: usize = 5_000_000_000 / VALUE_BYTES / PUTS_PER_TXN;
 const FILLERS: usize = 4;
-const WRITERS: u32 = 20;
+/// Enough that a put of 0.1 s does not delay the next ones.
+const WRITERS: u32 = 100;
 /// How long puts are timed before and after the join.
 const CALM: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(3600);
@@ -48,6 +49,9 @@ struct Arguments {
     /// Puts of 12 KB a second during the join.
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..))]
     rate: u32,
+    /// Where the new member keeps its data, so that it need not share the leader's disk.
+    #[arg(long, value_name = "DIRECTORY")]
+    join_in: Option<PathBuf>,
 }
 
 fn main() {
@@ -64,7 +68,9 @@ fn main() {
         save(leader, etcdctl, &cluster.home.path().join("snapshot.db"));
     }
     if arguments.join {
-        join(&cluster, leader, arguments.rate);
+        let parent = arguments.join_in.as_deref().unwrap_or(cluster.home.path());
+        let home = tempfile::tempdir_in(parent).expect("a writable directory");
+        join(&cluster, leader, home.path(), arguments.rate);
     }
 }
 
@@ -118,8 +124,8 @@ fn save(member: &Member, etcdctl: &Path, file: &Path) {
     std::fs::remove_file(file).expect("a snapshot");
 }
 
-fn join(cluster: &Cluster, leader: &Member, rate: u32) {
-    let mut new = Member::standalone(cluster.home.path());
+fn join(cluster: &Cluster, leader: &Member, home: &Path, rate: u32) {
+    let mut new = Member::standalone(home);
     new.set_flag(
         "--initial-cluster",
         &format!("{},{}={}", cluster.initial_cluster(), new.name, new.peer_url),
