@@ -123,6 +123,15 @@ mod tests {
     }
 
     #[test]
+    fn a_peek_finds_the_token_and_leaves_it_in_the_request() {
+        for name in [TOKEN, AUTHORIZATION] {
+            let mut request = http::Request::builder().header(name, "a").body(()).expect("valid");
+            assert_eq!(Caller::peek(&request).token(), Some("a"));
+            assert_eq!(Caller::of(&mut request).token(), Some("a"));
+        }
+    }
+
+    #[test]
     fn a_token_may_have_the_prefix_bearer() {
         assert_eq!(token(&[("authorization", "Bearer a")]).as_deref(), Some("a"));
         assert_eq!(token(&[("token", "Bearer a")]).as_deref(), Some("a"));
