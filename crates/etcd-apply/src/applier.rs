@@ -10,7 +10,10 @@ use etcd_lease::{Clock, Lessor};
 use etcd_membership::Members;
 use etcd_mvcc::{Mvcc, Writer};
 use etcd_nesting::with_stack;
-use etcd_proto::etcdserverpb::{AlarmResponse, AlarmType, CompactionResponse, LeaseRevokeResponse};
+use etcd_proto::etcdserverpb::{
+    AlarmResponse, AlarmType, CompactionResponse, DeleteRangeRequest, LeaseRevokeResponse,
+    TxnRequest,
+};
 use etcd_raft::{
     Applied, Entry, Membership, Payload, Position, Proposal, StateMachine, StateMachineError,
 };
@@ -230,18 +233,8 @@ impl Applier {
             Command::Put(request) => CommandResponse::Put(
                 self.write(batch, |txn| execute::put(txn, &request, response_use))?,
             ),
-            Command::DeleteRange(request) => {
-                let response = self.write_paged(batch, response_use, |txn, used, selections| {
-                    execute::delete_range(txn, &request, used, selections)
-                })?;
-                CommandResponse::DeleteRange(response)
-            }
-            Command::Txn(request) => {
-                let response = self.write_paged(batch, response_use, |txn, used, selections| {
-                    execute::txn(txn, &request, used, selections)
-                })?;
-                CommandResponse::Txn(response.into())
-            }
+            Command::DeleteRange(request) => self.delete(&request, response_use, batch)?,
+            Command::Txn(request) => self.txn(&request, response_use, batch)?,
             Command::Compaction(request) => {
                 self.writer.compact(request.revision, batch)?;
                 // etcd reads the revision for its response with a range, which its metrics count.
@@ -298,6 +291,30 @@ impl Applier {
             }
             Command::Unsupported(field) => return Err(Refusal::Unsupported(field).into()),
         })
+    }
+
+    fn delete(
+        &mut self,
+        request: &DeleteRangeRequest,
+        response_use: ResponseUse,
+        batch: &mut Batch,
+    ) -> Result<CommandResponse, Error> {
+        let response = self.write_paged(batch, response_use, |txn, response_use, selections| {
+            execute::delete_range(txn, request, response_use, selections)
+        })?;
+        Ok(CommandResponse::DeleteRange(response))
+    }
+
+    fn txn(
+        &mut self,
+        request: &TxnRequest,
+        response_use: ResponseUse,
+        batch: &mut Batch,
+    ) -> Result<CommandResponse, Error> {
+        let response = self.write_paged(batch, response_use, |txn, response_use, selections| {
+            execute::txn(txn, request, response_use, selections)
+        })?;
+        Ok(CommandResponse::Txn(response.into()))
     }
 
     /// Executes a write whose caller may have asked for its key-values in pages.
