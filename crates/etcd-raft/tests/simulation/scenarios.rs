@@ -104,11 +104,14 @@ async fn transfer_to_a_member_that_crashes_after_its_check(resigns: bool) -> boo
         }
     };
     let crash = async {
-        sleep(Duration::from_millis(100)).await;
+        // The check may have to wait for the next heartbeat.
+        sleep(Duration::from_millis(200)).await;
         cluster.crash([target], Crash::PowerCut).await;
-        timeout(Duration::from_millis(1100), leader.clone().write()).await
+        timeout(Duration::from_millis(1000), leader.clone().write()).await
     };
+    let term = leader.raft.status().term;
     let results = tokio::join!(transfer, crash);
+    assert!(leader.raft.status().term > term, "the transfer has begun");
     assert!(matches!(results, (Err(TransferError::TimedOut), Ok(true))), "{results:?}");
     cluster.leader() == leader.id
 }
