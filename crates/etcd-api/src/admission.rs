@@ -100,17 +100,11 @@ impl Api {
         self.reserve_whole(caller, bytes).await
     }
 
-    /// Counts a response that exists already and must be sent, in `reserved` if there is that.
-    pub(crate) fn count_response(
-        &self,
-        caller: &Caller,
-        reserved: Option<Reservation>,
-        bytes: usize,
-    ) -> Option<Reservation> {
+    /// Counts a response that exists already and must be sent; `None` for a small one.
+    pub(crate) fn count_response(&self, caller: &Caller, bytes: usize) -> Option<Reservation> {
         (bytes > SMALL_BYTES).then(|| {
-            let mut memory = reserved
-                .unwrap_or_else(|| self.budget().reservation(Pool::Responses, self.client(caller)));
-            memory.resize(memory.bytes().min(2 * bytes).max(bytes));
+            let mut memory = self.budget().reservation(Pool::Responses, self.client(caller));
+            memory.resize(bytes);
             memory
         })
     }

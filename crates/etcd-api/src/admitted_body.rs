@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use axum::body::HttpBody;
 use axum::http::Request;
 use bytes::Bytes;
-use etcd_budget::{Pool, Reservation};
+use etcd_budget::{Client, Pool, Reservation};
 use etcd_proto::grpc_framing::PREFIX_BYTES;
 use etcd_transport::Connection;
 use futures_util::future::BoxFuture;
@@ -51,6 +51,7 @@ where
             body: Some(body),
             api: api.clone(),
             caller,
+            client: None,
             prefix: Vec::new(),
             received: 0,
             memory: memory.clone(),
@@ -65,6 +66,8 @@ struct AdmittedBody {
     body: Option<Body>,
     api: Arc<Api>,
     caller: Caller,
+    /// The caller with its user, once a large request is admitted.
+    client: Option<Client>,
     prefix: Vec<u8>,
     /// The bytes that have arrived since the time limit was started.
     received: usize,
@@ -76,18 +79,19 @@ struct AdmittedBody {
 impl AdmittedBody {
     /// The limit is for each part, as a busy member may take long for the whole.
     fn start_time_limit(&mut self) {
-        let (api, caller) = (self.api.clone(), self.caller.clone());
+        let Some(client) = self.client.clone() else { return };
+        let budget = self.api.budget().clone();
         self.received = 0;
         self.failure = Some(Box::pin(async move {
-            api.budget().clone().stall_timeout().await;
-            api.budget().report("stalled-client", &api.client(&caller));
+            budget.clone().stall_timeout().await;
+            budget.report("stalled-client", &client);
             Error::Timeout.into()
         }));
     }
 
     fn inspect(&mut self, data: &[u8]) {
         self.received += data.len();
-        if self.received >= SMALL_BYTES && self.memory.get().is_some() {
+        if self.received >= SMALL_BYTES {
             self.start_time_limit();
         }
         let missing = PREFIX_BYTES - self.prefix.len();
@@ -104,6 +108,7 @@ impl AdmittedBody {
         let mut memory = budget.reservation(Pool::Requests, client.clone());
         if memory.try_resize(bytes) {
             self.memory.get_or_init(|| Mutex::new(memory));
+            self.client = Some(client);
             self.start_time_limit();
         } else {
             self.body = None;

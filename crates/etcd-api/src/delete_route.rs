@@ -6,13 +6,12 @@ use std::sync::Arc;
 use axum::body::HttpBody;
 use axum::http::{Request, Response};
 use bytes::Bytes;
-use prost::Message as _;
 use tonic::body::Body;
 
 use crate::kv::KvService;
 use crate::long_response::ReadResponse;
 use crate::message_decoder::MessageDecoder;
-use crate::{Api, request_decoding, unary_fast_path};
+use crate::{Api, request_decoding, write_response};
 
 pub(crate) async fn serve<B>(
     api: Arc<Api>,
@@ -33,11 +32,5 @@ where
         Ok(ReadResponse::Long(response)) => return Ok(response.respond()),
         Err(status) => return Ok(status.into_http()),
     };
-    let header = service.api.with_leader(response.header.take().unwrap_or_default());
-    let len = header.field_len() + response.encoded_len();
-    let encoded = unary_fast_path::encode(len, |target| {
-        header.put_field(target);
-        response.encode_raw(target);
-    });
-    unary_fast_path::respond_holding(encoded, service.api.count_response(&caller, None, len))
+    write_response::respond(&service.api, &caller, response.header.take(), &response)
 }

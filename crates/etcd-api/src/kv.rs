@@ -139,7 +139,7 @@ impl KvService {
             Some((results, memory)) => {
                 let header = self.api.with_leader(reply.header.take().unwrap_or_default());
                 let lay_out = |results| paged_response::of_delete(&header, &reply, results);
-                let response = Box::pin(self.api.page_results(results, memory, lay_out)).await?;
+                let response = Box::pin(self.api.paged_response(results, memory, lay_out)).await?;
                 (response.len, ReadResponse::Long(response))
             }
         };
@@ -221,7 +221,7 @@ impl KvService {
             return Ok((paged.await?, ended));
         }
         let (succeeded, bytes) = (response.succeeded, response.visit(TxnResponse::encoded_len));
-        let result = ReadResponse::Short((response, self.api.count_response(caller, None, bytes)));
+        let result = ReadResponse::Short((response, self.api.count_response(caller, bytes)));
         Ok((ExecutedTxn { result, succeeded, bytes }, ended))
     }
 
@@ -234,7 +234,7 @@ impl KvService {
     ) -> Result<ExecutedTxn, Error> {
         let header = self.api.with_leader(reply.header.unwrap_or_default());
         let lay_out = |results| reply.visit(|reply| paged_response::of_txn(header, reply, results));
-        let response = self.api.page_results(results, memory, lay_out).await?;
+        let response = self.api.paged_response(results, memory, lay_out).await?;
         let (bytes, succeeded) = (response.len, reply.succeeded);
         Ok(ExecutedTxn { result: ReadResponse::Long(response), succeeded, bytes })
     }

@@ -79,6 +79,7 @@ mod member_status;
 mod snapshot;
 mod downgrade;
 mod maintenance;
+mod write_response;
 mod put_route;
 mod txn_route;
 mod delete_route;

@@ -28,7 +28,7 @@ type OperationResult = Option<RangeResult<FrozenRange>>;
 
 impl Api {
     /// Measures what a write has returned, and makes a response of it.
-    pub(crate) async fn page_results(
+    pub(crate) async fn paged_response(
         &self,
         results: PagedResults,
         memory: Reservation,

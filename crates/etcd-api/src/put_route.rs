@@ -13,7 +13,7 @@ use tonic::body::Body;
 use crate::caller::Caller;
 use crate::kv::KvService;
 use crate::message_decoder::MessageDecoder;
-use crate::{Api, request_decoding, unary_fast_path};
+use crate::{Api, request_decoding, unary_fast_path, write_response};
 
 // The future of an async fn contains its arguments twice, which each call in progress would allocate.
 #[allow(clippy::manual_async_fn, reason = "holds its arguments once")]
@@ -47,12 +47,6 @@ where
             Ok(response) => response,
             Err(status) => return Ok(status.into_http()),
         };
-        let header = service.api.with_leader(response.header.take().unwrap_or_default());
-        let len = header.field_len() + response.encoded_len();
-        let encoded = unary_fast_path::encode(len, |target| {
-            header.put_field(target);
-            response.encode_raw(target);
-        });
-        unary_fast_path::respond_holding(encoded, service.api.count_response(&caller, None, len))
+        write_response::respond(&service.api, &caller, response.header.take(), &response)
     }
 }

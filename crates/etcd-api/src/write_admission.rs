@@ -55,7 +55,7 @@ impl Api {
         deadline: Deadline,
     ) -> Result<Option<Reservation>, Error> {
         if let Err(error) = self.permit_read(caller, deadline, &range.key, &range.range_end).await {
-            return self.unpermitted_paging(caller, error, deadline).map(Some);
+            return self.reserve_without_permission(caller, error, deadline).map(Some);
         }
         let ranges = std::slice::from_ref(range);
         if are_short(&self.views, ranges.iter()) {
@@ -84,7 +84,7 @@ impl Api {
     ) -> Result<Option<Reservation>, Error> {
         let check = |views: &Views, user: &Identity| txn.visit(|txn| views.check_txn(user, txn));
         if let Err(error) = self.permit(caller, deadline, check).await {
-            return self.unpermitted_paging(caller, error, deadline).map(Some);
+            return self.reserve_without_permission(caller, error, deadline).map(Some);
         }
         let mut ranges = Vec::new();
         txn.visit(|txn| returned_ranges(txn, &mut |range| ranges.push(range.clone())));
@@ -94,9 +94,9 @@ impl Api {
         self.reserve_selections(caller, &ranges).await.map(Some)
     }
 
-    /// The command will be refused, unless this member has yet to apply a new permission. So it is proposed if the
-    /// check has left time for that.
-    fn unpermitted_paging(
+    /// An empty reservation, after a failed permission check. The command is still proposed, because this member may
+    /// not have applied a new permission yet. Returns `error` if the check has used up the deadline.
+    fn reserve_without_permission(
         &self,
         caller: &Caller,
         error: Error,
@@ -108,7 +108,8 @@ impl Api {
         Ok(self.budget().reservation(Pool::Lists, self.client(caller)))
     }
 
-    /// The ranges are selected one after the other, and each keeps only what it returns.
+    /// Waits for the memory to find the keys of `ranges`. They are selected one after the other, and each keeps only
+    /// what it returns.
     async fn reserve_selections(
         &self,
         caller: &Caller,

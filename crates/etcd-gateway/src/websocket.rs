@@ -160,10 +160,10 @@ async fn write(
         let Ok(frame) = frame else { return };
         // The line is copied into a message, and that into the buffer of the socket.
         let bytes = 3 * text.len();
-        let is_possible = budget.check_whole(&client, bytes);
-        if is_possible.is_err() || bytes > 0 && !memory.try_resize(bytes) {
+        let size_check = budget.check_whole(&client, bytes);
+        if size_check.is_err() || bytes > 0 && !memory.try_resize(bytes) {
             drop((text, body, memory));
-            let (code, error) = match is_possible {
+            let (code, error) = match size_check {
                 Err(too_large) => (Code::ResourceExhausted, too_large),
                 Ok(()) => (Code::Unavailable, budget.refuse(Pool::Responses, &client).await),
             };

@@ -15,14 +15,14 @@ const NUMBERS_BYTES_MAX: usize = 70;
 /// How many bytes of the keys one pass of the sort compares.
 const DIGIT_BYTES: usize = 11;
 /// How many changes are fetched into the processor's cache at a time.
-const FETCHED_CHANGES: usize = 128;
+const PREFETCH_CHANGES: usize = 128;
 
 /// Changes that are not sorted yet.
 #[derive(Default)]
 pub(crate) struct RunBuilder {
     /// The keys of all changes, one after the other.
     keys: Vec<u8>,
-    /// Each with the place of its key.
+    /// Each change, with the range of its key in `keys`.
     changes: Vec<(Range<u32>, Revision, Change)>,
 }
 
@@ -44,7 +44,7 @@ impl RunBuilder {
     pub(crate) fn take_sorted(&mut self) -> SortedRun {
         let (mut chunks, mut before) = (Vec::<Vec<u8>>::new(), &[][..]);
         for (key, Revision { main, sub }, change) in
-            self.order().chunks(FETCHED_CHANGES).flat_map(|it| self.fetch(it))
+            self.order().chunks(PREFETCH_CHANGES).flat_map(|it| self.prefetch(it))
         {
             let shared = common_prefix_len(key, before);
             let room = key.len() - shared + NUMBERS_BYTES_MAX;
@@ -108,8 +108,8 @@ impl RunBuilder {
         items.into_iter().map(index).collect()
     }
 
-    /// Nearly each change and key is a cache miss. In these short loops the processor waits for many at once.
-    fn fetch(&self, indexes: &[usize]) -> Vec<(&[u8], Revision, Change)> {
+    /// Loads changes and their keys into the CPU cache. In these short loops the cache misses overlap.
+    fn prefetch(&self, indexes: &[usize]) -> Vec<(&[u8], Revision, Change)> {
         let fetch =
             |index: &usize| (self.key(*index), self.changes[*index].1, self.changes[*index].2);
         let fetched: Vec<_> = indexes.iter().map(fetch).collect();

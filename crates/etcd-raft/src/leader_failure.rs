@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use crate::leader::{Leader, LeaderWatch};
 use crate::leader_liveness::LeaderLiveness;
 use crate::network::{Peers, Purpose};
-use crate::openraft_types::{RaftState, TypeConfig, Vote};
+use crate::openraft_types::{TypeConfig, Vote, vote_and_last_log_id};
 use crate::peer_call::CallError;
 use crate::peer_connection::PeerConnection;
 use crate::state_machine_adapter::OpenRaft;
@@ -85,8 +85,9 @@ impl<M: StateMachine> LeaderFailure<M> {
 
     /// Campaigns if a quorum would vote for this member.
     async fn campaign(&self, leader: u64) {
-        let state = |state: &RaftState| (*state.vote_ref(), state.log_ids.last().copied());
-        let Ok((vote, last)) = self.raft.with_raft_state(state).await else { return };
+        let Ok((vote, last)) = self.raft.with_raft_state(vote_and_last_log_id).await else {
+            return;
+        };
         if vote.leader_id.voted_for != leader || !vote.committed {
             return;
         }

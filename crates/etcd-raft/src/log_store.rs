@@ -227,9 +227,9 @@ impl LogStore {
         Ok(take_bytes(entries.into_iter(), limit_bytes))
     }
 
-    /// Reads a message of entries from disk on a blocking thread, so that no proposal waits while a follower catches
-    /// up. `None` if they are in memory, if the log has changed under the read, or after an error.
-    async fn read_old(&self, range: Range<u64>) -> Option<Vec<RaftEntry>> {
+    /// Reads the entries for one append request on a blocking thread, so that no proposal waits while a follower
+    /// catches up. `None` if they are in memory, if the log was truncated or purged meanwhile, or after an error.
+    async fn read_from_disk(&self, range: Range<u64>) -> Option<Vec<RaftEntry>> {
         let removals = |tail: &Tail| (tail.truncations, tail.purged);
         let before = {
             let tail = self.shared.tail.lock();
@@ -298,7 +298,7 @@ impl RaftLogReader<TypeConfig> for LogStore {
         start: u64,
         end: u64,
     ) -> Result<Vec<RaftEntry>, io::Error> {
-        if let Some(entries) = self.read_old(start..end).await {
+        if let Some(entries) = self.read_from_disk(start..end).await {
             return Ok(entries);
         }
         self.read(start..end, MESSAGE_BYTES)

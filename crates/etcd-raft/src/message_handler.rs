@@ -16,7 +16,9 @@ use crate::leader_confirmation::confirm_leader;
 use crate::leader_liveness::LeaderLiveness;
 use crate::log_store::LogView;
 use crate::network::Peers;
-use crate::openraft_types::{AppendEntriesRequest, LogId, RaftState, StreamAppendResult, Vote};
+use crate::openraft_types::{
+    AppendEntriesRequest, LogId, RaftState, StreamAppendResult, Vote, vote_and_last_log_id,
+};
 use crate::peer_route::removed_status;
 use crate::proposer::{ForwardResult, NO_DISK_SPACE, Submission};
 use crate::state_machine_adapter::OpenRaft;
@@ -89,8 +91,8 @@ impl<M: StateMachine> MessageHandler<M> {
     async fn pre_vote(&self, message: &Message) -> Result<Message, Status> {
         let request = codec::vote_request_from_wire(message);
         if codec::reports_failed_leader(message) && self.is_leader_silent() {
-            let state = |state: &RaftState| (*state.vote_ref(), state.log_ids.last().copied());
-            let (vote, last) = self.raft.with_raft_state(state).await.map_err(stopped)?;
+            let (vote, last) =
+                self.raft.with_raft_state(vote_and_last_log_id).await.map_err(stopped)?;
             let candidate = request.vote.leader_id.voted_for;
             // Of two members that could lead, only one campaigns: else each could get half of the votes.
             if (request.last_log_id, candidate) > (last, self.member.0) {

@@ -45,6 +45,11 @@ pub(crate) type StreamAppendResult = openraft::raft::StreamAppendResult<TypeConf
 pub(crate) type RaftState = openraft::RaftState<TypeConfig>;
 pub(crate) type MetricsReceiver<T> = openraft::alias::WatchReceiverOf<TypeConfig, T>;
 
+/// What a vote request needs of a member's state.
+pub(crate) fn vote_and_last_log_id(state: &RaftState) -> (Vote, Option<LogId>) {
+    (*state.vote_ref(), state.log_ids.last().copied())
+}
+
 impl fmt::Debug for Commands {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "Commands({} bytes)", self.0.len())

@@ -248,9 +248,16 @@ impl<M: StateMachine> Reconfiguration<M> {
             return false;
         };
         let (raft, limit) = (&self.context.raft, self.context.timing.election_timeout);
-        transfer_leader(raft, &self.leader, successor, Fallback::AskAnother, limit, &self.tasks)
-            .await
-            .is_ok()
+        transfer_leader(
+            raft,
+            &self.leader,
+            successor,
+            Fallback::TransferToAnother,
+            limit,
+            &self.tasks,
+        )
+        .await
+        .is_ok()
     }
 
     /// Appends the entry of a change, if the membership is still `current`.

@@ -10,17 +10,17 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
 use crate::leader::{Leader, LeaderWatch};
-use crate::openraft_types::{RaftState, TypeConfig, Vote};
+use crate::openraft_types::{TypeConfig, Vote, vote_and_last_log_id};
 use crate::state_machine_adapter::OpenRaft;
 use crate::tasks::Tasks;
 use crate::{StateMachine, TransferError};
 
-/// What the leader does if the target has not taken over an election timeout after its check.
+/// What the leader does if the target has responded, but does not become the leader within an election timeout.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fallback {
-    LeadAgain,
+    Campaign,
     /// For a leader that leaves, or cannot serve.
-    AskAnother,
+    TransferToAnother,
 }
 
 /// Makes `target` the leader, if it answers and has all committed entries within an election timeout.
@@ -64,12 +64,12 @@ async fn transfer<M: StateMachine>(
         Ok(replaced) => replaced.map_err(|_| TransferError::Stopped),
         Err(_) => {
             let done = match (fallback, leader.successor_among(own, |id| id != target.0)) {
-                (Fallback::AskAnother, Some(other)) => {
+                (Fallback::TransferToAnother, Some(other)) => {
                     tracing::warn!(%target, %other, "leader transfer failed; asking another member");
                     raft.trigger().transfer_leader(other.0).await
                 }
-                (Fallback::AskAnother, None) => Ok(()),
-                (Fallback::LeadAgain, _) => campaign_again(raft, term, target).await,
+                (Fallback::TransferToAnother, None) => Ok(()),
+                (Fallback::Campaign, _) => campaign_again(raft, term, target).await,
             };
             done.map_err(|_| TransferError::Stopped)?;
             Err(TransferError::TimedOut)
@@ -84,9 +84,8 @@ async fn campaign_again<M: StateMachine>(
     term: u64,
     target: MemberId,
 ) -> Result<(), Fatal<TypeConfig>> {
-    let state = |state: &RaftState| (*state.vote_ref(), state.log_ids.last().copied());
-    let (vote, last) = raft.with_raft_state(state).await?;
-    // A slow disk delays the news that the target has campaigned.
+    let (vote, last) = raft.with_raft_state(vote_and_last_log_id).await?;
+    // The target may have campaigned already: with a slow disk, the metrics show a new term late.
     if vote.leader_id.term != term {
         return Ok(());
     }

@@ -101,7 +101,7 @@ async fn step_down<M: StateMachine>(
             &raft,
             &leader,
             successor,
-            Fallback::AskAnother,
+            Fallback::TransferToAnother,
             election_timeout,
             &tasks,
         )

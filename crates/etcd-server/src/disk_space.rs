@@ -64,7 +64,7 @@ pub(crate) async fn monitor(raft: Raft<Reply>, directories: Vec<PathBuf>) {
             && let Some(successor) = raft.successor_with_disk_space()
         {
             next_transfer_at = now + TRANSFER_PAUSE;
-            let transferred = raft.resign(successor, now + TRANSFER_TIMEOUT).await;
+            let transferred = raft.step_down(successor, now + TRANSFER_TIMEOUT).await;
             tracing::info!(
                 transferee = %successor, ok = transferred.is_ok(),
                 "transferring leadership, since this member's disk is nearly full"

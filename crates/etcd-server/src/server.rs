@@ -215,7 +215,7 @@ impl Server {
         let _ = tokio::time::timeout(DRAIN_TIMEOUT, self.raft.settled()).await;
         if let Some(successor) = self.raft.successor() {
             let deadline = Instant::now() + TRANSFER_TIMEOUT;
-            match self.raft.resign(successor, deadline).await {
+            match self.raft.step_down(successor, deadline).await {
                 Ok(()) => {
                     tracing::info!(new_leader_member_id = %successor, "leadership transfer finished")
                 }

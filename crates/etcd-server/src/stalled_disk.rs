@@ -33,6 +33,6 @@ pub(crate) async fn monitor(raft: Raft<Reply>) {
         );
         last_transfer = Some(Instant::now());
         // The result is unknown until the disk works again.
-        let _ = raft.resign(successor, Instant::now() + timeout * 2).await;
+        let _ = raft.step_down(successor, Instant::now() + timeout * 2).await;
     }
 }

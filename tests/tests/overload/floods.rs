@@ -158,6 +158,7 @@ impl Floods {
             for _ in 0..200 {
                 served += usize::from(large.clone().read(ALL).await.is_some());
             }
+            assert_eq!(served, 200, "one txn at a time always fits");
             format!("{served} served")
         });
         follower.signal(Signal::CONT);

@@ -22,7 +22,7 @@ impl<R: Send + 'static> Raft<R> {
         target: MemberId,
         deadline: Instant,
     ) -> Result<(), TransferError> {
-        self.transfer(target, Fallback::LeadAgain, deadline).await
+        self.transfer(target, Fallback::Campaign, deadline).await
     }
 
     /// As [`Raft::transfer_leader`], for a member that should not lead any longer. If the target fails after it has
@@ -30,8 +30,12 @@ impl<R: Send + 'static> Raft<R> {
     ///
     /// # Errors
     /// See [`TransferError`].
-    pub async fn resign(&self, target: MemberId, deadline: Instant) -> Result<(), TransferError> {
-        self.transfer(target, Fallback::AskAnother, deadline).await
+    pub async fn step_down(
+        &self,
+        target: MemberId,
+        deadline: Instant,
+    ) -> Result<(), TransferError> {
+        self.transfer(target, Fallback::TransferToAnother, deadline).await
     }
 
     async fn transfer(

@@ -90,7 +90,7 @@ fn a_pair_recovers_if_the_target_of_a_transfer_crashes() {
 }
 
 /// Returns whether the old leader leads afterwards.
-async fn transfer_to_a_member_that_crashes_after_its_check(resigns: bool) -> bool {
+async fn transfer_to_a_member_that_crashes_after_its_check(steps_down: bool) -> bool {
     let cluster = Cluster::new(Config { members: 3, ..PAIR }).await;
     let leader = cluster.member(cluster.leader()).expect("it runs");
     let target = leader.id % 3 + 1;
@@ -98,8 +98,8 @@ async fn transfer_to_a_member_that_crashes_after_its_check(resigns: bool) -> boo
     // The target passes the check, but cannot save its own vote.
     cluster.member(target).expect("it runs").disk.log_speed.send_replace(Speed::Stalled);
     let transfer = async {
-        match resigns {
-            true => leader.raft.resign(MemberId(target), deadline()).await,
+        match steps_down {
+            true => leader.raft.step_down(MemberId(target), deadline()).await,
             false => leader.raft.transfer_leader(MemberId(target), deadline()).await,
         }
     };
@@ -122,7 +122,7 @@ fn the_leader_goes_on_after_a_failed_transfer() {
 }
 
 #[test]
-fn another_member_leads_after_a_failed_resignation() {
+fn another_member_leads_after_a_failed_step_down() {
     check(3, async { assert!(!transfer_to_a_member_that_crashes_after_its_check(true).await) });
 }
 

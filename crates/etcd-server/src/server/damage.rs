@@ -35,7 +35,7 @@ pub(super) async fn wait_for_damage(raft: &Raft<Reply>, views: &Views, paths: &D
         }
         if let Some(successor) = raft.successor() {
             // If this fails, the others elect a new leader.
-            let _ = raft.resign(successor, Instant::now() + TRANSFER_TIMEOUT).await;
+            let _ = raft.step_down(successor, Instant::now() + TRANSFER_TIMEOUT).await;
         }
         return record(damage.into(), paths).await;
     }
