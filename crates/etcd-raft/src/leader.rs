@@ -1,6 +1,7 @@
 //! The leader, as this member knows it.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use etcd_membership::MemberId;
 use openraft::Instant as _;
@@ -46,6 +47,8 @@ impl Leader {
 pub(crate) struct LeaderWatch {
     pub(crate) metrics: OpenRaftMetrics,
     pub(crate) servers: ServerMetrics,
+    /// The last term in which this member was to step down.
+    pub(crate) step_down_term: Arc<AtomicU64>,
     liveness: LeaderLiveness,
     state: watch::Receiver<LeaderState>,
 }
@@ -74,7 +77,8 @@ impl LeaderWatch {
         let (sender, state) = watch::channel(LeaderState::default());
         let servers = ServerMetrics::of_servers(raft);
         tasks.spawn(update(servers.clone(), liveness.clone(), sender));
-        LeaderWatch { metrics: OpenRaftMetrics::of(raft), servers, liveness, state }
+        let (metrics, step_down_term) = (OpenRaftMetrics::of(raft), Arc::default());
+        LeaderWatch { metrics, servers, step_down_term, liveness, state }
     }
 
     /// The leader, if this member heard it, or a quorum confirmed it, within two election timeouts. Otherwise it

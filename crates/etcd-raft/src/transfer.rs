@@ -1,5 +1,6 @@
 //! Transfers leadership to another member.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use etcd_membership::MemberId;
@@ -19,7 +20,7 @@ use crate::{StateMachine, TransferError};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fallback {
     Campaign,
-    /// For a leader that leaves, or cannot serve.
+    /// For a leader that leaves, or cannot serve. It overrides the fallback of other transfers in its term.
     TransferToAnother,
 }
 
@@ -34,6 +35,9 @@ pub(crate) async fn transfer_leader<M: StateMachine>(
     election_timeout: Duration,
     tasks: &Tasks,
 ) -> Result<(), TransferError> {
+    if fallback == Fallback::TransferToAnother {
+        leader.step_down_term.store(leader.metrics.with(|metrics| metrics.current_term), Relaxed);
+    }
     let (done, result) = oneshot::channel();
     let (raft, leader) = (raft.clone(), leader.clone());
     tasks.spawn(async move {
@@ -63,6 +67,8 @@ async fn transfer<M: StateMachine>(
     match timeout_at(Instant::now() + election_timeout, replaced).await {
         Ok(replaced) => replaced.map_err(|_| TransferError::Stopped),
         Err(_) => {
+            let steps_down = leader.step_down_term.load(Relaxed) == term;
+            let fallback = if steps_down { Fallback::TransferToAnother } else { fallback };
             let done = match (fallback, leader.successor_among(own, |id| id != target.0)) {
                 (Fallback::TransferToAnother, Some(other)) => {
                     tracing::warn!(%target, %other, "leader transfer failed; asking another member");

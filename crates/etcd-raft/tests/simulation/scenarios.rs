@@ -8,7 +8,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::cluster::{Cluster, Config};
 use crate::disk::{Crash, Speed, Syncs};
-use crate::member::deadline;
+use crate::member::{self, deadline};
 use crate::network::url;
 use crate::process::Simulator;
 
@@ -90,19 +90,16 @@ fn a_pair_recovers_if_the_target_of_a_transfer_crashes() {
 }
 
 /// Returns whether the old leader leads afterwards.
-async fn transfer_to_a_member_that_crashes_after_its_check(steps_down: bool) -> bool {
+async fn transfer_to_a_member_that_crashes_after_its_check(
+    transfer: impl AsyncFnOnce(&member::Member, MemberId) -> Result<(), TransferError>,
+) -> bool {
     let cluster = Cluster::new(Config { members: 3, ..PAIR }).await;
     let leader = cluster.member(cluster.leader()).expect("it runs");
     let target = leader.id % 3 + 1;
     sleep(Duration::from_secs(1)).await;
     // The target passes the check, but cannot save its own vote.
     cluster.member(target).expect("it runs").disk.log_speed.send_replace(Speed::Stalled);
-    let transfer = async {
-        match steps_down {
-            true => leader.raft.step_down(MemberId(target), deadline()).await,
-            false => leader.raft.transfer_leader(MemberId(target), deadline()).await,
-        }
-    };
+    let transfer = transfer(&leader, MemberId(target));
     let crash = async {
         // The check may have to wait for the next heartbeat.
         sleep(Duration::from_millis(200)).await;
@@ -118,12 +115,29 @@ async fn transfer_to_a_member_that_crashes_after_its_check(steps_down: bool) -> 
 
 #[test]
 fn the_leader_goes_on_after_a_failed_transfer() {
-    check(3, async { assert!(transfer_to_a_member_that_crashes_after_its_check(false).await) });
+    let transfer = async |leader: &member::Member, target| {
+        leader.raft.transfer_leader(target, deadline()).await
+    };
+    check(3, async { assert!(transfer_to_a_member_that_crashes_after_its_check(transfer).await) });
 }
 
 #[test]
 fn another_member_leads_after_a_failed_step_down() {
-    check(3, async { assert!(!transfer_to_a_member_that_crashes_after_its_check(true).await) });
+    let transfer =
+        async |leader: &member::Member, target| leader.raft.step_down(target, deadline()).await;
+    check(3, async { assert!(!transfer_to_a_member_that_crashes_after_its_check(transfer).await) });
+}
+
+#[test]
+fn a_leader_that_steps_down_during_a_failing_transfer_does_not_campaign() {
+    let transfer = async |leader: &member::Member, target| {
+        let step_down = async {
+            sleep(Duration::from_millis(300)).await;
+            leader.raft.step_down(target, deadline()).await
+        };
+        tokio::join!(leader.raft.transfer_leader(target, deadline()), step_down).0
+    };
+    check(3, async { assert!(!transfer_to_a_member_that_crashes_after_its_check(transfer).await) });
 }
 
 #[test]
