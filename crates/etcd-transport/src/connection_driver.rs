@@ -159,6 +159,13 @@ where
     }
 }
 
+impl<C, S> Drop for ConnectionDriver<'_, C, S> {
+    /// A connection may end in the poll in which it has made requests. Those hold their executor, which holds them.
+    fn drop(&mut self) {
+        drop(std::mem::take(&mut *self.new_requests.0.lock()));
+    }
+}
+
 /// Wakes the task of a connection. While the task is being polled a wake-up only sets the state, which
 /// the task reads before it returns.
 #[derive(Default)]
