@@ -11,7 +11,7 @@ use axum::body::HttpBody;
 use axum::http::Request;
 use bytes::Bytes;
 use etcd_budget::{Client, Pool, Reservation};
-use etcd_proto::grpc_framing::PREFIX_BYTES;
+use etcd_proto::grpc_framing::MessageCounter;
 use etcd_transport::Connection;
 use futures_util::future::BoxFuture;
 use http_body::Frame;
@@ -34,6 +34,20 @@ pub(crate) fn shrink(memory: &RequestMemory, bytes: usize) {
     }
 }
 
+/// The most bytes that the messages which begin in a chunk take in the decoder, one at a time.
+pub(crate) fn largest_message(counter: &mut MessageCounter, chunk: &[u8], limit: usize) -> usize {
+    let mut largest = 0;
+    counter.visit(chunk, |is_compressed, len| {
+        // Deflate shrinks data about a thousandfold at most.
+        let bytes = if is_compressed { len.saturating_mul(1024).min(limit) } else { len };
+        // The decoder rejects a longer one at once.
+        if len <= limit {
+            largest = largest.max(bytes);
+        }
+    });
+    largest
+}
+
 /// Wraps a request of one message.
 pub(crate) fn admit<B>(api: &Arc<Api>, request: Request<B>) -> (Request<Body>, RequestMemory)
 where
@@ -52,7 +66,7 @@ where
             api: api.clone(),
             caller,
             client: None,
-            prefix: Vec::new(),
+            counter: MessageCounter::default(),
             received: 0,
             memory: memory.clone(),
             failure: None,
@@ -68,7 +82,7 @@ struct AdmittedBody {
     caller: Caller,
     /// The caller with its user, once a large request is admitted.
     client: Option<Client>,
-    prefix: Vec<u8>,
+    counter: MessageCounter,
     /// The bytes that have arrived since the time limit was started.
     received: usize,
     memory: RequestMemory,
@@ -94,20 +108,19 @@ impl AdmittedBody {
         if self.received >= SMALL_BYTES {
             self.start_time_limit();
         }
-        let missing = PREFIX_BYTES - self.prefix.len();
-        self.prefix.extend(data.iter().take(missing));
-        let (1.., &[is_compressed, a, b, c, d]) = (missing, &self.prefix[..]) else { return };
-        let len = u32::from_be_bytes([a, b, c, d]) as usize;
-        let limit = self.api.limits.max_message_bytes();
-        // Deflate shrinks data about a thousandfold at most.
-        let bytes = if is_compressed == 0 { len } else { len.saturating_mul(1024).min(limit) };
-        if bytes <= SMALL_BYTES || len > limit {
+        let bytes = largest_message(&mut self.counter, data, self.api.limits.max_message_bytes());
+        if bytes <= SMALL_BYTES {
             return;
         }
         let (budget, client) = (self.api.budget().clone(), self.api.client(&self.caller));
-        let mut memory = budget.reservation(Pool::Requests, client.clone());
-        if memory.try_resize(bytes) {
-            self.memory.get_or_init(|| Mutex::new(memory));
+        let new = || Mutex::new(budget.reservation(Pool::Requests, client.clone()));
+        // The decoder also buffers the messages that a client sends after the first.
+        let is_admitted = self
+            .memory
+            .get_or_init(new)
+            .lock()
+            .is_ok_and(|mut memory| bytes <= memory.bytes() || memory.try_resize(bytes));
+        if is_admitted {
             self.client = Some(client);
             self.start_time_limit();
         } else {

@@ -1,11 +1,11 @@
 //! One call of LeaseKeepAlive: renews leases, and responds in the order of the requests.
 
-use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
 
 use etcd_apply::Views;
 use etcd_auth::Identity;
+use etcd_budget::{Pool, Reservation};
 use etcd_proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use futures_util::future::FutureExt as _;
 use futures_util::stream;
@@ -24,9 +24,10 @@ use crate::{Api, Error, status_compat};
 /// The most renewals of a stream in progress. Each waits for the leader and its quorum, and a client may have
 /// a hundred thousand leases.
 const MAX_RENEWALS: usize = 1024;
-/// The most requests that are read ahead, at eight bytes each. Without a leader clients go on sending, and
-/// unread requests take more memory.
-const MAX_PENDING: usize = 256 << 10;
+/// So many need no reservation.
+const FEW_RENEWALS: usize = 64;
+/// The future of a renewal, and its place in the queue for the leader.
+const RENEWAL_BYTES: usize = 1 << 10;
 
 /// The responses of a call.
 pub(crate) type Responses =
@@ -39,9 +40,9 @@ struct KeepAliveStream {
     requests: Option<Streaming<LeaseKeepAliveRequest>>,
     /// The error that ended the requests. It is sent after the responses to all of them.
     failure: Option<Status>,
-    /// The ids of leases whose renewal has not begun.
-    pending: VecDeque<i64>,
     renewals: OrderedRenewals,
+    /// Set while more than a few renewals are in progress.
+    memory: Option<Reservation>,
     cancellation: Cancellation,
 }
 
@@ -59,8 +60,8 @@ pub(crate) fn responses(
         caller: Arc::new(caller),
         requests: Some(requests),
         failure: None,
-        pending: VecDeque::new(),
         renewals: OrderedRenewals::default(),
+        memory: None,
         cancellation,
     });
     Box::pin(stream::unfold(Some(keep_alive), async |keep_alive| {
@@ -77,11 +78,10 @@ impl KeepAliveStream {
     /// The next response; `None` when the client has closed its side and has all responses.
     async fn next(&mut self) -> Result<Option<LeaseKeepAliveResponse>, Status> {
         loop {
-            self.begin_renewals();
             if self.requests.is_none() && self.renewals.is_empty() {
                 return self.failure.take().map_or(Ok(None), Err);
             }
-            let has_room = self.pending.len() < MAX_PENDING;
+            let has_room = self.has_room();
             tokio::select! {
                 // The busiest branch comes first, so the others are polled only when the stream has to wait.
                 biased;
@@ -94,18 +94,29 @@ impl KeepAliveStream {
         }
     }
 
-    fn begin_renewals(&mut self) {
-        while self.renewals.len() < MAX_RENEWALS {
-            let Some(id) = self.pending.pop_front() else { return };
-            let (api, caller) = (self.api.clone(), self.caller.clone());
-            let renewal = async move { Ok(renew(&api, &caller, id).await?) };
-            self.renewals.push(renewal.boxed());
+    /// Whether another renewal may begin. Without memory a stream is slower, but goes on.
+    fn has_room(&mut self) -> bool {
+        let renewals = self.renewals.len();
+        if renewals == 0 {
+            self.memory = None;
         }
+        if !(FEW_RENEWALS..MAX_RENEWALS).contains(&renewals) {
+            return renewals < FEW_RENEWALS;
+        }
+        let KeepAliveStream { api, caller, memory, .. } = self;
+        let new = || api.budget().reservation(Pool::Streams, api.client(caller));
+        let (memory, bytes) = (memory.get_or_insert_with(new), renewals * RENEWAL_BYTES);
+        bytes < memory.bytes() || memory.try_resize(2 * bytes)
+    }
+
+    fn begin_renewal(&mut self, id: i64) {
+        let (api, caller) = (self.api.clone(), self.caller.clone());
+        self.renewals.push(async move { Ok(renew(&api, &caller, id).await?) }.boxed());
     }
 
     fn take(&mut self, received: Result<Option<LeaseKeepAliveRequest>, Status>) {
         match received {
-            Ok(Some(request)) => self.pending.push_back(request.id),
+            Ok(Some(request)) => self.begin_renewal(request.id),
             Ok(None) => self.requests = None,
             Err(status) => {
                 if is_failure(&status) {

@@ -43,6 +43,7 @@ mod caller;
 mod authorization;
 mod admission;
 mod admitted_body;
+mod admitted_stream;
 mod encoded_command;
 mod reads;
 mod span_attributes;

@@ -40,8 +40,8 @@ use crate::methods::{self, GrpcService, RpcType};
 use crate::metrics::{Call, MethodMetrics};
 use crate::traced_body::TraceGuard;
 use crate::{
-    Api, admitted_body, delete_route, interceptor, put_route, range_route, request_stats,
-    status_compat, txn_route, watch_route,
+    Api, admitted_body, admitted_stream, delete_route, interceptor, put_route, range_route,
+    request_stats, status_compat, txn_route, watch_route,
 };
 
 /// The gRPC services of a member. A call of any other method is answered with `Unimplemented`.
@@ -152,6 +152,7 @@ impl Servers {
         let call = Call::start(method.clone());
         let has_own_route = methods::OWN_ROUTES.contains(&method.path.as_str());
         let response = if method.rpc_type == RpcType::BidiStream {
+            let request = admitted_stream::admit(&self.api, request);
             self.call(method.service, count_request_messages(request, method.clone()))
         } else if has_own_route {
             self.call(method.service, count_request_bytes(request, method.clone()))

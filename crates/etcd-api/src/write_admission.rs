@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use etcd_apply::Views;
 use etcd_auth::Identity;
-use etcd_budget::{Pool, Reservation};
+use etcd_budget::{Charge, Pool, Reservation};
 use etcd_mvcc::Revision;
 use etcd_nesting::Deep;
 use etcd_proto::etcdserverpb::range_request::SortTarget;
@@ -21,10 +21,33 @@ use crate::{Api, Error};
 
 /// How often a command is in memory: encoded, in the log, for each follower, and in a batch.
 const COMMAND_COPIES: usize = 5;
+/// A command up to this size is counted with its stream.
+const TINY_COMMAND_BYTES: usize = 4 << 10;
 /// Each range of a txn may return the txn's own puts. It is paged if they could add up to this.
 const OWN_PUTS_BYTES: usize = 4 << 20;
 
+/// A command that counts against the budget until its last copy is dropped.
+struct ChargedCommand {
+    command: Bytes,
+    _memory: Charge,
+}
+
+impl AsRef<[u8]> for ChargedCommand {
+    fn as_ref(&self) -> &[u8] {
+        &self.command
+    }
+}
+
 impl Api {
+    /// Counts a command that is too small for a reservation while it waits for the log.
+    pub(crate) fn count_command(&self, command: Bytes) -> Bytes {
+        if !(TINY_COMMAND_BYTES..=SMALL_BYTES).contains(&command.len()) {
+            return command;
+        }
+        let _memory = self.budget().charge(Pool::Streams, command.len());
+        Bytes::from_owner(ChargedCommand { command, _memory })
+    }
+
     /// Waits for the memory of a command of `bytes`; `None` for a small one.
     pub(crate) async fn reserve_proposal(
         &self,

@@ -6,7 +6,7 @@
 pub enum Pool {
     /// Connections of clients.
     Connections,
-    /// Open calls, with their small requests and responses.
+    /// Open calls, with their headers, their buffers, and their small requests and responses.
     Streams,
     /// Watchers and their keys.
     Watchers,
@@ -26,6 +26,8 @@ pub enum Pool {
     History,
     /// Hashes of the whole store.
     Hashes,
+    /// Requests on long-lived streams that their handlers have not read yet.
+    Backlogs,
 }
 
 impl Pool {
@@ -42,6 +44,7 @@ impl Pool {
         Pool::Events,
         Pool::History,
         Pool::Hashes,
+        Pool::Backlogs,
     ];
 
     /// The least capacity of a pool in bytes. [`Pool::Hashes`] never has more.
@@ -64,6 +67,7 @@ impl Pool {
             Pool::Events => "events",
             Pool::History => "history",
             Pool::Hashes => "hashes",
+            Pool::Backlogs => "backlogs",
         }
     }
 
@@ -73,11 +77,12 @@ impl Pool {
         match self {
             Pool::Connections | Pool::Streams | Pool::Watchers => 45 * percent,
             Pool::Lists => 18 * percent,
-            Pool::Requests => 10 * percent,
-            Pool::History => 7 * percent,
+            Pool::Requests => 8 * percent,
+            Pool::History => 6 * percent,
             // Small writes wait in the log behind these, however much memory there is.
             Pool::Proposals => (5 * percent).min(32 << 20),
             Pool::Responses | Pool::Events => 4 * percent,
+            Pool::Backlogs => 3 * percent,
             Pool::Peers => 2 * percent,
             Pool::Hashes => 0,
         }

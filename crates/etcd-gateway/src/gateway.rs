@@ -8,9 +8,10 @@ use axum::response::Response;
 use bytes::Bytes;
 use etcd_budget::{Budget, Client};
 use etcd_proto::grpc_framing::with_prefix;
+use etcd_transport::read_ahead;
 use futures_util::stream;
 use http::request::Parts;
-use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
+use http::{HeaderMap, HeaderValue, Method, StatusCode, Version, header};
 use http_body_util::BodyExt;
 use prost_reflect::MessageDescriptor;
 use tonic::Code;
@@ -20,7 +21,7 @@ use tower::{Service, ServiceExt};
 use crate::bindings::{self, Binding};
 use crate::gateway_error::{GatewayError, JSON};
 use crate::grpc_call::{Services, call};
-use crate::json_reader::{JsonReader, Value};
+use crate::json_reader::JsonReader;
 use crate::json_response::JsonResponse;
 use crate::metadata::{self, Metadata};
 
@@ -100,8 +101,18 @@ impl Gateway {
             Ok(metadata) => metadata,
             Err(error) => return error.into_response(),
         };
-        let reader =
-            JsonReader::new(body, self.json_limit, self.budget.clone(), client(metadata.remote));
+        let client = client(metadata.remote);
+        let is_http2 = parts.version == Version::HTTP_2;
+        let body = match is_http2 && binding.method.is_client_streaming() {
+            true => {
+                Body::new(read_ahead(tonic::body::Body::new(body), &self.budget, client.clone()))
+            }
+            false => body,
+        };
+        let mut reader = JsonReader::new(body, self.json_limit, self.budget.clone(), client);
+        if is_http2 && !binding.method.is_client_streaming() {
+            reader.drop_body_after_first_value();
+        }
         let result = match binding.method.is_server_streaming() {
             true => self.stream(&binding, metadata, reader).await,
             false => self.unary(&binding, metadata, reader).await,
@@ -188,12 +199,15 @@ async fn single_message(
     Ok(Body::from(with_prefix(&wire)))
 }
 
-/// Transcodes the messages of a request stream as they arrive. An invalid message ends the stream.
+/// Transcodes the messages of a request stream as they arrive. An invalid message ends the requests.
+/// A refusal of the budget fails the call, so that its client does not wait for lost requests.
 fn message_stream(message: MessageDescriptor, reader: JsonReader) -> Body {
     let messages = stream::unfold((message, reader), async |(message, mut reader)| {
-        let value: Option<Value> = reader.next().await.ok()?;
-        let wire = value?.transcode(&message).ok()?;
-        Some((Ok::<_, Infallible>(with_prefix(&wire)), (message, reader)))
+        let next = match reader.next().await {
+            Ok(value) => Ok(with_prefix(&value?.transcode(&message).ok()?)),
+            Err(error) => Err(error.into_refusal()?),
+        };
+        Some((next, (message, reader)))
     });
     Body::from_stream(messages)
 }
@@ -228,4 +242,25 @@ fn with_trailers(mut response: Response, metadata: &HeaderMap) -> Response {
 /// The response for a stream that has failed before its first message.
 fn stream_error(error: &GatewayError) -> Response {
     respond(error.status(), &HeaderMap::new(), Body::from(error.line()))
+}
+
+#[cfg(test)]
+mod tests {
+    use tonic::Status;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_refusal_fails_a_request_stream_and_other_errors_end_it() {
+        let input = bindings::find("watch").expect("a binding").method.input();
+        let ending = |status: Status| {
+            let body = Body::from_stream(stream::iter([Ok(Bytes::from("{}")), Err(status)]));
+            let reader = JsonReader::new(body, 100, Budget::default(), Client::default());
+            tonic::body::Body::new(message_stream(input.clone(), reader)).collect()
+        };
+        let refused = ending(Status::unavailable("no room")).await.expect_err("a refusal");
+        assert_eq!((refused.code(), refused.message()), (Code::Unavailable, "no room"));
+        let ended = ending(Status::cancelled("")).await.expect("the requests so far");
+        assert_eq!(ended.to_bytes(), with_prefix(&[]));
+    }
 }

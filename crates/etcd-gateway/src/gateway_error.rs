@@ -54,6 +54,11 @@ impl GatewayError {
         GatewayError::new(Code::Unimplemented, "Method Not Allowed")
     }
 
+    /// The status, if the request may succeed later.
+    pub(crate) fn into_refusal(self) -> Option<Status> {
+        (self.code == Code::Unavailable as i32).then(|| Status::unavailable(self.message))
+    }
+
     pub(crate) fn into_response(self) -> Response {
         let body = serde_json::to_vec(&self).expect("text and a number are JSON");
         let mut response = (self.status(), Body::from(body)).into_response();

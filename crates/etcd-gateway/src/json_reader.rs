@@ -8,7 +8,7 @@ use etcd_budget::{Budget, Client, Pool, Reservation};
 use etcd_nesting::with_stack;
 use http_body_util::BodyExt;
 use prost_reflect::MessageDescriptor;
-use tonic::Code;
+use tonic::{Code, Status};
 
 use crate::gateway_error::GatewayError;
 use crate::json_scanner::{ScanResult, Scanner};
@@ -26,6 +26,7 @@ pub(crate) struct JsonReader {
     limit: usize,
     buffer: BytesMut,
     has_ended: bool,
+    drops_body: bool,
     client: Client,
     /// Held until the next value is read.
     memory: Reservation,
@@ -49,7 +50,13 @@ impl Value {
 impl JsonReader {
     pub(crate) fn new(body: Body, limit: usize, budget: Budget, client: Client) -> JsonReader {
         let memory = budget.reservation(Pool::Requests, client.clone());
-        JsonReader { body, limit, buffer: BytesMut::new(), has_ended: false, client, memory }
+        let buffer = BytesMut::new();
+        JsonReader { body, limit, buffer, has_ended: false, drops_body: false, client, memory }
+    }
+
+    /// HTTP/2 buffers the rest of a body for as long as that exists.
+    pub(crate) fn drop_body_after_first_value(&mut self) {
+        self.drops_body = true;
     }
 
     /// Returns the next value, or `None` at the end of the body. Syntax errors have Go's messages.
@@ -95,7 +102,7 @@ impl JsonReader {
             }
             tokio::select! {
                 biased;
-                read = self.read() => read.map_err(GatewayError::invalid)?,
+                read = self.read() => read?,
                 () = &mut stalled, if is_large => {
                     self.memory.budget().report("stalled-client", &self.client);
                     return Err(GatewayError::deadline_exceeded());
@@ -138,10 +145,13 @@ impl JsonReader {
     }
 
     fn take(&mut self, length: usize, scanner: &Scanner) -> Value {
+        if self.drops_body {
+            self.body = Body::empty();
+        }
         Value { json: self.buffer.split_to(length).freeze(), depth: scanner.depth() }
     }
 
-    async fn read(&mut self) -> Result<(), String> {
+    async fn read(&mut self) -> Result<(), GatewayError> {
         match self.body.frame().await {
             None => self.has_ended = true,
             Some(Ok(frame)) => {
@@ -152,7 +162,13 @@ impl JsonReader {
                     false => self.buffer.extend_from_slice(&data),
                 }
             }
-            Some(Err(error)) => return Err(error.to_string()),
+            Some(Err(error)) => {
+                let text = error.to_string();
+                return Err(match Status::try_from_error(error.into_inner()) {
+                    Ok(status) if status.code() == Code::Unavailable => status.into(),
+                    _ => GatewayError::invalid(text),
+                });
+            }
         }
         Ok(())
     }

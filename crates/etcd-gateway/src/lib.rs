@@ -42,6 +42,7 @@ mod metadata;
 mod grpc_call;
 mod json_response;
 mod gateway;
+mod counted_socket;
 mod websocket;
 mod v3_routes;
 mod cpu_profile;

@@ -2,21 +2,31 @@
 //! each line of the response is sent as one message.
 
 use std::convert::Infallible;
+use std::io::ErrorKind;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 use axum::body::Body;
-use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
-use axum::extract::{FromRequestParts, Request};
+use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use bytes::{Bytes, BytesMut};
 use etcd_budget::{Budget, Client, Pool};
+use etcd_transport::{Upgraded, pending_upgrade};
 use futures_util::stream::{SplitSink, SplitStream};
 use futures_util::{SinkExt, StreamExt, stream};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use http_body_util::BodyExt;
 use tokio::sync::mpsc;
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
+use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
+use tokio_tungstenite::tungstenite::{Error, Message};
 use tonic::Code;
 
+use crate::counted_socket::CountedSocket;
 use crate::gateway::client;
 use crate::gateway_error::GatewayError;
 use crate::http_methods::text;
@@ -30,6 +40,15 @@ const READ_BUFFER_BYTES: usize = 8 << 10;
 const BEARER: &str = "Bearer";
 /// The name of the cookie with the auth token.
 const COOKIE: &str = "token";
+/// The header and the mask of a client's ping or pong.
+const CONTROL_FRAME_BYTES: usize = 6;
+/// The only version of the protocol (RFC 6455).
+const VERSION: &str = "13";
+
+type WebSocket = WebSocketStream<CountedSocket<Upgraded>>;
+
+/// The budget has no room for a message of the client.
+struct NoRoom;
 
 /// Whether a request asks for a WebSocket.
 pub(crate) fn is_upgrade(headers: &HeaderMap) -> bool {
@@ -38,26 +57,45 @@ pub(crate) fn is_upgrade(headers: &HeaderMap) -> bool {
 }
 
 fn has_token(headers: &HeaderMap, name: &HeaderName, token: &str) -> bool {
+    tokens(headers, name).any(|found| found.eq_ignore_ascii_case(token))
+}
+
+fn tokens<'h>(headers: &'h HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'h str> {
     let values = headers.get_all(name).iter().filter_map(|value| value.to_str().ok());
-    let mut tokens = values.flat_map(|value| value.split(','));
-    tokens.any(|found| found.trim().eq_ignore_ascii_case(token))
+    values.flat_map(|value| value.split(',')).map(str::trim)
 }
 
 /// Upgrades the connection and runs the call on it.
 pub(crate) async fn serve(gateway: Gateway, path: String, request: Request) -> Response {
     let (mut parts, _) = request.into_parts();
-    let upgrade = match WebSocketUpgrade::from_request_parts(&mut parts, &()).await {
-        Ok(upgrade) => upgrade,
-        Err(_) => return handshake_error(&parts.method),
+    let (Some(headers), Some(upgrade)) = (accept(&parts), pending_upgrade(&mut parts)) else {
+        return handshake_error(&parts.method);
     };
     let call = call_parts(&parts);
-    let limit = gateway.json_limit;
-    upgrade
-        .protocols([BEARER])
-        .read_buffer_size(READ_BUFFER_BYTES)
-        .max_message_size(limit)
-        .max_frame_size(limit)
-        .on_upgrade(async move |socket| run_call(gateway, path, call, socket).await)
+    tokio::spawn(async move {
+        if let Some(socket) = upgrade.await {
+            run_call(gateway, path, call, socket).await;
+        }
+    });
+    (StatusCode::SWITCHING_PROTOCOLS, headers).into_response()
+}
+
+/// The headers of the response to a valid handshake.
+fn accept(handshake: &Parts) -> Option<HeaderMap> {
+    let request = &handshake.headers;
+    if handshake.method != Method::GET || request.get(header::SEC_WEBSOCKET_VERSION)? != VERSION {
+        return None;
+    }
+    let key = derive_accept_key(request.get(header::SEC_WEBSOCKET_KEY)?.as_bytes());
+    let mut headers = HeaderMap::from_iter([
+        (header::CONNECTION, HeaderValue::from_static("upgrade")),
+        (header::UPGRADE, HeaderValue::from_static("websocket")),
+        (header::SEC_WEBSOCKET_ACCEPT, key.try_into().ok()?),
+    ]);
+    if tokens(request, &header::SEC_WEBSOCKET_PROTOCOL).any(|protocol| protocol == BEARER) {
+        headers.insert(header::SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(BEARER));
+    }
+    Some(headers)
 }
 
 /// The response to an invalid handshake.
@@ -68,7 +106,7 @@ fn handshake_error(method: &Method) -> Response {
     };
     let reason = status.canonical_reason().unwrap_or_default();
     let mut response = text(status, format!("{reason}\n")).into_response();
-    let version = HeaderValue::from_static("13");
+    let version = HeaderValue::from_static(VERSION);
     response.headers_mut().insert(header::SEC_WEBSOCKET_VERSION, version);
     response
 }
@@ -113,33 +151,67 @@ fn cookie(headers: &HeaderMap) -> Option<String> {
 
 /// Runs the call until it ends or the client closes the socket. As in etcd, no close frame is sent
 /// when the call ends.
-async fn run_call(gateway: Gateway, path: String, call: Parts, socket: WebSocket) {
-    let (sink, source) = socket.split();
+async fn run_call(gateway: Gateway, path: String, call: Parts, socket: Upgraded) {
+    let (budget, client) = (gateway.budget.clone(), client(metadata::remote(&call)));
+    let (received, limit) = (Arc::default(), gateway.json_limit);
+    let memory = budget.reservation(Pool::Streams, client.clone());
+    let socket = CountedSocket::new(socket, Arc::clone(&received), memory);
+    let config = WebSocketConfig::default()
+        .read_buffer_size(READ_BUFFER_BYTES)
+        .max_message_size(Some(limit))
+        .max_frame_size(Some(limit));
+    let socket = WebSocket::from_raw_socket(socket, Role::Server, Some(config)).await;
+    let (mut sink, mut source) = socket.split();
     let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
     let messages = stream::unfold(receiver, async |mut receiver: mpsc::Receiver<Bytes>| {
         let message = receiver.recv().await?;
         Some((Ok::<_, Infallible>(message), receiver))
     });
-    let (budget, client) = (gateway.budget.clone(), client(metadata::remote(&call)));
     let responding = async {
         let response = gateway.handle(&path, call, Body::from_stream(messages)).await;
-        write(response.into_body(), sink, &budget, client).await;
+        write(response.into_body(), &mut sink, &budget, &client).await;
     };
-    tokio::select! {
-        () = responding => {}
-        () = read(source, sender) => {}
+    let ended = tokio::select! {
+        () = responding => Ok(()),
+        ended = read(&mut source, &received, sender) => ended,
+    };
+    if let Err(NoRoom) = ended {
+        refuse(sink.reunite(source).expect("they are a pair"), limit, &budget, &client).await;
     }
 }
 
+/// Discards the rest of a message during the delay: a client that is still sending would see a reset in
+/// place of the refusal.
+async fn refuse(mut socket: WebSocket, limit: usize, budget: &Budget, client: &Client) {
+    let mut refusal = pin!(budget.refuse(Pool::Streams, client));
+    let error = tokio::select! {
+        error = &mut refusal => error,
+        _ = socket.get_mut().discard(limit) => refusal.await,
+    };
+    send_error(&mut socket.split().0, Code::Unavailable, error).await;
+}
+
 /// Forwards the client's messages to the call until the client closes the socket.
-async fn read(mut source: SplitStream<WebSocket>, sender: mpsc::Sender<Bytes>) {
-    while let Some(Ok(message)) = source.next().await {
-        let data = match message {
-            Message::Text(_) | Message::Binary(_) => message.into_data(),
-            Message::Close(_) => return,
-            // The library answers pings.
-            Message::Ping(_) | Message::Pong(_) => continue,
+async fn read(
+    source: &mut SplitStream<WebSocket>,
+    received: &AtomicUsize,
+    sender: mpsc::Sender<Bytes>,
+) -> Result<(), NoRoom> {
+    loop {
+        let data = match source.next().await {
+            Some(Ok(message @ (Message::Text(_) | Message::Binary(_)))) => message.into_data(),
+            // The library answers pings. They may come between the fragments of a message.
+            Some(Ok(Message::Ping(data) | Message::Pong(data))) => {
+                let bytes = CONTROL_FRAME_BYTES + data.len();
+                received.store(received.load(Relaxed).saturating_sub(bytes), Relaxed);
+                continue;
+            }
+            Some(Err(Error::Io(error))) if error.kind() == ErrorKind::OutOfMemory => {
+                return Err(NoRoom);
+            }
+            _ => return Ok(()),
         };
+        received.store(0, Relaxed);
         // The newline separates messages, and terminates a top-level number.
         let data = Bytes::from([&data[..], b"\n"].concat());
         // A call that has stopped reading may still send responses.
@@ -150,9 +222,9 @@ async fn read(mut source: SplitStream<WebSocket>, sender: mpsc::Sender<Bytes>) {
 /// Sends each line of a response as a message, for which it must be whole. Lines end with chunks.
 async fn write(
     mut body: Body,
-    mut sink: SplitSink<WebSocket, Message>,
+    sink: &mut SplitSink<WebSocket, Message>,
     budget: &Budget,
-    client: Client,
+    client: &Client,
 ) {
     let mut text = BytesMut::new();
     let mut memory = budget.reservation(Pool::Responses, client.clone());
@@ -160,20 +232,18 @@ async fn write(
         let Ok(frame) = frame else { return };
         // The line is copied into a message, and that into the buffer of the socket.
         let bytes = 3 * text.len();
-        let size_check = budget.check_whole(&client, bytes);
+        let size_check = budget.check_whole(client, bytes);
         if size_check.is_err() || bytes > 0 && !memory.try_resize(bytes) {
             drop((text, body, memory));
             let (code, error) = match size_check {
                 Err(too_large) => (Code::ResourceExhausted, too_large),
-                Ok(()) => (Code::Unavailable, budget.refuse(Pool::Responses, &client).await),
+                Ok(()) => (Code::Unavailable, budget.refuse(Pool::Responses, client).await),
             };
-            let line = GatewayError::new(code, error.to_string()).line();
-            send(&mut sink, line.trim_ascii_end()).await;
-            return;
+            return send_error(sink, code, error).await;
         }
         text.extend_from_slice(&frame.into_data().unwrap_or_default());
         if let Some(line) = text.strip_suffix(b"\n") {
-            if send(&mut sink, line).await.is_none() {
+            if send(sink, line).await.is_none() {
                 return;
             }
             text = BytesMut::new();
@@ -182,8 +252,16 @@ async fn write(
     }
     if !text.is_empty() {
         // The last line may lack a newline.
-        let _ = send(&mut sink, &text).await;
+        let _ = send(sink, &text).await;
     }
+}
+
+async fn send_error(
+    sink: &mut SplitSink<WebSocket, Message>,
+    code: Code,
+    error: etcd_budget::Error,
+) {
+    send(sink, GatewayError::new(code, error.to_string()).line().trim_ascii_end()).await;
 }
 
 async fn send(sink: &mut SplitSink<WebSocket, Message>, line: &[u8]) -> Option<()> {

@@ -80,8 +80,15 @@ pub struct MessageCounter {
 
 impl MessageCounter {
     /// Reads the next chunk. Returns how many prefixes it completes.
-    pub fn count(&mut self, mut data: &[u8]) -> usize {
+    pub fn count(&mut self, data: &[u8]) -> usize {
         let mut messages = 0;
+        self.visit(data, |_, _| messages += 1);
+        messages
+    }
+
+    /// Reads the next chunk. For each prefix that it completes, `visit` gets whether the message is
+    /// compressed, and its length.
+    pub fn visit(&mut self, mut data: &[u8], mut visit: impl FnMut(bool, usize)) {
         while !data.is_empty() {
             let skipped = self.remaining.min(data.len());
             self.remaining -= skipped;
@@ -91,11 +98,10 @@ impl MessageCounter {
             data = rest;
             if let Some(bytes) = self.prefix.get(1..).and_then(message_bytes) {
                 self.remaining = bytes;
+                visit(self.prefix[0] != 0, bytes);
                 self.prefix.clear();
-                messages += 1;
             }
         }
-        messages
     }
 }
 

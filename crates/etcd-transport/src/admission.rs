@@ -6,7 +6,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
 
-use etcd_budget::{Budget, Charge, Client, Pool};
+use bytes::Bytes;
+use etcd_budget::{Budget, Charge, Client, Pool, Reservation};
 use http::Version;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -16,10 +17,18 @@ use crate::Remote;
 
 /// The buffers and the task of a connection.
 const CONNECTION_BYTES: usize = 48 << 10;
-/// The state of a stream, with a small request and response.
+/// The state of a stream, with a tiny request and response.
 const STREAM_BYTES: usize = 12 << 10;
+/// Headers up to this size are accepted even if there is no room.
+const GUARANTEED_HEADER_BYTES: usize = 128 << 10;
+/// The largest request that services do not count themselves.
+const SMALL_REQUEST_BYTES: usize = 32 << 10;
 /// A connection may have this many streams even if other connections have used up the pool.
 const GUARANTEED_STREAMS: usize = 4;
+/// It may also have so many bytes of small responses that are not sent yet.
+const GUARANTEED_UNSENT_BYTES: usize = 256 << 10;
+/// What h2 keeps of a stream beside the data of its response.
+const UNSENT_STREAM_BYTES: usize = 1 << 10;
 /// A connection is idle after this time without a request.
 const IDLE_TIME: Duration = Duration::from_secs(1);
 /// How often a connection that waits looks for room.
@@ -72,8 +81,11 @@ impl Admission {
             admission: Arc::clone(self),
             client,
             streams: AtomicUsize::new(0),
+            unclaimed: AtomicUsize::new(0),
+            unsent: AtomicUsize::new(0),
             was_used: AtomicBool::new(false),
             is_http1: AtomicBool::new(false),
+            had_large_headers: AtomicBool::new(false),
             no_room: self.no_room.subscribe(),
             place: Mutex::new(place),
         })
@@ -102,8 +114,13 @@ pub(crate) struct Account {
     client: Client,
     /// Open HTTP/2 streams.
     streams: AtomicUsize,
+    /// Bytes of the last reads that no stream counts yet.
+    unclaimed: AtomicUsize,
+    /// The memory of all [`Unsent`] data.
+    unsent: AtomicUsize,
     was_used: AtomicBool,
     is_http1: AtomicBool,
+    had_large_headers: AtomicBool,
     no_room: watch::Receiver<()>,
     place: Mutex<Place>,
 }
@@ -114,6 +131,7 @@ impl Account {
         self.was_used.store(true, Relaxed);
         self.is_http1.store(version != Version::HTTP_2, Relaxed);
         let has_room = self.streams.load(Relaxed) < GUARANTEED_STREAMS
+            && self.unsent.load(Relaxed) < GUARANTEED_UNSENT_BYTES
             || self.admission.is_for_peers()
             || !self.admission.budget.is_full(Pool::Streams);
         if !has_room {
@@ -122,9 +140,61 @@ impl Account {
         has_room
     }
 
+    /// Counts the first data of a response until h2 has sent them. `None` if the stream must be reset, because
+    /// there is no room and its client does not read earlier responses.
+    pub(crate) fn admit_response(self: Arc<Self>, data: Bytes) -> Option<Bytes> {
+        let budget = &self.admission.budget;
+        if self.admission.is_for_peers() {
+            return Some(data);
+        }
+        if self.unsent.load(Relaxed) >= GUARANTEED_UNSENT_BYTES && budget.is_full(Pool::Streams) {
+            budget.report("stalled-client", &self.client);
+            return None;
+        }
+        let bytes = UNSENT_STREAM_BYTES + data.len();
+        self.unsent.fetch_add(bytes, Relaxed);
+        let _memory = budget.charge(Pool::Streams, bytes);
+        Some(Bytes::from_owner(Unsent { data, account: self, _memory }))
+    }
+
+    /// An empty reservation for [`Account::admit_headers`].
+    pub(crate) fn reservation(&self) -> Reservation {
+        self.admission.budget.reservation(Pool::Streams, self.client.clone())
+    }
+
+    /// Resizes the memory of large headers, and returns whether there was room.
+    pub(crate) fn admit_headers(&self, memory: &mut Reservation, bytes: usize) -> bool {
+        if bytes <= GUARANTEED_HEADER_BYTES {
+            memory.resize(bytes);
+        } else if !memory.try_spare(bytes) {
+            self.admission.budget.report("headers", &self.client);
+            return false;
+        }
+        true
+    }
+
+    pub(crate) fn note_large_headers(&self) {
+        self.had_large_headers.store(true, Relaxed);
+    }
+
+    /// If not, the headers of a request need not be measured.
+    pub(crate) fn had_large_headers(&self) -> bool {
+        self.had_large_headers.load(Relaxed)
+    }
+
+    /// Notes how many bytes were read since a read was last pending.
+    pub(crate) fn note_received(&self, bytes: usize) {
+        self.unclaimed.store(bytes, Relaxed);
+    }
+
+    /// h2 reads all that has arrived before it opens streams, and does not tell whose bytes those are. So the new
+    /// streams share them.
     pub(crate) fn open_stream(self: &Arc<Self>) -> OpenStream {
         self.streams.fetch_add(1, Relaxed);
-        let _memory = self.admission.budget.charge(Pool::Streams, STREAM_BYTES);
+        let unclaimed = self.unclaimed.load(Relaxed);
+        let request_bytes = unclaimed.min(SMALL_REQUEST_BYTES);
+        self.unclaimed.store(unclaimed - request_bytes, Relaxed);
+        let _memory = self.admission.budget.charge(Pool::Streams, STREAM_BYTES + request_bytes);
         OpenStream { account: Arc::clone(self), _memory }
     }
 
@@ -185,6 +255,25 @@ impl Account {
         let _unsent = budget.charge(Pool::Streams, 4 * STREAM_BYTES);
         budget.clone().stall_timeout().await;
         budget.report("stalled-client", &self.client);
+    }
+}
+
+/// Data of a response. h2 takes a small response whole, so it outlives its [`OpenStream`].
+struct Unsent {
+    data: Bytes,
+    account: Arc<Account>,
+    _memory: Charge,
+}
+
+impl AsRef<[u8]> for Unsent {
+    fn as_ref(&self) -> &[u8] {
+        &self.data
+    }
+}
+
+impl Drop for Unsent {
+    fn drop(&mut self) {
+        self.account.unsent.fetch_sub(UNSENT_STREAM_BYTES + self.data.len(), Relaxed);
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use crate::data_frame::{DataFrame, FRAME_HEADER};
 use crate::header_block::{HeaderBlock, Malformed};
+use crate::header_memory::HeaderMemory;
 use crate::settings_limit::SettingsLimit;
 
 /// The bytes an HTTP/2 connection opens with (RFC 9113, 3.4).
@@ -33,6 +34,7 @@ pub(crate) struct FrameRewriter {
     /// Whether the last frame with headers said that more of them follow.
     in_header_block: bool,
     pub(crate) settings: SettingsLimit,
+    pub(crate) header_memory: HeaderMemory,
 }
 
 /// What the next byte belongs to.
@@ -159,7 +161,8 @@ impl FrameRewriter {
             }
             State::Fragment(fragment) => {
                 let length = bytes.len().min(fragment.left);
-                self.header_block.rewrite(&mut bytes[..length])?;
+                let fields = self.header_block.rewrite(&mut bytes[..length])?;
+                self.header_memory.add(length, fields);
                 fragment.left -= length;
                 let fragment = *fragment;
                 self.state = self.in_fragment(fragment)?;
@@ -236,6 +239,7 @@ impl FrameRewriter {
                 return Err(Malformed);
             }
             self.in_header_block = false;
+            self.header_memory.end_block();
         }
         Ok(State::payload(fragment.padding))
     }

@@ -1,38 +1,84 @@
-//! A stream adapter that makes h2 accept the requests that etcd accepts.
+//! A stream adapter that makes h2 accept the requests that etcd accepts, and bounds what they cost.
 
 use std::io;
 use std::pin::Pin;
-use std::task::{Context, Poll, ready};
+use std::sync::Arc;
+use std::task::{Context, Poll};
 
+use etcd_budget::Reservation;
 use tokio::io::{AsyncRead, ReadBuf};
 
+use crate::admission::Account;
 use crate::frame_rewriter::FrameRewriter;
 use crate::read_adapter::{PollRead, ReadAdapter};
 
-/// Rewrites the frames that are read from a stream.
+/// After this much a read is pending, although the client has sent more. h2 would otherwise fill its whole
+/// window before any request can be refused.
+const MAX_BURST_BYTES: usize = 128 << 10;
+
+/// Rewrites the frames that are read from a stream. A read fails if there is no memory for its headers.
 ///
 /// etcd ignores the `:authority` of a request, and some of its clients send URLs, escaped paths and lists
 /// there. h2 resets such requests, and has no setting for it. The rewritten value keeps its length; valid
 /// ones stay.
-pub(crate) fn h2_compat<S>(stream: S) -> ReadAdapter<S, FrameRewriter> {
-    ReadAdapter::new(stream, FrameRewriter::default())
+pub(crate) fn h2_compat<S>(stream: S, account: Arc<Account>) -> ReadAdapter<S, FrameReader> {
+    let headers = account.reservation();
+    ReadAdapter::new(
+        stream,
+        FrameReader { rewriter: FrameRewriter::default(), account, headers, received: 0 },
+    )
 }
 
-impl PollRead for FrameRewriter {
+pub(crate) struct FrameReader {
+    rewriter: FrameRewriter,
+    account: Arc<Account>,
+    /// A large header block that is arriving.
+    headers: Reservation,
+    /// The bytes since a read was last pending.
+    received: usize,
+}
+
+impl FrameReader {
+    fn check_limits(&mut self) -> io::Result<()> {
+        if self.rewriter.settings.is_exceeded() {
+            return Err(io::Error::other("too many SETTINGS frames"));
+        }
+        if self.rewriter.header_memory.has_large_request {
+            self.account.note_large_headers();
+        }
+        let bytes = self.rewriter.header_memory.large_block();
+        if bytes == self.headers.bytes() || self.account.admit_headers(&mut self.headers, bytes) {
+            return Ok(());
+        }
+        Err(io::Error::other("no memory for the headers of a request"))
+    }
+}
+
+impl PollRead for FrameReader {
     fn poll_read<S: AsyncRead + Unpin>(
         &mut self,
         stream: &mut S,
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let before = buffer.filled().len();
-        ready!(Pin::new(stream).poll_read(cx, buffer))?;
-        let left = self.rewrite(&mut buffer.filled_mut()[before..]);
-        if self.settings.is_exceeded() {
-            buffer.set_filled(before);
-            return Poll::Ready(Err(io::Error::other("too many SETTINGS frames")));
+        let is_long_burst =
+            self.received >= MAX_BURST_BYTES && !self.account.admission.is_for_peers();
+        if std::mem::take(&mut self.rewriter.header_memory.has_large_request) || is_long_burst {
+            // h2 starts its requests only when a read is pending. They count from then on.
+            cx.waker().wake_by_ref();
+            self.received = 0;
+            return Poll::Pending;
         }
-        buffer.set_filled(before + left);
-        Poll::Ready(Ok(()))
+        let before = buffer.filled().len();
+        if Pin::new(stream).poll_read(cx, buffer)?.is_pending() {
+            self.received = 0;
+            return Poll::Pending;
+        }
+        self.received += buffer.filled().len() - before;
+        self.account.note_received(self.received);
+        let left = self.rewriter.rewrite(&mut buffer.filled_mut()[before..]);
+        let checked = self.check_limits();
+        buffer.set_filled(if checked.is_ok() { before + left } else { before });
+        Poll::Ready(checked)
     }
 }

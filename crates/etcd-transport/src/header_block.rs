@@ -70,16 +70,18 @@ impl HeaderBlock {
         matches!(self.next, Next::Field)
     }
 
-    /// Rewrites the next bytes of the block.
+    /// Rewrites the next bytes of the block. Returns how many fields begin in them.
     ///
     /// # Errors
     ///
     /// Fails if the bytes are malformed. The rewriter cannot be used after that.
-    pub(crate) fn rewrite(&mut self, mut bytes: &mut [u8]) -> Result<(), Malformed> {
+    pub(crate) fn rewrite(&mut self, mut bytes: &mut [u8]) -> Result<usize, Malformed> {
+        let mut fields = 0;
         while let [first, ..] = *bytes {
             let taken = match &mut self.next {
                 Next::Field => {
                     self.next = field(first);
+                    fields += 1;
                     1
                 }
                 Next::Length(of) => {
@@ -126,7 +128,7 @@ impl HeaderBlock {
             };
             bytes = &mut bytes[taken..];
         }
-        Ok(())
+        Ok(fields)
     }
 }
 

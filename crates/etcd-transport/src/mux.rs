@@ -7,12 +7,14 @@ use std::sync::Arc;
 use axum::{BoxError, Router};
 use bytes::Bytes;
 use http::{HeaderMap, Request, Response, Version, header};
+use http_body_util::BodyExt as _;
 use hyper::body::{Body as HttpBody, Incoming};
 use tonic::body::Body;
 use tower::Service;
 
 use crate::Connection;
 use crate::admission::Account;
+use crate::header_memory::large_headers;
 use crate::stalled_streams::ObservedBody;
 
 /// The services of one listener.
@@ -64,16 +66,46 @@ impl hyper::service::Service<Request<Incoming>> for Mux {
     type Error = Infallible;
     type Future = ResponseFuture;
 
-    fn call(&self, mut request: Request<Incoming>) -> Self::Future {
+    fn call(&self, request: Request<Incoming>) -> Self::Future {
         if !self.account.admit_request(request.version()) {
-            return Box::pin(std::future::ready(Ok(refusal(&request))));
+            return refuse(&request);
         }
+        if self.account.had_large_headers()
+            && let Some(bytes) = large_headers(request.uri(), request.headers())
+        {
+            return self.route_with_large_headers(request, bytes);
+        }
+        self.route(request)
+    }
+}
+
+impl Mux {
+    fn route(&self, mut request: Request<Incoming>) -> ResponseFuture {
         request.extensions_mut().insert(self.connection.clone());
         match is_grpc(request.version(), request.headers()) {
             true => (self.routers.grpc)(request),
             false => self.routers.http.clone().answer(request),
         }
     }
+
+    /// Counts the headers until the response has ended, since a service may keep them for that long.
+    #[cold]
+    fn route_with_large_headers(&self, request: Request<Incoming>, bytes: usize) -> ResponseFuture {
+        let mut memory = self.account.reservation();
+        if !self.account.admit_headers(&mut memory, bytes) {
+            return refuse(&request);
+        }
+        let response = self.route(request);
+        let keep_memory = move |status: tonic::Status| {
+            let _memory = &memory;
+            status
+        };
+        Box::pin(async { Ok(response.await?.map(|body| Body::new(body.map_err(keep_memory)))) })
+    }
+}
+
+fn refuse(request: &Request<Incoming>) -> ResponseFuture {
+    Box::pin(std::future::ready(Ok(refusal(request))))
 }
 
 /// The response to a request for whose stream there is no room. A delay would keep the stream.

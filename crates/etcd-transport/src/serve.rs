@@ -304,7 +304,7 @@ async fn serve_http<S>(
     let remote = connection.remote;
     let stream = WriteTimeout::new(stream, Arc::clone(&account));
     let stream = PrefaceTimeout::new(stream, shared.limits.header_read_timeout, permit);
-    let (io, flusher) = coalesce(h2_compat(stream));
+    let (io, flusher) = coalesce(h2_compat(stream, Arc::clone(&account)));
     let new_requests = NewRequests::new(Arc::clone(&account));
     let http = shared.limits.http(&connection, new_requests.clone());
     let mux =

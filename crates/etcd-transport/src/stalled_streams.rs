@@ -5,18 +5,29 @@
 
 use std::cell::Cell;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use hyper::body::{Body, Frame, SizeHint};
 use pin_project_lite::pin_project;
 
-use crate::admission::OpenStream;
+use crate::admission::{Account, OpenStream};
 
+// hyper's future owns the body, and offers no other way between it and the [`TimedStream`] around it.
 thread_local! {
-    /// The result of the last poll of a body. hyper's future owns the body, and offers no other
-    /// way from it to the [`TimedStream`] around it.
-    static BODY_POLL: Cell<Option<Poll<()>>> = const { Cell::new(None) };
+    static BODY_POLL: Cell<Option<BodyPoll>> = const { Cell::new(None) };
+    /// Set during the poll of a stream whose response has had no data yet. The first data take it.
+    static ACCOUNT: Cell<Option<Arc<Account>>> = const { Cell::new(None) };
+}
+
+/// The result of the last poll of a body.
+#[derive(Clone, Copy)]
+enum BodyPoll {
+    Ready,
+    Pending,
+    NoRoom,
 }
 
 pin_project! {
@@ -27,7 +38,7 @@ pin_project! {
     }
 }
 
-impl<B: Body> Body for ObservedBody<B> {
+impl<B: Body<Data = Bytes>> Body for ObservedBody<B> {
     type Data = B::Data;
     type Error = B::Error;
 
@@ -35,8 +46,18 @@ impl<B: Body> Body for ObservedBody<B> {
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<B::Data>, B::Error>>> {
-        let frame = self.project().body.poll_frame(cx);
-        BODY_POLL.set(Some(if frame.is_ready() { Poll::Ready(()) } else { Poll::Pending }));
+        let mut frame = self.project().body.poll_frame(cx);
+        BODY_POLL.set(Some(if frame.is_ready() { BodyPoll::Ready } else { BodyPoll::Pending }));
+        if let Poll::Ready(Some(Ok(frame))) = &mut frame
+            && let Some(data) = frame.data_mut()
+            && let Some(account) = ACCOUNT.take()
+        {
+            let Some(counted) = account.admit_response(std::mem::take(data)) else {
+                BODY_POLL.set(Some(BodyPoll::NoRoom));
+                return Poll::Pending;
+            };
+            *data = counted;
+        }
         frame
     }
 
@@ -55,13 +76,15 @@ pin_project! {
         #[pin]
         future: F,
         stream: OpenStream,
+        // `None` once the response has had data.
+        account: Option<Arc<Account>>,
         timeout: Option<BoxFuture<'static, ()>>,
     }
 }
 
 impl<F> TimedStream<F> {
     pub(crate) fn new(future: F, stream: OpenStream) -> TimedStream<F> {
-        TimedStream { future, stream, timeout: None }
+        TimedStream { future, account: Some(stream.account.clone()), stream, timeout: None }
     }
 }
 
@@ -71,14 +94,18 @@ impl<F: Future<Output = ()>> Future for TimedStream<F> {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let this = self.project();
         BODY_POLL.set(None);
-        if this.future.poll(cx).is_ready() {
+        ACCOUNT.set(this.account.take());
+        let polled = this.future.poll(cx);
+        *this.account = ACCOUNT.take();
+        if polled.is_ready() {
             return Poll::Ready(());
         }
         match BODY_POLL.get() {
-            Some(Poll::Ready(())) => {
+            Some(BodyPoll::Ready) => {
                 *this.timeout = Some(Box::pin(this.stream.account.clone().stall_timeout()))
             }
-            Some(Poll::Pending) => *this.timeout = None,
+            Some(BodyPoll::Pending) => *this.timeout = None,
+            Some(BodyPoll::NoRoom) => return Poll::Ready(()),
             None => {}
         }
         this.timeout.as_mut().map_or(Poll::Pending, |timeout| timeout.as_mut().poll(cx))

@@ -5,6 +5,7 @@ use axum::extract::Request;
 use axum::routing::get;
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, FutureExt as _};
+use http::request::Parts;
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use http_body_util::Empty;
 use hyper::client::conn::http1;
@@ -20,6 +21,12 @@ pub type Upgraded = TokioIo<hyper::upgrade::Upgraded>;
 
 /// Completes when the response was sent; with `None` if the connection ended before.
 pub type PendingUpgrade = BoxFuture<'static, Option<Upgraded>>;
+
+/// Takes the upgrade of a request; `None` if its connection cannot be upgraded.
+pub fn pending_upgrade(request: &mut Parts) -> Option<PendingUpgrade> {
+    let upgrade = request.extensions.remove::<hyper::upgrade::OnUpgrade>()?;
+    Some(upgrade.map(|io| io.ok().map(TokioIo::new)).boxed())
+}
 
 /// A protocol that connections can switch to.
 #[derive(Debug, Clone, Copy)]
@@ -37,12 +44,12 @@ impl Upgrade {
     where
         A: Fn(HeaderMap, PendingUpgrade) -> Option<HeaderMap> + Clone + Send + Sync + 'static,
     {
-        let handler = move |mut request: Request| async move {
-            if !self.is_named_in(request.headers()) {
+        let handler = move |mut request: Parts| async move {
+            let pending = pending_upgrade(&mut request);
+            let Some(pending) = pending.filter(|_| self.is_named_in(&request.headers)) else {
                 return (StatusCode::UPGRADE_REQUIRED, self.add_to(HeaderMap::new()));
-            }
-            let pending = hyper::upgrade::on(&mut request).map(|io| io.ok().map(TokioIo::new));
-            match accept(request.into_parts().0.headers, pending.boxed()) {
+            };
+            match accept(request.headers, pending) {
                 Some(headers) => (StatusCode::SWITCHING_PROTOCOLS, self.add_to(headers)),
                 None => (StatusCode::PRECONDITION_FAILED, HeaderMap::new()),
             }

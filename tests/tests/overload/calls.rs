@@ -17,7 +17,7 @@ use tonic::{Code, Status};
 
 /// Long enough for a busy machine.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
-const REFUSAL: &str = "etcdserver: memory budget exhausted, try again later";
+pub(crate) const REFUSAL: &str = "etcdserver: memory budget exhausted, try again later";
 
 pub(crate) fn txn(operations: impl IntoIterator<Item = Op>) -> pb::TxnRequest {
     let success = operations.into_iter().map(|op| pb::RequestOp { request: Some(op) }).collect();

@@ -3,12 +3,14 @@
 //! `ETCD_TEST_MEMORY_MIB` selects the full form, which needs an optimized server and also checks times.
 
 use crate::calls::{Call, EVERYTHING_JSON, TIMEOUT, connect, everything, fill, put, txn, used};
+use crate::hoarders::Hoarder;
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::leasepb::LeaseInternalRequest;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::stalled_clients::watch_from;
 use etcd_tests::{Cluster, ClusterConfig, Member, Scrape, Signal, random};
+use futures_util::future::join_all;
 use pb::request_op::Request as Op;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -41,13 +43,16 @@ fn a_flooded_member_stays_within_its_limit_and_serves_others() {
     floods.writes();
     floods.writes_beside_a_paused_follower();
     floods.lease_keys_for_peers();
+    floods.hoarders();
     floods.idle_clients();
     assert_eq!(
         floods.member().client().status().expect("a status").raft_term,
         term,
         "the leader has stayed"
     );
-    for pool in ["lists", "responses", "requests", "proposals", "history", "watchers", "hashes"] {
+    for pool in
+        ["lists", "responses", "requests", "proposals", "history", "watchers", "hashes", "backlogs"]
+    {
         eventually(TIMEOUT, pool, || (used(floods.member(), pool) == 0.0).then_some(()));
     }
 }
@@ -175,6 +180,38 @@ impl Floods {
         let request = LeaseInternalRequest { lease_time_to_live_request: Some(request) };
         let call = Call::from_peer(self.member(), "/leasepb.Leader/TimeToLive", &request);
         self.flood("keys of a lease for peers", self.size(20, 200), &call, keys * key_bytes, ALL);
+    }
+
+    /// Each kind sends more than the limit.
+    fn hoarders(&self) {
+        let url = &self.member().client_url;
+        self.member().client().put("medium", &"v".repeat(32_000)).expect("a put");
+        for (name, hoarder, mib, pool) in [
+            ("unread gets", Hoarder::unread_gets("medium"), 30, "streams"),
+            ("concurrent puts", Hoarder::concurrent_puts(), 7, "streams"),
+            ("data after JSON requests", Hoarder::data_after_json_requests(), 7, "streams"),
+            ("unfinished headers", Hoarder::unfinished_header(), 10, "streams"),
+            ("many headers", Hoarder::many_headers(), 16, "streams"),
+            ("watches with large headers", Hoarder::watches_with_large_headers(), 4, "streams"),
+            ("unfinished watch requests", Hoarder::unfinished_watch_requests(), 3, "streams"),
+            (
+                "unfinished WebSocket messages",
+                Hoarder::unfinished_websocket_message(),
+                7,
+                "streams",
+            ),
+            ("unread renewals", Hoarder::unread_renewals(), 7, "backlogs"),
+            ("unread JSON renewals", Hoarder::unread_json_renewals(), 7, "backlogs"),
+        ] {
+            self.beside_puts(name, async {
+                let clients = self.limit_mib * 5 / 4 / mib;
+                let open = join_all((0..clients).map(|_| hoarder.send(url))).await;
+                // The load is that they stay.
+                tokio::time::sleep(Duration::from_secs(self.size(1, 3))).await;
+                format!("{} of {clients} sent all", open.iter().flatten().count())
+            });
+            eventually(TIMEOUT, pool, || (used(self.member(), pool) < 1e6).then_some(()));
+        }
     }
 
     fn idle_clients(&self) {

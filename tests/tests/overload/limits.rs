@@ -1,6 +1,8 @@
 //! The limits of streams, connections, watchers, users and prefixes.
 
-use crate::calls::{Call, EVERYTHING_JSON, TIMEOUT, everything, fill, put, txn, used};
+use crate::calls::{
+    Call, EVERYTHING_JSON, REFUSAL, TIMEOUT, connect, everything, fill, put, txn, used,
+};
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
@@ -8,12 +10,14 @@ use etcd_tests::stalled_clients::watch_from;
 use etcd_tests::{
     Cluster, ClusterConfig, Fixture, Member, Outcome, RawClient, Scrape, Signal, http_client, wire,
 };
+use futures_util::{SinkExt as _, StreamExt as _};
 use pb::watch_client::WatchClient;
 use prost::Message as _;
 use std::io::Read as _;
 use std::net::TcpStream;
 use std::path::Path;
 use tokio::runtime::Runtime;
+use tokio_tungstenite::client_async;
 use tonic::Code;
 use tonic::transport::Endpoint;
 
@@ -70,6 +74,26 @@ fn a_client_that_does_not_read_loses_that_stream_alone() {
     runtime
         .block_on(async { tokio::time::timeout(TIMEOUT, ended).await })
         .expect("a reset and an event");
+}
+
+#[test]
+fn a_websocket_message_without_room_gets_the_refusal() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--memory-limit=128MiB"]);
+    let put = async |bytes| {
+        let opened = client_async("ws://localhost/v3/kv/put", connect(&member.client_url).await);
+        let (mut socket, _) = opened.await.expect("a WebSocket");
+        let json = format!(r#"{{"key":"dw==","value":"{}"}}"#, "A".repeat(bytes));
+        socket.send(json.into()).await.expect("the member reads it");
+        socket.next().await.expect("a response").expect("a message").to_string()
+    };
+    Runtime::new().expect("threads").block_on(async {
+        assert!(put(200_000).await.contains(r#""revision":"2""#));
+        assert!(put(2_000_000).await.contains(REFUSAL));
+    });
 }
 
 #[test]

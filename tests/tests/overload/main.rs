@@ -2,6 +2,7 @@
 //! so these tests do nothing against it.
 
 mod calls;
+mod hoarders;
 mod floods;
 mod paging;
 mod limits;
