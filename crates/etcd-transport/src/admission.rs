@@ -14,6 +14,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::Remote;
+use crate::burst::Burst;
 
 /// The buffers and the task of a connection.
 const CONNECTION_BYTES: usize = 48 << 10;
@@ -21,12 +22,12 @@ const CONNECTION_BYTES: usize = 48 << 10;
 const STREAM_BYTES: usize = 12 << 10;
 /// Headers up to this size are accepted even if there is no room.
 const GUARANTEED_HEADER_BYTES: usize = 128 << 10;
-/// The largest request that services do not count themselves.
-const SMALL_REQUEST_BYTES: usize = 32 << 10;
+/// A request or a response up to this size is tiny.
+const TINY_BYTES: usize = 4 << 10;
 /// A connection may have this many streams even if other connections have used up the pool.
 const GUARANTEED_STREAMS: usize = 4;
-/// It may also have so many bytes of small responses that are not sent yet.
-const GUARANTEED_UNSENT_BYTES: usize = 256 << 10;
+/// Its unsent responses count as streams too, once they take this much.
+const GUARANTEED_UNSENT_BYTES: usize = 512 << 10;
 /// What h2 keeps of a stream beside the data of its response.
 const UNSENT_STREAM_BYTES: usize = 1 << 10;
 /// A connection is idle after this time without a request.
@@ -81,7 +82,7 @@ impl Admission {
             admission: Arc::clone(self),
             client,
             streams: AtomicUsize::new(0),
-            unclaimed: AtomicUsize::new(0),
+            burst: Burst::default(),
             unsent: AtomicUsize::new(0),
             was_used: AtomicBool::new(false),
             is_http1: AtomicBool::new(false),
@@ -114,8 +115,7 @@ pub(crate) struct Account {
     client: Client,
     /// Open HTTP/2 streams.
     streams: AtomicUsize,
-    /// Bytes of the last reads that no stream counts yet.
-    unclaimed: AtomicUsize,
+    pub(crate) burst: Burst,
     /// The memory of all [`Unsent`] data.
     unsent: AtomicUsize,
     was_used: AtomicBool,
@@ -140,15 +140,18 @@ impl Account {
         has_room
     }
 
-    /// Counts the first data of a response until h2 has sent them. `None` if the stream must be reset, because
-    /// there is no room and its client does not read earlier responses.
+    /// Counts the first data of a response until h2 has sent them. `None` if they are refused: responses have
+    /// overfilled the pool by a quarter, and this client has not taken its earlier ones.
     pub(crate) fn admit_response(self: Arc<Self>, data: Bytes) -> Option<Bytes> {
         let budget = &self.admission.budget;
         if self.admission.is_for_peers() {
             return Some(data);
         }
-        if self.unsent.load(Relaxed) >= GUARANTEED_UNSENT_BYTES && budget.is_full(Pool::Streams) {
-            budget.report("stalled-client", &self.client);
+        if data.len() > TINY_BYTES
+            && self.unsent.load(Relaxed) >= GUARANTEED_UNSENT_BYTES
+            && budget.used(Pool::Streams) / 5 > budget.capacity(Pool::Streams) / 4
+        {
+            budget.report("unsent-responses", &self.client);
             return None;
         }
         let bytes = UNSENT_STREAM_BYTES + data.len();
@@ -182,20 +185,15 @@ impl Account {
         self.had_large_headers.load(Relaxed)
     }
 
-    /// Notes how many bytes were read since a read was last pending.
-    pub(crate) fn note_received(&self, bytes: usize) {
-        self.unclaimed.store(bytes, Relaxed);
-    }
-
-    /// h2 reads all that has arrived before it opens streams, and does not tell whose bytes those are. So the new
-    /// streams share them.
     pub(crate) fn open_stream(self: &Arc<Self>) -> OpenStream {
         self.streams.fetch_add(1, Relaxed);
-        let unclaimed = self.unclaimed.load(Relaxed);
-        let request_bytes = unclaimed.min(SMALL_REQUEST_BYTES);
-        self.unclaimed.store(unclaimed - request_bytes, Relaxed);
-        let _memory = self.admission.budget.charge(Pool::Streams, STREAM_BYTES + request_bytes);
-        OpenStream { account: Arc::clone(self), _memory }
+        let (budget, request_bytes) = (&self.admission.budget, self.burst.claim());
+        OpenStream {
+            account: Arc::clone(self),
+            _memory: budget.charge(Pool::Streams, STREAM_BYTES),
+            request: (request_bytes > TINY_BYTES)
+                .then(|| budget.charge(Pool::Streams, request_bytes)),
+        }
     }
 
     fn spare_until(&self) -> Option<Instant> {
@@ -281,6 +279,8 @@ impl Drop for Unsent {
 pub(crate) struct OpenStream {
     pub(crate) account: Arc<Account>,
     _memory: Charge,
+    /// It counts until the response begins.
+    pub(crate) request: Option<Charge>,
 }
 
 impl Drop for OpenStream {

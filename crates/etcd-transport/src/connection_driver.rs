@@ -111,6 +111,7 @@ where
     fn poll_rounds(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
         for _ in 0..MAX_ROUNDS {
             self.wakeup.start_poll();
+            self.new_requests.1.burst.start();
             if let Poll::Ready(result) = self.connection.as_mut().poll(cx) {
                 return Poll::Ready(result);
             }

@@ -95,6 +95,11 @@ impl State {
 }
 
 impl FrameRewriter {
+    /// Whether the bytes so far follow the protocol.
+    pub(crate) fn is_http2(&self) -> bool {
+        !matches!(self.state, State::PassThrough)
+    }
+
     /// Rewrites the next bytes of the connection. Returns how many remain, at the front of `bytes`.
     pub(crate) fn rewrite(&mut self, bytes: &mut [u8]) -> usize {
         let (mut read, mut written) = (0, 0);

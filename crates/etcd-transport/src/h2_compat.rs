@@ -3,7 +3,7 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use etcd_budget::Reservation;
 use tokio::io::{AsyncRead, ReadBuf};
@@ -12,10 +12,6 @@ use crate::admission::Account;
 use crate::frame_rewriter::FrameRewriter;
 use crate::read_adapter::{PollRead, ReadAdapter};
 
-/// After this much a read is pending, although the client has sent more. h2 would otherwise fill its whole
-/// window before any request can be refused.
-const MAX_BURST_BYTES: usize = 128 << 10;
-
 /// Rewrites the frames that are read from a stream. A read fails if there is no memory for its headers.
 ///
 /// etcd ignores the `:authority` of a request, and some of its clients send URLs, escaped paths and lists
@@ -23,10 +19,7 @@ const MAX_BURST_BYTES: usize = 128 << 10;
 /// ones stay.
 pub(crate) fn h2_compat<S>(stream: S, account: Arc<Account>) -> ReadAdapter<S, FrameReader> {
     let headers = account.reservation();
-    ReadAdapter::new(
-        stream,
-        FrameReader { rewriter: FrameRewriter::default(), account, headers, received: 0 },
-    )
+    ReadAdapter::new(stream, FrameReader { rewriter: FrameRewriter::default(), account, headers })
 }
 
 pub(crate) struct FrameReader {
@@ -34,8 +27,6 @@ pub(crate) struct FrameReader {
     account: Arc<Account>,
     /// A large header block that is arriving.
     headers: Reservation,
-    /// The bytes since a read was last pending.
-    received: usize,
 }
 
 impl FrameReader {
@@ -43,7 +34,9 @@ impl FrameReader {
         if self.rewriter.settings.is_exceeded() {
             return Err(io::Error::other("too many SETTINGS frames"));
         }
-        if self.rewriter.header_memory.has_large_request {
+        if std::mem::take(&mut self.rewriter.header_memory.has_large_request) {
+            // Its headers count again once the request has started.
+            self.account.burst.end();
             self.account.note_large_headers();
         }
         let bytes = self.rewriter.header_memory.large_block();
@@ -61,21 +54,15 @@ impl PollRead for FrameReader {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let is_long_burst =
-            self.received >= MAX_BURST_BYTES && !self.account.admission.is_for_peers();
-        if std::mem::take(&mut self.rewriter.header_memory.has_large_request) || is_long_burst {
-            // h2 starts its requests only when a read is pending. They count from then on.
+        if self.account.burst.has_ended() && self.rewriter.is_http2() {
             cx.waker().wake_by_ref();
-            self.received = 0;
             return Poll::Pending;
         }
         let before = buffer.filled().len();
-        if Pin::new(stream).poll_read(cx, buffer)?.is_pending() {
-            self.received = 0;
-            return Poll::Pending;
+        ready!(Pin::new(stream).poll_read(cx, buffer))?;
+        if self.rewriter.is_http2() && !self.account.admission.is_for_peers() {
+            self.account.burst.add(buffer.filled().len() - before);
         }
-        self.received += buffer.filled().len() - before;
-        self.account.note_received(self.received);
         let left = self.rewriter.rewrite(&mut buffer.filled_mut()[before..]);
         let checked = self.check_limits();
         buffer.set_filled(if checked.is_ok() { before + left } else { before });

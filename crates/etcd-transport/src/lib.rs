@@ -34,6 +34,7 @@ mod self_signed;
 mod happy_eyeballs;
 mod socket;
 mod bind;
+mod burst;
 mod admission;
 mod stalled_streams;
 mod write_timeout;

@@ -49,8 +49,11 @@ where
     B::Error: Into<BoxError>,
 {
     fn answer(mut self, request: Request<Incoming>) -> ResponseFuture {
+        let is_grpc = is_grpc(request.version(), request.headers());
         let response = self.call(request);
-        Box::pin(async { Ok(response.await?.map(|body| Body::new(ObservedBody { body }))) })
+        Box::pin(async move {
+            Ok(response.await?.map(|body| Body::new(ObservedBody { body, is_grpc })))
+        })
     }
 }
 

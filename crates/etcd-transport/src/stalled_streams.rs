@@ -1,4 +1,4 @@
-//! Resets an HTTP/2 stream whose client does not read it.
+//! Counts the response of an HTTP/2 stream, and resets the stream if its client does not read it.
 //!
 //! hyper polls a body until that is pending, or until flow control stops a frame. So a stream that
 //! is pending right after a frame waits for its client. Only then does it get a timer.
@@ -10,8 +10,10 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use http::HeaderMap;
 use hyper::body::{Body, Frame, SizeHint};
 use pin_project_lite::pin_project;
+use tonic::Status;
 
 use crate::admission::{Account, OpenStream};
 
@@ -35,6 +37,7 @@ pin_project! {
     pub(crate) struct ObservedBody<B> {
         #[pin]
         pub(crate) body: B,
+        pub(crate) is_grpc: bool,
     }
 }
 
@@ -46,17 +49,21 @@ impl<B: Body<Data = Bytes>> Body for ObservedBody<B> {
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<B::Data>, B::Error>>> {
-        let mut frame = self.project().body.poll_frame(cx);
+        let this = self.project();
+        let mut frame = this.body.poll_frame(cx);
         BODY_POLL.set(Some(if frame.is_ready() { BodyPoll::Ready } else { BodyPoll::Pending }));
         if let Poll::Ready(Some(Ok(frame))) = &mut frame
             && let Some(data) = frame.data_mut()
             && let Some(account) = ACCOUNT.take()
         {
-            let Some(counted) = account.admit_response(std::mem::take(data)) else {
-                BODY_POLL.set(Some(BodyPoll::NoRoom));
-                return Poll::Pending;
-            };
-            *data = counted;
+            match account.admit_response(std::mem::take(data)) {
+                Some(counted) => *data = counted,
+                None if *this.is_grpc => *frame = refusal(),
+                None => {
+                    BODY_POLL.set(Some(BodyPoll::NoRoom));
+                    return Poll::Pending;
+                }
+            }
         }
         frame
     }
@@ -68,6 +75,15 @@ impl<B: Body<Data = Bytes>> Body for ObservedBody<B> {
     fn size_hint(&self) -> SizeHint {
         self.body.size_hint()
     }
+}
+
+/// The trailers of a gRPC response for which there is no room.
+#[cold]
+fn refusal() -> Frame<Bytes> {
+    let mut trailers = HeaderMap::new();
+    let status = Status::unavailable(etcd_budget::Error::Exhausted.to_string());
+    status.add_header(&mut trailers).expect("its text is valid");
+    Frame::trailers(trailers)
 }
 
 pin_project! {
@@ -99,6 +115,9 @@ impl<F: Future<Output = ()>> Future for TimedStream<F> {
         *this.account = ACCOUNT.take();
         if polled.is_ready() {
             return Poll::Ready(());
+        }
+        if BODY_POLL.get().is_some() {
+            this.stream.request = None;
         }
         match BODY_POLL.get() {
             Some(BodyPoll::Ready) => {

@@ -1,0 +1,48 @@
+//! The bytes that h2 reads in one poll of its connection.
+//!
+//! h2 reads all that has arrived before it opens streams, and does not tell whose bytes those are.
+
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// After this much the reads of a poll are pending. h2 would otherwise fill its whole window before any request
+/// can be refused.
+const MAX_BYTES: usize = 128 << 10;
+/// The largest request that services do not count themselves.
+const SMALL_REQUEST_BYTES: usize = 32 << 10;
+
+/// Only the task of the connection uses it.
+#[derive(Default)]
+pub(crate) struct Burst {
+    received: AtomicUsize,
+    unclaimed: AtomicUsize,
+}
+
+impl Burst {
+    /// Call it before each poll of the connection.
+    pub(crate) fn start(&self) {
+        self.received.store(0, Relaxed);
+        self.unclaimed.store(0, Relaxed);
+    }
+
+    pub(crate) fn add(&self, bytes: usize) {
+        self.received.store(self.received.load(Relaxed) + bytes, Relaxed);
+        self.unclaimed.store(self.unclaimed.load(Relaxed) + bytes, Relaxed);
+    }
+
+    pub(crate) fn end(&self) {
+        self.received.store(MAX_BYTES, Relaxed);
+    }
+
+    pub(crate) fn has_ended(&self) -> bool {
+        self.received.load(Relaxed) >= MAX_BYTES
+    }
+
+    /// The bytes that a new stream counts as its request. Together the new streams count all of them.
+    pub(crate) fn claim(&self) -> usize {
+        let unclaimed = self.unclaimed.load(Relaxed);
+        let bytes = unclaimed.min(SMALL_REQUEST_BYTES);
+        self.unclaimed.store(unclaimed - bytes, Relaxed);
+        bytes
+    }
+}
