@@ -20,8 +20,8 @@ use tower::Service;
 use crate::address::{Address, Security};
 use crate::client_stream::Stream;
 use crate::error::{REFUSED, reason, with_sources};
+use crate::flow_control::{CONNECTION_WINDOW, STREAM_WINDOW};
 use crate::proxies::{Proxies, Proxy};
-use crate::serve::{CONNECTION_WINDOW, STREAM_WINDOW};
 use crate::socket::Socket;
 use crate::{ClientTls, Error, tls_failure, tunnel};
 

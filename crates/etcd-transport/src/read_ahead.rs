@@ -1,24 +1,23 @@
 //! Reads the request body of a long-lived HTTP/2 stream ahead of its handler.
 //!
-//! h2 buffers up to a flow-control window for each stream that is not read, and does not tell how much
-//! it holds. So a task moves the data into a queue, which the budget counts.
+//! h2 buffers up to a flow-control window for each stream that is not read, and does not tell how much it holds.
+//! So after each poll of the stream, what its handler has left moves into a queue that the budget counts.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, Waker, ready};
 
 use bytes::{Bytes, BytesMut};
 use etcd_budget::{Budget, Client, Pool, Reservation};
-use http_body_util::BodyExt as _;
-use hyper::body::Frame;
+use futures_util::future::{self, BoxFuture};
+use hyper::body::{Body as HttpBody, Frame};
 use parking_lot::Mutex;
-use tokio::sync::Notify;
-use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 use tonic::body::Body;
 
-use crate::serve::STREAM_WINDOW;
+use crate::flow_control::STREAM_WINDOW;
 
 /// Small frames are joined to chunks of this size. A queue of one chunk needs no reservation.
 const CHUNK_BYTES: usize = 16 << 10;
@@ -27,94 +26,119 @@ const SHORT_QUEUE_BYTES: usize = 256 << 10;
 /// The longest queue, if that is at most a fifth of the pool. Beyond it flow control stops the client.
 const MAX_QUEUE_BYTES: usize = 4 << 20;
 
-/// Returns a body with the same data, which counts against [`Pool::Backlogs`] until it is read. It fails with
-/// `Unavailable` if the pool has no room. Trailers are dropped.
-pub fn read_ahead(body: Body, budget: &Budget, client: Client) -> Body {
-    let queue = Queue {
-        chunks: VecDeque::new(),
-        bytes: 0,
-        memory: budget.reservation(Pool::Backlogs, client.clone()),
-        end: None,
-        reader: None,
-    };
-    let shared = Arc::new(Shared { queue: Mutex::new(queue), emptied: Notify::new() });
-    let task = tokio::spawn(fill(body, shared.clone(), budget.clone(), client));
-    Body::new(QueuedBody { shared, _task: AbortOnDropHandle::new(task) })
+thread_local! {
+    /// From [`read_ahead`] until the stream takes it: hyper offers no other way from a service to its stream.
+    static NEW_BACKLOG: Cell<Option<Backlog>> = const { Cell::new(None) };
 }
 
-struct Shared {
-    queue: Mutex<Queue>,
-    /// Notified when a queue with a reservation has become empty.
-    emptied: Notify,
+/// Returns a body with the same data, which count against [`Pool::Backlogs`] until they are read. It fails with
+/// `Unavailable` if the pool has no room. Trailers are dropped.
+///
+/// A service must call it in its `call` or its future, not on another task.
+pub fn read_ahead(body: Body, budget: &Budget, client: Client) -> Body {
+    let queue = Arc::new(Mutex::new(Queue {
+        source: Source::Open(body),
+        chunks: VecDeque::new(),
+        bytes: 0,
+        is_full: false,
+        memory: budget.reservation(Pool::Backlogs, client.clone()),
+        client,
+        reader: None,
+        is_drained: false,
+    }));
+    NEW_BACKLOG.set(Some(Backlog(Arc::downgrade(&queue))));
+    Body::new(QueuedBody(queue))
+}
+
+/// The stream's side of a queue.
+pub(crate) struct Backlog(Weak<Mutex<Queue>>);
+
+impl Backlog {
+    /// The one that a service has just made on this thread.
+    pub(crate) fn take_new() -> Option<Backlog> {
+        NEW_BACKLOG.take()
+    }
+
+    /// Queues what has arrived.
+    pub(crate) fn fill(&self, cx: &mut Context<'_>) {
+        let Some(queue) = self.0.upgrade() else { return };
+        let mut queue = queue.lock();
+        if std::mem::take(&mut queue.is_drained) {
+            return;
+        }
+        while !queue.is_full
+            && matches!(queue.source, Source::Open(_))
+            && let Poll::Ready(data) = queue.poll_source(cx)
+        {
+            queue.push(&data);
+            if let Some(reader) = queue.reader.take() {
+                reader.wake();
+            }
+        }
+    }
 }
 
 struct Queue {
+    source: Source,
     chunks: VecDeque<BytesMut>,
     bytes: usize,
+    /// Nothing is added until it is empty, and `memory` includes the window.
+    is_full: bool,
     memory: Reservation,
-    /// How the body ends after the chunks.
-    end: Option<Result<(), Status>>,
+    client: Client,
     reader: Option<Waker>,
+    /// The handler has read all that there is, so the next [`Backlog::fill`] has nothing to do.
+    is_drained: bool,
 }
 
-/// What the task does after it has queued data.
-enum Next {
-    Read,
-    WaitUntilEmpty,
-    Refuse,
-}
-
-async fn fill(mut body: Body, shared: Arc<Shared>, budget: Budget, client: Client) {
-    let end = loop {
-        let data = match body.frame().await {
-            Some(Ok(frame)) => frame.into_data().unwrap_or_default(),
-            Some(Err(status)) => break Err(status),
-            None => break Ok(()),
-        };
-        let next = shared.queue.lock().push(&data);
-        // It would keep the read buffer of the connection alive.
-        drop(data);
-        match next {
-            Next::Read => {}
-            Next::WaitUntilEmpty => {
-                while shared.queue.lock().bytes > 0 {
-                    shared.emptied.notified().await;
-                }
-            }
-            Next::Refuse => {
-                drop(body);
-                let error = budget.refuse(Pool::Backlogs, &client).await;
-                break Err(Status::unavailable(error.to_string()));
-            }
-        }
-    };
-    let mut queue = shared.queue.lock();
-    queue.end = Some(end);
-    queue.wake_reader();
+/// What follows the chunks.
+enum Source {
+    Open(Body),
+    Failing(BoxFuture<'static, Status>),
+    Ended,
 }
 
 impl Queue {
-    fn push(&mut self, data: &[u8]) -> Next {
+    /// The next data of an open source; empty if there is something else.
+    fn poll_source(&mut self, cx: &mut Context<'_>) -> Poll<Bytes> {
+        if let Source::Open(body) = &mut self.source {
+            self.source = match ready!(Pin::new(body).poll_frame(cx)) {
+                Some(Ok(frame)) => return Poll::Ready(frame.into_data().unwrap_or_default()),
+                Some(Err(status)) => Source::Failing(Box::pin(future::ready(status))),
+                None => Source::Ended,
+            };
+        }
+        Poll::Ready(Bytes::new())
+    }
+
+    fn push(&mut self, data: &[u8]) {
         match self.chunks.back_mut() {
             Some(last) if last.len() + data.len() <= CHUNK_BYTES => last.extend_from_slice(data),
-            _ if data.is_empty() => return Next::Read,
             _ => self.chunks.extend(data.chunks(CHUNK_BYTES).map(BytesMut::from)),
         }
         self.bytes += data.len();
-        self.wake_reader();
         if self.bytes <= CHUNK_BYTES.max(self.memory.bytes()) {
-            return Next::Read;
+            return;
         }
-        let capacity = self.memory.budget().capacity(Pool::Backlogs);
-        let (next, bytes) = match self.bytes >= MAX_QUEUE_BYTES.min(capacity / 5) {
-            true => (Next::WaitUntilEmpty, self.bytes + STREAM_WINDOW as usize),
-            false => (Next::Read, self.bytes.next_multiple_of(CHUNK_BYTES)),
-        };
-        if self.reserve(bytes) {
-            return next;
+        let budget = self.memory.budget().clone();
+        self.is_full = self.bytes >= MAX_QUEUE_BYTES.min(budget.capacity(Pool::Backlogs) / 5);
+        let window = if self.is_full { STREAM_WINDOW as usize } else { 0 };
+        if !self.reserve(self.bytes.next_multiple_of(CHUNK_BYTES) + window) {
+            self.clear();
+            let client = self.client.clone();
+            self.source = Source::Failing(Box::pin(async move {
+                Status::unavailable(budget.refuse(Pool::Backlogs, &client).await.to_string())
+            }));
         }
-        self.clear();
-        Next::Refuse
+    }
+
+    fn pop(&mut self) -> Option<Bytes> {
+        let chunk = self.chunks.pop_front()?;
+        self.bytes -= chunk.len();
+        if self.bytes == 0 && self.memory.bytes() > 0 {
+            self.clear();
+        }
+        Some(chunk.freeze())
     }
 
     fn reserve(&mut self, bytes: usize) -> bool {
@@ -129,23 +153,14 @@ impl Queue {
     }
 
     fn clear(&mut self) {
-        (self.chunks, self.bytes) = (VecDeque::new(), 0);
+        (self.chunks, self.bytes, self.is_full) = (VecDeque::new(), 0, false);
         self.memory.resize(0);
     }
-
-    fn wake_reader(&mut self) {
-        if let Some(reader) = self.reader.take() {
-            reader.wake();
-        }
-    }
 }
 
-struct QueuedBody {
-    shared: Arc<Shared>,
-    _task: AbortOnDropHandle<()>,
-}
+struct QueuedBody(Arc<Mutex<Queue>>);
 
-impl hyper::body::Body for QueuedBody {
+impl HttpBody for QueuedBody {
     type Data = Bytes;
     type Error = Status;
 
@@ -153,20 +168,30 @@ impl hyper::body::Body for QueuedBody {
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        let mut queue = self.shared.queue.lock();
-        if let Some(chunk) = queue.chunks.pop_front() {
-            queue.bytes -= chunk.len();
-            if queue.bytes == 0 && queue.memory.bytes() > 0 {
-                queue.clear();
-                self.shared.emptied.notify_one();
+        let mut queue = self.0.lock();
+        queue.is_drained = false;
+        loop {
+            if let Some(chunk) = queue.pop() {
+                return Poll::Ready(Some(Ok(Frame::data(chunk))));
             }
-            return Poll::Ready(Some(Ok(Frame::data(chunk.freeze()))));
-        }
-        match &mut queue.end {
-            Some(end) => Poll::Ready(std::mem::replace(end, Ok(())).err().map(Err)),
-            None => {
-                queue.reader = Some(cx.waker().clone());
-                Poll::Pending
+            match &mut queue.source {
+                Source::Open(_) => {}
+                Source::Failing(failure) => {
+                    let status = ready!(failure.as_mut().poll(cx));
+                    queue.source = Source::Ended;
+                    return Poll::Ready(Some(Err(status)));
+                }
+                Source::Ended => return Poll::Ready(None),
+            }
+            let Poll::Ready(data) = queue.poll_source(cx) else {
+                queue.is_drained = true;
+                queue.reader.get_or_insert_with(|| cx.waker().clone()).clone_from(cx.waker());
+                return Poll::Pending;
+            };
+            match data.len() {
+                1..=CHUNK_BYTES => return Poll::Ready(Some(Ok(Frame::data(data)))),
+                // A decoder would keep a buffer of that size.
+                _ => queue.push(&data),
             }
         }
     }
@@ -174,11 +199,9 @@ impl hyper::body::Body for QueuedBody {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use etcd_budget::Options;
     use futures_util::{StreamExt as _, stream};
-    use http_body_util::StreamBody;
+    use http_body_util::{BodyExt as _, StreamBody};
     use tonic::Code;
 
     use super::*;
@@ -190,22 +213,21 @@ mod tests {
         budget
     }
 
-    /// Returns the data, and their body once its task has read what it may.
-    async fn unread(budget: &Budget, bytes: usize, end: Option<Status>) -> (Bytes, Body) {
+    /// Returns the data, and their body once the stream has queued what it may.
+    fn unread(budget: &Budget, bytes: usize, end: Option<Status>) -> (Bytes, Body) {
         let data: Bytes = (0..bytes).map(|at| (at % 251) as u8).collect();
         let frames: Vec<_> = data.chunks(1000).map(|part| data.slice_ref(part)).collect();
         let frames =
             stream::iter(frames).map(Frame::data).map(Ok).chain(stream::iter(end.map(Err)));
         let body = read_ahead(Body::new(StreamBody::new(frames)), budget, Client::default());
-        // The paused clock advances only when all tasks wait.
-        tokio::time::sleep(Duration::from_millis(1)).await;
+        Backlog::take_new().expect("a backlog").fill(&mut Context::from_waker(Waker::noop()));
         (data, body)
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_long_queue_stops_the_client_and_counts_its_window() {
         let budget = small_budget();
-        let (data, body) = unread(&budget, 5 << 20, None).await;
+        let (data, body) = unread(&budget, 5 << 20, None);
         assert_eq!(budget.used(Pool::Backlogs) >> 20, 3);
         assert_eq!(body.collect().await.expect("a body").to_bytes(), data);
         assert_eq!(budget.used(Pool::Backlogs), 0);
@@ -214,26 +236,24 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn long_queues_leave_room_for_short_ones() {
         let budget = small_budget();
-        let (_, first) = unread(&budget, 5 << 20, None).await;
-        let (_, second) = unread(&budget, 5 << 20, None).await;
+        let (_, first) = unread(&budget, 5 << 20, None);
+        let (_, second) = unread(&budget, 5 << 20, None);
         assert_eq!(second.collect().await.expect_err("no room").code(), Code::Unavailable);
         let mut short = Vec::new();
         for _ in 0..16 {
-            short.push(unread(&budget, SHORT_QUEUE_BYTES, None).await);
+            short.push(unread(&budget, SHORT_QUEUE_BYTES, None));
         }
         for (data, body) in short {
             assert_eq!(body.collect().await.expect("a body").to_bytes(), data);
         }
         drop(first);
-        tokio::task::yield_now().await;
         assert_eq!(budget.used(Pool::Backlogs), 0);
     }
 
     #[tokio::test(start_paused = true)]
     async fn the_smallest_pool_holds_the_renewals_of_twice_100_000_leases() {
         let budget = small_budget();
-        let bodies =
-            [unread(&budget, 1_600_000, None).await, unread(&budget, 1_600_000, None).await];
+        let bodies = [unread(&budget, 1_600_000, None), unread(&budget, 1_600_000, None)];
         for (data, body) in bodies {
             assert_eq!(body.collect().await.expect("a body").to_bytes(), data);
         }
@@ -241,7 +261,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn an_error_follows_the_data() {
-        let (data, mut body) = unread(&small_budget(), 3000, Some(Status::cancelled(""))).await;
+        let (data, mut body) = unread(&small_budget(), 3000, Some(Status::cancelled("")));
         let frame = body.frame().await.expect("a frame").expect("data");
         assert_eq!(frame.data_ref(), Some(&data));
         assert_eq!(body.collect().await.expect_err("its end").code(), Code::Cancelled);

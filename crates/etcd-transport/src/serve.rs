@@ -22,6 +22,7 @@ use crate::coalescing_writer::coalesce;
 use crate::connection::{Connection, Remote};
 use crate::connection_driver::{ConnectionDriver, NewRequests};
 use crate::error::with_sources;
+use crate::flow_control::{CONNECTION_WINDOW, STREAM_WINDOW};
 use crate::h2_compat::h2_compat;
 use crate::handshake::{AcceptPolicy, Established, Rejection, establish};
 use crate::handshake_limiter::HandshakeLimiter;
@@ -32,12 +33,6 @@ use crate::rejected_connections::{RejectedConnections, Role};
 use crate::socket::Socket;
 use crate::write_timeout::WriteTimeout;
 
-/// The flow-control window of one stream, in bytes. The largest request within etcd's default
-/// limits and most batches fit, so they need not wait for a round trip. HTTP/2's default of 64 KiB
-/// would limit a client to 64 MB/s at a round-trip time of 1 ms, and to 1.3 MB/s at 50 ms.
-pub(crate) const STREAM_WINDOW: u32 = 2 << 20;
-/// The flow-control window of a connection, enough for a few concurrent large requests.
-pub(crate) const CONNECTION_WINDOW: u32 = 8 << 20;
 /// The largest accepted HTTP/2 frame. Large messages need fewer frames than with the default of 16
 /// KiB.
 const MAX_FRAME_SIZE: u32 = 64 << 10;

@@ -16,6 +16,7 @@ use pin_project_lite::pin_project;
 use tonic::Status;
 
 use crate::admission::{Account, OpenStream};
+use crate::read_ahead::Backlog;
 
 // hyper's future owns the body, and offers no other way between it and the [`TimedStream`] around it.
 thread_local! {
@@ -94,13 +95,15 @@ pin_project! {
         stream: OpenStream,
         // `None` once the response has had data.
         account: Option<Arc<Account>>,
+        backlog: Option<Backlog>,
         timeout: Option<BoxFuture<'static, ()>>,
     }
 }
 
 impl<F> TimedStream<F> {
     pub(crate) fn new(future: F, stream: OpenStream) -> TimedStream<F> {
-        TimedStream { future, account: Some(stream.account.clone()), stream, timeout: None }
+        let (account, backlog) = (Some(stream.account.clone()), Backlog::take_new());
+        TimedStream { future, stream, account, backlog, timeout: None }
     }
 }
 
@@ -113,8 +116,14 @@ impl<F: Future<Output = ()>> Future for TimedStream<F> {
         ACCOUNT.set(this.account.take());
         let polled = this.future.poll(cx);
         *this.account = ACCOUNT.take();
+        if let Some(backlog) = Backlog::take_new() {
+            *this.backlog = Some(backlog);
+        }
         if polled.is_ready() {
             return Poll::Ready(());
+        }
+        if let Some(backlog) = this.backlog {
+            backlog.fill(cx);
         }
         if BODY_POLL.get().is_some() {
             this.stream.request = None;
