@@ -34,18 +34,15 @@ pub(crate) fn shrink(memory: &RequestMemory, bytes: usize) {
     }
 }
 
-/// The most bytes that the messages which begin in a chunk take in the decoder, one at a time.
-pub(crate) fn largest_message(counter: &mut MessageCounter, chunk: &[u8], limit: usize) -> usize {
-    let mut largest = 0;
-    counter.visit(chunk, |is_compressed, len| {
+/// The most bytes that a message of length `len` takes in the decoder.
+pub(crate) fn decoded_bytes(is_compressed: bool, len: usize, limit: usize) -> usize {
+    match is_compressed {
+        // The decoder rejects it at once.
+        _ if len > limit => 0,
         // Deflate shrinks data about a thousandfold at most.
-        let bytes = if is_compressed { len.saturating_mul(1024).min(limit) } else { len };
-        // The decoder rejects a longer one at once.
-        if len <= limit {
-            largest = largest.max(bytes);
-        }
-    });
-    largest
+        true => len.saturating_mul(1024).min(limit),
+        false => len,
+    }
 }
 
 /// Wraps a request of one message.
@@ -108,7 +105,10 @@ impl AdmittedBody {
         if self.received >= SMALL_BYTES {
             self.start_time_limit();
         }
-        let bytes = largest_message(&mut self.counter, data, self.api.limits.max_message_bytes());
+        let (mut bytes, limit) = (0, self.api.limits.max_message_bytes());
+        self.counter.visit(data, |is_compressed, len| {
+            bytes = bytes.max(decoded_bytes(is_compressed, len, limit));
+        });
         if bytes <= SMALL_BYTES {
             return;
         }

@@ -1,20 +1,24 @@
-//! Counts the requests of a Watch or LeaseKeepAlive stream against the budget.
+//! Counts the requests of a Watch or LeaseKeepAlive stream, for the budget and the metrics.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
 
 use axum::body::HttpBody;
 use axum::http::Request;
 use bytes::Bytes;
 use etcd_budget::{Client, Pool, Reservation};
-use etcd_proto::grpc_framing::MessageCounter;
 use etcd_transport::{Connection, read_ahead};
-use futures_util::stream;
+use futures_util::future::BoxFuture;
 use http_body::Frame;
-use http_body_util::{BodyExt as _, StreamBody};
 use tonic::Status;
 use tonic::body::Body;
 
 use crate::admission::SMALL_BYTES;
-use crate::admitted_body::largest_message;
+use crate::admitted_body::decoded_bytes;
 use crate::caller::Caller;
+use crate::counted_body::RequestCounter;
+use crate::metrics::MethodMetrics;
 use crate::{Api, Error};
 
 /// Compressed messages need no reservation up to this estimate. A renewal or an ordinary watch request would
@@ -24,31 +28,29 @@ const SMALL_COMPRESSED_BYTES: usize = 256 << 10;
 const COPIES: usize = 2;
 
 /// Wraps a request of many messages.
-pub(crate) fn admit<B>(api: &Api, request: Request<B>) -> Request<Body>
+pub(crate) fn admit<B>(api: &Api, request: Request<B>, method: Arc<MethodMetrics>) -> Request<Body>
 where
-    B: HttpBody<Data = Bytes> + Send + 'static,
+    B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
     B::Error: Into<axum::BoxError>,
 {
-    // The JSON gateway reads ahead itself.
-    let is_grpc = request.extensions().get::<Connection>().is_some();
     let is_compressed = request.headers().get("grpc-encoding").is_some_and(|it| it != "identity");
     let (budget, client) = (api.budget(), api.client(&Caller::peek(&request)));
-    request.map(Body::new).map(|body| {
-        let requests = Box::new(Requests {
-            body: if is_grpc { read_ahead(body, budget, client.clone()) } else { body },
-            counter: MessageCounter::default(),
-            small: if is_compressed { SMALL_COMPRESSED_BYTES } else { SMALL_BYTES },
-            limit: api.limits.max_message_bytes(),
-            memory: budget.reservation(Pool::Streams, client.clone()),
-            client,
-        });
-        Body::new(StreamBody::new(stream::try_unfold(requests, Requests::next)))
-    })
+    let messages = Messages {
+        counter: RequestCounter::new(method),
+        small: if is_compressed { SMALL_COMPRESSED_BYTES } else { SMALL_BYTES },
+        limit: api.limits.max_message_bytes(),
+        memory: budget.reservation(Pool::Streams, client.clone()),
+        client: client.clone(),
+    };
+    // The JSON gateway reads ahead itself.
+    match request.extensions().get::<Connection>() {
+        Some(_) => request.map(|body| messages.wrap(read_ahead(body, budget, client))),
+        None => request.map(|body| messages.wrap(Body::new(body))),
+    }
 }
 
-struct Requests {
-    body: Body,
-    counter: MessageCounter,
+struct Messages {
+    counter: RequestCounter,
     /// The largest message that needs no reservation.
     small: usize,
     limit: usize,
@@ -57,17 +59,56 @@ struct Requests {
     client: Client,
 }
 
-impl Requests {
-    async fn next(mut self: Box<Self>) -> Result<Option<(Frame<Bytes>, Box<Self>)>, Status> {
-        let Some(frame) = self.body.frame().await.transpose()? else { return Ok(None) };
-        let chunk = frame.data_ref().map_or(&[][..], |data| data);
-        let largest = largest_message(&mut self.counter, chunk, self.limit);
+impl Messages {
+    fn wrap<B>(self, body: B) -> Body
+    where
+        B: HttpBody<Data = Bytes, Error = Status> + Send + Unpin + 'static,
+    {
+        Body::new(AdmittedStream { body: Some(body), messages: self, refusal: None })
+    }
+
+    /// Returns whether there is room for the messages that begin in a chunk.
+    fn count(&mut self, chunk: &[u8]) -> bool {
+        let mut largest = 0;
+        self.counter.count(chunk, |is_compressed, len| {
+            largest = largest.max(decoded_bytes(is_compressed, len, self.limit));
+        });
         let bytes = COPIES * largest;
-        if largest <= self.small || bytes <= self.memory.bytes() || self.memory.try_spare(bytes) {
-            return Ok(Some((frame, self)));
+        largest <= self.small || bytes <= self.memory.bytes() || self.memory.try_spare(bytes)
+    }
+
+    fn refusal(&self) -> BoxFuture<'static, Status> {
+        let (budget, client) = (self.memory.budget().clone(), self.client.clone());
+        Box::pin(async move { Error::from(budget.refuse(Pool::Streams, &client).await).into() })
+    }
+}
+
+struct AdmittedStream<B> {
+    /// `None` once it is refused, which discards what else arrives.
+    body: Option<B>,
+    messages: Messages,
+    refusal: Option<BoxFuture<'static, Status>>,
+}
+
+impl<B: HttpBody<Data = Bytes, Error = Status> + Unpin> HttpBody for AdmittedStream<B> {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        if let Some(body) = &mut self.body {
+            let frame = ready!(Pin::new(body).poll_frame(cx));
+            let data = frame.as_ref().and_then(|frame| frame.as_ref().ok()?.data_ref());
+            if data.is_none_or(|data| self.messages.count(data)) {
+                return Poll::Ready(frame);
+            }
+            (self.body, self.refusal) = (None, Some(self.messages.refusal()));
         }
-        self.body = Body::empty();
-        let error = self.memory.budget().refuse(Pool::Streams, &self.client).await;
-        Err(Error::from(error).into())
+        let Some(refusal) = &mut self.refusal else { return Poll::Ready(None) };
+        let status = ready!(refusal.as_mut().poll(cx));
+        self.refusal = None;
+        Poll::Ready(Some(Err(status)))
     }
 }

@@ -26,6 +26,36 @@ use crate::metrics::{Call, MethodMetrics, grpc_status};
 const PART_BYTES: usize = 64 << 10;
 
 /// Counts the messages of a request that is a stream.
+pub(crate) struct RequestCounter {
+    counter: MessageCounter,
+    method: Arc<MethodMetrics>,
+}
+
+impl RequestCounter {
+    pub(crate) fn new(method: Arc<MethodMetrics>) -> RequestCounter {
+        RequestCounter { counter: MessageCounter::default(), method }
+    }
+
+    /// Counts the next chunk, and calls `visit` as [`MessageCounter::visit`] does.
+    pub(crate) fn count(&mut self, chunk: &[u8], mut visit: impl FnMut(bool, usize)) {
+        let mut messages = 0;
+        self.counter.visit(chunk, |is_compressed, len| {
+            self.method.count_received();
+            messages += 1;
+            visit(is_compressed, len);
+        });
+        self.method.received_bytes.add(bytes_without_prefixes(chunk.len(), messages));
+    }
+}
+
+/// Counts one message more when the stream ends: etcd also counts the read that finds the end.
+impl Drop for RequestCounter {
+    fn drop(&mut self) {
+        self.method.count_received();
+    }
+}
+
+/// Wraps a request in a [`RequestCounter`].
 pub(crate) fn count_request_messages<B>(
     request: Request<B>,
     method: Arc<MethodMetrics>,
@@ -34,16 +64,10 @@ where
     B: HttpBody<Data = Bytes> + Send + 'static,
     B::Error: Into<axum::BoxError>,
 {
-    let end = RequestEnd(method);
+    let mut counter = RequestCounter::new(method);
     request.map(|body| {
-        let mut counter = MessageCounter::default();
         Body::new(body.map_frame(move |frame| {
-            let data = frame.data_ref().map_or(&[][..], |data| data.as_ref());
-            let messages = counter.count(data);
-            for _ in 0..messages {
-                end.0.count_received();
-            }
-            end.0.received_bytes.add(bytes_without_prefixes(data.len(), messages));
+            counter.count(frame.data_ref().map_or(&[], |data| data), |_, _| {});
             frame
         }))
     })
@@ -198,14 +222,5 @@ impl HttpBody for ResponseBody {
 
     fn size_hint(&self) -> SizeHint {
         if self.leader_id.is_some() { SizeHint::default() } else { self.body.size_hint() }
-    }
-}
-
-/// Counts one message more when a request stream ends: etcd also counts the read that finds the end.
-struct RequestEnd(Arc<MethodMetrics>);
-
-impl Drop for RequestEnd {
-    fn drop(&mut self) {
-        self.0.count_received();
     }
 }

@@ -26,9 +26,7 @@ use tower_service::Service;
 
 use crate::auth::AuthService;
 use crate::cluster::ClusterService;
-use crate::counted_body::{
-    ResponseBody, count_request_bytes, count_request_messages, count_response,
-};
+use crate::counted_body::{ResponseBody, count_request_bytes, count_response};
 use crate::election::ElectionService;
 use crate::grpc_options::with_grpc_options;
 use crate::health_service::HealthService;
@@ -152,8 +150,7 @@ impl Servers {
         let call = Call::start(method.clone());
         let has_own_route = methods::OWN_ROUTES.contains(&method.path.as_str());
         let response = if method.rpc_type == RpcType::BidiStream {
-            let request = admitted_stream::admit(&self.api, request);
-            self.call(method.service, count_request_messages(request, method.clone()))
+            self.call(method.service, admitted_stream::admit(&self.api, request, method.clone()))
         } else if has_own_route {
             self.call(method.service, count_request_bytes(request, method.clone()))
         } else {

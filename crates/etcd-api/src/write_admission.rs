@@ -1,5 +1,7 @@
 //! Reserves the memory of a large write before it is proposed: a committed command cannot wait.
 
+use std::ops::RangeInclusive;
+
 use bytes::Bytes;
 use etcd_apply::Views;
 use etcd_auth::Identity;
@@ -21,8 +23,8 @@ use crate::{Api, Error};
 
 /// How often a command is in memory: encoded, in the log, for each follower, and in a batch.
 const COMMAND_COPIES: usize = 5;
-/// A command up to this size is counted with its stream.
-const TINY_COMMAND_BYTES: usize = 4 << 10;
+/// A smaller command is counted with its stream, and a larger one always needs a reservation.
+const MEDIUM_BYTES: RangeInclusive<usize> = (4 << 10)..=SMALL_BYTES;
 /// Each range of a txn may return the txn's own puts. It is paged if they could add up to this.
 const OWN_PUTS_BYTES: usize = 4 << 20;
 
@@ -39,22 +41,26 @@ impl AsRef<[u8]> for ChargedCommand {
 }
 
 impl Api {
-    /// Counts a command that is too small for a reservation while it waits for the log.
+    /// Counts a command of medium size while it waits for the log.
     pub(crate) fn count_command(&self, command: Bytes) -> Bytes {
-        if !(TINY_COMMAND_BYTES..=SMALL_BYTES).contains(&command.len()) {
+        if !MEDIUM_BYTES.contains(&command.len()) {
             return command;
         }
-        let _memory = self.budget().charge(Pool::Streams, command.len());
+        let _memory = self.budget().charge(Pool::MediumProposals, command.len());
         Bytes::from_owner(ChargedCommand { command, _memory })
     }
 
-    /// Waits for the memory of a command of `bytes`; `None` for a small one.
+    /// Waits for the memory of a command of `bytes`; `None` for one that needs no reservation.
     pub(crate) async fn reserve_proposal(
         &self,
         caller: &Caller,
         bytes: usize,
     ) -> Result<Option<Box<Reservation>>, Error> {
-        if bytes <= SMALL_BYTES {
+        let waits = match MEDIUM_BYTES.contains(&bytes) {
+            true => self.budget().is_full(Pool::MediumProposals),
+            false => bytes > SMALL_BYTES,
+        };
+        if !waits {
             return Ok(None);
         }
         let client = self.client(caller);

@@ -28,6 +28,8 @@ pub enum Pool {
     Hashes,
     /// Requests on long-lived streams that their handlers have not read yet.
     Backlogs,
+    /// Commands of medium size on their way through the log. Further ones wait for [`Pool::Proposals`].
+    MediumProposals,
 }
 
 impl Pool {
@@ -45,6 +47,7 @@ impl Pool {
         Pool::History,
         Pool::Hashes,
         Pool::Backlogs,
+        Pool::MediumProposals,
     ];
 
     /// The least capacity of a pool in bytes. [`Pool::Hashes`] never has more.
@@ -68,6 +71,7 @@ impl Pool {
             Pool::History => "history",
             Pool::Hashes => "hashes",
             Pool::Backlogs => "backlogs",
+            Pool::MediumProposals => "medium-proposals",
         }
     }
 
@@ -76,11 +80,12 @@ impl Pool {
         let percent = bytes / 100;
         match self {
             Pool::Connections | Pool::Streams | Pool::Watchers => 45 * percent,
-            Pool::Lists => 18 * percent,
+            Pool::Lists => 17 * percent,
             Pool::Requests => 8 * percent,
             Pool::History => 6 * percent,
             // Small writes wait in the log behind these, however much memory there is.
             Pool::Proposals => (5 * percent).min(32 << 20),
+            Pool::MediumProposals => percent.min(32 << 20),
             Pool::Responses | Pool::Events => 4 * percent,
             Pool::Backlogs => 3 * percent,
             Pool::Peers => 2 * percent,

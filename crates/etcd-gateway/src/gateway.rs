@@ -104,9 +104,7 @@ impl Gateway {
         let client = client(metadata.remote);
         let is_http2 = parts.version == Version::HTTP_2;
         let body = match is_http2 && binding.method.is_client_streaming() {
-            true => {
-                Body::new(read_ahead(tonic::body::Body::new(body), &self.budget, client.clone()))
-            }
+            true => Body::new(read_ahead(body, &self.budget, client.clone())),
             false => body,
         };
         let mut reader = JsonReader::new(body, self.json_limit, self.budget.clone(), client);

@@ -9,13 +9,13 @@ use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker, ready};
 
+use axum::BoxError;
 use bytes::{Bytes, BytesMut};
 use etcd_budget::{Budget, Client, Pool, Reservation};
 use futures_util::future::{self, BoxFuture};
-use hyper::body::{Body as HttpBody, Frame};
+use hyper::body::{Body, Frame};
 use parking_lot::Mutex;
 use tonic::Status;
-use tonic::body::Body;
 
 use crate::flow_control::STREAM_WINDOW;
 
@@ -35,7 +35,14 @@ thread_local! {
 /// `Unavailable` if the pool has no room. Trailers are dropped.
 ///
 /// A service must call it in its `call` or its future, not on another task.
-pub fn read_ahead(body: Body, budget: &Budget, client: Client) -> Body {
+pub fn read_ahead<B>(
+    body: B,
+    budget: &Budget,
+    client: Client,
+) -> impl Body<Data = Bytes, Error = Status> + Send + Unpin + use<B>
+where
+    B: Body<Data = Bytes, Error: Into<BoxError>> + Send + Unpin + 'static,
+{
     let queue = Arc::new(Mutex::new(Queue {
         source: Source::Open(body),
         chunks: VecDeque::new(),
@@ -46,12 +53,12 @@ pub fn read_ahead(body: Body, budget: &Budget, client: Client) -> Body {
         reader: None,
         is_drained: false,
     }));
-    NEW_BACKLOG.set(Some(Backlog(Arc::downgrade(&queue))));
-    Body::new(QueuedBody(queue))
+    NEW_BACKLOG.set(Some(Backlog(Arc::<Mutex<Queue<B>>>::downgrade(&queue))));
+    QueuedBody(queue)
 }
 
 /// The stream's side of a queue.
-pub(crate) struct Backlog(Weak<Mutex<Queue>>);
+pub(crate) struct Backlog(Weak<Mutex<dyn Fill>>);
 
 impl Backlog {
     /// The one that a service has just made on this thread.
@@ -61,25 +68,36 @@ impl Backlog {
 
     /// Queues what has arrived.
     pub(crate) fn fill(&self, cx: &mut Context<'_>) {
-        let Some(queue) = self.0.upgrade() else { return };
-        let mut queue = queue.lock();
-        if std::mem::take(&mut queue.is_drained) {
+        if let Some(queue) = self.0.upgrade() {
+            queue.lock().fill(cx);
+        }
+    }
+}
+
+/// Hides the type of the body, which lies in its queue: another allocation would cost each request a cache miss.
+trait Fill: Send {
+    fn fill(&mut self, cx: &mut Context<'_>);
+}
+
+impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Send + Unpin> Fill for Queue<B> {
+    fn fill(&mut self, cx: &mut Context<'_>) {
+        if std::mem::take(&mut self.is_drained) {
             return;
         }
-        while !queue.is_full
-            && matches!(queue.source, Source::Open(_))
-            && let Poll::Ready(data) = queue.poll_source(cx)
+        while !self.is_full
+            && matches!(self.source, Source::Open(_))
+            && let Poll::Ready(data) = self.poll_source(cx)
         {
-            queue.push(&data);
-            if let Some(reader) = queue.reader.take() {
+            self.push(&data);
+            if let Some(reader) = self.reader.take() {
                 reader.wake();
             }
         }
     }
 }
 
-struct Queue {
-    source: Source,
+struct Queue<B> {
+    source: Source<B>,
     chunks: VecDeque<BytesMut>,
     bytes: usize,
     /// Nothing is added until it is empty, and `memory` includes the window.
@@ -92,19 +110,21 @@ struct Queue {
 }
 
 /// What follows the chunks.
-enum Source {
-    Open(Body),
+enum Source<B> {
+    Open(B),
     Failing(BoxFuture<'static, Status>),
     Ended,
 }
 
-impl Queue {
+impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Queue<B> {
     /// The next data of an open source; empty if there is something else.
     fn poll_source(&mut self, cx: &mut Context<'_>) -> Poll<Bytes> {
         if let Source::Open(body) = &mut self.source {
             self.source = match ready!(Pin::new(body).poll_frame(cx)) {
                 Some(Ok(frame)) => return Poll::Ready(frame.into_data().unwrap_or_default()),
-                Some(Err(status)) => Source::Failing(Box::pin(future::ready(status))),
+                Some(Err(error)) => {
+                    Source::Failing(Box::pin(future::ready(Status::from_error(error.into()))))
+                }
                 None => Source::Ended,
             };
         }
@@ -158,9 +178,9 @@ impl Queue {
     }
 }
 
-struct QueuedBody(Arc<Mutex<Queue>>);
+struct QueuedBody<B>(Arc<Mutex<Queue<B>>>);
 
-impl HttpBody for QueuedBody {
+impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for QueuedBody<B> {
     type Data = Bytes;
     type Error = Status;
 
@@ -203,6 +223,7 @@ mod tests {
     use futures_util::{StreamExt as _, stream};
     use http_body_util::{BodyExt as _, StreamBody};
     use tonic::Code;
+    use tonic::body::Body;
 
     use super::*;
 
@@ -219,9 +240,9 @@ mod tests {
         let frames: Vec<_> = data.chunks(1000).map(|part| data.slice_ref(part)).collect();
         let frames =
             stream::iter(frames).map(Frame::data).map(Ok).chain(stream::iter(end.map(Err)));
-        let body = read_ahead(Body::new(StreamBody::new(frames)), budget, Client::default());
+        let body = read_ahead(StreamBody::new(frames), budget, Client::default());
         Backlog::take_new().expect("a backlog").fill(&mut Context::from_waker(Waker::noop()));
-        (data, body)
+        (data, Body::new(body))
     }
 
     #[tokio::test(start_paused = true)]

@@ -72,7 +72,7 @@ impl Hoarder {
         Hoarder::http2([window, calls("/etcdserverpb.KV/Range", &get, 1000)].concat())
     }
 
-    /// Each is just small enough to need no reservation.
+    /// Each is just too small to count as a large request.
     pub(crate) fn concurrent_puts() -> Hoarder {
         let put =
             PutRequest { key: "w".into(), value: vec![7; 32_000].into(), ..Default::default() };
