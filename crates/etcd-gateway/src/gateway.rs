@@ -191,7 +191,7 @@ async fn single_message(
 ) -> Result<Body, GatewayError> {
     let value = reader.next().await?;
     let wire = match value {
-        Some(value) => value.transcode(message).map_err(GatewayError::invalid)?,
+        Some(value) => reader.transcode(value, message).await?,
         None => Bytes::new(),
     };
     Ok(Body::from(with_prefix(&wire)))
@@ -202,7 +202,7 @@ async fn single_message(
 fn message_stream(message: MessageDescriptor, reader: JsonReader) -> Body {
     let messages = stream::unfold((message, reader), async |(message, mut reader)| {
         let next = match reader.next().await {
-            Ok(value) => Ok(with_prefix(&value?.transcode(&message).ok()?)),
+            Ok(value) => Ok(with_prefix(&reader.transcode(value?, &message).await.ok()?)),
             Err(error) => Err(error.into_refusal()?),
         };
         Some((next, (message, reader)))

@@ -16,6 +16,8 @@ use crate::json_to_proto::transcode;
 
 /// A value up to this length needs no reservation.
 const SMALL_BYTES: usize = 48 << 10;
+/// Up to this length JSON is parsed on the task of its request.
+const INLINE_BYTES: usize = 32 << 10;
 /// How often a value is in memory, as JSON and as protobuf.
 const COPIES: usize = 2;
 
@@ -40,8 +42,7 @@ pub(crate) struct Value {
 }
 
 impl Value {
-    /// Encodes the value as a protobuf message.
-    pub(crate) fn transcode(&self, message: &MessageDescriptor) -> Result<Bytes, String> {
+    fn transcode(&self, message: &MessageDescriptor) -> Result<Bytes, String> {
         let json = self.json.trim_ascii_start();
         with_stack(self.depth, || transcode(message, json)).map(Bytes::from)
     }
@@ -70,19 +71,20 @@ impl JsonReader {
         let mut progress = 0;
         let mut stalled = pin!(self.memory.budget().clone().stall_timeout());
         loop {
-            while let Some(byte) = self.buffer.get(scanned) {
-                if scanned >= self.limit {
-                    return Err(self.too_long());
-                }
-                let length = match scanner.step(*byte).map_err(GatewayError::invalid)? {
-                    ScanResult::Inside => {
-                        scanned += 1;
-                        continue;
-                    }
-                    ScanResult::Last => scanned + 1,
-                    ScanResult::Ended => scanned,
-                };
+            let (buffer, limit) = (std::mem::take(&mut self.buffer), self.limit);
+            let bytes = buffer.len() - scanned;
+            let step = move || {
+                let found = scan(&mut scanner, &buffer[..buffer.len().min(limit)], scanned);
+                (buffer, scanner, found)
+            };
+            let found;
+            (self.buffer, scanner, found) = self.compute(bytes, step).await?;
+            if let Some(length) = found? {
                 return Ok(Some(self.take(length, &scanner)));
+            }
+            scanned = self.buffer.len();
+            if scanned > limit {
+                return Err(self.too_long());
             }
             if self.has_ended {
                 return match self.buffer.trim_ascii().is_empty() {
@@ -109,6 +111,31 @@ impl JsonReader {
                 }
             }
         }
+    }
+
+    /// Encodes a value as a protobuf message.
+    pub(crate) async fn transcode(
+        &mut self,
+        value: Value,
+        message: &MessageDescriptor,
+    ) -> Result<Bytes, GatewayError> {
+        let message = message.clone();
+        let wire = self.compute(value.json.len(), move || value.transcode(&message)).await?;
+        wire.map_err(GatewayError::invalid)
+    }
+
+    /// Runs a step over so many bytes of JSON. A long one waits for a blocking thread: many of them would hold up
+    /// all other requests.
+    async fn compute<T: Send + 'static>(
+        &mut self,
+        bytes: usize,
+        step: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, GatewayError> {
+        if bytes <= INLINE_BYTES {
+            return Ok(step());
+        }
+        let result = self.memory.budget().read_large(&self.client, step).await;
+        result.ok_or_else(|| GatewayError::new(Code::Unavailable, "etcdserver: server stopped"))
     }
 
     /// Reserves the memory of a large value: all of it, if the body has told its length.
@@ -172,6 +199,18 @@ impl JsonReader {
         }
         Ok(())
     }
+}
+
+/// Scans `json` from `start` on. Returns the length of the value, if it ends there.
+fn scan(scanner: &mut Scanner, json: &[u8], start: usize) -> Result<Option<usize>, GatewayError> {
+    for (byte, at) in json[start..].iter().zip(start..) {
+        match scanner.step(*byte).map_err(GatewayError::invalid)? {
+            ScanResult::Inside => {}
+            ScanResult::Last => return Ok(Some(at + 1)),
+            ScanResult::Ended => return Ok(Some(at)),
+        }
+    }
+    Ok(None)
 }
 
 #[cfg(test)]
