@@ -182,7 +182,8 @@ impl Floods {
         self.flood("keys of a lease for peers", self.size(20, 200), &call, keys * key_bytes, ALL);
     }
 
-    /// Each kind sends more than the limit.
+    /// Each kind sends more than the limit. Small puts must succeed, but have no bound in time: with a large limit
+    /// some of these are 100,000 small requests at once, and a put waits for its turn among them.
     fn hoarders(&self) {
         let url = &self.member().client_url;
         self.member().client().put("medium", &"v".repeat(32_000)).expect("a put");
@@ -203,7 +204,7 @@ impl Floods {
             ("unread renewals", Hoarder::unread_renewals(), 7, "backlogs"),
             ("unread JSON renewals", Hoarder::unread_json_renewals(), 7, "backlogs"),
         ] {
-            self.beside_puts(name, async {
+            self.check_memory(name, async {
                 let clients = self.limit_mib * 5 / 4 / mib;
                 let open = join_all((0..clients).map(|_| hoarder.send(url))).await;
                 // The load is that they stay.
@@ -269,9 +270,17 @@ impl Floods {
         })
     }
 
-    /// Runs a load beside small puts, and checks these and the memory of all members.
-    #[expect(clippy::print_stdout, reason = "the figures are for a person")]
+    /// As [`Floods::check_memory`]. In the full form no put may take a second.
     fn beside_puts(&self, name: &str, load: impl Future<Output = String>) -> Duration {
+        let (took, slowest) = self.check_memory(name, load);
+        assert!(!self.is_full || slowest < Duration::from_secs(1), "{name}: {slowest:?}");
+        took
+    }
+
+    /// Runs a load beside small puts, and checks that these succeed, and the memory of all members. Returns the times
+    /// of the load and of the slowest put.
+    #[expect(clippy::print_stdout, reason = "the figures are for a person")]
+    fn check_memory(&self, name: &str, load: impl Future<Output = String>) -> (Duration, Duration) {
         let client = self.member().client().with_deadline(TIMEOUT);
         client.put("small", "").expect("a small put");
         let (running, ended) = mpsc::channel::<()>();
@@ -295,8 +304,7 @@ impl Floods {
         let peak = self.cluster.members.iter().map(take_peak_mib).max().expect("a member");
         println!("{name}: {outcome} in {took:.1?}, peak {peak} MiB, slowest put {slowest:.0?}");
         assert!(peak < self.limit_mib, "{name}: {peak} MiB");
-        assert!(!self.is_full || slowest < Duration::from_secs(1), "{name}: {slowest:?}");
-        took
+        (took, slowest)
     }
 }
 
