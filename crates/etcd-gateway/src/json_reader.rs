@@ -73,12 +73,17 @@ impl JsonReader {
         loop {
             let (buffer, limit) = (std::mem::take(&mut self.buffer), self.limit);
             let bytes = buffer.len() - scanned;
+            // HTTP/2 goes on to buffer the body during a wait, so all of it must be reserved.
+            let may_wait = self.memory.bytes() > 0 && self.body.size_hint().exact().is_some();
             let step = move || {
                 let found = scan(&mut scanner, &buffer[..buffer.len().min(limit)], scanned);
                 (buffer, scanner, found)
             };
             let found;
-            (self.buffer, scanner, found) = self.compute(bytes, step).await?;
+            (self.buffer, scanner, found) = match may_wait {
+                true => self.compute(bytes, step).await?,
+                false => step(),
+            };
             if let Some(length) = found? {
                 return Ok(Some(self.take(length, &scanner)));
             }
