@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use axum::body::HttpBody;
 use axum::http::Request;
 use bytes::Bytes;
-use etcd_budget::{Client, Pool, Reservation};
+use etcd_budget::{Budget, Client, Pool, Reservation};
 use etcd_proto::grpc_framing::MessageCounter;
 use etcd_transport::Connection;
 use futures_util::future::BoxFuture;
@@ -43,6 +43,11 @@ pub(crate) fn decoded_bytes(is_compressed: bool, len: usize, limit: usize) -> us
         true => len.saturating_mul(1024).min(limit),
         false => len,
     }
+}
+
+/// The status of a request for which `pool` has no room. It is ready after the delay of a refusal.
+pub(crate) fn refusal(budget: Budget, pool: Pool, client: Client) -> BoxFuture<'static, Status> {
+    Box::pin(async move { Error::from(budget.refuse(pool, &client).await).into() })
 }
 
 /// Wraps a request of one message.
@@ -125,9 +130,7 @@ impl AdmittedBody {
             self.start_time_limit();
         } else {
             self.body = None;
-            self.failure = Some(Box::pin(async move {
-                Error::from(budget.refuse(Pool::Requests, &client).await).into()
-            }));
+            self.failure = Some(refusal(budget, Pool::Requests, client));
         }
     }
 }

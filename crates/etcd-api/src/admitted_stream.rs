@@ -14,17 +14,17 @@ use http_body::Frame;
 use tonic::Status;
 use tonic::body::Body;
 
+use crate::Api;
 use crate::admission::SMALL_BYTES;
-use crate::admitted_body::decoded_bytes;
+use crate::admitted_body::{decoded_bytes, refusal};
 use crate::caller::Caller;
 use crate::counted_body::RequestCounter;
 use crate::metrics::MethodMetrics;
-use crate::{Api, Error};
 
 /// Compressed messages need no reservation up to this estimate. A renewal or an ordinary watch request would
 /// otherwise count a thousand times its size for as long as its stream is open.
 const SMALL_COMPRESSED_BYTES: usize = 256 << 10;
-/// A message is in the buffer, and decoded.
+/// How often a message is in memory: in the decoder's buffer, and decoded.
 const COPIES: usize = 2;
 
 /// Wraps a request of many messages.
@@ -35,7 +35,7 @@ where
 {
     let is_compressed = request.headers().get("grpc-encoding").is_some_and(|it| it != "identity");
     let (budget, client) = (api.budget(), api.client(&Caller::peek(&request)));
-    let messages = Messages {
+    let messages = MessageAdmission {
         counter: RequestCounter::new(method),
         small: if is_compressed { SMALL_COMPRESSED_BYTES } else { SMALL_BYTES },
         limit: api.limits.max_message_bytes(),
@@ -49,7 +49,7 @@ where
     }
 }
 
-struct Messages {
+struct MessageAdmission {
     counter: RequestCounter,
     /// The largest message that needs no reservation.
     small: usize,
@@ -59,7 +59,7 @@ struct Messages {
     client: Client,
 }
 
-impl Messages {
+impl MessageAdmission {
     fn wrap<B>(self, body: B) -> Body
     where
         B: HttpBody<Data = Bytes, Error = Status> + Send + Unpin + 'static,
@@ -78,15 +78,14 @@ impl Messages {
     }
 
     fn refusal(&self) -> BoxFuture<'static, Status> {
-        let (budget, client) = (self.memory.budget().clone(), self.client.clone());
-        Box::pin(async move { Error::from(budget.refuse(Pool::Streams, &client).await).into() })
+        refusal(self.memory.budget().clone(), Pool::Streams, self.client.clone())
     }
 }
 
 struct AdmittedStream<B> {
     /// `None` once it is refused, which discards what else arrives.
     body: Option<B>,
-    messages: Messages,
+    messages: MessageAdmission,
     refusal: Option<BoxFuture<'static, Status>>,
 }
 

@@ -24,9 +24,9 @@ use crate::{Api, Error, status_compat};
 /// The most renewals of a stream in progress. Each waits for the leader and its quorum, and a client may have
 /// a hundred thousand leases.
 const MAX_RENEWALS: usize = 1024;
-/// So many need no reservation.
-const FEW_RENEWALS: usize = 64;
-/// The future of a renewal, and its place in the queue for the leader.
+/// A stream may have this many renewals in progress without a reservation.
+const UNRESERVED_RENEWALS: usize = 64;
+/// The memory of a renewal: its future, and its place in the queue for the leader.
 const RENEWAL_BYTES: usize = 1 << 10;
 
 /// The responses of a call.
@@ -100,8 +100,8 @@ impl KeepAliveStream {
         if renewals == 0 {
             self.memory = None;
         }
-        if !(FEW_RENEWALS..MAX_RENEWALS).contains(&renewals) {
-            return renewals < FEW_RENEWALS;
+        if !(UNRESERVED_RENEWALS..MAX_RENEWALS).contains(&renewals) {
+            return renewals < UNRESERVED_RENEWALS;
         }
         let KeepAliveStream { api, caller, memory, .. } = self;
         let new = || api.budget().reservation(Pool::Streams, api.client(caller));

@@ -99,7 +99,8 @@ impl Api {
         let reply = if command.len_in_etcd(self.member_id) > self.limits.max_request_bytes {
             Err(Error::RequestTooLarge)
         } else {
-            let (paged, command) = (command.paged.take(), self.count_command(command.into_bytes()));
+            let (paged, command) =
+                (command.paged.take(), self.charge_command(command.into_bytes()));
             let on_id = move |id| {
                 if let Some(results) = paged {
                     self.views.page_results(id, &results);

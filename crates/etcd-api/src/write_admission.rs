@@ -42,7 +42,7 @@ impl AsRef<[u8]> for ChargedCommand {
 
 impl Api {
     /// Counts a command of medium size while it waits for the log.
-    pub(crate) fn count_command(&self, command: Bytes) -> Bytes {
+    pub(crate) fn charge_command(&self, command: Bytes) -> Bytes {
         if !MEDIUM_BYTES.contains(&command.len()) {
             return command;
         }

@@ -27,7 +27,7 @@ pub enum Pool {
     /// Hashes of the whole store.
     Hashes,
     /// Requests on long-lived streams that their handlers have not read yet.
-    Backlogs,
+    UnreadRequests,
     /// Commands of medium size on their way through the log. Further ones wait for [`Pool::Proposals`].
     MediumProposals,
 }
@@ -46,7 +46,7 @@ impl Pool {
         Pool::Events,
         Pool::History,
         Pool::Hashes,
-        Pool::Backlogs,
+        Pool::UnreadRequests,
         Pool::MediumProposals,
     ];
 
@@ -70,7 +70,7 @@ impl Pool {
             Pool::Events => "events",
             Pool::History => "history",
             Pool::Hashes => "hashes",
-            Pool::Backlogs => "backlogs",
+            Pool::UnreadRequests => "unread-requests",
             Pool::MediumProposals => "medium-proposals",
         }
     }
@@ -87,7 +87,7 @@ impl Pool {
             Pool::Proposals => (5 * percent).min(32 << 20),
             Pool::MediumProposals => percent.min(32 << 20),
             Pool::Responses | Pool::Events => 4 * percent,
-            Pool::Backlogs => 3 * percent,
+            Pool::UnreadRequests => 3 * percent,
             Pool::Peers => 2 * percent,
             Pool::Hashes => 0,
         }

@@ -24,7 +24,7 @@ pub(crate) struct CountedSocket<S> {
 }
 
 impl<S> CountedSocket<S> {
-    /// The socket adds what it reads to `received`. The caller takes complete messages off.
+    /// The socket adds what it reads to `received`. The caller resets it after each complete message.
     pub(crate) fn new(socket: S, received: Arc<AtomicUsize>, memory: Reservation) -> Self {
         CountedSocket { socket, received, memory }
     }

@@ -55,7 +55,7 @@ impl JsonReader {
         JsonReader { body, limit, buffer, has_ended: false, drops_body: false, client, memory }
     }
 
-    /// HTTP/2 buffers the rest of a body for as long as that exists.
+    /// Discards what follows the first value. HTTP/2 would otherwise buffer it until the call ends.
     pub(crate) fn drop_body_after_first_value(&mut self) {
         self.drops_body = true;
     }
@@ -81,7 +81,7 @@ impl JsonReader {
             };
             let found;
             (self.buffer, scanner, found) = match may_wait {
-                true => self.compute(bytes, step).await?,
+                true => self.run_parser(bytes, step).await?,
                 false => step(),
             };
             if let Some(length) = found? {
@@ -125,13 +125,13 @@ impl JsonReader {
         message: &MessageDescriptor,
     ) -> Result<Bytes, GatewayError> {
         let message = message.clone();
-        let wire = self.compute(value.json.len(), move || value.transcode(&message)).await?;
+        let wire = self.run_parser(value.json.len(), move || value.transcode(&message)).await?;
         wire.map_err(GatewayError::invalid)
     }
 
     /// Runs a step over so many bytes of JSON. A long one waits for a blocking thread: many of them would hold up
     /// all other requests.
-    async fn compute<T: Send + 'static>(
+    async fn run_parser<T: Send + 'static>(
         &mut self,
         bytes: usize,
         step: impl FnOnce() -> T + Send + 'static,

@@ -14,7 +14,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::Remote;
-use crate::burst::Burst;
+use crate::read_batch::ReadBatch;
 
 /// The buffers and the task of a connection.
 const CONNECTION_BYTES: usize = 48 << 10;
@@ -22,11 +22,11 @@ const CONNECTION_BYTES: usize = 48 << 10;
 const STREAM_BYTES: usize = 12 << 10;
 /// Headers up to this size are accepted even if there is no room.
 const GUARANTEED_HEADER_BYTES: usize = 128 << 10;
-/// A request or a response up to this size is tiny.
+/// A request up to this size is part of [`STREAM_BYTES`], and a response up to this size is never refused.
 const TINY_BYTES: usize = 4 << 10;
 /// A connection may have this many streams even if other connections have used up the pool.
 const GUARANTEED_STREAMS: usize = 4;
-/// Its unsent responses count as streams too, once they take this much.
+/// A connection with this many bytes of unsent responses loses its guaranteed streams.
 const GUARANTEED_UNSENT_BYTES: usize = 512 << 10;
 /// What h2 keeps of a stream beside the data of its response.
 const UNSENT_STREAM_BYTES: usize = 1 << 10;
@@ -82,7 +82,7 @@ impl Admission {
             admission: Arc::clone(self),
             client,
             streams: AtomicUsize::new(0),
-            burst: Burst::default(),
+            read_batch: ReadBatch::default(),
             unsent: AtomicUsize::new(0),
             was_used: AtomicBool::new(false),
             is_http1: AtomicBool::new(false),
@@ -115,7 +115,7 @@ pub(crate) struct Account {
     client: Client,
     /// Open HTTP/2 streams.
     streams: AtomicUsize,
-    pub(crate) burst: Burst,
+    pub(crate) read_batch: ReadBatch,
     /// The memory of all [`Unsent`] data.
     unsent: AtomicUsize,
     was_used: AtomicBool,
@@ -180,14 +180,14 @@ impl Account {
         self.had_large_headers.store(true, Relaxed);
     }
 
-    /// If not, the headers of a request need not be measured.
+    /// Whether this connection has sent large headers. Only then are the headers of its requests measured.
     pub(crate) fn had_large_headers(&self) -> bool {
         self.had_large_headers.load(Relaxed)
     }
 
     pub(crate) fn open_stream(self: &Arc<Self>) -> OpenStream {
         self.streams.fetch_add(1, Relaxed);
-        let (budget, request_bytes) = (&self.admission.budget, self.burst.claim());
+        let (budget, request_bytes) = (&self.admission.budget, self.read_batch.claim());
         OpenStream {
             account: Arc::clone(self),
             _memory: budget.charge(Pool::Streams, STREAM_BYTES),
@@ -279,7 +279,7 @@ impl Drop for Unsent {
 pub(crate) struct OpenStream {
     pub(crate) account: Arc<Account>,
     _memory: Charge,
-    /// It counts until the response begins.
+    /// The memory of the request, which counts until the response begins.
     pub(crate) request: Option<Charge>,
 }
 

@@ -111,7 +111,7 @@ where
     fn poll_rounds(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
         for _ in 0..MAX_ROUNDS {
             self.wakeup.start_poll();
-            self.new_requests.1.burst.start();
+            self.new_requests.1.read_batch.start();
             if let Poll::Ready(result) = self.connection.as_mut().poll(cx) {
                 return Poll::Ready(result);
             }
@@ -161,7 +161,8 @@ where
 }
 
 impl<C, S> Drop for ConnectionDriver<'_, C, S> {
-    /// A connection may end in the poll in which it has made requests. Those hold their executor, which holds them.
+    /// Drops the requests that were never polled. Each holds a clone of [`NewRequests`], so they would leak in a
+    /// reference cycle.
     fn drop(&mut self) {
         drop(std::mem::take(&mut *self.new_requests.0.lock()));
     }

@@ -35,8 +35,8 @@ impl FrameReader {
             return Err(io::Error::other("too many SETTINGS frames"));
         }
         if std::mem::take(&mut self.rewriter.header_memory.has_large_request) {
-            // Its headers count again once the request has started.
-            self.account.burst.end();
+            // Stop reading, so that h2 starts the request: `Mux` counts its headers from then on.
+            self.account.read_batch.end();
             self.account.note_large_headers();
         }
         let bytes = self.rewriter.header_memory.large_block();
@@ -54,14 +54,14 @@ impl PollRead for FrameReader {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if self.account.burst.has_ended() && self.rewriter.is_http2() {
+        if self.account.read_batch.has_ended() && self.rewriter.is_http2() {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
         let before = buffer.filled().len();
         ready!(Pin::new(stream).poll_read(cx, buffer))?;
         if self.rewriter.is_http2() && !self.account.admission.is_for_peers() {
-            self.account.burst.add(buffer.filled().len() - before);
+            self.account.read_batch.add(buffer.filled().len() - before);
         }
         let left = self.rewriter.rewrite(&mut buffer.filled_mut()[before..]);
         let checked = self.check_limits();

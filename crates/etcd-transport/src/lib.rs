@@ -34,7 +34,7 @@ mod self_signed;
 mod happy_eyeballs;
 mod socket;
 mod bind;
-mod burst;
+mod read_batch;
 mod admission;
 mod flow_control;
 mod read_ahead;

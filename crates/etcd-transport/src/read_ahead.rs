@@ -27,11 +27,11 @@ const SHORT_QUEUE_BYTES: usize = 256 << 10;
 const MAX_QUEUE_BYTES: usize = 4 << 20;
 
 thread_local! {
-    /// From [`read_ahead`] until the stream takes it: hyper offers no other way from a service to its stream.
-    static NEW_BACKLOG: Cell<Option<Backlog>> = const { Cell::new(None) };
+    /// Passes a new queue from [`read_ahead`] to the stream's future. hyper gives a service no access to that future.
+    static NEW_READ_AHEAD: Cell<Option<ReadAhead>> = const { Cell::new(None) };
 }
 
-/// Returns a body with the same data, which count against [`Pool::Backlogs`] until they are read. It fails with
+/// Returns a body with the same data, which count against [`Pool::UnreadRequests`] until they are read. It fails with
 /// `Unavailable` if the pool has no room. Trailers are dropped.
 ///
 /// A service must call it in its `call` or its future, not on another task.
@@ -48,22 +48,22 @@ where
         chunks: VecDeque::new(),
         bytes: 0,
         is_full: false,
-        memory: budget.reservation(Pool::Backlogs, client.clone()),
+        memory: budget.reservation(Pool::UnreadRequests, client.clone()),
         client,
         reader: None,
         is_drained: false,
     }));
-    NEW_BACKLOG.set(Some(Backlog(Arc::<Mutex<Queue<B>>>::downgrade(&queue))));
+    NEW_READ_AHEAD.set(Some(ReadAhead(Arc::<Mutex<Queue<B>>>::downgrade(&queue))));
     QueuedBody(queue)
 }
 
-/// The stream's side of a queue.
-pub(crate) struct Backlog(Weak<Mutex<dyn Fill>>);
+/// The handle with which the stream's future fills a queue.
+pub(crate) struct ReadAhead(Weak<Mutex<dyn AnyQueue>>);
 
-impl Backlog {
-    /// The one that a service has just made on this thread.
-    pub(crate) fn take_new() -> Option<Backlog> {
-        NEW_BACKLOG.take()
+impl ReadAhead {
+    /// Takes the handle of the queue that a service has just made on this thread.
+    pub(crate) fn take_new() -> Option<ReadAhead> {
+        NEW_READ_AHEAD.take()
     }
 
     /// Queues what has arrived.
@@ -74,12 +74,12 @@ impl Backlog {
     }
 }
 
-/// Hides the type of the body, which lies in its queue: another allocation would cost each request a cache miss.
-trait Fill: Send {
+/// Erases the type of the body. A boxed body would do that too, but would cost each request a cache miss.
+trait AnyQueue: Send {
     fn fill(&mut self, cx: &mut Context<'_>);
 }
 
-impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Send + Unpin> Fill for Queue<B> {
+impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Send + Unpin> AnyQueue for Queue<B> {
     fn fill(&mut self, cx: &mut Context<'_>) {
         if std::mem::take(&mut self.is_drained) {
             return;
@@ -105,7 +105,7 @@ struct Queue<B> {
     memory: Reservation,
     client: Client,
     reader: Option<Waker>,
-    /// The handler has read all that there is, so the next [`Backlog::fill`] has nothing to do.
+    /// The handler has read all that there is, so the next [`ReadAhead::fill`] has nothing to do.
     is_drained: bool,
 }
 
@@ -141,13 +141,13 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Queue<B> {
             return;
         }
         let budget = self.memory.budget().clone();
-        self.is_full = self.bytes >= MAX_QUEUE_BYTES.min(budget.capacity(Pool::Backlogs) / 5);
+        self.is_full = self.bytes >= MAX_QUEUE_BYTES.min(budget.capacity(Pool::UnreadRequests) / 5);
         let window = if self.is_full { STREAM_WINDOW as usize } else { 0 };
         if !self.reserve(self.bytes.next_multiple_of(CHUNK_BYTES) + window) {
             self.clear();
             let client = self.client.clone();
             self.source = Source::Failing(Box::pin(async move {
-                Status::unavailable(budget.refuse(Pool::Backlogs, &client).await.to_string())
+                Status::unavailable(budget.refuse(Pool::UnreadRequests, &client).await.to_string())
             }));
         }
     }
@@ -165,7 +165,7 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Queue<B> {
         if bytes > SHORT_QUEUE_BYTES {
             return self.memory.try_spare(bytes);
         }
-        let has_room = !self.memory.budget().is_full(Pool::Backlogs);
+        let has_room = !self.memory.budget().is_full(Pool::UnreadRequests);
         if has_room {
             self.memory.resize(bytes);
         }
@@ -210,7 +210,7 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for QueuedBody<B
             };
             match data.len() {
                 1..=CHUNK_BYTES => return Poll::Ready(Some(Ok(Frame::data(data)))),
-                // A decoder would keep a buffer of that size.
+                // A large frame is split into chunks, or the decoder's buffer would grow to its size and stay so.
                 _ => queue.push(&data),
             }
         }
@@ -241,7 +241,7 @@ mod tests {
         let frames =
             stream::iter(frames).map(Frame::data).map(Ok).chain(stream::iter(end.map(Err)));
         let body = read_ahead(StreamBody::new(frames), budget, Client::default());
-        Backlog::take_new().expect("a backlog").fill(&mut Context::from_waker(Waker::noop()));
+        ReadAhead::take_new().expect("a new queue").fill(&mut Context::from_waker(Waker::noop()));
         (data, Body::new(body))
     }
 
@@ -249,9 +249,9 @@ mod tests {
     async fn a_long_queue_stops_the_client_and_counts_its_window() {
         let budget = small_budget();
         let (data, body) = unread(&budget, 5 << 20, None);
-        assert_eq!(budget.used(Pool::Backlogs) >> 20, 3);
+        assert_eq!(budget.used(Pool::UnreadRequests) >> 20, 3);
         assert_eq!(body.collect().await.expect("a body").to_bytes(), data);
-        assert_eq!(budget.used(Pool::Backlogs), 0);
+        assert_eq!(budget.used(Pool::UnreadRequests), 0);
     }
 
     #[tokio::test(start_paused = true)]
@@ -268,7 +268,7 @@ mod tests {
             assert_eq!(body.collect().await.expect("a body").to_bytes(), data);
         }
         drop(first);
-        assert_eq!(budget.used(Pool::Backlogs), 0);
+        assert_eq!(budget.used(Pool::UnreadRequests), 0);
     }
 
     #[tokio::test(start_paused = true)]

@@ -16,7 +16,7 @@ use pin_project_lite::pin_project;
 use tonic::Status;
 
 use crate::admission::{Account, OpenStream};
-use crate::read_ahead::Backlog;
+use crate::read_ahead::ReadAhead;
 
 // hyper's future owns the body, and offers no other way between it and the [`TimedStream`] around it.
 thread_local! {
@@ -95,15 +95,15 @@ pin_project! {
         stream: OpenStream,
         // `None` once the response has had data.
         account: Option<Arc<Account>>,
-        backlog: Option<Backlog>,
+        read_ahead: Option<ReadAhead>,
         timeout: Option<BoxFuture<'static, ()>>,
     }
 }
 
 impl<F> TimedStream<F> {
     pub(crate) fn new(future: F, stream: OpenStream) -> TimedStream<F> {
-        let (account, backlog) = (Some(stream.account.clone()), Backlog::take_new());
-        TimedStream { future, stream, account, backlog, timeout: None }
+        let (account, read_ahead) = (Some(stream.account.clone()), ReadAhead::take_new());
+        TimedStream { future, stream, account, read_ahead, timeout: None }
     }
 }
 
@@ -116,14 +116,14 @@ impl<F: Future<Output = ()>> Future for TimedStream<F> {
         ACCOUNT.set(this.account.take());
         let polled = this.future.poll(cx);
         *this.account = ACCOUNT.take();
-        if let Some(backlog) = Backlog::take_new() {
-            *this.backlog = Some(backlog);
+        if let Some(read_ahead) = ReadAhead::take_new() {
+            *this.read_ahead = Some(read_ahead);
         }
         if polled.is_ready() {
             return Poll::Ready(());
         }
-        if let Some(backlog) = this.backlog {
-            backlog.fill(cx);
+        if let Some(read_ahead) = this.read_ahead {
+            read_ahead.fill(cx);
         }
         if BODY_POLL.get().is_some() {
             this.stream.request = None;

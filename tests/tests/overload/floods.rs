@@ -3,7 +3,7 @@
 //! `ETCD_TEST_MEMORY_MIB` selects the full form, which needs an optimized server and also checks times.
 
 use crate::calls::{Call, EVERYTHING_JSON, TIMEOUT, connect, everything, fill, put, txn, used};
-use crate::hoarders::Hoarder;
+use crate::raw_floods::RawFlood;
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::leasepb::LeaseInternalRequest;
 use etcd_tests::cluster::eventually;
@@ -43,16 +43,23 @@ fn a_flooded_member_stays_within_its_limit_and_serves_others() {
     floods.writes();
     floods.writes_beside_a_paused_follower();
     floods.lease_keys_for_peers();
-    floods.hoarders();
+    floods.raw_floods();
     floods.idle_clients();
     assert_eq!(
         floods.member().client().status().expect("a status").raft_term,
         term,
         "the leader has stayed"
     );
-    for pool in
-        ["lists", "responses", "requests", "proposals", "history", "watchers", "hashes", "backlogs"]
-    {
+    for pool in [
+        "lists",
+        "responses",
+        "requests",
+        "proposals",
+        "history",
+        "watchers",
+        "hashes",
+        "unread-requests",
+    ] {
         eventually(TIMEOUT, pool, || (used(floods.member(), pool) == 0.0).then_some(()));
     }
 }
@@ -182,31 +189,31 @@ impl Floods {
         self.flood("keys of a lease for peers", self.size(20, 200), &call, keys * key_bytes, ALL);
     }
 
-    /// Each kind sends more than the limit. Small puts must succeed, but have no bound in time: with a large limit
+    /// Each flood could fill more than the limit. Small puts must succeed, but have no bound in time: with a large limit
     /// some of these are 100,000 small requests at once, and a put waits for its turn among them.
-    fn hoarders(&self) {
+    fn raw_floods(&self) {
         let url = &self.member().client_url;
         self.member().client().put("medium", &"v".repeat(32_000)).expect("a put");
-        for (name, hoarder, mib, pool) in [
-            ("unread gets", Hoarder::unread_gets("medium"), 30, "streams"),
-            ("concurrent puts", Hoarder::concurrent_puts(), 7, "streams"),
-            ("data after JSON requests", Hoarder::data_after_json_requests(), 7, "streams"),
-            ("unfinished headers", Hoarder::unfinished_header(), 10, "streams"),
-            ("many headers", Hoarder::many_headers(), 16, "streams"),
-            ("watches with large headers", Hoarder::watches_with_large_headers(), 4, "streams"),
-            ("unfinished watch requests", Hoarder::unfinished_watch_requests(), 3, "streams"),
+        for (name, flood, mib, pool) in [
+            ("unread gets", RawFlood::unread_gets("medium"), 30, "streams"),
+            ("concurrent puts", RawFlood::concurrent_puts(), 7, "streams"),
+            ("data after JSON requests", RawFlood::data_after_json_requests(), 7, "streams"),
+            ("unfinished headers", RawFlood::unfinished_header(), 10, "streams"),
+            ("many headers", RawFlood::many_headers(), 16, "streams"),
+            ("watches with large headers", RawFlood::watches_with_large_headers(), 4, "streams"),
+            ("unfinished watch requests", RawFlood::unfinished_watch_requests(), 3, "streams"),
             (
                 "unfinished WebSocket messages",
-                Hoarder::unfinished_websocket_message(),
+                RawFlood::unfinished_websocket_message(),
                 7,
                 "streams",
             ),
-            ("unread renewals", Hoarder::unread_renewals(), 7, "backlogs"),
-            ("unread JSON renewals", Hoarder::unread_json_renewals(), 7, "backlogs"),
+            ("unread renewals", RawFlood::unread_renewals(), 7, "unread-requests"),
+            ("unread JSON renewals", RawFlood::unread_json_renewals(), 7, "unread-requests"),
         ] {
             self.check_memory(name, async {
                 let clients = self.limit_mib * 5 / 4 / mib;
-                let open = join_all((0..clients).map(|_| hoarder.send(url))).await;
+                let open = join_all((0..clients).map(|_| flood.send(url))).await;
                 // The load is that they stay.
                 tokio::time::sleep(Duration::from_secs(self.size(1, 3))).await;
                 format!("{} of {clients} sent all", open.iter().flatten().count())

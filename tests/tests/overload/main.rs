@@ -2,7 +2,7 @@
 //! so these tests do nothing against it.
 
 mod calls;
-mod hoarders;
+mod raw_floods;
 mod floods;
 mod paging;
 mod limits;

@@ -5,20 +5,20 @@
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// After this much the reads of a poll are pending. h2 would otherwise fill its whole window before any request
+/// After this many bytes, further reads in the same poll return `Pending`. h2 would otherwise fill its whole window before any request
 /// can be refused.
 const MAX_BYTES: usize = 128 << 10;
 /// The largest request that services do not count themselves.
 const SMALL_REQUEST_BYTES: usize = 32 << 10;
 
-/// Only the task of the connection uses it.
+/// Limits the reads of one poll, and divides their bytes among the new streams. Only the connection's task uses it.
 #[derive(Default)]
-pub(crate) struct Burst {
+pub(crate) struct ReadBatch {
     received: AtomicUsize,
     unclaimed: AtomicUsize,
 }
 
-impl Burst {
+impl ReadBatch {
     /// Call it before each poll of the connection.
     pub(crate) fn start(&self) {
         self.received.store(0, Relaxed);
@@ -38,7 +38,7 @@ impl Burst {
         self.received.load(Relaxed) >= MAX_BYTES
     }
 
-    /// The bytes that a new stream counts as its request. Together the new streams count all of them.
+    /// The bytes that a new stream counts as its request. Each claims up to 32 KiB of what is left.
     pub(crate) fn claim(&self) -> usize {
         let unclaimed = self.unclaimed.load(Relaxed);
         let bytes = unclaimed.min(SMALL_REQUEST_BYTES);

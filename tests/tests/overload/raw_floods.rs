@@ -1,4 +1,4 @@
-//! Clients that send much and leave it in the member: unfinished, unread, or on a stream that stays open.
+//! Floods in raw HTTP/2 and WebSocket frames, which make a member buffer requests or responses.
 
 use std::io;
 
@@ -24,80 +24,80 @@ const WATCH: &str = "/etcdserverpb.Watch/Watch";
 const GRPC: &str = "application/grpc";
 
 /// What a client sends after its handshake.
-pub(crate) struct Hoarder {
+pub(crate) struct RawFlood {
     is_websocket: bool,
     bytes: Vec<u8>,
 }
 
-impl Hoarder {
-    pub(crate) fn unfinished_header() -> Hoarder {
-        Hoarder::http2(header_frames(1, &field("x", &vec![b'x'; 10 << 20]), 0))
+impl RawFlood {
+    pub(crate) fn unfinished_header() -> RawFlood {
+        RawFlood::http2(header_frames(1, &field("x", &vec![b'x'; 10 << 20]), 0))
     }
 
     /// Each byte is an index into HPACK's static table.
-    pub(crate) fn many_headers() -> Hoarder {
-        Hoarder::http2(header_frames(1, &[0x90; 250_000], 0))
+    pub(crate) fn many_headers() -> RawFlood {
+        RawFlood::http2(header_frames(1, &[0x90; 250_000], 0))
     }
 
-    pub(crate) fn watches_with_large_headers() -> Hoarder {
+    pub(crate) fn watches_with_large_headers() -> RawFlood {
         let block = [head(WATCH, GRPC), field("x", &vec![b'x'; 1 << 20])].concat();
-        Hoarder::http2([1, 3, 5, 7].map(|id| header_frames(id, &block, END_HEADERS)).concat())
+        RawFlood::http2([1, 3, 5, 7].map(|id| header_frames(id, &block, END_HEADERS)).concat())
     }
 
-    pub(crate) fn unfinished_watch_requests() -> Hoarder {
-        Hoarder::streams(&head(WATCH, GRPC), &with_prefix(&vec![0; 900_000])[..899_999])
+    pub(crate) fn unfinished_watch_requests() -> RawFlood {
+        RawFlood::streams(&head(WATCH, GRPC), &with_prefix(&vec![0; 900_000])[..899_999])
     }
 
-    pub(crate) fn unread_renewals() -> Hoarder {
+    pub(crate) fn unread_renewals() -> RawFlood {
         let renewal = with_prefix(&LeaseKeepAliveRequest { id: 1 }.encode_to_vec());
         let head = head("/etcdserverpb.Lease/LeaseKeepAlive", GRPC);
-        Hoarder::streams(&head, &renewal.repeat(2_000_000 / renewal.len()))
+        RawFlood::streams(&head, &renewal.repeat(2_000_000 / renewal.len()))
     }
 
-    pub(crate) fn unread_json_renewals() -> Hoarder {
+    pub(crate) fn unread_json_renewals() -> RawFlood {
         let head = head("/v3/lease/keepalive", "application/json");
-        Hoarder::streams(&head, &br#"{"ID":"1"}"#.repeat(200_000))
+        RawFlood::streams(&head, &br#"{"ID":"1"}"#.repeat(200_000))
     }
 
     /// The JSON is complete, and the lock is held by the first call.
-    pub(crate) fn data_after_json_requests() -> Hoarder {
+    pub(crate) fn data_after_json_requests() -> RawFlood {
         let body = [&br#"{"name":"bA==","lease":"0"}"#[..], &vec![b' '; 2_000_000]].concat();
-        Hoarder::streams(&head("/v3/lock/lock", "application/json"), &body)
+        RawFlood::streams(&head("/v3/lock/lock", "application/json"), &body)
     }
 
     /// Each response may send its first byte.
-    pub(crate) fn unread_gets(key: &'static str) -> Hoarder {
+    pub(crate) fn unread_gets(key: &'static str) -> RawFlood {
         let get = RangeRequest { key: key.into(), ..Default::default() };
         let window = frame(SETTINGS, 0, 0, &[0, 4, 0, 0, 0, 1]);
-        Hoarder::http2([window, calls("/etcdserverpb.KV/Range", &get, 1000)].concat())
+        RawFlood::http2([window, calls("/etcdserverpb.KV/Range", &get, 1000)].concat())
     }
 
     /// Each is just too small to count as a large request.
-    pub(crate) fn concurrent_puts() -> Hoarder {
+    pub(crate) fn concurrent_puts() -> RawFlood {
         let put =
             PutRequest { key: "w".into(), value: vec![7; 32_000].into(), ..Default::default() };
-        Hoarder::http2(calls("/etcdserverpb.KV/Put", &put, 250))
+        RawFlood::http2(calls("/etcdserverpb.KV/Put", &put, 250))
     }
 
-    pub(crate) fn unfinished_websocket_message() -> Hoarder {
+    pub(crate) fn unfinished_websocket_message() -> RawFlood {
         let length = 8_000_000_u64;
         // A masked text frame with a length of 64 bits. The mask is zero.
         let mut bytes = [&[0x81, 0xff][..], &length.to_be_bytes(), &[0; 4]].concat();
         bytes.resize(length as usize, b' ');
-        Hoarder { is_websocket: true, bytes }
+        RawFlood { is_websocket: true, bytes }
     }
 
-    fn http2(bytes: Vec<u8>) -> Hoarder {
-        Hoarder { is_websocket: false, bytes }
+    fn http2(bytes: Vec<u8>) -> RawFlood {
+        RawFlood { is_websocket: false, bytes }
     }
 
     /// Four streams, which every connection may have. None ends.
-    fn streams(head: &[u8], body: &[u8]) -> Hoarder {
+    fn streams(head: &[u8], body: &[u8]) -> RawFlood {
         let stream = |id| {
             let data = body.chunks(FRAME_BYTES).map(|part| frame(DATA, 0, id, part));
             [header_frames(id, head, END_HEADERS), data.collect::<Vec<_>>().concat()].concat()
         };
-        Hoarder::http2([1, 3, 5, 7].map(stream).concat())
+        RawFlood::http2([1, 3, 5, 7].map(stream).concat())
     }
 
     /// Returns the connection, unless the member has closed it meanwhile.
