@@ -1,4 +1,4 @@
-//! Thins out lines that every retry or probe causes while a failure lasts.
+//! Thins out lines that every retry or probe causes while a failure lasts, and those of slow requests in an overload.
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -12,6 +12,8 @@ pub(crate) const REMINDER_INTERVAL: Duration = Duration::from_secs(5 * 60);
 const QUIET_PERIOD: Duration = Duration::from_secs(90);
 /// The most failures that are told apart. Further ones count as one for each message.
 const MAX_FAILURES: usize = 1024;
+/// The most lines a second about slow requests. In an overload every request is slow.
+const MAX_SLOW_REQUESTS: u64 = 100;
 
 /// The start of each message that is thinned out, the field that tells its failures apart, and how
 /// many lines are written when one begins.
@@ -56,10 +58,33 @@ const RECURRING: &[(&str, Option<&str>, u64)] = &[
     ("waiting for ReadIndex response took too long", None, 1),
 ];
 
-/// The recent failures, by a hash of their message and field.
 #[derive(Default)]
 pub(super) struct Repeats {
+    /// The recent failures, by a hash of their message and field.
     failures: HashMap<u64, Failure>,
+    slow_requests: SlowRequests,
+}
+
+/// The lines about slow requests in the current second.
+#[derive(Default)]
+struct SlowRequests {
+    since: Option<Instant>,
+    written: u64,
+    suppressed: u64,
+}
+
+impl SlowRequests {
+    fn admit(&mut self, now: Instant) -> Option<u64> {
+        if self.since.is_none_or(|since| now - since >= Duration::from_secs(1)) {
+            (self.since, self.written) = (Some(now), 0);
+        }
+        if self.written == MAX_SLOW_REQUESTS {
+            self.suppressed += 1;
+            return None;
+        }
+        self.written += 1;
+        Some(std::mem::take(&mut self.suppressed))
+    }
 }
 
 struct Failure {
@@ -77,10 +102,13 @@ impl Repeats {
         fields: &Map<String, Value>,
         now: Instant,
     ) -> Option<u64> {
-        let rule = RECURRING.iter().find(|(start, ..)| message.starts_with(start));
         // A slow request with its keys is an event of its own.
         let has_keys = fields.get("request content").is_some_and(|content| content != "");
-        let Some(&(_, field, burst)) = rule.filter(|_| !has_keys) else { return Some(0) };
+        if has_keys || message == "apply request took too long" {
+            return self.slow_requests.admit(now);
+        }
+        let rule = RECURRING.iter().find(|(start, ..)| message.starts_with(start));
+        let Some(&(_, field, burst)) = rule else { return Some(0) };
         let mut key = hash(message, field.and_then(|field| fields.get(field)?.as_str()));
         if self.failures.len() >= MAX_FAILURES && !self.failures.contains_key(&key) {
             self.failures.retain(|_, failure| now - failure.seen_at < QUIET_PERIOD);
@@ -126,6 +154,17 @@ mod tests {
             Some((second, repeats.admit("Health check error", &reason("a"), now)?))
         });
         assert_eq!(written.collect::<Vec<_>>(), [(0, 0), (300, 299), (600, 299), (700, 10)]);
+    }
+
+    #[test]
+    fn slow_requests_are_logged_up_to_a_rate() {
+        let (mut repeats, now) = (Repeats::default(), Instant::now());
+        let content = Map::from_iter([("request content".to_owned(), "key:\"a\"".into())]);
+        let written = (0..1000).filter_map(|_| repeats.admit("request stats", &content, now));
+        assert_eq!(written.collect::<Vec<_>>(), [0; 100]);
+        assert_eq!(repeats.admit("apply request took too long", &Map::new(), now), None);
+        let later = now + Duration::from_secs(1);
+        assert_eq!(repeats.admit("request stats", &content, later), Some(901));
     }
 
     #[test]
