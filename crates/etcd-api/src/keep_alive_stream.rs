@@ -33,9 +33,14 @@ const RENEWAL_BYTES: usize = 1 << 10;
 pub(crate) type Responses =
     Pin<Box<dyn Stream<Item = Result<LeaseKeepAliveResponse, Status>> + Send>>;
 
-struct KeepAliveStream {
+/// What the renewals of a stream share. They do not clone `api`, whose reference count all threads write to.
+struct Shared {
     api: Arc<Api>,
-    caller: Arc<Caller>,
+    caller: Caller,
+}
+
+struct KeepAliveStream {
+    shared: Arc<Shared>,
     /// `None` when the client has closed its side.
     requests: Option<Streaming<LeaseKeepAliveRequest>>,
     /// The error that ended the requests. It is sent after the responses to all of them.
@@ -56,8 +61,7 @@ pub(crate) fn responses(
 ) -> Responses {
     // Boxed, since `unfold` moves it with every response.
     let keep_alive = Box::new(KeepAliveStream {
-        api,
-        caller: Arc::new(caller),
+        shared: Arc::new(Shared { api, caller }),
         requests: Some(requests),
         failure: None,
         renewals: OrderedRenewals::default(),
@@ -103,15 +107,16 @@ impl KeepAliveStream {
         if !(UNRESERVED_RENEWALS..MAX_RENEWALS).contains(&renewals) {
             return renewals < UNRESERVED_RENEWALS;
         }
-        let KeepAliveStream { api, caller, memory, .. } = self;
+        let Shared { api, caller } = &*self.shared;
         let new = || api.budget().reservation(Pool::Streams, api.client(caller));
-        let (memory, bytes) = (memory.get_or_insert_with(new), renewals * RENEWAL_BYTES);
+        let (memory, bytes) = (self.memory.get_or_insert_with(new), renewals * RENEWAL_BYTES);
         bytes < memory.bytes() || memory.try_resize(2 * bytes)
     }
 
     fn begin_renewal(&mut self, id: i64) {
-        let (api, caller) = (self.api.clone(), self.caller.clone());
-        self.renewals.push(async move { Ok(renew(&api, &caller, id).await?) }.boxed());
+        let shared = self.shared.clone();
+        self.renewals
+            .push(async move { Ok(renew(&shared.api, &shared.caller, id).await?) }.boxed());
     }
 
     fn take(&mut self, received: Result<Option<LeaseKeepAliveRequest>, Status>) {
@@ -120,7 +125,7 @@ impl KeepAliveStream {
             Ok(None) => self.requests = None,
             Err(status) => {
                 if is_failure(&status) {
-                    self.api.metrics.requests().count_failed_stream(ClientStream::KeepAlive);
+                    self.shared.api.metrics.requests().count_failed_stream(ClientStream::KeepAlive);
                 }
                 self.requests = None;
                 self.failure = Some(status);

@@ -1,8 +1,11 @@
 //! Cancels streams when the member stops, or when it has lost the leader that a client requires.
 
 use std::pin::Pin;
+use std::task::{Context, Poll};
 
 use axum::http::HeaderMap;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
 use crate::{Api, Error};
 
@@ -10,7 +13,18 @@ use crate::{Api, Error};
 const REQUIRE_LEADER: &str = "hasleader";
 
 /// Completes with the error that a stream must end with.
-pub(crate) type Cancellation = Pin<Box<dyn Future<Output = Error> + Send>>;
+///
+/// A stream polls it each time that it waits. The set passes that on only after a wake-up, since the future inside
+/// takes locks that all streams share.
+pub(crate) struct Cancellation(FuturesUnordered<BoxFuture<'static, Error>>);
+
+impl Future for Cancellation {
+    type Output = Error;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Error> {
+        self.0.poll_next_unpin(cx).map(|error| error.expect("it is not polled after its end"))
+    }
+}
 
 impl Api {
     /// The cancellation of a stream whose request has these headers. It completes when the member
@@ -19,7 +33,7 @@ impl Api {
     pub(crate) fn cancellation(&self, headers: &HeaderMap) -> Cancellation {
         let stopping = self.stopping.clone();
         let leader_lost = requires_leader(headers).then(|| self.raft.leader_lost());
-        Box::pin(async move {
+        let cancellation: BoxFuture<'static, Error> = Box::pin(async move {
             let leader_lost = async {
                 match leader_lost {
                     Some(lost) => lost.await,
@@ -30,7 +44,8 @@ impl Api {
                 () = stopping.stopped() => Error::Stopped,
                 () = leader_lost => Error::NoLeader,
             }
-        })
+        });
+        Cancellation(FuturesUnordered::from_iter([cancellation]))
     }
 }
 
