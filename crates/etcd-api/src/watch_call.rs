@@ -5,7 +5,7 @@ use std::error::Error as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_budget::{Charge, Client, Pool};
+use etcd_budget::{Client, Pool, Reservation};
 use etcd_figures::Stopwatch;
 use etcd_mvcc::{KeyRange, Mvcc};
 use etcd_proto::etcdserverpb::watch_create_request::FilterType;
@@ -56,6 +56,7 @@ pub(crate) struct WatchCall {
     /// `None` when the client has closed its side. Its watchers go on.
     requests: Option<Streaming<WatchRequest>>,
     watchers: BTreeMap<i64, WatchOptions>,
+    watcher_memory: Reservation,
     /// The steps of a traced call: each lasts as long as its watcher.
     steps: HashMap<i64, LongStep>,
     /// Responses to send.
@@ -76,7 +77,8 @@ struct WatchOptions {
     /// Whether large responses are split.
     fragments: bool,
     progress: Progress,
-    _memory: Charge,
+    /// Its part of the memory of the call's watchers.
+    bytes: usize,
 }
 
 /// Whether a watcher gets progress notifications.
@@ -103,6 +105,7 @@ impl WatchCall {
         progress.set_missed_tick_behavior(MissedTickBehavior::Delay);
         WatchCall {
             permit: WatchPermit::new(&api),
+            watcher_memory: api.budget().reservation(Pool::Watchers, client.clone()),
             api,
             caller,
             client,
@@ -182,13 +185,11 @@ impl WatchCall {
             previous: request.prev_kv,
             fragments: request.fragment,
             progress: if request.progress_notify { Progress::Due } else { Progress::Unwanted },
-            _memory: self.api.budget().charge(
-                Pool::Watchers,
-                WATCHER_BYTES + request.key.len() + request.range_end.len(),
-            ),
+            bytes: WATCHER_BYTES + request.key.len() + request.range_end.len(),
         };
         let response = match self.create_watcher(request).await {
             Ok(Created { id, revision }) => {
+                self.watcher_memory.resize(self.watcher_memory.bytes() + options.bytes);
                 self.watchers.insert(id, options);
                 let traced = self.api.traced(&self.caller).zip(attributes);
                 let step = traced.map(|(call, attributes)| call.long_step("watch", attributes));
@@ -257,7 +258,8 @@ impl WatchCall {
     /// Cancels a watcher. An unknown id gets no response, as in etcd.
     fn cancel(&mut self, id: i64, cancel_reason: String) {
         if let Some(revision) = self.stream.cancel(id) {
-            self.watchers.remove(&id);
+            let freed = self.watchers.remove(&id).map_or(0, |options| options.bytes);
+            self.watcher_memory.resize(self.watcher_memory.bytes() - freed);
             self.steps.remove(&id);
             let response = self.response(revision);
             self.send(WatchResponse { watch_id: id, canceled: true, cancel_reason, ..response });

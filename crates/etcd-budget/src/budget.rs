@@ -4,17 +4,18 @@ use std::collections::BTreeMap;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
 
 use crate::fair_queue::FairQueue;
+use crate::holders::{Holders, largest};
 use crate::limit_log::LimitLog;
 use crate::rate_limits::Buckets;
 use crate::readers::Readers;
-use crate::{Client, Error, Pool, RateLimits, Usage};
+use crate::{Client, Error, Holder, Pool, RateLimits, Usage};
 
 /// A refusal takes between this and twice as long, so that retries come slowly and not together.
 const REFUSAL_DELAY: Duration = Duration::from_millis(500);
@@ -61,6 +62,7 @@ struct Shared {
     options: OnceLock<Options>,
     baseline: AtomicUsize,
     pools: [PoolState; Pool::ALL.len()],
+    holders: Mutex<Holders>,
     last_refusal: Mutex<Option<Instant>>,
     log: Mutex<LimitLog>,
     has_rates: AtomicBool,
@@ -129,10 +131,32 @@ impl Budget {
 
     /// The clients that hold or wait for the most bytes of a pool, in descending order.
     pub fn holders(&self, pool: Pool, rows: usize) -> Vec<(Client, usize)> {
+        largest(self.holdings(pool), rows)
+    }
+
+    /// As [`Budget::holders`], by the name of the user, or of the host for clients without one.
+    pub fn tenants(&self, pool: Pool, rows: usize) -> Vec<(String, usize)> {
+        let bytes = self.holdings(pool).into_iter().map(|(client, bytes)| (client.tenant(), bytes));
+        largest(bytes, rows)
+            .into_iter()
+            .map(|(tenant, bytes)| (tenant.to_string(), bytes))
+            .collect()
+    }
+
+    /// Includes a holder in [`Budget::holders`] until it is dropped.
+    pub fn add_holder<H: Holder + 'static>(&self, holder: &Arc<H>) {
+        self.0.holders.lock().add(Arc::<H>::downgrade(holder));
+    }
+
+    fn holdings(&self, pool: Pool) -> Vec<(Client, usize)> {
         let mut all: Vec<_> =
             self.queue(pool).demands().map(|(client, bytes)| (client.clone(), *bytes)).collect();
-        all.sort_by_key(|(_, bytes)| std::cmp::Reverse(*bytes));
-        all.truncate(rows);
+        let holders = self.0.holders.lock().all();
+        for holder in holders.iter().filter_map(Weak::upgrade) {
+            if let bytes @ 1.. = holder.bytes(pool) {
+                all.push((holder.client().clone(), bytes));
+            }
+        }
         all
     }
 

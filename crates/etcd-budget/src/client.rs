@@ -33,6 +33,16 @@ impl Client {
     }
 }
 
+impl fmt::Display for Tenant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Tenant::User(user) => user.escape_debug().fmt(f),
+            Tenant::Host(Some(host)) => host.fmt(f),
+            Tenant::Host(None) => f.write_str("local"),
+        }
+    }
+}
+
 impl fmt::Display for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.user.is_empty() {

@@ -2,7 +2,7 @@
 //!
 //! - [`Budget`] divides the memory of a member into [`Pool`]s.
 //! - A [`Charge`] counts bytes with atomic operations alone. A [`Reservation`] belongs to a
-//!   [`Client`], and can be waited for in a fair queue.
+//!   [`Client`], and can be waited for in a fair queue. A [`Holder`] tells whose its charges are.
 //! - [`RateLimits`] bound the requests and bytes a second of users and key prefixes.
 //! - [`Usage`] has the most expensive clients and requests of the last minutes.
 //!
@@ -12,6 +12,7 @@ mod client;
 mod error;
 mod pool;
 mod fair_queue;
+mod holders;
 mod limit_log;
 mod rate_limits;
 mod readers;
@@ -24,6 +25,7 @@ mod tests;
 pub use budget::{Budget, Charge, Options};
 pub use client::Client;
 pub use error::Error;
+pub use holders::Holder;
 pub use pool::Pool;
 pub use rate_limits::{Rate, RateLimits};
 pub use reservation::{MAX_WAIT, Reservation};

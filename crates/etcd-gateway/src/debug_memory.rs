@@ -37,10 +37,17 @@ fn write_pools(page: &mut String, budget: &Budget) -> fmt::Result {
 }
 
 fn write_clients(page: &mut String, budget: &Budget) -> fmt::Result {
-    writeln!(page, "\n         KiB          pool  held or awaited by")?;
+    writeln!(page, "\n         KiB              pool  held or awaited by the user or host")?;
     for &pool in Pool::ALL {
+        for (tenant, bytes) in budget.tenants(pool, ROWS) {
+            writeln!(page, "{:12}  {:>16}  {tenant}", bytes >> 10, pool.name())?;
+        }
+    }
+    writeln!(page, "\n         KiB              pool  held or awaited by the connection")?;
+    // All connections have the same size.
+    for &pool in Pool::ALL.iter().filter(|pool| !matches!(pool, Pool::Connections | Pool::Peers)) {
         for (client, bytes) in budget.holders(pool, ROWS) {
-            writeln!(page, "{:12}  {:>12}  {client}", bytes >> 10, pool.name())?;
+            writeln!(page, "{:12}  {:>16}  {client}", bytes >> 10, pool.name())?;
         }
     }
     for (title, rows) in budget.usage().top(ROWS) {

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_budget::{Budget, Charge, Client, Pool, Reservation};
+use etcd_budget::{Budget, Charge, Client, Holder, Pool, Reservation};
 use http::Version;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -78,7 +78,7 @@ impl Admission {
             }
             sleep(RETRY_INTERVAL).await;
         };
-        Arc::new(Account {
+        let account = Arc::new(Account {
             admission: Arc::clone(self),
             client,
             streams: AtomicUsize::new(0),
@@ -89,7 +89,9 @@ impl Admission {
             had_large_headers: AtomicBool::new(false),
             no_room: self.no_room.subscribe(),
             place: Mutex::new(place),
-        })
+        });
+        self.budget.add_holder(&account);
+        account
     }
 
     fn place_in_pool(&self) -> Option<Place> {
@@ -253,6 +255,20 @@ impl Account {
         let _unsent = budget.charge(Pool::Streams, 4 * STREAM_BYTES);
         budget.clone().stall_timeout().await;
         budget.report("stalled-client", &self.client);
+    }
+}
+
+impl Holder for Account {
+    fn client(&self) -> &Client {
+        &self.client
+    }
+
+    fn bytes(&self, pool: Pool) -> usize {
+        match pool {
+            Pool::Streams => self.streams.load(Relaxed) * STREAM_BYTES + self.unsent.load(Relaxed),
+            _ if pool == self.admission.pool => CONNECTION_BYTES,
+            _ => 0,
+        }
     }
 }
 
