@@ -15,12 +15,13 @@ use crate::admission::Account;
 use crate::coalescing_writer::Flusher;
 use crate::request_set::{Request, RequestSet};
 use crate::stalled_streams::TimedStream;
+use crate::time_slice::TimeSlice;
 
 /// How often one poll goes from the connection to its requests and back. Two rounds are common: one
 /// reads requests, the next writes their responses.
 const MAX_ROUNDS: usize = 8;
 /// How long the first polls of new requests may take in one round. The remaining ones are spawned, so
-/// that idle threads can run them.
+/// that idle threads can run them. While busy connections occupy all threads, they wait for the next round.
 const ROUND_TIME: Duration = Duration::from_micros(250);
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
@@ -49,8 +50,11 @@ impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for NewRequ
 pub(crate) struct ConnectionDriver<'a, C, S> {
     connection: Pin<&'a mut C>,
     new_requests: NewRequests,
+    /// Whether new requests are left from the last round.
+    has_deferred: bool,
     requests: RequestSet,
     flusher: Flusher<S>,
+    time_slice: TimeSlice,
     wakeup: Arc<Wakeup>,
     /// Wakes through `wakeup`.
     waker: Waker,
@@ -64,6 +68,7 @@ impl<'a, C, S> ConnectionDriver<'a, C, S> {
         connection: Pin<&'a mut C>,
         new_requests: NewRequests,
         flusher: Flusher<S>,
+        time_slice: TimeSlice,
     ) -> ConnectionDriver<'a, C, S> {
         let wakeup = Arc::new(Wakeup::default());
         let waker = Waker::from(wakeup.clone());
@@ -71,34 +76,46 @@ impl<'a, C, S> ConnectionDriver<'a, C, S> {
         ConnectionDriver {
             connection,
             new_requests,
+            has_deferred: false,
             requests,
             flusher,
+            time_slice,
             wakeup,
             waker,
             result: None,
         }
     }
 
-    pub(crate) fn connection(&mut self) -> Pin<&mut C> {
+    /// Returns the connection for its shutdown. It no longer waits for time slices, so that its last responses leave
+    /// within the grace period.
+    pub(crate) fn closing(&mut self) -> Pin<&mut C> {
+        self.time_slice = TimeSlice::new(None);
         self.connection.as_mut()
     }
 
     /// Polls new requests for the first time, then those that were woken.
     fn poll_requests(&mut self) {
         let new = std::mem::take(&mut *self.new_requests.0.lock());
+        self.has_deferred = false;
         if !new.is_empty() {
             let start = Instant::now();
             let mut new = new.into_iter();
-            while start.elapsed() < ROUND_TIME
-                && let Some(request) = new.next()
-            {
+            for request in &mut new {
                 self.requests.insert(request);
+                if start.elapsed() >= ROUND_TIME {
+                    break;
+                }
             }
-            for request in new {
-                tokio::spawn(request);
+            if new.len() > 0 && self.time_slice.is_contended() {
+                self.has_deferred = true;
+                self.new_requests.0.lock().extend(new);
+                self.waker.wake_by_ref();
+            } else {
+                new.for_each(|request| drop(tokio::spawn(request)));
             }
         }
-        self.requests.poll_ready();
+        let woken = self.requests.poll_ready();
+        self.time_slice.add_requests(woken + self.new_requests.1.read_batch.as_requests());
     }
 }
 
@@ -111,9 +128,18 @@ where
     fn poll_rounds(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), Error>> {
         for _ in 0..MAX_ROUNDS {
             self.wakeup.start_poll();
-            self.new_requests.1.read_batch.start();
+            let (read_batch, is_used_up) =
+                (&self.new_requests.1.read_batch, self.time_slice.is_used_up());
+            read_batch.start();
+            if is_used_up || self.has_deferred {
+                // The connection only sends, since it has read enough.
+                read_batch.end();
+            }
             if let Poll::Ready(result) = self.connection.as_mut().poll(cx) {
                 return Poll::Ready(result);
+            }
+            if is_used_up {
+                break;
             }
             // All requests would share the task's budget, which tokio sizes for one.
             let requests = std::future::poll_fn(|_| {
@@ -140,10 +166,15 @@ where
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
         this.wakeup.task.register(cx.waker());
+        if this.result.is_none() {
+            ready!(this.time_slice.poll_start(cx));
+        }
         let waker = this.waker.clone();
         let cx = &mut Context::from_waker(&waker);
         if this.result.is_none() {
-            match this.poll_rounds(cx) {
+            let polled = this.poll_rounds(cx);
+            this.time_slice.end();
+            match polled {
                 Poll::Ready(result) => this.result = Some(result),
                 Poll::Pending => {
                     return match this.flusher.poll_flush(cx) {

@@ -33,6 +33,8 @@ pub(crate) struct FrameRewriter {
     header_block: HeaderBlock,
     /// Whether the last frame with headers said that more of them follow.
     in_header_block: bool,
+    /// Counts the header blocks that have ended.
+    pub(crate) header_blocks: usize,
     pub(crate) settings: SettingsLimit,
     pub(crate) header_memory: HeaderMemory,
 }
@@ -244,6 +246,7 @@ impl FrameRewriter {
                 return Err(Malformed);
             }
             self.in_header_block = false;
+            self.header_blocks += 1;
             self.header_memory.end_block();
         }
         Ok(State::payload(fragment.padding))

@@ -60,10 +60,12 @@ impl PollRead for FrameReader {
         }
         let before = buffer.filled().len();
         ready!(Pin::new(stream).poll_read(cx, buffer))?;
+        let read = &mut buffer.filled_mut()[before..];
+        let left = self.rewriter.rewrite(read);
+        let requests = std::mem::take(&mut self.rewriter.header_blocks);
         if self.rewriter.is_http2() && !self.account.admission.is_for_peers() {
-            self.account.read_batch.add(buffer.filled().len() - before);
+            self.account.read_batch.add(read.len(), requests);
         }
-        let left = self.rewriter.rewrite(&mut buffer.filled_mut()[before..]);
         let checked = self.check_limits();
         buffer.set_filled(if checked.is_ok() { before + left } else { before });
         Poll::Ready(checked)

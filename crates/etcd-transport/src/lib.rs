@@ -53,6 +53,7 @@ mod h2_compat;
 mod preface_timeout;
 mod coalescing_writer;
 mod request_set;
+mod time_slice;
 mod connection_driver;
 mod options;
 mod handshake_limiter;

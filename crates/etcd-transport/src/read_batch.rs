@@ -8,6 +8,8 @@ use std::sync::atomic::Ordering::Relaxed;
 /// After this many bytes, further reads in the same poll return `Pending`. h2 would otherwise fill its whole window before any request
 /// can be refused.
 const MAX_BYTES: usize = 128 << 10;
+/// A request takes about as long as reading this many bytes, and counts as that towards [`MAX_BYTES`].
+const REQUEST_COST: usize = 2 << 10;
 /// The largest request that services do not count themselves.
 const SMALL_REQUEST_BYTES: usize = 32 << 10;
 
@@ -25,8 +27,9 @@ impl ReadBatch {
         self.unclaimed.store(0, Relaxed);
     }
 
-    pub(crate) fn add(&self, bytes: usize) {
-        self.received.store(self.received.load(Relaxed) + bytes, Relaxed);
+    pub(crate) fn add(&self, bytes: usize, requests: usize) {
+        let cost = bytes + REQUEST_COST * requests;
+        self.received.store(self.received.load(Relaxed) + cost, Relaxed);
         self.unclaimed.store(self.unclaimed.load(Relaxed) + bytes, Relaxed);
     }
 
@@ -36,6 +39,11 @@ impl ReadBatch {
 
     pub(crate) fn has_ended(&self) -> bool {
         self.received.load(Relaxed) >= MAX_BYTES
+    }
+
+    /// The cost of the batch, as a number of requests.
+    pub(crate) fn as_requests(&self) -> usize {
+        self.received.load(Relaxed) / REQUEST_COST
     }
 
     /// The bytes that a new stream counts as its request. Each claims up to 32 KiB of what is left.

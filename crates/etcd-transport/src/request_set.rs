@@ -75,14 +75,15 @@ impl RequestSet {
         self.poll(slot);
     }
 
-    /// Polls requests that were woken.
-    pub(crate) fn poll_ready(&mut self) {
+    /// Polls requests that were woken, and returns how many.
+    pub(crate) fn poll_ready(&mut self) -> usize {
         let mut polling = std::mem::take(&mut self.polling);
         std::mem::swap(&mut polling, &mut *self.ready.slots.lock());
         if polling.len() > MAX_READY {
             self.ready.slots.lock().extend(polling.drain(MAX_READY..));
             self.ready.task.wake_by_ref();
         }
+        let count = polling.len();
         for slot in polling.drain(..) {
             // Its slot may have been freed since.
             if let Some(woken) = self.slots.get(slot) {
@@ -95,6 +96,7 @@ impl RequestSet {
             self.slots.clear();
             self.free.clear();
         }
+        count
     }
 
     fn add_slot(&mut self) -> usize {

@@ -11,6 +11,7 @@ use futures_util::stream::FuturesUnordered;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -31,6 +32,7 @@ use crate::options::ListenOptions;
 use crate::preface_timeout::PrefaceTimeout;
 use crate::rejected_connections::{RejectedConnections, Role};
 use crate::socket::Socket;
+use crate::time_slice::{Scheduler, TimeSlice};
 use crate::write_timeout::WriteTimeout;
 
 /// The largest accepted HTTP/2 frame. Large messages need fewer frames than with the default of 16
@@ -41,7 +43,8 @@ const MAX_FRAME_SIZE: u32 = 64 << 10;
 const MAX_HEADER_LIST_SIZE: u32 = 16 << 20;
 const MAX_HEADER_LIST_SIZE_TLS: u32 = 1 << 20;
 /// How many requests a client may have cancelled before they start. h2 closes the connection at more, since
-/// each costs work. A controller that restarts cancels thousands at once.
+/// each costs work. A controller that restarts cancels thousands at once. It also bounds the DATA frames that
+/// arrive after their request was refused, which h2 answers with resets.
 const MAX_CANCELLED_REQUESTS: usize = 10_000;
 
 /// The initial and maximum backoff after a failed accept, such as when no file descriptors are
@@ -110,7 +113,8 @@ impl Limits {
             .initial_connection_window_size(CONNECTION_WINDOW)
             .max_frame_size(MAX_FRAME_SIZE)
             .max_header_list_size(max_header_list_size)
-            .max_pending_accept_reset_streams(MAX_CANCELLED_REQUESTS);
+            .max_pending_accept_reset_streams(MAX_CANCELLED_REQUESTS)
+            .max_local_error_reset_streams(MAX_CANCELLED_REQUESTS);
         if !self.admission.is_for_peers() {
             let budget = &self.admission.budget;
             http.http1().max_buf_size(budget.send_buffer_bytes());
@@ -130,6 +134,8 @@ struct Shared {
     limits: Limits,
     rejected: Arc<RejectedConnections>,
     routers: Arc<Routers>,
+    /// `None` for the connections of other members.
+    scheduler: Option<Scheduler>,
     tasks: TaskTracker,
     /// Cancelled when no more connections and requests are accepted.
     shutdown: CancellationToken,
@@ -150,10 +156,12 @@ pub(crate) async fn serve(
     let drop_now = CancellationToken::new();
     let _guards = (shutdown.clone().drop_guard(), drop_now.clone().drop_guard());
     let grace = limits.shutdown_grace;
+    let threads = Handle::current().metrics().num_workers();
     let shared = Arc::new(Shared {
         limits,
         rejected: RejectedConnections::new(role),
         routers,
+        scheduler: (role != Role::Peer).then(|| Scheduler::new(threads)),
         tasks: TaskTracker::new(),
         shutdown: shutdown.clone(),
         drop_now: drop_now.clone(),
@@ -305,14 +313,15 @@ async fn serve_http<S>(
     let mux =
         Mux { routers: Arc::clone(&shared.routers), connection, account: Arc::clone(&account) };
     let served = pin!(http.serve_connection_with_upgrades(TokioIo::new(io), mux));
-    let mut driver = ConnectionDriver::new(served, new_requests, flusher);
+    let time_slice = TimeSlice::new(shared.scheduler.clone());
+    let mut driver = ConnectionDriver::new(served, new_requests, flusher, time_slice);
     // In a set it is polled only when it is woken: a poll takes locks that all connections share.
     let mut closing =
         FuturesUnordered::from_iter([shared.shutdown.run_until_cancelled(account.evicted())]);
     let ended = tokio::select! {
         ended = &mut driver => ended,
         Some(evicted) = closing.next() => {
-            driver.connection().graceful_shutdown();
+            driver.closing().graceful_shutdown();
             tokio::select! {
                 ended = &mut driver => ended,
                 () = shared.drop_now.cancelled() => Ok(()),

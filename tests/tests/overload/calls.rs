@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use etcd_proto::etcdserverpb as pb;
-use etcd_proto::grpc_framing::with_prefix;
+use etcd_proto::grpc_framing::{MessageReader, with_prefix};
 use etcd_tests::{Client, Member, Scrape};
 use http::{Request, Response};
 use http_body_util::{BodyExt as _, Full};
@@ -114,6 +114,20 @@ impl Call {
         let method = if self.path.starts_with("/v3/") { "POST" } else { "GET" };
         let request = Request::builder().method(method).uri(self.path).header("host", "localhost");
         sender.send_request(request.body(body).expect("a request")).await.expect("a response")
+    }
+
+    /// Reads the first messages of a gRPC stream, which stays open until its body is dropped.
+    pub(crate) async fn messages<M: Message + Default>(self, count: usize) -> (Vec<M>, Incoming) {
+        let mut body = self.open().await.into_body();
+        let (mut reader, mut messages) = (MessageReader::default(), Vec::new());
+        while messages.len() < count {
+            let frame = body.frame().await.expect("an open stream").expect("an unbroken response");
+            reader.push(frame.into_data().expect("no status"));
+            while let Some(message) = reader.next_message() {
+                messages.push(M::decode(message).expect("a message"));
+            }
+        }
+        (messages, body)
     }
 
     /// Reads the response to its end, or `enough` bytes of it. Returns how many there were, or `None`

@@ -1,4 +1,4 @@
-//! Floods of every kind, beside a client that makes small puts.
+//! Floods of every kind, beside a client that makes small puts, gets and lease renewals.
 //!
 //! `ETCD_TEST_MEMORY_MIB` selects the full form, which needs an optimized server and also checks times.
 
@@ -6,6 +6,7 @@ use crate::calls::{Call, EVERYTHING_JSON, TIMEOUT, connect, everything, fill, pu
 use crate::raw_floods::RawFlood;
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::leasepb::LeaseInternalRequest;
+use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::stalled_clients::watch_from;
@@ -44,6 +45,7 @@ fn a_flooded_member_stays_within_its_limit_and_serves_others() {
     floods.writes_beside_a_paused_follower();
     floods.lease_keys_for_peers();
     floods.raw_floods();
+    floods.watchers();
     floods.idle_clients();
     assert_eq!(
         floods.member().client().status().expect("a status").raft_term,
@@ -165,7 +167,7 @@ impl Floods {
         let large =
             Call::grpc(&self.member().client_url, "KV/Txn", &txn([put("w", vec![7; 1_500_000])]));
         follower.pause();
-        self.beside_puts("large txns beside a paused follower", async {
+        self.beside_small_requests("large txns beside a paused follower", async {
             let mut served = 0;
             for _ in 0..200 {
                 served += usize::from(large.clone().read(ALL).await.is_some());
@@ -189,8 +191,7 @@ impl Floods {
         self.flood("keys of a lease for peers", self.size(20, 200), &call, keys * key_bytes, ALL);
     }
 
-    /// Each flood could fill more than the limit. Small puts must succeed, but have no bound in time: with a large limit
-    /// some of these are 100,000 small requests at once, and a put waits for its turn among them.
+    /// Each flood could fill more than the limit.
     fn raw_floods(&self) {
         let url = &self.member().client_url;
         self.member().client().put("medium", &"v".repeat(32_000)).expect("a put");
@@ -211,7 +212,7 @@ impl Floods {
             ("unread renewals", RawFlood::unread_renewals(), 7, "unread-requests"),
             ("unread JSON renewals", RawFlood::unread_json_renewals(), 7, "unread-requests"),
         ] {
-            self.check_memory(name, async {
+            self.beside_small_requests(name, async {
                 let clients = self.limit_mib * 5 / 4 / mib;
                 let open = join_all((0..clients).map(|_| flood.send(url))).await;
                 // The load is that they stay.
@@ -222,30 +223,48 @@ impl Floods {
         }
     }
 
+    /// Each watcher is either created, or refused with the reason.
+    fn watchers(&self) {
+        const PER_STREAM: usize = 1000;
+        let (url, streams) = (&self.member().client_url, self.size(5, 100));
+        let mut call = Call::grpc(url, "Watch/Watch", &watch_from("quiet", "", 0));
+        call.body = call.body.repeat(PER_STREAM).into();
+        self.beside_small_requests("watchers by the thousand", async {
+            let calls: JoinSet<_> = (0..streams)
+                .map(|_| call.clone().messages::<pb::WatchResponse>(PER_STREAM))
+                .collect();
+            let open = calls.join_all().await;
+            let mut created = 0;
+            for response in open.iter().flat_map(|(responses, _)| responses) {
+                let reason = if response.canceled { "etcdserver: too many watchers" } else { "" };
+                assert_eq!((response.created, &*response.cancel_reason), (true, reason));
+                created += usize::from(!response.canceled);
+            }
+            // The load is that they stay.
+            tokio::time::sleep(Duration::from_secs(self.size(1, 5))).await;
+            let watchers = tokio::task::block_in_place(|| Scrape::of(url))
+                .value("etcd_debugging_mvcc_watcher_total");
+            assert_eq!(watchers, created as f64);
+            format!("{created} of {} created", streams * PER_STREAM)
+        });
+    }
+
     fn idle_clients(&self) {
         let url = &self.member().client_url;
-        let mut watchers = Call::grpc(url, "Watch/Watch", &watch_from("quiet", "", 0));
-        watchers.body = watchers.body.repeat(1000).into();
         let replay = Call::grpc(url, "Watch/Watch", &watch_from("k/", "k0", 1));
-        for (name, call, streams) in [
-            ("watchers by the thousand", watchers, self.size(5, 100)),
-            ("stalled watches", replay, self.size(200, 1000)),
-        ] {
-            self.beside_puts(name, async {
-                let calls: JoinSet<_> = (0..streams).map(|_| call.clone().open()).collect();
-                let open = calls.join_all().await;
-                // The load is that they stay.
-                tokio::time::sleep(Duration::from_secs(self.size(1, 10))).await;
-                let watchers = tokio::task::block_in_place(|| Scrape::of(url))
-                    .value("etcd_debugging_mvcc_watcher_total");
-                format!("{} streams with {watchers} watchers", open.len())
-            });
-        }
+        self.beside_small_requests("stalled watches", async {
+            let calls: JoinSet<_> =
+                (0..self.size(200, 1000)).map(|_| replay.clone().open()).collect();
+            let open = calls.join_all().await;
+            // The load is that they stay.
+            tokio::time::sleep(Duration::from_secs(self.size(1, 10))).await;
+            format!("{} streams", open.len())
+        });
         for (name, url, count) in [
             ("idle connections", url, 10_000),
             ("idle peer connections", &self.member().peer_url, 1000),
         ] {
-            self.beside_puts(name, async {
+            self.beside_small_requests(name, async {
                 let mut open = Vec::new();
                 for _ in 0..self.size(200, count) {
                     let mut socket = connect(url).await;
@@ -269,7 +288,7 @@ impl Floods {
         least: usize,
         enough: usize,
     ) -> Duration {
-        self.beside_puts(name, async {
+        self.beside_small_requests(name, async {
             let calls: JoinSet<_> = (0..clients).map(|_| call.clone().read(enough)).collect();
             let served: Vec<usize> = calls.join_all().await.into_iter().flatten().collect();
             assert!(served.iter().min() >= Some(&least), "{name}: {served:?}");
@@ -277,26 +296,24 @@ impl Floods {
         })
     }
 
-    /// As [`Floods::check_memory`]. In the full form no put may take a second.
-    fn beside_puts(&self, name: &str, load: impl Future<Output = String>) -> Duration {
-        let (took, slowest) = self.check_memory(name, load);
-        assert!(!self.is_full || slowest < Duration::from_secs(1), "{name}: {slowest:?}");
-        took
-    }
-
-    /// Runs a load beside small puts, and checks that these succeed, and the memory of all members. Returns the times
-    /// of the load and of the slowest put.
+    /// Runs a load beside small requests, and returns its time. Checks the memory of all members, and that these succeed:
+    /// in the full form each within a second.
     #[expect(clippy::print_stdout, reason = "the figures are for a person")]
-    fn check_memory(&self, name: &str, load: impl Future<Output = String>) -> (Duration, Duration) {
+    fn beside_small_requests(&self, name: &str, load: impl Future<Output = String>) -> Duration {
         let client = self.member().client().with_deadline(TIMEOUT);
-        client.put("small", "").expect("a small put");
+        let lease = client.grant(0, 3600).expect("a lease");
         let (running, ended) = mpsc::channel::<()>();
-        let puts = std::thread::spawn(move || {
+        let requests = std::thread::spawn(move || {
+            let put = || client.put("small", "").map(drop);
+            let get = || client.get("small", Consistency::Linearizable).map(drop);
+            let renew = || client.keep_alive(lease).map(drop);
             let mut slowest = Duration::ZERO;
             while ended.recv_timeout(Duration::from_millis(20)) == Err(RecvTimeoutError::Timeout) {
-                let start = Instant::now();
-                client.put("small", "").expect("a small put");
-                slowest = slowest.max(start.elapsed());
+                for request in [&put as &dyn Fn() -> _, &get, &renew] {
+                    let start = Instant::now();
+                    request().expect("a small request");
+                    slowest = slowest.max(start.elapsed());
+                }
             }
             slowest
         });
@@ -307,11 +324,12 @@ impl Floods {
             .expect(name);
         let took = start.elapsed();
         drop(running);
-        let slowest = puts.join().expect("no put fails");
+        let slowest = requests.join().expect("no small request fails");
         let peak = self.cluster.members.iter().map(take_peak_mib).max().expect("a member");
-        println!("{name}: {outcome} in {took:.1?}, peak {peak} MiB, slowest put {slowest:.0?}");
+        println!("{name}: {outcome} in {took:.1?}, peak {peak} MiB, slowest request {slowest:.0?}");
         assert!(peak < self.limit_mib, "{name}: {peak} MiB");
-        (took, slowest)
+        assert!(!self.is_full || slowest < Duration::from_secs(1), "{name}: {slowest:?}");
+        took
     }
 }
 

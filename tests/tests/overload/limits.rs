@@ -8,7 +8,8 @@ use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::stalled_clients::watch_from;
 use etcd_tests::{
-    Cluster, ClusterConfig, Fixture, Member, Outcome, RawClient, Scrape, Signal, http_client, wire,
+    Cluster, ClusterConfig, Fixture, Member, Outcome, RawClient, Scrape, Signal, WatchRecorder,
+    http_client, wire,
 };
 use futures_util::{SinkExt as _, StreamExt as _};
 use pb::watch_client::WatchClient;
@@ -77,6 +78,37 @@ fn a_client_that_does_not_read_loses_that_stream_alone() {
 }
 
 #[test]
+fn what_a_cluster_needs_to_live_passes_the_lists_that_wait() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--memory-limit=128MiB", "--stalled-client-timeout=0"]);
+    let (client, url) = (member.client().with_deadline(TIMEOUT), &member.client_url);
+    fill(&client, 800, 20_000);
+    let (runtime, list) =
+        (Runtime::new().expect("threads"), Call::grpc(url, "KV/Range", &everything()));
+    // The lists that are admitted are never read, so the others wait for ever.
+    let _lists: Vec<_> = (0..60).map(|_| runtime.spawn(list.clone().open())).collect();
+    eventually(TIMEOUT, "lists that wait", || {
+        (Scrape::of(url).value("etcd_budget_waiting{pool=\"lists\"}") > 0.0).then_some(())
+    });
+    let events = WatchRecorder::default();
+    runtime.spawn(events.clone().watch(vec![url.clone()], "w/"));
+    let lease = client.grant(0, 600).expect("a lease");
+    let revision = client.put_leased("w/1", "v", lease).expect("a put");
+    assert_eq!(client.keep_alive(lease), Ok(600));
+    assert_eq!(client.get_prefix("w/").expect("a small read").len(), 1);
+    eventually(TIMEOUT, "an event", || (events.revision() == revision).then_some(()));
+    let health = http_client::request("GET", &format!("{url}/health"), &[]).expect("a response");
+    assert_eq!(health.status, 200);
+    assert_eq!(client.alarm(pb::AlarmRequest::default()).expect("a list").alarms, []);
+    client.delete_prefix("k/1").expect("a delete");
+    client.compact(pb::CompactionRequest { revision, physical: true }).expect("a compaction");
+    client.defragment().expect("a defragmentation");
+}
+
+#[test]
 fn a_websocket_message_without_room_gets_the_refusal() {
     if !server_is_ours() {
         return;
@@ -112,12 +144,29 @@ fn idle_connections_make_way_and_watchers_are_bounded() {
     });
     let mut next = || runtime.block_on(stream.message()).expect("no error").expect("a response");
     assert_eq!([next().cancel_reason, next().cancel_reason], ["", "etcdserver: too many watchers"]);
+    let page = debug_page(&member);
+    for pool in ["connections", "streams", "watchers"] {
+        assert!(page.contains(&format!(" {pool}  127.0.0.1\n")), "{page}");
+    }
+    assert!(page.contains(" watchers  127.0.0.1:"), "{page}");
     let mut idle =
         TcpStream::connect(member.client_url.trim_start_matches("http://")).expect("a connection");
     member.client().with_deadline(TIMEOUT).put("a", "").expect("a put on a third connection");
     idle.set_read_timeout(Some(TIMEOUT)).expect("a socket");
     assert_eq!(idle.read(&mut [0]).expect("it is closed"), 0);
     assert_eq!(next().events.len(), 1);
+}
+
+#[test]
+fn a_flag_limits_the_rate_of_every_user() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--max-user-bytes-per-second=1"]);
+    member.client().put("k", &"v".repeat(100_000)).expect("the first put");
+    let refusal = member.client().put("k", "").expect_err("the same host is over its rate");
+    assert_eq!(refusal.message, "etcdserver: rate limit exceeded, try again later");
 }
 
 #[test]
