@@ -85,7 +85,7 @@ impl Pool {
             Pool::History => 6 * percent,
             // Small writes wait in the log behind these, however much memory there is.
             Pool::Proposals => (5 * percent).min(32 << 20),
-            Pool::MediumProposals => percent.min(32 << 20),
+            Pool::MediumProposals => percent.min(16 << 20),
             Pool::Responses | Pool::Events => 4 * percent,
             Pool::UnreadRequests => 3 * percent,
             Pool::Peers => 2 * percent,
