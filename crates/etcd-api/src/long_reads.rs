@@ -20,6 +20,8 @@ pub(crate) const FIRST_BYTES: usize = 4 * PAGE_BYTES;
 pub(crate) const CLIENT_PAGE_BYTES: usize = 8 << 20;
 /// The most keys of such a page.
 const CLIENT_PAGE_KEYS: usize = CLIENT_PAGE_BYTES / 1024;
+/// Only a store up to this size has its ranges read whole, however much memory there is.
+const WHOLE_STORE_BYTES: usize = 512 << 20;
 /// The memory for each key while a range is selected: in key order, sorted, and read whole.
 const PLAIN_KEY_BYTES: usize = 24;
 const SORTED_KEY_BYTES: usize = 80;
@@ -121,7 +123,9 @@ fn read_range(
     }
     // No result is larger than the whole store.
     let stored = usize::try_from(views.storage.sizes().total).unwrap_or(usize::MAX / 2);
-    if memory.try_spare(stored + views.mvcc.indexed_keys() * WHOLE_KEY_BYTES) {
+    if stored <= WHOLE_STORE_BYTES
+        && memory.try_spare(stored + views.mvcc.indexed_keys() * WHOLE_KEY_BYTES)
+    {
         return views.long_range(request).map(Read::Whole);
     }
     views.mvcc.metrics().ranges.increment();

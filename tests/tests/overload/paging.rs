@@ -1,6 +1,6 @@
 //! Responses that are read page by page equal those that are read whole.
 
-use crate::calls::{Call, EVERYTHING_JSON, everything, fill, put, txn, used};
+use crate::calls::{Call, EVERYTHING_JSON, TIMEOUT, everything, fill, put, txn, used};
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Fixture, Member, Outcome, RawClient, Signal, http_client, stalled_clients};
@@ -83,6 +83,19 @@ fn a_slow_list_takes_little_memory_and_outlives_a_compaction() {
     assert!((1.0..3e6).contains(&used(&member, "lists")));
     let body = runtime.block_on(list.into_body().collect()).expect("a body").to_bytes();
     assert!(pb::RangeResponse::decode(body.slice(5..)).expect("a response") == expected);
+}
+
+#[test]
+fn a_huge_list_is_paged_however_much_memory_there_is() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--memory-limit=64GiB", "--unsafe-no-fsync"]);
+    let runtime = Runtime::new().expect("threads");
+    fill(&member.client().with_deadline(TIMEOUT), 18_000, 30_000);
+    let _list = runtime.block_on(Call::grpc(&member.client_url, "KV/Range", &everything()).open());
+    assert!((1.0..8e6).contains(&used(&member, "lists")));
 }
 
 fn delete_returning(key: &'static str, range_end: &'static str) -> pb::DeleteRangeRequest {
