@@ -6,7 +6,8 @@
 //! - [`Cluster`] runs members on loopback, or each in its own network namespace ([`Network`]).
 //! - [`Client`] is a blocking gRPC client; [`Etcdctl`] and [`Etcdutl`] run etcd's own tools.
 //! - [`random`] provides random numbers from a printed seed.
-//! - [`StalledDisk`] blocks syncs, [`VolatileDisk`] simulates a power failure, and
+//! - [`revision_files`] lists the files of a member's store.
+//! - [`SmallDisk`] can be filled, [`StalledDisk`] blocks syncs, [`VolatileDisk`] simulates a power failure, and
 //!   [`FaultyDisk`](faulty_disk::FaultyDisk) fails one chosen call.
 //! - [`PeerLatency`](peer_latency::PeerLatency) adds latency between members;
 //!   [`PeerProxies`](peer_proxies::PeerProxies) stall or drop the traffic to one member, and
@@ -54,6 +55,8 @@ mod peer_proxy;
 pub mod peer_latency;
 pub mod peer_proxies;
 pub mod peer_throttle;
+pub mod revision_files;
+mod small_disk;
 pub mod stalled_disk;
 pub mod faulty_disk;
 pub mod volatile_disk;
@@ -92,6 +95,7 @@ pub use raw_client::{Call, Outcome, RawClient};
 pub use release::Release;
 pub use resources::Resources;
 pub use slowdown::Slowdown;
+pub use small_disk::SmallDisk;
 pub use stalled_disk::StalledDisk;
 pub use volatile_disk::VolatileDisk;
 pub use watch_recorder::WatchRecorder;

@@ -7,13 +7,10 @@ use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType};
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Client, Cluster, ClusterConfig, Fixture, Member, Signal};
+use etcd_tests::{Client, Cluster, ClusterConfig, Fixture, Member, Signal, SmallDisk};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
-use std::fs::{self, File};
-use std::os::unix::fs::FileExt;
-use std::path::PathBuf;
-use std::process::Command;
+use std::fs;
 use std::time::Duration;
 
 /// Within this time a member notices that its disk has filled up, or has room again.
@@ -28,44 +25,6 @@ const LOW_SPACE_BYTES: usize = 36 << 20;
 
 /// The number of 1 MiB roles after which a RocksDB compaction needs more space than is free.
 const ROLES: usize = 50;
-
-/// A small tmpfs that is unmounted on drop.
-struct SmallDisk {
-    path: PathBuf,
-}
-
-impl SmallDisk {
-    /// Requires root.
-    fn mount(path: PathBuf, megabytes: usize) -> SmallDisk {
-        fs::create_dir_all(&path).expect("a directory");
-        let size = format!("size={megabytes}m");
-        let mut mount = Command::new("mount");
-        mount.args(["-t", "tmpfs", "-o", &size, "tmpfs"]).arg(&path);
-        let status = mount.status().expect("mount is installed");
-        assert!(status.success(), "this test mounts a file system, which only root may: use sudo");
-        SmallDisk { path }
-    }
-
-    /// Fills all but `spare_bytes` of the free space with a file, and returns its path.
-    fn fill(&self, spare_bytes: usize) -> PathBuf {
-        let ballast = self.path.join("ballast");
-        let file = File::create(&ballast).expect("a file");
-        let block = vec![1; 64 << 10];
-        let mut length = 0;
-        while file.write_all_at(&block, length).is_ok() {
-            length += block.len() as u64;
-        }
-        file.set_len(length.saturating_sub(spare_bytes as u64)).expect("a shorter file");
-        ballast
-    }
-}
-
-impl Drop for SmallDisk {
-    fn drop(&mut self) {
-        // Unmount lazily, because a killed process may still have files open.
-        let _ = Command::new("umount").arg("--lazy").arg(&self.path).status();
-    }
-}
 
 fn member_on_small_disk(fixture: &Fixture, megabytes: usize) -> (SmallDisk, Member) {
     let disk = SmallDisk::mount(fixture.home().join("disk"), megabytes);

@@ -1,29 +1,28 @@
-//! A member is killed while it compresses files of revisions, and while a compaction rewrites them.
+//! A member is killed while it compresses files of revisions, and while a compaction rewrites them. Its disk fills up
+//! while it compresses them.
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::process::Command;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use etcd_proto::etcdserverpb::CompactionRequest;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::{built_program, server_is_ours};
 use etcd_tests::random::{rng, rounds};
-use etcd_tests::{Client, Cluster, ClusterConfig, Member, Signal};
+use etcd_tests::revision_files::{INDEX, ROWS, TEMPORARY, compressed_len, files, has_compressed};
+use etcd_tests::{Client, Cluster, ClusterConfig, Fixture, Member, Signal, SmallDisk};
 use rand::RngExt as _;
+use rand::distr::{Alphanumeric, SampleString as _};
 use rand::rngs::StdRng;
 
 /// Together enough for files that are old enough to be compressed.
 const KEYS: usize = 140;
 const VALUE_BYTES: usize = 500_000;
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// How the names of revision files start, those of their unfinished replacements and of index files.
-const ROWS: &str = "revisions-0";
-const TEMPORARY: &str = "revisions-e";
-const INDEX: &str = "revisions-f";
 
 /// Each round has one kill of each kind. The first member is never killed.
 #[test]
+#[expect(clippy::print_stderr, reason = "the progress of a long run is for a person")]
 fn kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file() {
     if !server_is_ours() {
         return;
@@ -31,7 +30,7 @@ fn kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file() {
     let (mut cluster, mut random) = (Cluster::start(&ClusterConfig::loopback(3)), rng());
     let writer = client(&cluster.members[0]);
     let put = |key: usize, round: usize| {
-        let value = format!("{key:04} {round:04} ").repeat(VALUE_BYTES / 10);
+        let value = value(key, round);
         eventually(TIMEOUT, "a put", || writer.put(&format!("k{key}"), &value).ok())
     };
     for key in 0..KEYS {
@@ -44,9 +43,8 @@ fn kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file() {
         // With plain files again the member has work to do.
         decompress(member);
         member.start();
-        kill_after(member, &mut random, |member| {
-            !files(member, TEMPORARY).is_empty() || has_compressed(member)
-        });
+        kill_after(member, &mut random, has_begun_to_compress);
+        let was_compressing = !files(member, TEMPORARY).is_empty();
         member.start();
         wait_until_ready(member);
 
@@ -61,6 +59,7 @@ fn kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file() {
             failure.is_none_or(|failure| failure.code == tonic::Code::OutOfRange).then_some(())
         });
         kill_after(member, &mut random, |member| !files(member, ROWS).keys().eq(before.keys()));
+        let left = files(member, ROWS);
         member.start();
         wait_until_ready(member);
 
@@ -73,7 +72,56 @@ fn kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file() {
         });
         assert_eq!(found, expected, "round {round}");
         check_files(&cluster.members[victim]);
+        let was_compacting = left.values().any(|path| !path.exists());
+        eprintln!("round {round}: compressing: {was_compressing}; compacting: {was_compacting}");
     }
+}
+
+#[test]
+fn a_disk_that_fills_up_during_a_compression_loses_nothing() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let disk = SmallDisk::mount(fixture.home().join("disk"), 400);
+    let mut member = fixture.member(&[]);
+    member.set_data_dir(disk.path.join("data"));
+    member.start_serving();
+    let hash = |member: &Member, revision| {
+        let client = client(member);
+        eventually(TIMEOUT, "a hash", || client.hash_kv(revision).ok()).hash
+    };
+    let writer = client(&member);
+    let revisions = (0..KEYS).map(|key| writer.put(&format!("k{key}"), &value(key, 0)));
+    let revision = revisions.map(|put| put.expect("a put")).max().expect("some keys");
+    let expected = hash(&member, revision);
+    decompress(&mut member);
+
+    member.start();
+    wait_for(&member, has_begun_to_compress);
+    member.process().pause();
+    let ballast = disk.fill(0);
+    member.process().signal(Signal::CONT);
+    member.process().wait_for_line("the disk is full", TIMEOUT);
+    assert_eq!(hash(&member, revision), expected);
+
+    member.stop(Signal::KILL);
+    std::fs::remove_file(ballast).expect("the ballast");
+    member.start_serving();
+    eventually(TIMEOUT, "a compressed file", || has_compressed(&member).then_some(()));
+    assert_eq!(hash(&member, revision), expected);
+    check_files(&member);
+}
+
+/// A quarter is letters without a pattern, so that a file takes a while to compress.
+fn value(key: usize, round: usize) -> String {
+    static LETTERS: LazyLock<String> =
+        LazyLock::new(|| Alphanumeric.sample_string(&mut rng(), VALUE_BYTES / 4));
+    format!("{key:04} {round:04} ").repeat(VALUE_BYTES * 3 / 40) + &LETTERS
+}
+
+fn has_begun_to_compress(member: &Member) -> bool {
+    !files(member, TEMPORARY).is_empty() || has_compressed(member)
 }
 
 fn client(member: &Member) -> Client {
@@ -84,13 +132,18 @@ fn wait_until_ready(member: &Member) {
     member.process().wait_for_line("ready to serve", TIMEOUT);
 }
 
-/// Kills the member at a random moment soon after its work has begun.
-fn kill_after(member: &mut Member, random: &mut StdRng, has_begun: impl Fn(&Member) -> bool) {
+/// Returns as soon as the member's work has begun.
+fn wait_for(member: &Member, has_begun: impl Fn(&Member) -> bool) {
     let deadline = Instant::now() + TIMEOUT;
     while !has_begun(member) {
         assert!(Instant::now() < deadline, "the work did not begin: {:?}", files(member, ""));
         std::thread::sleep(Duration::from_millis(2));
     }
+}
+
+/// Kills the member at a random moment soon after its work has begun.
+fn kill_after(member: &mut Member, random: &mut StdRng, has_begun: impl Fn(&Member) -> bool) {
+    wait_for(member, has_begun);
     // Delays of all magnitudes, as an optimized server is many times faster.
     let longest = 4 << random.random_range(0..7);
     std::thread::sleep(Duration::from_millis(random.random_range(0..longest)));
@@ -118,26 +171,4 @@ fn check_files(member: &Member) {
             && bytes.sum::<Option<u64>>()? <= size;
         (is_clean && size < (KEYS * VALUE_BYTES * 3 / 2) as u64).then_some(())
     });
-}
-
-fn has_compressed(member: &Member) -> bool {
-    files(member, ROWS).values().any(|path| compressed_len(path).is_some())
-}
-
-/// The plain length in the header of a compressed file; `None` for other files.
-fn compressed_len(path: &std::path::Path) -> Option<u64> {
-    let mut header = [0; 24];
-    std::io::Read::read_exact(&mut std::fs::File::open(path).ok()?, &mut header).ok()?;
-    header.starts_with(b"zst1").then_some(u32::from_le_bytes(*header.last_chunk()?).into())
-}
-
-/// The files of the state whose names start with `prefix`, by the rest of their names.
-fn files(member: &Member, prefix: &str) -> BTreeMap<String, PathBuf> {
-    let list = |directory: PathBuf| directory.read_dir().into_iter().flatten().flatten();
-    let files = list(member.data_dir.join("member/state")).flat_map(|entry| list(entry.path()));
-    files
-        .filter_map(|file| {
-            Some((file.file_name().to_str()?.strip_prefix(prefix)?.to_owned(), file.path()))
-        })
-        .collect()
 }
