@@ -16,7 +16,7 @@ pub(crate) struct Options {
     from: Option<PathBuf>,
 }
 
-/// Upgrades a cluster and rolls it back, twice.
+/// Has the releases send each other snapshots. Then upgrades a cluster and rolls it back, twice.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     host::provide(host::BUILD)?;
     let earlier = match &options.from {
@@ -24,6 +24,7 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
         None => compatibility::build_first_release(checkout)?,
     };
     let earlier = format!("--upgrade-from={}", earlier.display());
+    test_program::run(checkout, "upgrade_snapshots", std::slice::from_ref(&earlier))?;
     let arguments = ["--faults=rolling-restart", "--rounds=4", &earlier].map(str::to_owned);
     test_program::run(checkout, "torture", &arguments)
 }

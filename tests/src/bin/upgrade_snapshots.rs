@@ -1,0 +1,66 @@
+//! Members of an earlier release and of this one send each other snapshots. `cargo xtask upgrade` runs it.
+
+#![expect(clippy::print_stdout, reason = "it is a program for people")]
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Parser;
+use etcd_tests::cluster::eventually;
+use etcd_tests::{Cluster, ClusterConfig, Member, revision_files};
+
+/// Together enough for files that are old enough to be compressed.
+const KEYS: usize = 140;
+const VALUE_BYTES: usize = 500_000;
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Adds a member of each release to a cluster of the other, and compares their hashes.
+#[derive(Parser)]
+struct Arguments {
+    /// The server of the earlier release.
+    #[arg(long, value_name = "PATH")]
+    upgrade_from: PathBuf,
+}
+
+fn main() {
+    let earlier = Arguments::parse().upgrade_from;
+    check_snapshot(Some(&earlier), None);
+    println!("this release has installed a snapshot of the earlier one");
+    check_snapshot(None, Some(&earlier));
+    println!("the earlier release has installed a snapshot of compressed files");
+}
+
+/// `None` stands for the server of this release.
+fn check_snapshot(sender: Option<&Path>, receiver: Option<&Path>) {
+    let config = ClusterConfig::loopback(1).flag("--snapshot-count=10");
+    let mut cluster = Cluster::prepare(&config.flag("--snapshot-catchup-entries=2"));
+    cluster.members[0].program = sender.map(Path::to_owned);
+    cluster.start_all();
+    let (leader, mut joiner) = (&cluster.members[0], Member::standalone(cluster.home.path()));
+    let client = leader.client().with_deadline(TIMEOUT);
+    for key in 0..KEYS {
+        let value = format!("{key:09} ").repeat(VALUE_BYTES / 10);
+        client.put(&format!("k{key}"), &value).expect("a put");
+    }
+    if sender.is_none() {
+        eventually(TIMEOUT, "a compressed file", || {
+            revision_files::has_compressed(leader).then_some(())
+        });
+    }
+
+    let members = format!("{},{}={}", cluster.initial_cluster(), joiner.name, joiner.peer_url);
+    joiner.set_flag("--initial-cluster", &members);
+    joiner.set_flag("--initial-cluster-state", "existing");
+    joiner.program = receiver.map(Path::to_owned);
+    let id = client.add_learner(&joiner.peer_url).expect("a learner").member.expect("its id").id;
+    joiner.start();
+    joiner.process().wait_for_line("applied snapshot", TIMEOUT);
+    eventually(TIMEOUT, "a promotion", || client.promote_member(id).ok());
+
+    let revision = eventually(TIMEOUT, "a put", || client.put("end", "").ok());
+    let [sent, received] = [leader, &joiner].map(|member| {
+        let client = member.client().with_deadline(TIMEOUT);
+        eventually(TIMEOUT, "a hash", || client.hash_kv(revision).ok()).hash
+    });
+    assert_eq!(received, sent, "the members differ");
+}
