@@ -40,8 +40,12 @@ impl<'a> Writes<'a> {
         }
         for operation in operations {
             if let Some(Request::RequestPut(put)) = &operation.request {
-                writes.check_free(&put.key)?;
-                writes.puts.insert(&put.key);
+                if writes.puts.capacity() == 0 {
+                    writes.puts.reserve(operations.len());
+                }
+                if writes.deletes.contains(&put.key) || !writes.puts.insert(&put.key) {
+                    return Err(Error::DuplicateKey);
+                }
             }
         }
         Ok(writes)
@@ -50,19 +54,12 @@ impl<'a> Writes<'a> {
     fn add_nested(&mut self, then: Writes<'a>, otherwise: Writes<'a>) -> Result<(), Error> {
         let mut puts = then.puts;
         absorb(&mut puts, otherwise.puts);
-        for key in &puts {
-            self.check_free(key)?;
+        if puts.iter().any(|key| self.puts.contains(key) || self.deletes.contains(key)) {
+            return Err(Error::DuplicateKey);
         }
         absorb(&mut self.puts, puts);
         self.deletes.absorb(then.deletes);
         self.deletes.absorb(otherwise.deletes);
-        Ok(())
-    }
-
-    fn check_free(&self, key: &[u8]) -> Result<(), Error> {
-        if self.puts.contains(key) || self.deletes.contains(key) {
-            return Err(Error::DuplicateKey);
-        }
         Ok(())
     }
 }
