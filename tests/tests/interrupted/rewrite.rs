@@ -95,11 +95,18 @@ fn a_disk_that_fills_up_during_a_compression_loses_nothing() {
     let revisions = (0..KEYS).map(|key| writer.put(&format!("k{key}"), &value(key, 0)));
     let revision = revisions.map(|put| put.expect("a put")).max().expect("some keys");
     let expected = hash(&member, revision);
-    decompress(&mut member);
 
-    member.start();
-    wait_for(&member, has_begun_to_compress);
-    member.process().pause();
+    eventually(TIMEOUT, "a pause in the middle of a file", || {
+        decompress(&mut member);
+        member.start();
+        wait_for(&member, has_begun_to_compress);
+        member.process().pause();
+        if files(&member, TEMPORARY).is_empty() {
+            member.process().signal(Signal::CONT);
+            return None;
+        }
+        Some(())
+    });
     let ballast = disk.fill(0);
     member.process().signal(Signal::CONT);
     member.process().wait_for_line("the disk is full", TIMEOUT);

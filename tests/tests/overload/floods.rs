@@ -240,6 +240,7 @@ impl Floods {
                 assert_eq!((response.created, &*response.cancel_reason), (true, reason));
                 created += usize::from(!response.canceled);
             }
+            assert!(created > streams * PER_STREAM / 2, "only {created} watchers");
             // The load is that they stay.
             tokio::time::sleep(Duration::from_secs(self.size(1, 5))).await;
             let watchers = tokio::task::block_in_place(|| Scrape::of(url))

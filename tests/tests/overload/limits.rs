@@ -88,8 +88,15 @@ fn what_a_cluster_needs_to_live_passes_the_lists_that_wait() {
     fill(&client, 800, 20_000);
     let (runtime, list) =
         (Runtime::new().expect("threads"), Call::grpc(url, "KV/Range", &everything()));
-    // The lists that are admitted are never read, so the others wait for ever.
-    let _lists: Vec<_> = (0..60).map(|_| runtime.spawn(list.clone().open())).collect();
+    // No list is read, so the pool stays full. A list that is refused comes again.
+    for list in vec![list; 10] {
+        runtime.spawn(async move {
+            let mut unread = Vec::new();
+            loop {
+                unread.push(list.clone().open().await);
+            }
+        });
+    }
     eventually(TIMEOUT, "lists that wait", || {
         (Scrape::of(url).value("etcd_budget_waiting{pool=\"lists\"}") > 0.0).then_some(())
     });
@@ -144,17 +151,17 @@ fn idle_connections_make_way_and_watchers_are_bounded() {
     });
     let mut next = || runtime.block_on(stream.message()).expect("no error").expect("a response");
     assert_eq!([next().cancel_reason, next().cancel_reason], ["", "etcdserver: too many watchers"]);
-    let page = debug_page(&member);
-    for pool in ["connections", "streams", "watchers"] {
-        assert!(page.contains(&format!(" {pool}  127.0.0.1\n")), "{page}");
-    }
-    assert!(page.contains(" watchers  127.0.0.1:"), "{page}");
     let mut idle =
         TcpStream::connect(member.client_url.trim_start_matches("http://")).expect("a connection");
     member.client().with_deadline(TIMEOUT).put("a", "").expect("a put on a third connection");
     idle.set_read_timeout(Some(TIMEOUT)).expect("a socket");
     assert_eq!(idle.read(&mut [0]).expect("it is closed"), 0);
     assert_eq!(next().events.len(), 1);
+    let page = debug_page(&member);
+    for pool in ["connections", "streams", "watchers"] {
+        assert!(page.contains(&format!(" {pool}  127.0.0.1\n")), "{page}");
+    }
+    assert!(page.contains(" watchers  127.0.0.1:"), "{page}");
 }
 
 #[test]
