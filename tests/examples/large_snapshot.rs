@@ -1,19 +1,22 @@
-//! Snapshots of a large store: `etcdctl snapshot save`, and a member that joins while puts go on.
+//! Snapshots of a large store: `etcdctl snapshot save`, a restore, a member that joins while puts go on, and the
+//! starts after these.
 //!
 //! `ETCD_SERVER=PATH cargo run --release -p etcd-tests --example large_snapshot -- --gigabytes 30 --join`
 
 #![expect(clippy::print_stdout, reason = "it is a program for people")]
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::{Arc, LazyLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use clap::Parser;
 use etcd_proto::etcdserverpb::TxnRequest;
+use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::command_without_etcd_env;
-use etcd_tests::{Client, Cluster, ClusterConfig, Latencies, Member, Resources, churn};
+use etcd_tests::{Client, Cluster, ClusterConfig, Latencies, Member, Resources, Signal, churn};
 use rand::distr::{Alphanumeric, SampleString};
 
 const VALUE_BYTES: usize = 12_000;
@@ -43,6 +46,9 @@ struct Arguments {
     /// Saves a snapshot with this etcdctl. May be repeated.
     #[arg(long, value_name = "ETCDCTL")]
     save: Vec<PathBuf>,
+    /// Restores each saved snapshot with this etcdutl.
+    #[arg(long, value_name = "ETCDUTL", requires = "save")]
+    restore: Option<PathBuf>,
     /// Adds a member.
     #[arg(long, required_unless_present = "save")]
     join: bool,
@@ -65,7 +71,12 @@ fn main() {
         thread::sleep(Duration::from_secs(arguments.rest_seconds));
     }
     for etcdctl in &arguments.save {
-        save(leader, etcdctl, &cluster.home.path().join("snapshot.db"));
+        let file = cluster.home.path().join("snapshot.db");
+        save(leader, etcdctl, &file);
+        if let Some(etcdutl) = &arguments.restore {
+            restore(etcdutl, &file);
+        }
+        std::fs::remove_file(file).expect("a snapshot");
     }
     if arguments.join {
         let parent = arguments.join_in.as_deref().unwrap_or(cluster.home.path());
@@ -121,7 +132,38 @@ fn save(member: &Member, etcdctl: &Path, file: &Path) {
         started.elapsed(),
         member.process().cpu_time() - cpu,
     );
-    std::fs::remove_file(file).expect("a snapshot");
+}
+
+fn restore(etcdutl: &Path, file: &Path) {
+    let (home, started) = (tempfile::tempdir().expect("a directory"), Instant::now());
+    let mut member = Member::standalone(home.path());
+    let is_shared = |flag: &&String| {
+        ["--name", "--data-dir", "--initial"].iter().any(|name| flag.starts_with(name))
+    };
+    let mut command = command_without_etcd_env(etcdutl);
+    command.args(["snapshot", "restore"]).arg(file).args(member.arguments.iter().filter(is_shared));
+    let output = command.output().expect("etcdutl starts");
+    assert!(output.status.success(), "{output:?}");
+    println!("restored in {:.1?}", started.elapsed());
+    member.arguments.push(QUOTA.to_owned());
+    // The directory has etcd's format, so the first start imports it.
+    start_cold(&mut member);
+    member.stop(Signal::KILL);
+    start_cold(&mut member);
+}
+
+/// Starts a member whose files are not in the kernel's cache, and times its first read.
+fn start_cold(member: &mut Member) {
+    rustix::fs::sync();
+    let mut evict = Command::new("find");
+    evict.arg(&member.data_dir).args("-type f -exec dd if={} iflag=nocache count=0 ;".split(' '));
+    assert!(evict.output().is_ok_and(|output| output.status.success()), "{evict:?}");
+    let started = Instant::now();
+    member.start();
+    member.process().wait_for_line("ready to serve client requests", TIMEOUT);
+    let found = member.client().get("/pods/0/0", Consistency::Serializable).expect("a read");
+    assert!(found.is_some(), "the first key is lost");
+    println!("its first read came {:.2?} after a start with a cold cache", started.elapsed());
 }
 
 fn join(cluster: &Cluster, leader: &Member, home: &Path, rate: u32) {
@@ -155,10 +197,12 @@ fn join(cluster: &Cluster, leader: &Member, home: &Path, rate: u32) {
         println!("{line}");
     }
     let revision = new_client.put("end", "").expect("a put");
-    let [old, new] = [client, new_client]
+    let [expected, found] = [client, new_client]
         .map(|client| eventually(TIMEOUT, "a hash", || client.hash_kv(revision).ok()).hash);
-    assert_eq!(old, new, "the members differ");
+    assert_eq!(found, expected, "the members differ");
     println!("HashKV is equal");
+    new.stop(Signal::KILL);
+    start_cold(&mut new);
 }
 
 /// Puts at a fixed rate while `work` runs. A latency counts from the time at which its put was due.
