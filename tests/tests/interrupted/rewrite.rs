@@ -22,7 +22,6 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Each round has one kill of each kind. The first member is never killed.
 #[test]
-#[expect(clippy::print_stderr, reason = "the progress of a long run is for a person")]
 fn kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file() {
     if !server_is_ours() {
         return;
@@ -48,7 +47,8 @@ fn kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file() {
         member.start();
         wait_until_ready(member);
 
-        let updated = (0..KEYS).filter(|key| key % 2 == round % 2);
+        // A random half, so that files keep live rows and must be rewritten.
+        let updated = rand::seq::index::sample(&mut random, KEYS, KEYS / 2).into_iter();
         let revision = updated.map(|key| put(key, round)).max().expect("some keys");
         eventually(TIMEOUT, "the puts", || {
             (client(member).status().ok()?.header?.revision >= revision).then_some(())
