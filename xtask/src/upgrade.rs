@@ -16,7 +16,7 @@ pub(crate) struct Options {
     from: Option<PathBuf>,
 }
 
-/// Has the releases send each other snapshots. Then upgrades a cluster and rolls it back, twice.
+/// Checks that each release installs a snapshot of the other. Then upgrades a cluster and rolls it back, twice.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     host::provide(host::BUILD)?;
     let earlier = match &options.from {

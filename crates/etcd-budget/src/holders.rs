@@ -9,7 +9,7 @@ use crate::{Client, Pool};
 
 /// The owner of some [`Charge`](crate::Charge)s. These know no client, so the budget asks their owner.
 pub trait Holder: Send + Sync {
-    /// Whom it works for.
+    /// The client that the charges belong to.
     fn client(&self) -> &Client;
 
     /// The bytes that it has charged to a pool.

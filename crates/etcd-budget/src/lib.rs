@@ -2,7 +2,7 @@
 //!
 //! - [`Budget`] divides the memory of a member into [`Pool`]s.
 //! - A [`Charge`] counts bytes with atomic operations alone. A [`Reservation`] belongs to a
-//!   [`Client`], and can be waited for in a fair queue. A [`Holder`] tells whose its charges are.
+//!   [`Client`], and can be waited for in a fair queue. A [`Holder`] names the client of its charges.
 //! - [`RateLimits`] bound the requests and bytes a second of users and key prefixes.
 //! - [`Usage`] has the most expensive clients and requests of the last minutes.
 //!

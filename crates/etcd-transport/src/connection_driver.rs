@@ -86,7 +86,7 @@ impl<'a, C, S> ConnectionDriver<'a, C, S> {
         }
     }
 
-    /// Returns the connection for its shutdown. It no longer waits for time slices, so that its last responses leave
+    /// Returns the connection for its shutdown. A closing connection runs without a permit, so that its last responses leave
     /// within the grace period.
     pub(crate) fn closing(&mut self) -> Pin<&mut C> {
         self.time_slice = TimeSlice::new(None);

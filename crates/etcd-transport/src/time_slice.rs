@@ -18,7 +18,7 @@ const DURATION: Duration = Duration::from_micros(500);
 const MIN_REQUESTS: usize = 32;
 /// It then stays busy for this many polls. A burst of requests is followed by short polls, which only send responses.
 const BUSY_POLLS: u8 = 4;
-/// One busy connection runs on a thread while the next one yields.
+/// Each worker thread has two permits: for the connection that runs, and for the next one, which waits for a poll of I/O.
 const PERMITS_PER_THREAD: usize = 2;
 /// After this time a busy connection runs without a permit, so that the others cannot starve it.
 const MAX_WAIT: Duration = Duration::from_secs(1);
