@@ -29,6 +29,10 @@ const HASH_TIMEOUT: Duration = Duration::from_secs(7);
 /// revisions.
 const INITIAL_CHECK_ATTEMPTS: usize = 5;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// How long a check without a majority waits for members that have not finished a compaction.
+const MAJORITY_TIMEOUT: Duration = Duration::from_secs(30);
+/// The member of an alarm if the hashes differ and none has a majority.
+const UNKNOWN_MEMBER: MemberId = MemberId(0);
 
 /// Compares this member's keys with the others'.
 #[derive(Clone)]
@@ -195,7 +199,8 @@ impl CorruptionChecker {
             let hashes = self.views.mvcc.compaction_hashes();
             let mut number = 0;
             for own in hashes.iter().take_while(|hash| hash.hash_revision > checked) {
-                let peers = self.fetch_hashes(own.hash_revision).await;
+                let fetch = || self.fetch_hashes(own.hash_revision);
+                let peers = fetch_until_majority(self.member, own, fetch).await;
                 number += 1;
                 match self.compare_compaction(&raft, own, &peers, timeout).await {
                     Comparison::Equal => {
@@ -306,8 +311,30 @@ fn is_comparable(own: &KeyValueHash, result: &Result<PeerHash, HashError>) -> bo
         .is_ok_and(|hash| hash.hash == own.hash || hash.compact_revision == own.compact_revision)
 }
 
+/// Fetches the hashes of a compaction. Members finish it at different times, so this asks again
+/// while one that is still compacting could decide which hash is right.
+async fn fetch_until_majority<F: Future<Output = Vec<PeerResult>>>(
+    local: MemberId,
+    own: &KeyValueHash,
+    fetch: impl Fn() -> F,
+) -> Vec<PeerResult> {
+    let deadline = Instant::now() + MAJORITY_TIMEOUT;
+    let may_be_compacting = |(_, result): &PeerResult| match result {
+        Ok(hash) => hash.compact_revision != own.compact_revision,
+        Err(error) => matches!(error, HashError::Refused(_)),
+    };
+    loop {
+        let peers = fetch().await;
+        let is_undecided = minority(local, own, &peers).0 == [UNKNOWN_MEMBER];
+        if !is_undecided || !peers.iter().any(may_be_compacting) || Instant::now() >= deadline {
+            return peers;
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
+}
+
 /// Returns the members whose hash differs from the majority's, and whether all members were
-/// compared. Without a majority the corrupt member is unknown and is reported as id 0.
+/// compared. Without a majority it returns [`UNKNOWN_MEMBER`].
 fn minority(local: MemberId, own: &KeyValueHash, peers: &[PeerResult]) -> (Vec<MemberId>, bool) {
     let mut by_hash = BTreeMap::from([(own.hash, vec![local])]);
     let mut compared = 0;
@@ -327,13 +354,16 @@ fn minority(local: MemberId, own: &KeyValueHash, peers: &[PeerResult]) -> (Vec<M
     let quorum = peers.len().div_ceil(2) + 1;
     let majority = by_hash.iter().find(|(_, members)| members.len() >= quorum);
     let majority = majority.map(|(hash, _)| *hash);
-    let Some(majority) = majority else { return (vec![MemberId(0)], is_complete) };
+    let Some(majority) = majority else { return (vec![UNKNOWN_MEMBER], is_complete) };
     let others = by_hash.into_iter().filter(|(hash, _)| *hash != majority);
     (others.flat_map(|(_, members)| members).collect(), is_complete)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+    use std::future::ready;
+
     use super::*;
 
     fn hash(hash: u32, compact_revision: i64) -> KeyValueHash {
@@ -361,6 +391,32 @@ mod tests {
     fn without_a_majority_the_corrupt_member_is_unknown() {
         assert_eq!(corrupt_ids(&[result(2, 8, 5)]), (vec![0], true));
         assert_eq!(corrupt_ids(&[result(2, 8, 5), result(3, 9, 5)]), (vec![0], true));
+    }
+
+    /// The corrupt members, if member 2 differs, and member 3 answers `first` ten times.
+    async fn corrupt_after(first: fn() -> PeerResult) -> Vec<u64> {
+        let asked = Cell::new(0);
+        let fetch = || {
+            let is_early = asked.replace(asked.get() + 1) < 10;
+            ready(vec![result(2, 8, 5), if is_early { first() } else { result(3, 7, 5) }])
+        };
+        corrupt_ids(&fetch_until_majority(MemberId(1), &hash(7, 5), fetch).await).0
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_member_that_is_still_compacting_breaks_a_tie() {
+        assert_eq!(corrupt_after(|| result(3, 9, 9)).await, [2]);
+        let behind = || (MemberId(3), Err(HashError::Refused("future revision".to_owned())));
+        assert_eq!(corrupt_after(behind).await, [2]);
+        let down = || (MemberId(3), Err(HashError::Unreachable("no answer".to_owned())));
+        assert_eq!(corrupt_after(down).await, [0]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_wait_for_a_majority_ends() {
+        let fetch = || ready(vec![result(2, 8, 5), result(3, 9, 9)]);
+        let peers = fetch_until_majority(MemberId(1), &hash(7, 5), fetch).await;
+        assert_eq!(corrupt_ids(&peers).0, [0]);
     }
 
     #[test]
