@@ -382,11 +382,12 @@ fn outcome(reply: &Reply) -> Outcome {
 }
 
 /// About how many bytes the changes of an entry take in a batch. The record of a put is a little larger
-/// than its command.
+/// than its command, and a txn may have many.
 fn batch_bytes(entry: &Entry) -> usize {
     match &entry.payload {
         Payload::Commands(proposals) => {
-            proposals.iter().map(|proposal| proposal.command.len() + RECORD_OVERHEAD_BYTES).sum()
+            let lengths = proposals.iter().map(|proposal| proposal.command.len());
+            lengths.map(|len| len + RECORD_OVERHEAD_BYTES.max(len / 4)).sum()
         }
         Payload::Blank | Payload::Membership(_) => 0,
     }

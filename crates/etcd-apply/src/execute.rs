@@ -122,7 +122,7 @@ fn run(
     response_use: ResponseUse,
     mut selections: Option<&mut Selections>,
 ) -> Result<TxnResponse, Error> {
-    let mut responses = Vec::new();
+    let mut responses = Vec::with_capacity(plan.steps.len());
     for step in &plan.steps {
         if let Some(selections) = &mut selections {
             select(txn, step, selections)?;

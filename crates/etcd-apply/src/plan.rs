@@ -37,8 +37,11 @@ impl<'r> Plan<'r> {
     pub(crate) fn of(reader: &Reader<'_>, request: &'r TxnRequest) -> Result<Plan<'r>, Error> {
         let (succeeded, compared) = all_hold(reader, &request.compare)?;
         let list = if succeeded { &request.success } else { &request.failure };
-        let steps = list.iter().map(|operation| Step::of(reader, operation));
-        Ok(Plan { succeeded, compared, steps: steps.collect::<Result<_, Error>>()? })
+        let mut steps = Vec::with_capacity(list.len());
+        for operation in list {
+            steps.push(Step::of(reader, operation)?);
+        }
+        Ok(Plan { succeeded, compared, steps })
     }
 
     /// How often etcd reads before the first operation: once for each comparison, and for each put

@@ -12,6 +12,10 @@ use crate::Nested;
 use crate::nested::levels;
 use crate::stack::with_stack;
 
+/// Up to this depth the forward encoder is faster, as it copies each byte once. A command with a
+/// txn that nests no other has this depth.
+const FORWARD_LEVELS: usize = 2;
+
 /// A message that can be encoded backwards.
 pub trait Encode: Nested + Message {
     /// Writes the fields in reverse order.
@@ -21,7 +25,7 @@ pub trait Encode: Nested + Message {
 /// Encodes a message of any depth.
 pub fn encode<T: Encode>(message: &T) -> Bytes {
     let levels = levels(message);
-    if levels == 1 {
+    if levels <= FORWARD_LEVELS {
         return message.encode_to_vec().into();
     }
     let mut target = Backwards::default();
