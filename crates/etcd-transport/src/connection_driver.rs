@@ -166,12 +166,10 @@ where
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.get_mut();
         this.wakeup.task.register(cx.waker());
-        if this.result.is_none() {
-            ready!(this.time_slice.poll_start(cx));
-        }
         let waker = this.waker.clone();
-        let cx = &mut Context::from_waker(&waker);
+        let (task, cx) = (cx, &mut Context::from_waker(&waker));
         if this.result.is_none() {
+            ready!(this.time_slice.poll_start(task));
             let polled = this.poll_rounds(cx);
             this.time_slice.end();
             match polled {

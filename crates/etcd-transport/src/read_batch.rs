@@ -16,34 +16,35 @@ const SMALL_REQUEST_BYTES: usize = 32 << 10;
 /// Limits the reads of one poll, and divides their bytes among the new streams. Only the connection's task uses it.
 #[derive(Default)]
 pub(crate) struct ReadBatch {
-    received: AtomicUsize,
+    /// The bytes that were read, and [`REQUEST_COST`] for each request.
+    cost: AtomicUsize,
     unclaimed: AtomicUsize,
 }
 
 impl ReadBatch {
     /// Call it before each poll of the connection.
     pub(crate) fn start(&self) {
-        self.received.store(0, Relaxed);
+        self.cost.store(0, Relaxed);
         self.unclaimed.store(0, Relaxed);
     }
 
     pub(crate) fn add(&self, bytes: usize, requests: usize) {
         let cost = bytes + REQUEST_COST * requests;
-        self.received.store(self.received.load(Relaxed) + cost, Relaxed);
+        self.cost.store(self.cost.load(Relaxed) + cost, Relaxed);
         self.unclaimed.store(self.unclaimed.load(Relaxed) + bytes, Relaxed);
     }
 
     pub(crate) fn end(&self) {
-        self.received.store(MAX_BYTES, Relaxed);
+        self.cost.store(MAX_BYTES, Relaxed);
     }
 
     pub(crate) fn has_ended(&self) -> bool {
-        self.received.load(Relaxed) >= MAX_BYTES
+        self.cost.load(Relaxed) >= MAX_BYTES
     }
 
     /// The cost of the batch, as a number of requests.
     pub(crate) fn as_requests(&self) -> usize {
-        self.received.load(Relaxed) / REQUEST_COST
+        self.cost.load(Relaxed) / REQUEST_COST
     }
 
     /// The bytes that a new stream counts as its request. Each claims up to 32 KiB of what is left.
