@@ -1,10 +1,11 @@
-//! Snapshots of a large store: `etcdctl snapshot save`, a restore, a member that joins while puts go on, and the
-//! starts after these.
+//! Snapshots of a large store: `etcdctl snapshot save`, a restore, a copy by `etcdutl follow`, a member that joins
+//! while puts go on, and the starts after these.
 //!
 //! `ETCD_SERVER=PATH cargo run --release -p etcd-tests --example large_snapshot -- --gigabytes 30 --join`
 
 #![expect(clippy::print_stdout, reason = "it is a program for people")]
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::{Arc, LazyLock};
@@ -34,9 +35,12 @@ const QUOTA: &str = "--quota-backend-bytes=1099511627776";
 /// Fills a cluster in $TMPDIR with values of 12 KB that compress to a quarter, and times snapshots of it.
 #[derive(Parser)]
 struct Arguments {
-    /// The size of all values.
+    /// The size of all values, before they are shortened.
     #[arg(long, default_value_t = 4.7)]
     gigabytes: f64,
+    /// Divides the length of each value of the fill, so that the keys of a large store fit a small disk.
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..))]
+    shorten: u8,
     /// The members before the join.
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..))]
     members: u8,
@@ -49,8 +53,11 @@ struct Arguments {
     /// Restores each saved snapshot with this etcdutl.
     #[arg(long, value_name = "ETCDUTL", requires = "save")]
     restore: Option<PathBuf>,
+    /// Copies the cluster with `follow` of this etcdutl.
+    #[arg(long, value_name = "ETCDUTL")]
+    follow: Option<PathBuf>,
     /// Adds a member.
-    #[arg(long, required_unless_present = "save")]
+    #[arg(long, required_unless_present_any = ["save", "follow"])]
     join: bool,
     /// Puts of 12 KB a second during the join.
     #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u32).range(1..))]
@@ -67,7 +74,8 @@ fn main() {
     let leader = &cluster.members[cluster.leader()];
     let txns = (arguments.gigabytes * 1e9) as usize / VALUE_BYTES / PUTS_PER_TXN;
     for first in (0..txns).step_by(SLICE_TXNS) {
-        fill(&leader.client_url, first, txns.min(first + SLICE_TXNS));
+        let value_bytes = VALUE_BYTES / usize::from(arguments.shorten);
+        fill(&leader.client_url, first..txns.min(first + SLICE_TXNS), value_bytes);
         thread::sleep(Duration::from_secs(arguments.rest_seconds));
     }
     for etcdctl in &arguments.save {
@@ -78,6 +86,9 @@ fn main() {
         }
         std::fs::remove_file(file).expect("a snapshot");
     }
+    if let Some(etcdutl) = &arguments.follow {
+        follow(etcdutl, leader);
+    }
     if arguments.join {
         let parent = arguments.join_in.as_deref().unwrap_or(cluster.home.path());
         let home = tempfile::tempdir_in(parent).expect("a writable directory");
@@ -85,23 +96,30 @@ fn main() {
     }
 }
 
-/// A third is random text, and the rest repeats it.
-fn value() -> String {
-    static TEXT: LazyLock<String> =
-        LazyLock::new(|| Alphanumeric.sample_string(&mut rand::rng(), 8 << 20));
-    let start = rand::random_range(0..TEXT.len() - VALUE_BYTES);
-    TEXT[start..][..VALUE_BYTES / 3].repeat(3)
+/// A key like that of a pod. The order of the keys is not that of the numbers.
+fn key(number: usize) -> String {
+    let hash = (number as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    format!("/registry/pods/tenant-{:04}/workload-{:06x}-{number:09}", hash >> 54, hash & 0xff_ffff)
 }
 
-/// Sends the txns with the numbers from `first` to before `end`.
-fn fill(url: &str, first: usize, end: usize) {
+/// A third is random text, and the rest repeats it.
+fn value(bytes: usize) -> String {
+    static TEXT: LazyLock<String> =
+        LazyLock::new(|| Alphanumeric.sample_string(&mut rand::rng(), 8 << 20));
+    let start = rand::random_range(0..TEXT.len() - bytes);
+    TEXT[start..][..bytes / 3].repeat(3)
+}
+
+/// Sends the txns with these numbers.
+fn fill(url: &str, Range { start, end }: Range<usize>, value_bytes: usize) {
     let started = Instant::now();
     thread::scope(|scope| {
         for filler in 0..FILLERS {
             scope.spawn(move || {
                 let client = Client::new(url).with_deadline(TIMEOUT);
-                for txn in (first + filler..end).step_by(FILLERS) {
-                    let put = |number| churn::put(&format!("/pods/{txn}/{number}"), &value());
+                for txn in (start + filler..end).step_by(FILLERS) {
+                    let put =
+                        |number| churn::put(&key(txn * PUTS_PER_TXN + number), &value(value_bytes));
                     let success = (0..PUTS_PER_TXN).map(put).collect();
                     client.txn(TxnRequest { success, ..TxnRequest::default() }).expect("a txn");
                 }
@@ -135,18 +153,30 @@ fn save(member: &Member, etcdctl: &Path, file: &Path) {
 }
 
 fn restore(etcdutl: &Path, file: &Path) {
+    let mut command = command_without_etcd_env(etcdutl);
+    command.args(["snapshot", "restore"]).arg(file);
+    // The directory has etcd's format, so the first start imports it.
+    start_in_new_directory("restored", command);
+}
+
+fn follow(etcdutl: &Path, source: &Member) {
+    let mut command = command_without_etcd_env(etcdutl);
+    command.args(["follow", "--cut-over", "--from", &source.client_url]);
+    start_in_new_directory("copied", command);
+}
+
+/// Runs a command that makes a data directory, and starts a member in that twice.
+fn start_in_new_directory(done: &str, mut command: Command) {
     let (home, started) = (tempfile::tempdir().expect("a directory"), Instant::now());
     let mut member = Member::standalone(home.path());
     let is_shared = |flag: &&String| {
         ["--name", "--data-dir", "--initial"].iter().any(|name| flag.starts_with(name))
     };
-    let mut command = command_without_etcd_env(etcdutl);
-    command.args(["snapshot", "restore"]).arg(file).args(member.arguments.iter().filter(is_shared));
+    command.args(member.arguments.iter().filter(is_shared));
     let output = command.output().expect("etcdutl starts");
     assert!(output.status.success(), "{output:?}");
-    println!("restored in {:.1?}", started.elapsed());
+    println!("{done} in {:.1?}", started.elapsed());
     member.arguments.push(QUOTA.to_owned());
-    // The directory has etcd's format, so the first start imports it.
     start_cold(&mut member);
     member.stop(Signal::KILL);
     start_cold(&mut member);
@@ -161,7 +191,7 @@ fn start_cold(member: &mut Member) {
     let started = Instant::now();
     member.start();
     member.process().wait_for_line("ready to serve client requests", TIMEOUT);
-    let found = member.client().get("/pods/0/0", Consistency::Serializable).expect("a read");
+    let found = member.client().get(&key(0), Consistency::Serializable).expect("a read");
     assert!(found.is_some(), "the first key is lost");
     println!("its first read came {:.2?} after a start with a cold cache", started.elapsed());
 }
@@ -218,7 +248,9 @@ fn put_during(url: &str, rate: u32, work: impl FnOnce()) -> Latencies {
                 let mut due = started + interval * writer;
                 while running.strong_count() > 0 {
                     thread::sleep(due.saturating_duration_since(Instant::now()));
-                    client.put(&format!("/updated/{writer}"), &value()).expect("no put fails");
+                    client
+                        .put(&format!("/updated/{writer}"), &value(VALUE_BYTES))
+                        .expect("no put fails");
                     latencies.add(due.elapsed());
                     due += interval * WRITERS;
                 }
