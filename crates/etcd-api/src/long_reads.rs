@@ -1,5 +1,5 @@
-//! Reads that wait for the budget. They are read whole while there is memory to spare, which is
-//! faster, and page by page otherwise.
+//! Reads that wait for the budget. One of a few megabytes is read whole while there is memory to
+//! spare, and all others page by page.
 
 use etcd_apply::{FrozenTxn, Views};
 use etcd_budget::{Pool, Reservation};
@@ -16,16 +16,15 @@ use crate::{Api, Error};
 
 /// What a read reserves before it knows its size.
 pub(crate) const FIRST_BYTES: usize = 4 * PAGE_BYTES;
-/// A page that a client asks for is first read with this limit.
+/// The largest result that is read whole: about a page that a client asks for.
 pub(crate) const CLIENT_PAGE_BYTES: usize = 8 << 20;
-/// The most keys of such a page.
+/// The most keys of such a result.
 const CLIENT_PAGE_KEYS: usize = CLIENT_PAGE_BYTES / 1024;
-/// Only a store up to this size has its ranges read whole, however much memory there is.
-const WHOLE_STORE_BYTES: usize = 512 << 20;
-/// The memory for each key while a range is selected: in key order, sorted, and read whole.
+/// The memory for each key while a range is selected: in key order, and sorted.
 const PLAIN_KEY_BYTES: usize = 24;
 const SORTED_KEY_BYTES: usize = 80;
-const WHOLE_KEY_BYTES: usize = 160;
+/// The memory for each key of a range that is measured.
+const KEPT_KEY_BYTES: usize = 6;
 
 /// What the log says about a range.
 pub(crate) struct RangeSummary {
@@ -51,7 +50,7 @@ impl Api {
         let (bytes, request) = (selection_bytes(&self.views, request), request.clone());
         let read = self.read_admitted(caller, bytes, move |views, memory| {
             let started = Instant::now();
-            Ok((started, timed(views, started, read_range(views, &request, memory))?))
+            Ok((started, timed(views, started, read_range(views, &request, bytes, memory))?))
         });
         let ((started, (read, ended)), memory) = read.await?;
         let header = |revision| self.with_leader(self.header(revision));
@@ -79,12 +78,15 @@ impl Api {
         request: &TxnRequest,
     ) -> Result<(FrozenTxn, Reservation), Error> {
         let ranges = operations(request).map(|operation| match &operation.request {
-            Some(Request::RequestRange(range)) => selection_bytes(&self.views, range),
-            _ => 0,
+            Some(Request::RequestRange(range)) => {
+                (selection_bytes(&self.views, range), self.returned_keys(range) as usize)
+            }
+            _ => (0, 0),
         });
-        // The ranges are selected one after the other, and each keeps a quarter of that at most.
-        let (largest, kept) =
-            ranges.fold((0, 0), |(largest, kept), bytes| (bytes.max(largest), kept + bytes / 4));
+        // The ranges are selected one after the other, and each keeps the list of its keys.
+        let (largest, kept) = ranges.fold((0, 0), |(largest, kept), (bytes, keys)| {
+            (bytes.max(largest), kept + keys * KEPT_KEY_BYTES)
+        });
         self.budget().check_whole(&self.client(caller), kept)?;
         let request = request.clone();
         self.read_admitted(caller, largest + kept, move |views, _| views.frozen_txn(&request)).await
@@ -101,7 +103,7 @@ impl Api {
         let (budget, client, views) = (self.budget(), self.client(caller), self.views.clone());
         let mut memory = budget.reserve(Pool::Lists, &client, FIRST_BYTES + bytes).await?;
         let read = move || Ok((read(&views, &mut memory)?, memory));
-        let result = match bytes > CLIENT_PAGE_KEYS * PLAIN_KEY_BYTES {
+        let result = match has_many_keys(bytes) {
             true => budget.read_large(&client, read).await,
             false => budget.read(read).await,
         };
@@ -109,24 +111,25 @@ impl Api {
     }
 }
 
+/// Whether a selection of this size has more keys than a page that a client asks for.
+fn has_many_keys(selection_bytes: usize) -> bool {
+    selection_bytes > plain_selection_bytes(CLIENT_PAGE_KEYS)
+}
+
 fn read_range(
     views: &Views,
     request: &RangeRequest,
+    selection_bytes: usize,
     memory: &mut Reservation,
 ) -> Result<Read, etcd_apply::Error> {
-    let is_page = is_plain(request) && (1..=CLIENT_PAGE_KEYS).contains(&(request.limit as usize));
-    if is_page
+    // Only these reads stop at a limit of bytes.
+    let can_give_up = is_plain(request) && !request.keys_only;
+    if can_give_up
+        && !has_many_keys(selection_bytes)
         && memory.try_spare(memory.bytes() + CLIENT_PAGE_BYTES)
         && let Some(result) = views.range_if_short(request, CLIENT_PAGE_BYTES)?
     {
         return Ok(Read::Whole(result));
-    }
-    // No result is larger than the whole store.
-    let stored = usize::try_from(views.storage.sizes().total).unwrap_or(usize::MAX / 2);
-    if stored <= WHOLE_STORE_BYTES
-        && memory.try_spare(stored + views.mvcc.indexed_keys() * WHOLE_KEY_BYTES)
-    {
-        return views.long_range(request).map(Read::Whole);
     }
     views.mvcc.metrics().ranges.increment();
     Ok(Read::Frozen(Box::new(views.frozen_range(request)?)))
@@ -136,8 +139,12 @@ fn read_range(
 pub(crate) fn selection_bytes(views: &Views, request: &RangeRequest) -> usize {
     let keys = max_keys(views, request);
     match (is_plain(request), usize::try_from(request.limit)) {
-        (true, Ok(limit @ 1..)) => keys.min(limit) * PLAIN_KEY_BYTES,
-        (true, _) => keys * PLAIN_KEY_BYTES,
-        (false, _) => keys * SORTED_KEY_BYTES,
+        (true, Ok(limit @ 1..)) => plain_selection_bytes(keys.min(limit)),
+        (true, _) => plain_selection_bytes(keys),
+        (false, _) => plain_selection_bytes(keys).max(keys * SORTED_KEY_BYTES),
     }
+}
+
+fn plain_selection_bytes(keys: usize) -> usize {
+    keys * PLAIN_KEY_BYTES + FrozenRange::measuring_bytes(keys)
 }

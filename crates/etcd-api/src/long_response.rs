@@ -1,6 +1,7 @@
 //! A response message that is encoded as fast as its client reads, and the memory that it holds.
 
 use std::collections::VecDeque;
+use std::mem::take;
 
 use bytes::{Bytes, BytesMut};
 use etcd_budget::Reservation;
@@ -20,6 +21,9 @@ use crate::unary_fast_path::{check_len, respond_in_frames};
 /// How much is read from storage at a time while memory is tight, and otherwise.
 pub(crate) const PAGE_BYTES: usize = 128 << 10;
 const SPARE_PAGE_BYTES: usize = 1 << 20;
+/// Scattered records are read in at least this many pages while memory is spare, and each has at most this size.
+const SCATTERED_PAGES: usize = 4;
+const SCATTERED_PAGE_BYTES: usize = 32 << 20;
 /// The memory of a paged range beside that of its keys.
 pub(crate) const RANGE_BYTES: usize = 512;
 
@@ -95,6 +99,13 @@ pub(crate) fn field_start(field: u32, len: usize) -> Vec<u8> {
     start
 }
 
+/// The size of a page for the scattered ones of these ranges, and the other memory that its read takes.
+fn scattered_page<'r>(ranges: impl Iterator<Item = &'r FrozenRange> + Clone) -> (usize, usize) {
+    let scattered = ranges.clone().filter(|range| range.is_scattered()).map(|range| range.bytes);
+    let page = (scattered.sum::<usize>() / SCATTERED_PAGES).min(SCATTERED_PAGE_BYTES);
+    (page, ranges.map(|range| range.filling_bytes(page)).max().unwrap_or(0))
+}
+
 pub(crate) struct LongResponse {
     contents: Contents,
     /// What comes between gRPC's prefix and the contents.
@@ -125,7 +136,12 @@ impl LongResponse {
                 // The next page is read while the end of the last one is sent.
                 let needed = |page: usize| lists + unsent + len.min(2 * (page + longest));
                 memory = memory.wait_for(needed(PAGE_BYTES)).await;
-                if memory.try_spare(needed(SPARE_PAGE_BYTES)) {
+                let (large, filling) = scattered_page(ranges());
+                if large > SPARE_PAGE_BYTES
+                    && memory.try_spare(needed(SPARE_PAGE_BYTES) + large + filling)
+                {
+                    page_bytes = large;
+                } else if memory.try_spare(needed(SPARE_PAGE_BYTES)) {
                     page_bytes = SPARE_PAGE_BYTES;
                 }
             }
@@ -172,19 +188,13 @@ impl LongResponse {
             Contents::Whole(response) => Unsent::Whole(response.into_frames(head)),
             Contents::Paged(mut pieces) => {
                 pieces.push_front(Piece::Encoded(head.into()));
-                Unsent::Paged(pieces)
+                Unsent::Paged(Pages { pieces, page_bytes, rest: Bytes::new() })
             }
         };
-        Ok(stream::try_unfold((unsent, memory), move |(unsent, memory)| async move {
-            let (frame, unsent) = match unsent {
-                Unsent::Whole(mut frames) => (frames.next(), Unsent::Whole(frames)),
-                Unsent::Paged(pieces) if pieces.is_empty() => return Ok(None),
-                Unsent::Paged(mut pieces) => {
-                    let read =
-                        memory.budget().read(move || (page(&mut pieces, page_bytes), pieces));
-                    let (page, pieces) = read.await.ok_or(Error::Stopped)?;
-                    (Some(page?), Unsent::Paged(pieces))
-                }
+        Ok(stream::try_unfold((unsent, memory), |(mut unsent, memory)| async move {
+            let frame = match &mut unsent {
+                Unsent::Whole(frames) => frames.next(),
+                Unsent::Paged(pages) => pages.next_frame(&memory).await?,
             };
             Ok(frame.map(|frame| (frame, (unsent, memory))))
         }))
@@ -199,7 +209,43 @@ impl LongResponse {
 
 enum Unsent {
     Whole(Frames),
-    Paged(VecDeque<Piece>),
+    Paged(Pages),
+}
+
+struct Pages {
+    pieces: VecDeque<Piece>,
+    page_bytes: usize,
+    /// The unsent part of a large page.
+    rest: Bytes,
+}
+
+impl Pages {
+    async fn next_frame(&mut self, memory: &Reservation) -> Result<Option<Bytes>, Error> {
+        if self.rest.is_empty() {
+            if self.pieces.is_empty() {
+                return Ok(None);
+            }
+            self.rest = self.read_page(memory).await?;
+        }
+        if self.page_bytes <= SPARE_PAGE_BYTES {
+            return Ok(Some(take(&mut self.rest)));
+        }
+        // A slice would keep the whole page while it waits in a send buffer.
+        let frame = self.rest.split_to(self.rest.len().min(SPARE_PAGE_BYTES));
+        Ok(Some(Bytes::copy_from_slice(&frame)))
+    }
+
+    async fn read_page(&mut self, memory: &Reservation) -> Result<Bytes, Error> {
+        let (mut pieces, bytes) = (take(&mut self.pieces), self.page_bytes);
+        let read = move || (page(&mut pieces, bytes), pieces);
+        let read = match bytes > SPARE_PAGE_BYTES {
+            true => memory.budget().read_large(memory.client(), read).await,
+            false => memory.budget().read(read).await,
+        };
+        let page;
+        (page, self.pieces) = read.ok_or(Error::Stopped)?;
+        page
+    }
 }
 
 /// Takes the next `bytes` or a little more.

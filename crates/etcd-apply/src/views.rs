@@ -220,7 +220,7 @@ impl Views {
     /// # Errors
     /// Fails like [`Views::range`].
     pub fn frozen_range(&self, request: &RangeRequest) -> Result<RangeResult<FrozenRange>, Error> {
-        self.read_with_retries(request, |mvcc, query| mvcc.reader().frozen_range(query))
+        self.read_with_retries(request, Mvcc::frozen_range)
     }
 
     fn read_with_retries<T>(

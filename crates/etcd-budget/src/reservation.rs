@@ -62,6 +62,11 @@ impl Reservation {
         &self.budget
     }
 
+    /// The client that holds it.
+    pub fn client(&self) -> &Client {
+        &self.client
+    }
+
     /// Resizes it, for work that was admitted before and so is never refused. It holds nothing
     /// while it waits, so that two cannot block each other.
     pub async fn wait_for(mut self, bytes: usize) -> Reservation {

@@ -141,19 +141,23 @@ fn runs(storage: &Storage, sorted: &[Wanted], limit: ByteLimit) -> Result<Option
     }
 }
 
+/// Pairs revisions with their indexes, in the order of storage.
+fn sorted(revisions: &[Revision]) -> Vec<Wanted> {
+    let mut sorted: Vec<_> = revisions.iter().copied().zip(0..).collect();
+    sort(&mut sorted);
+    sorted
+}
+
 /// Sorts revisions into the order of storage.
-pub(crate) fn sorted(revisions: &[Revision]) -> Vec<Wanted> {
+pub(crate) fn sort<T>(wanted: &mut [(Revision, T)]) {
     // One integer compares faster than two. No revision is negative.
-    let number = |(revision, _): &Wanted| {
+    let number = |(revision, _): &(Revision, T)| {
         (u128::from(revision.main.cast_unsigned()) << 64) | u128::from(revision.sub.cast_unsigned())
     };
-    let mut sorted: Vec<_> =
-        revisions.iter().enumerate().map(|(index, revision)| (*revision, index)).collect();
     // Keys are often put in key order for a while, which leaves short ascending runs. The sort uses
     // existing runs only if they are long enough for the length of its input.
-    sorted.chunks_mut(SORT_CHUNK).for_each(|chunk| chunk.sort_by_key(number));
-    sorted.sort_by_key(number);
-    sorted
+    wanted.chunks_mut(SORT_CHUNK).for_each(|chunk| chunk.sort_by_key(number));
+    wanted.sort_by_key(number);
 }
 
 /// Scans storage, and passes the wanted records to `take` until it breaks; `None` stands for a

@@ -3,10 +3,12 @@
 use etcd_storage::FrozenRevisions;
 
 use crate::cursor::Cursor;
-use crate::frozen_range::{FrozenRange, visit};
+use crate::frozen_fetch::visit;
+use crate::frozen_range::FrozenRange;
+use crate::indexed_keys::IndexedKeys;
 use crate::query::{Content, RangeQuery, RangeResult, SortOrder, SortTarget};
 use crate::reader::{Reader, parse};
-use crate::{Error, Revision};
+use crate::{Error, Mvcc, Revision};
 
 /// A sort by value keeps this many bytes of all values in memory.
 const SORTED_BYTES: usize = 8 << 20;
@@ -35,6 +37,26 @@ impl Selection {
         revisions.truncate(query.limit());
         let kvs = FrozenRange::measure(rows, &query, &revisions)?;
         Ok(RangeResult { kvs, count, more, revision })
+    }
+}
+
+impl Mvcc {
+    /// Like [`Reader::frozen_range`] at the current revision. A range in key order without values
+    /// reads no record, unless a compaction overtakes it.
+    ///
+    /// # Errors
+    /// As [`Reader::range`].
+    pub fn frozen_range(&self, query: &RangeQuery) -> Result<RangeResult<FrozenRange>, Error> {
+        let reader = self.reader();
+        if !(query.is_plain() && query.is_index_only()) {
+            return reader.frozen_range(query);
+        }
+        let (rows, at) = (reader.freeze(), reader.resolve(query.revision)?);
+        let RangeResult { count, revision, .. } = reader.result(reader.count(&query.range(), at)?);
+        let index =
+            IndexedKeys { store: self.store.clone(), cursor: Cursor::new(query.range(), at) };
+        let kvs = FrozenRange::measure_keys(rows, query, index)?;
+        Ok(RangeResult { more: kvs.keys as i64 != count, kvs, count, revision })
     }
 }
 
@@ -115,9 +137,10 @@ fn sort_by_value(
         let width = (SORTED_BYTES / part.len().max(1)).max(16);
         let mut digits: Vec<(Box<[u8]>, Revision)> =
             part.iter().map(|revision| (Box::default(), *revision)).collect();
-        visit(rows, part, |index, record| {
-            let rest = &parse(part[index], record)?.value[offset..];
-            digits[index].0 = rest[..rest.len().min(width)].into();
+        let wanted = digits.iter_mut().map(|(digit, revision)| (*revision, digit)).collect();
+        visit(rows, wanted, |revision, record, digit| {
+            let rest = &parse(revision, record)?.value[offset..];
+            **digit = rest[..rest.len().min(width)].into();
             Ok(())
         })?;
         digits.sort_by(

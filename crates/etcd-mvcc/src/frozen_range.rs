@@ -1,17 +1,29 @@
 //! A result whose length is known, and whose key-values are still on disk.
 
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
-use etcd_storage::{FrozenRevisions, Seek};
+use etcd_storage::FrozenRevisions;
 use prost::encoding::{WireType, decode_varint, encode_key, encode_varint};
 
 use crate::fields::KVS;
+use crate::frozen_fetch::visit;
+use crate::indexed_keys::IndexedKeys;
 use crate::query::{Content, RangeQuery};
 use crate::reader::parse;
 use crate::record::{Record, strip_value};
-use crate::{Error, Revision, fetch, field_bytes};
+use crate::{Error, Revision, field_bytes};
 
-/// How many records are measured at a time.
-const MEASURED_KEYS: usize = 16 << 10;
+/// How many records are measured at a time. They are read in the order of storage, so the more they
+/// are, the more of them share a block.
+const MEASURED_KEYS: usize = 256 << 10;
+/// The memory that a record takes while it is measured or read, in lists and their sort.
+const READ_KEY_BYTES: usize = 64;
+/// One in this many records is probed, to learn whether storage knows lengths without a read.
+const PROBE_INTERVAL: usize = 64;
+/// Several records of up to this length share a block of storage.
+const SMALL_RECORD_BYTES: usize = 2 << 10;
 
 /// The number of the field `prev_kvs` of `DeleteRangeResponse`.
 const PREV_KVS: u32 = 3;
@@ -22,54 +34,140 @@ const PREV_KVS: u32 = 3;
 pub struct FrozenRange {
     rows: FrozenRevisions,
     query: RangeQuery,
-    /// Three varints for each unread key: its main revision XOR the previous one, its sub revision,
-    /// and the length of its field.
+    /// A faster source than `rows` if no values are wanted. A compaction may end it.
+    index: Option<IndexedKeys>,
+    /// The entries of the unread keys, as in [`Entries::encoded`].
     entries: Bytes,
     previous_main: i64,
     field_number: u32,
+    is_scattered: bool,
     /// The number of key-values.
     pub keys: usize,
     /// The length of all their fields.
     pub bytes: usize,
-    /// The length of the longest stored record.
+    /// The length of the longest record that was measured.
     pub longest_bytes: usize,
 }
 
+/// The revisions and lengths of key-values, while they are measured.
+#[derive(Default)]
+struct Entries {
+    /// Three varints for each key: its main revision XOR the previous one, its sub revision, and the
+    /// length of its field.
+    encoded: Vec<u8>,
+    previous_main: i64,
+    keys: usize,
+    /// How many keys were not put right before or after the previous one.
+    jumps: usize,
+    bytes: usize,
+    longest_bytes: usize,
+}
+
+impl Entries {
+    /// Adds a key-value of `len` bytes.
+    fn push(&mut self, revision: Revision, len: usize) {
+        encode_varint((revision.main ^ self.previous_main).cast_unsigned(), &mut self.encoded);
+        encode_varint(revision.sub.cast_unsigned(), &mut self.encoded);
+        encode_varint(field_bytes(len) as u64, &mut self.encoded);
+        self.jumps += usize::from(revision.main.abs_diff(self.previous_main) > 1);
+        self.previous_main = revision.main;
+        self.keys += 1;
+        self.bytes += field_bytes(len);
+        self.longest_bytes = self.longest_bytes.max(len);
+    }
+
+    /// Adds the key-values of `revisions`, and reads the records whose length storage does not know.
+    fn measure(
+        &mut self,
+        rows: &FrozenRevisions,
+        query: &RangeQuery,
+        revisions: &[Revision],
+    ) -> Result<(), Error> {
+        let known = |revision: &Revision| rows.indexed_value_len(&revision.put_key());
+        let are_known = query.content == Content::Full
+            && revisions.iter().step_by(PROBE_INTERVAL).any(|revision| known(revision).is_some());
+        let mut lengths = vec![0; revisions.len()];
+        let mut unknown = Vec::with_capacity(revisions.len());
+        for (revision, len) in revisions.iter().zip(&mut lengths) {
+            match are_known.then(|| known(revision)).flatten() {
+                Some(known) => *len = known,
+                None => unknown.push((*revision, len)),
+            }
+        }
+        let longest = AtomicUsize::new(self.longest_bytes);
+        visit(rows, unknown, |revision, record, len| {
+            if record.len() > longest.load(Relaxed) {
+                longest.fetch_max(record.len(), Relaxed);
+            }
+            **len = stripped(query, revision, record)?.as_deref().unwrap_or(record).len();
+            Ok(())
+        })?;
+        self.longest_bytes = longest.into_inner();
+        revisions.iter().zip(lengths).for_each(|(revision, len)| self.push(*revision, len));
+        Ok(())
+    }
+}
+
 impl FrozenRange {
-    /// Reads the records once, for their lengths.
+    /// Finds the lengths of the records.
     pub(crate) fn measure(
         rows: FrozenRevisions,
         query: &RangeQuery,
         revisions: &[Revision],
     ) -> Result<FrozenRange, Error> {
-        let (mut entries, mut previous, mut bytes, mut longest_bytes) = (Vec::new(), 0, 0, 0);
-        for part in revisions.chunks(MEASURED_KEYS) {
-            let mut lengths = vec![0; part.len()];
-            visit(&rows, part, |index, record| {
-                longest_bytes = longest_bytes.max(record.len());
-                let stripped = stripped(query, part[index], record)?;
-                lengths[index] = field_bytes(stripped.as_deref().unwrap_or(record).len());
-                Ok(())
-            })?;
-            for (revision, len) in part.iter().zip(lengths) {
-                encode_varint((revision.main ^ previous).cast_unsigned(), &mut entries);
-                encode_varint(revision.sub.cast_unsigned(), &mut entries);
-                encode_varint(len as u64, &mut entries);
-                previous = revision.main;
-                bytes += len;
-            }
-        }
-        let (entries, keys) = (entries.into_boxed_slice().into(), revisions.len());
-        Ok(FrozenRange {
+        let mut entries = Entries::default();
+        revisions.chunks(MEASURED_KEYS).try_for_each(|part| entries.measure(&rows, query, part))?;
+        Ok(FrozenRange::new(rows, query, None, entries))
+    }
+
+    /// Measures a plain query without values, and reads only the index.
+    pub(crate) fn measure_keys(
+        rows: FrozenRevisions,
+        query: &RangeQuery,
+        index: IndexedKeys,
+    ) -> Result<FrozenRange, Error> {
+        let mut entries = Entries::default();
+        index
+            .clone()
+            .read(query.limit(), |revision, record| entries.push(revision, record.len()))?;
+        Ok(FrozenRange::new(rows, query, Some(index), entries))
+    }
+
+    fn new(
+        rows: FrozenRevisions,
+        query: &RangeQuery,
+        index: Option<IndexedKeys>,
+        entries: Entries,
+    ) -> FrozenRange {
+        let Entries { encoded, keys, jumps, bytes, longest_bytes, .. } = entries;
+        FrozenRange {
             rows,
             query: query.clone(),
-            entries,
+            is_scattered: index.is_none() && jumps > keys / 4 && bytes < keys * SMALL_RECORD_BYTES,
+            index,
+            entries: encoded.into_boxed_slice().into(),
             previous_main: 0,
             field_number: KVS,
             keys,
             bytes,
             longest_bytes,
-        })
+        }
+    }
+
+    /// The memory that it takes to measure so many keys, beside the list of their revisions.
+    pub fn measuring_bytes(keys: usize) -> usize {
+        keys.min(MEASURED_KEYS) * READ_KEY_BYTES
+    }
+
+    /// The memory that it takes to fill a page of `bytes`, beside the page.
+    pub fn filling_bytes(&self, bytes: usize) -> usize {
+        (bytes / (self.bytes / self.keys.max(1)).max(1)).min(self.keys) * READ_KEY_BYTES
+    }
+
+    /// Whether the records are small and far apart in storage. Then a larger page reads fewer
+    /// blocks for each key.
+    pub fn is_scattered(&self) -> bool {
+        self.is_scattered
     }
 
     /// Encodes the key-values as fields of a `DeleteRangeResponse` instead.
@@ -93,24 +191,50 @@ impl FrozenRange {
     /// # Errors
     /// `Storage` or `Damaged`.
     pub fn fill(&mut self, page: &mut BytesMut, bytes: usize) -> Result<(), Error> {
-        let (mut revisions, mut offsets, mut end) = (Vec::new(), Vec::new(), page.len());
-        while self.entries.has_remaining() && end < bytes {
-            let mut next = || decode_varint(&mut self.entries).expect("`measure` wrote it");
-            self.previous_main ^= next().cast_signed();
-            revisions.push(Revision { main: self.previous_main, sub: next().cast_signed() });
-            offsets.push(end);
-            end += next() as usize;
-        }
-        page.resize(end, 0);
-        visit(&self.rows, &revisions, |index, record| {
-            let stripped = stripped(&self.query, revisions[index], record)?;
-            let record = stripped.as_deref().unwrap_or(record);
-            let mut field = &mut page[offsets[index]..];
+        let mut fields = self.next_fields(page, bytes);
+        let put = |record: &[u8], mut field: &mut [u8]| {
             encode_key(self.field_number, WireType::LengthDelimited, &mut field);
             encode_varint(record.len() as u64, &mut field);
             field.put_slice(record);
+        };
+        if let Some(mut index) = self.index.take() {
+            let mut read = 0;
+            let result = index.read(fields.len(), |_, record| {
+                put(record, fields[read].1);
+                read += 1;
+            });
+            if result.is_ok() && read == fields.len() {
+                self.index = Some(index);
+                return Ok(());
+            }
+        }
+        visit(&self.rows, fields, |revision, record, field| {
+            put(stripped(&self.query, revision, record)?.as_deref().unwrap_or(record), field);
             Ok(())
         })
+    }
+
+    /// Extends the page by the room for the next fields, and returns each with its revision.
+    fn next_fields<'p>(
+        &mut self,
+        page: &'p mut BytesMut,
+        bytes: usize,
+    ) -> Vec<(Revision, &'p mut [u8])> {
+        let (mut lengths, start, mut end) = (Vec::new(), page.len(), page.len());
+        let mut entries = &self.entries[..];
+        while !entries.is_empty() && end < bytes {
+            let mut next = || decode_varint(&mut entries).expect("`measure` wrote it");
+            self.previous_main ^= next().cast_signed();
+            let revision = Revision { main: self.previous_main, sub: next().cast_signed() };
+            let len = next() as usize;
+            lengths.push((revision, len));
+            end += len;
+        }
+        self.entries.advance(self.entries.len() - entries.len());
+        page.resize(end, 0);
+        let mut rest = &mut page[start..];
+        let mut field = |len| rest.split_off_mut(..len).expect("the page has room for all");
+        lengths.into_iter().map(|(revision, len)| (revision, field(len))).collect()
     }
 }
 
@@ -122,34 +246,4 @@ fn stripped(query: &RangeQuery, revision: Revision, record: &[u8]) -> Result<Opt
     let record = parse(revision, record)?;
     let lease = if query.is_index_only() { 0 } else { record.lease };
     Ok(Some(strip_value(&Record { lease, ..record })))
-}
-
-/// Passes the record of each revision to `take` with its index, in the order of storage.
-pub(crate) fn visit(
-    rows: &FrozenRevisions,
-    revisions: &[Revision],
-    mut take: impl FnMut(usize, &[u8]) -> Result<(), Error>,
-) -> Result<(), Error> {
-    let mut wanted = fetch::sorted(revisions).into_iter();
-    let Some((mut revision, mut index)) = wanted.next() else { return Ok(()) };
-    let mut result = None;
-    rows.scan(&revision.put_key()[..]..&[], |key, record| {
-        match key.cmp(&revision.put_key()[..]) {
-            std::cmp::Ordering::Less => return Seek::To(revision.put_key().to_vec()),
-            std::cmp::Ordering::Greater => return Seek::End,
-            std::cmp::Ordering::Equal => {}
-        }
-        match (take(index, record), wanted.next()) {
-            (Ok(()), Some(next)) => {
-                let is_near = next.0.main - revision.main <= 1;
-                (revision, index) = next;
-                if is_near { Seek::Next } else { Seek::To(revision.put_key().to_vec()) }
-            }
-            (taken, _) => {
-                result = Some(taken);
-                Seek::End
-            }
-        }
-    })?;
-    result.unwrap_or(Err(Error::Missing(revision)))
 }

@@ -25,6 +25,12 @@ impl FrozenRevisions {
         FrozenRevisions { contents: generation.revisions.contents(), generation }
     }
 
+    /// The length of a value, if the index of the blocks tells it without a read. It does so for a
+    /// row that has a block to itself, as most rows of 4 KiB or more have.
+    pub fn indexed_value_len(&self, key: &[u8]) -> Option<usize> {
+        self.contents.indexed_value_len(key)
+    }
+
     /// Scans like [`Storage::scan_with_seeks`](crate::Storage::scan_with_seeks).
     pub fn scan(
         &self,

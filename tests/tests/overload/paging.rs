@@ -1,9 +1,12 @@
 //! Responses that are read page by page equal those that are read whole.
 
-use crate::calls::{Call, EVERYTHING_JSON, TIMEOUT, everything, fill, put, txn, used};
+use crate::calls::{Call, EVERYTHING_JSON, everything, fill, put, txn, used};
+use bytes::Bytes;
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Fixture, Member, Outcome, RawClient, Signal, http_client, stalled_clients};
+use etcd_tests::{
+    Fixture, Member, Outcome, RawClient, Signal, churn, http_client, stalled_clients,
+};
 use http_body_util::BodyExt as _;
 use pb::request_op::Request as Op;
 use pb::response_op::Response;
@@ -57,7 +60,8 @@ fn responses_do_not_depend_on_the_memory_limit() {
     }
     let fixture = Fixture::new();
     let mut member = fixture.start(TIGHT);
-    fill(&member.client(), KEYS, VALUE_BYTES);
+    // So few bytes are read whole if there is memory to spare.
+    fill(&member.client(), KEYS, VALUE_BYTES / 2);
     let paged = responses(&member);
     member.stop(Signal::TERM);
     member.set_flag("--memory-limit", "16GiB");
@@ -86,16 +90,52 @@ fn a_slow_list_takes_little_memory_and_outlives_a_compaction() {
 }
 
 #[test]
-fn a_huge_list_is_paged_however_much_memory_there_is() {
+fn a_large_list_is_paged_however_much_memory_there_is() {
     if !server_is_ours() {
         return;
     }
     let fixture = Fixture::new();
-    let member = fixture.start(&["--memory-limit=64GiB", "--unsafe-no-fsync"]);
+    let member = fixture.start(&["--memory-limit=64GiB"]);
     let runtime = Runtime::new().expect("threads");
-    fill(&member.client().with_deadline(TIMEOUT), 18_000, 30_000);
+    fill(&member.client(), KEYS, VALUE_BYTES);
     let _list = runtime.block_on(Call::grpc(&member.client_url, "KV/Range", &everything()).open());
     assert!((1.0..8e6).contains(&used(&member, "lists")));
+}
+
+#[test]
+fn a_list_of_scattered_small_records_has_large_pages_only_if_memory_is_spare() {
+    if !server_is_ours() {
+        return;
+    }
+    const SCATTERED_KEYS: usize = 12_000;
+    let fixture = Fixture::new();
+    let mut member = fixture.start(&["--memory-limit=64GiB", "--unsafe-no-fsync"]);
+    let runtime = Runtime::new().expect("threads");
+    let pair = |number: usize| (format!("k/{number:05}"), format!("{number:01500}"));
+    // Each txn puts every 120th key, and neighbours are seven txns apart.
+    for first in (0..120).map(|txn| txn * 103 % 120) {
+        let pairs = (first..SCATTERED_KEYS).step_by(120).map(pair);
+        let success = pairs.map(|(key, value)| churn::put(&key, &value)).collect();
+        member.client().txn(pb::TxnRequest { success, ..Default::default() }).expect("a txn");
+    }
+    let list = |member: &Member| {
+        let list =
+            runtime.block_on(Call::grpc(&member.client_url, "KV/Range", &everything()).open());
+        let held = used(member, "lists");
+        let body = runtime.block_on(list.into_body().collect()).expect("a body").to_bytes();
+        let kvs = pb::RangeResponse::decode(body.slice(5..)).expect("a response").kvs;
+        let expected = (0..SCATTERED_KEYS)
+            .map(pair)
+            .map(|(key, value)| (Bytes::from(key), Bytes::from(value)));
+        assert!(expected.eq(kvs.into_iter().map(|kv| (kv.key, kv.value))));
+        held
+    };
+    let spare = list(&member);
+    assert!((6e6..12e6).contains(&spare), "{spare} bytes");
+    member.stop(Signal::TERM);
+    member.set_flag("--memory-limit", "128MiB");
+    member.start_serving();
+    assert!((1.0..3e6).contains(&list(&member)));
 }
 
 fn delete_returning(key: &'static str, range_end: &'static str) -> pb::DeleteRangeRequest {

@@ -5,6 +5,7 @@
 mod support;
 mod txn;
 mod range;
+mod frozen_range;
 mod compaction;
 mod hash;
 mod history;

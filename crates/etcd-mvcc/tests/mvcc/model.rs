@@ -246,7 +246,7 @@ fn check_query(store: &TestStore, model: &Model, query: &RangeQuery) {
             let seen: Vec<_> = result.kvs.iter().map(decode).collect();
             assert_eq!((seen, result.count, result.more), (kvs, count, more), "{query:?}");
             assert_eq!(result.revision, model.main);
-            let mut frozen = store.mvcc.reader().frozen_range(query).unwrap();
+            let mut frozen = store.mvcc.frozen_range(query).unwrap();
             let (mut pages, mut fields) = (bytes::BytesMut::new(), Vec::new());
             while !frozen.kvs.is_done() {
                 let end = pages.len() + 30;

@@ -1,0 +1,71 @@
+//! Ranges that are measured first, and read page by page later.
+
+use bytes::BytesMut;
+use etcd_mvcc::{Content, FrozenRange, RangeQuery};
+
+use crate::support::*;
+
+/// Keys whose order is not that of their revisions.
+fn filled(keys: usize, value_bytes: impl Fn(usize) -> usize) -> TestStore {
+    let (mut store, numbers) = (TestStore::new(), Vec::from_iter(0..keys));
+    for some in numbers.chunks(100) {
+        store.txn(|txn| {
+            for number in some {
+                let key = format!("{:05}", number * 7919 % keys);
+                txn.put(put(&key, &"v".repeat(value_bytes(*number)))).unwrap();
+            }
+        });
+    }
+    store
+}
+
+/// The fields of a range that is read whole.
+fn whole(store: &TestStore, query: &RangeQuery) -> Vec<u8> {
+    let mut fields = Vec::new();
+    for record in store.range(query).unwrap().kvs {
+        etcd_mvcc::put_field_header(record.len(), &mut fields);
+        fields.extend_from_slice(&record);
+    }
+    fields
+}
+
+fn append_rest(range: &mut FrozenRange, pages: &mut BytesMut) {
+    while !range.is_done() {
+        range.fill(pages, pages.len() + 200_000).unwrap();
+    }
+    assert_eq!(pages.len(), range.bytes);
+}
+
+#[test]
+fn the_pages_equal_the_whole_for_small_large_and_mixed_records() {
+    let sizes: [(usize, fn(usize) -> usize); 3] = [
+        (17_000, |number| number % 7),
+        (300, |number| 5000 + number),
+        (600, |number| [5000, 9000, 10][number % 3]),
+    ];
+    for (keys, value_bytes) in sizes {
+        let (store, mut pages) = (filled(keys, value_bytes), BytesMut::new());
+        let mut range = store.mvcc.frozen_range(&all()).unwrap().kvs;
+        append_rest(&mut range, &mut pages);
+        assert!(pages == whole(&store, &all()), "{keys} keys");
+        let longest = store.range(&all()).unwrap().kvs.iter().map(|record| record.len()).max();
+        assert_eq!((range.keys, Some(range.longest_bytes)), (keys, longest));
+        assert_eq!(range.is_scattered(), keys == 17_000);
+    }
+}
+
+#[test]
+fn keys_come_from_the_index_and_outlive_a_compaction() {
+    let (mut store, mut pages) = (filled(1000, |_| 1000), BytesMut::new());
+    let keys = RangeQuery { content: Content::KeysOnly, ..all() };
+    let expected = whole(&store, &keys);
+    let mut range = store.mvcc.frozen_range(&keys).unwrap().kvs;
+    assert!(range.longest_bytes < 100, "a record with its value was measured");
+    range.fill(&mut pages, expected.len() / 2).unwrap();
+    store.delete("0", "1");
+    let revision = store.put("other", "");
+    store.compact(revision).unwrap();
+    store.run_compactions();
+    append_rest(&mut range, &mut pages);
+    assert!(pages == expected);
+}
