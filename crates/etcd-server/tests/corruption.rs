@@ -1,7 +1,8 @@
 //! Each corruption check (initial, periodic, compaction hash) detects a member with different keys.
 
-use std::net::TcpListener;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -10,33 +11,38 @@ use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::kv_client::KvClient;
 use etcd_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_proto::etcdserverpb::{
-    AlarmMember, AlarmRequest, AlarmType, CompactionRequest, PutRequest,
+    AlarmMember, AlarmRequest, AlarmType, CompactionRequest, PutRequest, RangeRequest,
 };
 use etcd_server::Server;
 use etcd_storage::{Batch, Storage, StorageOptions, Table};
 use tempfile::TempDir;
 use tonic::transport::{Channel, Endpoint};
 
-/// How long a test waits for the corruption alarm.
-const ALARM_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long a test waits for a leader or for the corruption alarm.
+const TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A cluster of three members. Tests corrupt a value of the last one while it is stopped.
 struct Cluster {
     directory: TempDir,
-    ports: Vec<(u16, u16)>,
+    /// Those of the client and the peer listener of each member.
+    addresses: Vec<(SocketAddr, SocketAddr)>,
     flags: &'static [&'static str],
 }
 
 impl Cluster {
     fn new(flags: &'static [&'static str]) -> Cluster {
         let directory = TempDir::with_prefix("etcd-test-").expect("a directory");
+        // Each cluster has its own host, so that no other test takes a port while it is unused.
+        static CLUSTERS: AtomicU8 = AtomicU8::new(1);
+        let host = Ipv4Addr::new(127, 0, 1, CLUSTERS.fetch_add(1, Ordering::Relaxed));
         // All listeners are bound at the same time, so that their ports differ.
         let listeners: Vec<TcpListener> =
-            (0..6).map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port")).collect();
-        let port = |listener: &TcpListener| listener.local_addr().expect("it is bound").port();
-        let ports = listeners.chunks(2).map(|pair| (port(&pair[0]), port(&pair[1]))).collect();
-        Cluster { directory, ports, flags }
+            (0..6).map(|_| TcpListener::bind((host, 0)).expect("a free port")).collect();
+        let address = |listener: &TcpListener| listener.local_addr().expect("it is bound");
+        let addresses =
+            listeners.chunks(2).map(|pair| (address(&pair[0]), address(&pair[1]))).collect();
+        Cluster { directory, addresses, flags }
     }
 
     fn data(&self, number: usize) -> PathBuf {
@@ -44,18 +50,18 @@ impl Cluster {
     }
 
     fn config(&self, number: usize, flags: &[&str]) -> Config {
-        let (client, peer) = self.ports[number];
-        let entry = |(number, (_, peer)): (usize, &(u16, u16))| {
-            format!("m{number}=http://127.0.0.1:{peer}")
+        let (client, peer) = self.addresses[number];
+        let entry = |(number, (_, peer)): (usize, &(SocketAddr, SocketAddr))| {
+            format!("m{number}=http://{peer}")
         };
-        let cluster: Vec<String> = self.ports.iter().enumerate().map(entry).collect();
+        let cluster: Vec<String> = self.addresses.iter().enumerate().map(entry).collect();
         let mut args = vec![
             format!("--name=m{number}"),
             format!("--data-dir={}", self.data(number).display()),
-            format!("--listen-client-urls=http://127.0.0.1:{client}"),
-            format!("--advertise-client-urls=http://127.0.0.1:{client}"),
-            format!("--listen-peer-urls=http://127.0.0.1:{peer}"),
-            format!("--initial-advertise-peer-urls=http://127.0.0.1:{peer}"),
+            format!("--listen-client-urls=http://{client}"),
+            format!("--advertise-client-urls=http://{client}"),
+            format!("--listen-peer-urls=http://{peer}"),
+            format!("--initial-advertise-peer-urls=http://{peer}"),
             format!("--initial-cluster={}", cluster.join(",")),
         ];
         args.extend(self.flags.iter().chain(flags).map(|flag| (*flag).to_owned()));
@@ -78,8 +84,10 @@ impl Cluster {
         let put = PutRequest { key: "k".into(), value: "right".into(), ..Default::default() };
         let mut client = KvClient::new(self.channel(0));
         client.put(put).await.expect("the request succeeds");
-        self.wait_for_value().await;
+        self.wait_for_value(2).await;
         servers.pop().expect("there are three").stop().await;
+        // The others have a leader then, so the last member does not lead when it returns.
+        self.wait_for_value(0).await;
         let state = self.data(2).join("member/state");
         let storage = Storage::open(&state, StorageOptions::default()).expect("it was closed");
         let mut rows = Vec::new();
@@ -104,23 +112,28 @@ impl Cluster {
         storage.flush().expect("the storage is writable");
     }
 
-    /// Waits until the last member has applied the put.
-    async fn wait_for_value(&self) {
-        let mut client = KvClient::new(self.channel(2));
-        let range =
-            etcd_proto::etcdserverpb::RangeRequest { key: "k".into(), ..Default::default() };
-        let response = client.range(range).await.expect("the request succeeds").into_inner();
+    /// Waits until a linearizable read at a member returns the put.
+    async fn wait_for_value(&self, number: usize) {
+        let deadline = Instant::now() + TIMEOUT;
+        let mut client = KvClient::new(self.channel(number));
+        let response = loop {
+            match client.range(RangeRequest { key: "k".into(), ..Default::default() }).await {
+                Ok(response) => break response.into_inner(),
+                Err(status) => assert!(Instant::now() < deadline, "{status}"),
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        };
         assert_eq!(response.kvs.first().map(|kv| &kv.value), Some(&Bytes::from_static(b"right")));
     }
 
     fn channel(&self, number: usize) -> Channel {
-        let url = format!("http://127.0.0.1:{}", self.ports[number].0);
+        let url = format!("http://{}", self.addresses[number].0);
         Endpoint::from_shared(url).expect("a URL").connect_lazy()
     }
 
     /// Waits for an alarm, and returns its member id.
     async fn wait_for_alarm(&self) -> u64 {
-        let deadline = Instant::now() + ALARM_TIMEOUT;
+        let deadline = Instant::now() + TIMEOUT;
         let mut client = MaintenanceClient::new(self.channel(0));
         loop {
             let get = AlarmRequest { action: AlarmAction::Get as i32, ..Default::default() };

@@ -36,6 +36,8 @@ fn kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file() {
         put(key, 0);
     }
     cluster.members[0].process().wait_for_line("compression of revisions is enabled", TIMEOUT);
+    // A member that is stopped before it has closed two files would have none to compress.
+    cluster.wait_for_same_revision();
     for round in 1..=rounds(2) {
         let victim = 1 + round % 2;
         let member = &mut cluster.members[victim];

@@ -1,8 +1,9 @@
 //! A small replicated state for tests: the sum and the list of the numbers proposed.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -169,9 +170,12 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) async fn of(members: usize) -> Cluster {
+        // Each cluster has its own host, so that no other test takes a port while it is unused.
+        static CLUSTERS: AtomicU8 = AtomicU8::new(1);
+        let host = Ipv4Addr::new(127, 0, 2, CLUSTERS.fetch_add(1, Ordering::Relaxed));
         let mut held = Vec::new();
         for _ in 0..members {
-            held.push(TcpListener::bind("127.0.0.1:0").await.expect("a free port"));
+            held.push(TcpListener::bind((host, 0)).await.expect("a free port"));
         }
         let addresses: Vec<_> = held.iter().map(|l| l.local_addr().expect("bound")).collect();
         Cluster {
