@@ -29,7 +29,7 @@ const HASH_TIMEOUT: Duration = Duration::from_secs(7);
 /// revisions.
 const INITIAL_CHECK_ATTEMPTS: usize = 5;
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
-/// How long a check without a majority waits for members that have not finished a compaction.
+/// For how long a check without a majority asks members again that have not finished a compaction.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The member of an alarm if the hashes differ and none has a majority.
 const UNKNOWN_MEMBER: MemberId = MemberId(0);
@@ -318,19 +318,28 @@ async fn fetch_until_majority<F: Future<Output = Vec<PeerResult>>>(
     own: &KeyValueHash,
     fetch: impl Fn() -> F,
 ) -> Vec<PeerResult> {
-    let deadline = Instant::now() + MAJORITY_TIMEOUT;
+    let (deadline, mut pause) = (Instant::now() + MAJORITY_TIMEOUT, RETRY_PAUSE);
     let may_be_compacting = |(_, result): &PeerResult| match result {
         Ok(hash) => hash.compact_revision != own.compact_revision,
         Err(error) => matches!(error, HashError::Refused(_)),
     };
-    loop {
-        let peers = fetch().await;
-        let is_undecided = minority(local, own, &peers).0 == [UNKNOWN_MEMBER];
-        if !is_undecided || !peers.iter().any(may_be_compacting) || Instant::now() >= deadline {
-            return peers;
+    let mut peers = fetch().await;
+    while minority(local, own, &peers).0 == [UNKNOWN_MEMBER]
+        && peers.iter().any(may_be_compacting)
+        && Instant::now() < deadline
+    {
+        // Such a member hashes all its keys for each answer.
+        tokio::time::sleep(pause).await;
+        pause *= 2;
+        for answer in fetch().await {
+            let is_outdated =
+                |peer: &&mut PeerResult| peer.0 == answer.0 && may_be_compacting(peer);
+            if let Some(peer) = peers.iter_mut().find(is_outdated) {
+                *peer = answer;
+            }
         }
-        tokio::time::sleep(RETRY_PAUSE).await;
     }
+    peers
 }
 
 /// Returns the members whose hash differs from the majority's, and whether all members were
@@ -375,6 +384,10 @@ mod tests {
         (MemberId(id), Ok(PeerHash { header, hash, compact_revision }))
     }
 
+    fn down(id: u64) -> PeerResult {
+        (MemberId(id), Err(HashError::Unreachable("no answer".to_owned())))
+    }
+
     fn corrupt_ids(peers: &[PeerResult]) -> (Vec<u64>, bool) {
         let (members, is_complete) = minority(MemberId(1), &hash(7, 5), peers);
         (members.into_iter().map(|member| member.0).collect(), is_complete)
@@ -393,12 +406,13 @@ mod tests {
         assert_eq!(corrupt_ids(&[result(2, 8, 5), result(3, 9, 5)]), (vec![0], true));
     }
 
-    /// The corrupt members, if member 2 differs, and member 3 answers `first` ten times.
+    /// The corrupt members, if member 2 differs and then stops, and member 3 answers `first` three times.
     async fn corrupt_after(first: fn() -> PeerResult) -> Vec<u64> {
         let asked = Cell::new(0);
         let fetch = || {
-            let is_early = asked.replace(asked.get() + 1) < 10;
-            ready(vec![result(2, 8, 5), if is_early { first() } else { result(3, 7, 5) }])
+            let attempt = asked.replace(asked.get() + 1);
+            let second = if attempt == 0 { result(2, 8, 5) } else { down(2) };
+            ready(vec![second, if attempt < 3 { first() } else { result(3, 7, 5) }])
         };
         corrupt_ids(&fetch_until_majority(MemberId(1), &hash(7, 5), fetch).await).0
     }
@@ -408,8 +422,7 @@ mod tests {
         assert_eq!(corrupt_after(|| result(3, 9, 9)).await, [2]);
         let behind = || (MemberId(3), Err(HashError::Refused("future revision".to_owned())));
         assert_eq!(corrupt_after(behind).await, [2]);
-        let down = || (MemberId(3), Err(HashError::Unreachable("no answer".to_owned())));
-        assert_eq!(corrupt_after(down).await, [0]);
+        assert_eq!(corrupt_after(|| down(3)).await, [0]);
     }
 
     #[tokio::test(start_paused = true)]
@@ -421,8 +434,7 @@ mod tests {
 
     #[test]
     fn members_without_a_comparable_hash_are_ignored() {
-        let silent = (MemberId(2), Err(HashError::Unreachable("no answer".to_owned())));
-        assert_eq!(corrupt_ids(&[silent, result(3, 7, 5)]), (vec![], false));
+        assert_eq!(corrupt_ids(&[down(2), result(3, 7, 5)]), (vec![], false));
         assert_eq!(corrupt_ids(&[result(2, 8, 4), result(3, 7, 5)]), (vec![], false));
     }
 }
