@@ -378,7 +378,7 @@ impl KvService {
         let (key, end) = (&request.key, &request.range_end);
         let identity = self.api.permit_read(caller, deadline, key, end).await?;
         let started = if waits { Instant::now() } else { deadline.started };
-        let (response, summary, ended) = match self.short_range(caller, request, started)? {
+        let (mut response, summary, ended) = match self.short_range(caller, request, started)? {
             Some(short) => short,
             None => {
                 let (response, summary, ended) =
@@ -387,9 +387,18 @@ impl KvService {
             }
         };
         self.api.check_unchanged(&identity)?;
-        if let Some(slow) = SlowRead::detect(&self.api, ended - summary.started, caller, &identity)
+        let (took, keys, bytes) = (ended - summary.started, summary.keys, summary.bytes);
+        if let ReadResponse::Long(response) = &mut response
+            && response.is_paged()
         {
-            slow.log_range(request, summary.keys, summary.bytes);
+            let (api, caller, request) = (self.api.clone(), caller.clone(), request.clone());
+            response.report_read_time(move |pages| {
+                if let Some(slow) = SlowRead::detect(&api, took + pages, &caller, &identity) {
+                    slow.log_range(&request, keys, bytes);
+                }
+            });
+        } else if let Some(slow) = SlowRead::detect(&self.api, took, caller, &identity) {
+            slow.log_range(request, keys, bytes);
         }
         Ok(((response, summary), ended))
     }

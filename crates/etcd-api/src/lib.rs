@@ -63,6 +63,7 @@ mod unary_fast_path;
 mod request_decoding;
 mod long_response;
 mod paged_response;
+mod pages;
 mod long_reads;
 mod write_admission;
 mod counted_write;

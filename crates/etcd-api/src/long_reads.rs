@@ -1,16 +1,18 @@
 //! Reads that wait for the budget. One of a few megabytes is read whole while there is memory to
 //! spare, and all others page by page.
 
+use bytes::BytesMut;
 use etcd_apply::{FrozenTxn, Views};
 use etcd_budget::{Pool, Reservation};
-use etcd_mvcc::{FrozenRange, KeyValues, RangeResult};
+use etcd_mvcc::{Fields, FrozenRange, KeyValues, RangeResult};
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{RangeRequest, TxnRequest};
 use tokio::time::Instant;
 
 use crate::caller::Caller;
 use crate::encoded_range_response::EncodedRangeResponse;
-use crate::long_response::{Contents, LongResponse, PAGE_BYTES};
+use crate::long_response::{Contents, LongResponse};
+use crate::pages::PAGE_BYTES;
 use crate::reads::{is_plain, max_keys, operations, timed};
 use crate::{Api, Error};
 
@@ -18,10 +20,10 @@ use crate::{Api, Error};
 pub(crate) const FIRST_BYTES: usize = 4 * PAGE_BYTES;
 /// The largest result that is read whole: about a page that a client asks for.
 pub(crate) const CLIENT_PAGE_BYTES: usize = 8 << 20;
-/// The most keys of such a result.
-const CLIENT_PAGE_KEYS: usize = CLIENT_PAGE_BYTES / 1024;
-/// The memory for each key while a range is selected: in key order, and sorted.
-const PLAIN_KEY_BYTES: usize = 24;
+/// The most keys of such a result. Kubernetes asks for no larger pages.
+const CLIENT_PAGE_KEYS: usize = 10_000;
+/// The memory for each key while a range is selected and measured: in key order, and sorted.
+const PLAIN_KEY_BYTES: usize = 32;
 const SORTED_KEY_BYTES: usize = 80;
 /// The memory for each key of a range that is measured.
 const KEPT_KEY_BYTES: usize = 6;
@@ -113,7 +115,7 @@ impl Api {
 
 /// Whether a selection of this size has more keys than a page that a client asks for.
 fn has_many_keys(selection_bytes: usize) -> bool {
-    selection_bytes > plain_selection_bytes(CLIENT_PAGE_KEYS)
+    selection_bytes > CLIENT_PAGE_KEYS * PLAIN_KEY_BYTES
 }
 
 fn read_range(
@@ -132,19 +134,26 @@ fn read_range(
         return Ok(Read::Whole(result));
     }
     views.mvcc.metrics().ranges.increment();
-    Ok(Read::Frozen(Box::new(views.frozen_range(request)?)))
+    let mut result = views.frozen_range(request)?;
+    if result.kvs.bytes > PAGE_BYTES {
+        return Ok(Read::Frozen(Box::new(result)));
+    }
+    // A single page need not wait for a thread again.
+    let mut page = BytesMut::new();
+    while !result.kvs.is_done() {
+        result.kvs.fill(&mut page, PAGE_BYTES)?;
+    }
+    let RangeResult { kvs, count, more, revision } = result;
+    let kvs = KeyValues::Fields(Fields { keys: kvs.keys, chunks: vec![page.freeze()] });
+    Ok(Read::Whole(RangeResult { kvs, count, more, revision }))
 }
 
 /// The memory that it takes to find the keys of a range.
 pub(crate) fn selection_bytes(views: &Views, request: &RangeRequest) -> usize {
     let keys = max_keys(views, request);
     match (is_plain(request), usize::try_from(request.limit)) {
-        (true, Ok(limit @ 1..)) => plain_selection_bytes(keys.min(limit)),
-        (true, _) => plain_selection_bytes(keys),
-        (false, _) => plain_selection_bytes(keys).max(keys * SORTED_KEY_BYTES),
+        (true, Ok(limit @ 1..)) => keys.min(limit) * PLAIN_KEY_BYTES,
+        (true, _) => keys * PLAIN_KEY_BYTES,
+        (false, _) => keys * SORTED_KEY_BYTES,
     }
-}
-
-fn plain_selection_bytes(keys: usize) -> usize {
-    keys * PLAIN_KEY_BYTES + FrozenRange::measuring_bytes(keys)
 }

@@ -12,7 +12,8 @@ use etcd_proto::etcdserverpb::{
 use prost::Message as _;
 
 use crate::leader_id::Header;
-use crate::long_response::{Contents, LongResponse, Piece, field_start, range_pieces};
+use crate::long_response::{Contents, LongResponse, field_start, range_pieces};
+use crate::pages::Piece;
 use crate::{Api, Error};
 
 /// The field `responses` of `TxnResponse`.

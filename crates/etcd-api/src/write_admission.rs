@@ -17,7 +17,7 @@ use crate::admission::SMALL_BYTES;
 use crate::caller::Caller;
 use crate::deadline::Deadline;
 use crate::long_reads::{FIRST_BYTES, selection_bytes};
-use crate::long_response::RANGE_BYTES;
+use crate::pages::RANGE_BYTES;
 use crate::reads::{are_short, max_keys, operations};
 use crate::{Api, Error};
 

@@ -1,7 +1,12 @@
 //! Executes a range query without keeping its key-values in memory.
 
+use std::sync::OnceLock;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+
 use etcd_storage::FrozenRevisions;
 
+use crate::common_prefix::common_prefix_len;
 use crate::cursor::Cursor;
 use crate::frozen_fetch::visit;
 use crate::frozen_range::FrozenRange;
@@ -149,10 +154,29 @@ fn sort_by_value(
         part.iter_mut().zip(&digits).for_each(|(place, (_, revision))| *place = *revision);
         for equal in digits.chunk_by(|(a, _), (b, _)| a == b) {
             if equal.len() > 1 && equal[0].0.len() == width {
-                unsorted.push((start..start + equal.len(), offset + width));
+                // Without this, long equal values would be read once for each digit.
+                let is_stuck = equal.len() == part.len();
+                let next = if is_stuck { common_value_bytes(rows, part)? } else { offset + width };
+                unsorted.push((start..start + equal.len(), next));
             }
             start += equal.len();
         }
     }
     Ok(())
+}
+
+/// The length of the prefix that the values of all `revisions` share.
+fn common_value_bytes(rows: &FrozenRevisions, revisions: &[Revision]) -> Result<usize, Error> {
+    let (first, common) = (OnceLock::new(), AtomicUsize::new(usize::MAX));
+    visit(
+        rows,
+        revisions.iter().map(|revision| (*revision, ())).collect(),
+        |revision, record, ()| {
+            let value = parse(revision, record)?.value;
+            common
+                .fetch_min(common_prefix_len(first.get_or_init(|| value.to_vec()), value), Relaxed);
+            Ok(())
+        },
+    )?;
+    Ok(common.into_inner())
 }

@@ -15,11 +15,16 @@ use crate::reader::parse;
 use crate::record::{Record, strip_value};
 use crate::{Error, Revision, field_bytes};
 
-/// How many records are measured at a time. They are read in the order of storage, so the more they
-/// are, the more of them share a block.
-const MEASURED_KEYS: usize = 256 << 10;
-/// The memory that a record takes while it is measured or read, in lists and their sort.
-const READ_KEY_BYTES: usize = 64;
+/// Records are measured in this many parts, each in the order of storage. Fewer parts would read fewer
+/// blocks twice, and take more memory.
+const MEASURED_PARTS: usize = 5;
+/// The least and the most records of such a part.
+const MIN_MEASURED_KEYS: usize = 16 << 10;
+const MAX_MEASURED_KEYS: usize = 1 << 20;
+/// The memory that a record takes while its page is filled, in lists and their sort.
+const FILLED_KEY_BYTES: usize = 64;
+/// A page may have this many key-values, however long the average one is.
+const MIN_PAGE_KEYS: usize = 4096;
 /// One in this many records is probed, to learn whether storage knows lengths without a read.
 const PROBE_INTERVAL: usize = 64;
 /// Several records of up to this length share a block of storage.
@@ -116,7 +121,9 @@ impl FrozenRange {
         revisions: &[Revision],
     ) -> Result<FrozenRange, Error> {
         let mut entries = Entries::default();
-        revisions.chunks(MEASURED_KEYS).try_for_each(|part| entries.measure(&rows, query, part))?;
+        let part_keys =
+            revisions.len().div_ceil(MEASURED_PARTS).clamp(MIN_MEASURED_KEYS, MAX_MEASURED_KEYS);
+        revisions.chunks(part_keys).try_for_each(|part| entries.measure(&rows, query, part))?;
         Ok(FrozenRange::new(rows, query, None, entries))
     }
 
@@ -154,14 +161,15 @@ impl FrozenRange {
         }
     }
 
-    /// The memory that it takes to measure so many keys, beside the list of their revisions.
-    pub fn measuring_bytes(keys: usize) -> usize {
-        keys.min(MEASURED_KEYS) * READ_KEY_BYTES
-    }
-
     /// The memory that it takes to fill a page of `bytes`, beside the page.
     pub fn filling_bytes(&self, bytes: usize) -> usize {
-        (bytes / (self.bytes / self.keys.max(1)).max(1)).min(self.keys) * READ_KEY_BYTES
+        self.page_keys(bytes) * FILLED_KEY_BYTES
+    }
+
+    /// The most key-values of a page: as many as it has room for on average.
+    fn page_keys(&self, bytes: usize) -> usize {
+        let average = (self.bytes / self.keys.max(1)).max(1);
+        (bytes / average).max(MIN_PAGE_KEYS).min(self.keys)
     }
 
     /// Whether the records are small and far apart in storage. Then a larger page reads fewer
@@ -186,7 +194,8 @@ impl FrozenRange {
         self.entries.is_empty()
     }
 
-    /// Appends the next fields, until `page` has at least `bytes` or none is left.
+    /// Appends the next fields, until `page` has at least `bytes` or none is left. Stops earlier
+    /// where thousands of them are shorter than the average.
     ///
     /// # Errors
     /// `Storage` or `Damaged`.
@@ -221,8 +230,8 @@ impl FrozenRange {
         bytes: usize,
     ) -> Vec<(Revision, &'p mut [u8])> {
         let (mut lengths, start, mut end) = (Vec::new(), page.len(), page.len());
-        let mut entries = &self.entries[..];
-        while !entries.is_empty() && end < bytes {
+        let (mut entries, max_keys) = (&self.entries[..], self.page_keys(bytes));
+        while !entries.is_empty() && end < bytes && lengths.len() < max_keys {
             let mut next = || decode_varint(&mut entries).expect("`measure` wrote it");
             self.previous_main ^= next().cast_signed();
             let revision = Revision { main: self.previous_main, sub: next().cast_signed() };

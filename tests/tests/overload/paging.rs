@@ -1,6 +1,6 @@
 //! Responses that are read page by page equal those that are read whole.
 
-use crate::calls::{Call, EVERYTHING_JSON, everything, fill, put, txn, used};
+use crate::calls::{Call, EVERYTHING_JSON, TIMEOUT, everything, fill, put, txn, used};
 use bytes::Bytes;
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::process::server_is_ours;
@@ -90,16 +90,21 @@ fn a_slow_list_takes_little_memory_and_outlives_a_compaction() {
 }
 
 #[test]
-fn a_large_list_is_paged_however_much_memory_there_is() {
+fn a_large_list_is_paged_however_much_memory_there_is_and_logged_at_its_end() {
     if !server_is_ours() {
         return;
     }
     let fixture = Fixture::new();
-    let member = fixture.start(&["--memory-limit=64GiB"]);
+    let member = fixture.start(&["--memory-limit=64GiB", "--warning-apply-duration=1ns"]);
     let runtime = Runtime::new().expect("threads");
     fill(&member.client(), KEYS, VALUE_BYTES);
-    let _list = runtime.block_on(Call::grpc(&member.client_url, "KV/Range", &everything()).open());
+    let list = runtime.block_on(Call::grpc(&member.client_url, "KV/Range", &everything()).open());
     assert!((1.0..8e6).contains(&used(&member, "lists")));
+    // The time of the read includes that of its pages, so it is logged at the end.
+    let logged = format!("range_response_count:{KEYS} ");
+    assert!(!member.process().lines().iter().any(|line| line.contains(&logged)));
+    runtime.block_on(list.into_body().collect()).expect("a body");
+    member.process().wait_for_line(&logged, TIMEOUT);
 }
 
 #[test]

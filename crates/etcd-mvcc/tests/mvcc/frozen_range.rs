@@ -1,7 +1,7 @@
 //! Ranges that are measured first, and read page by page later.
 
 use bytes::BytesMut;
-use etcd_mvcc::{Content, FrozenRange, RangeQuery};
+use etcd_mvcc::{Content, FrozenRange, RangeQuery, SortOrder, SortTarget};
 
 use crate::support::*;
 
@@ -38,12 +38,8 @@ fn append_rest(range: &mut FrozenRange, pages: &mut BytesMut) {
 
 #[test]
 fn the_pages_equal_the_whole_for_small_large_and_mixed_records() {
-    let sizes: [(usize, fn(usize) -> usize); 3] = [
-        (17_000, |number| number % 7),
-        (300, |number| 5000 + number),
-        (600, |number| [5000, 9000, 10][number % 3]),
-    ];
-    for (keys, value_bytes) in sizes {
+    for (keys, sizes) in [(17_000, [0, 3, 6]), (300, [5000, 5001, 9000]), (600, [5000, 9000, 10])] {
+        let value_bytes = |number| sizes[number % 3];
         let (store, mut pages) = (filled(keys, value_bytes), BytesMut::new());
         let mut range = store.mvcc.frozen_range(&all()).unwrap().kvs;
         append_rest(&mut range, &mut pages);
@@ -51,6 +47,18 @@ fn the_pages_equal_the_whole_for_small_large_and_mixed_records() {
         let longest = store.range(&all()).unwrap().kvs.iter().map(|record| record.len()).max();
         assert_eq!((range.keys, Some(range.longest_bytes)), (keys, longest));
         assert_eq!(range.is_scattered(), keys == 17_000);
+    }
+}
+
+#[test]
+fn values_that_differ_only_after_a_long_prefix_are_sorted() {
+    // More than a pass of the sort keeps in memory.
+    let store = filled(200, |number| 45_000 + number % 50);
+    for sort_order in [SortOrder::Ascend, SortOrder::Descend] {
+        let query = RangeQuery { sort_target: SortTarget::Value, sort_order, ..all() };
+        let mut pages = BytesMut::new();
+        append_rest(&mut store.mvcc.frozen_range(&query).unwrap().kvs, &mut pages);
+        assert!(pages == whole(&store, &query));
     }
 }
 

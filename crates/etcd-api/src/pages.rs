@@ -1,0 +1,168 @@
+//! Reads the key-values of a response from storage, one page at a time.
+
+use std::collections::VecDeque;
+use std::mem::take;
+use std::time::{Duration, Instant};
+
+use bytes::{Bytes, BytesMut};
+use etcd_budget::Reservation;
+use etcd_mvcc::FrozenRange;
+
+use crate::Error;
+
+/// How much is read from storage at a time while memory is tight, and otherwise.
+pub(crate) const PAGE_BYTES: usize = 128 << 10;
+const SPARE_PAGE_BYTES: usize = 1 << 20;
+/// While memory is spare, the scattered records of a response are read in this many pages of at most this size.
+const SCATTERED_PAGES: usize = 4;
+const SCATTERED_PAGE_BYTES: usize = 32 << 20;
+/// The memory of a paged range beside that of its keys.
+pub(crate) const RANGE_BYTES: usize = 512;
+
+/// A part of a message.
+pub(crate) enum Piece {
+    Encoded(Vec<u8>),
+    KeyValues(Box<FrozenRange>),
+}
+
+impl Piece {
+    pub(crate) fn len(&self) -> usize {
+        match self {
+            Piece::Encoded(bytes) => bytes.len(),
+            Piece::KeyValues(range) => range.bytes,
+        }
+    }
+
+    fn range(&self) -> Option<&FrozenRange> {
+        match self {
+            Piece::Encoded(_) => None,
+            Piece::KeyValues(range) => Some(range),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct PageSize {
+    /// A page ends with the first key-value that reaches this length.
+    bytes: usize,
+    /// What is allocated for it.
+    capacity: usize,
+}
+
+impl PageSize {
+    /// Chooses the size, and resizes `memory` to what the pages need beside `unsent` bytes in send buffers.
+    pub(crate) async fn reserve(
+        pieces: &VecDeque<Piece>,
+        unsent: usize,
+        memory: Reservation,
+    ) -> (PageSize, Reservation) {
+        let len: usize = pieces.iter().map(Piece::len).sum();
+        let ranges = || pieces.iter().filter_map(Piece::range);
+        let longest = ranges().map(|range| range.longest_bytes).max().unwrap_or(0);
+        let lists: usize = ranges().map(|range| RANGE_BYTES + range.memory_bytes()).sum();
+        // The next page is read while the end of the last one is sent.
+        let needed = |page: usize| lists + unsent + len.min(2 * (page + longest));
+        let mut memory = memory.wait_for(needed(PAGE_BYTES)).await;
+        let scattered = ranges().filter(|range| range.is_scattered()).map(|range| range.bytes);
+        let large = (scattered.sum::<usize>() / SCATTERED_PAGES).min(SCATTERED_PAGE_BYTES);
+        let filling = ranges().map(|range| range.filling_bytes(large)).max().unwrap_or(0);
+        let spare = needed(SPARE_PAGE_BYTES);
+        let bytes = if large > SPARE_PAGE_BYTES && memory.try_spare(spare + large + filling) {
+            large
+        } else if memory.try_spare(spare) {
+            SPARE_PAGE_BYTES
+        } else {
+            PAGE_BYTES
+        };
+        (PageSize { bytes, capacity: len.min(bytes + longest) + RANGE_BYTES }, memory)
+    }
+
+    fn is_large(self) -> bool {
+        self.bytes > SPARE_PAGE_BYTES
+    }
+}
+
+/// The time of all reads so far, without the waits for the client. It is reported when this is dropped.
+#[derive(Default)]
+pub(crate) struct ReadTime {
+    took: Duration,
+    pub(crate) report: Option<Box<dyn FnOnce(Duration) + Send + Sync>>,
+}
+
+impl Drop for ReadTime {
+    fn drop(&mut self) {
+        if let Some(report) = self.report.take() {
+            report(self.took);
+        }
+    }
+}
+
+/// The unsent part of a message, and its memory.
+pub(crate) struct Pages {
+    pieces: VecDeque<Piece>,
+    size: PageSize,
+    /// What is left of the last page.
+    page: Bytes,
+    memory: Reservation,
+    read_time: ReadTime,
+}
+
+impl Pages {
+    pub(crate) fn new(
+        pieces: VecDeque<Piece>,
+        size: PageSize,
+        memory: Reservation,
+        read_time: ReadTime,
+    ) -> Pages {
+        Pages { pieces, size, page: Bytes::new(), memory, read_time }
+    }
+
+    /// The next bytes, and the pages after them; `None` at the end.
+    pub(crate) async fn next_frame(mut self) -> Result<Option<(Bytes, Pages)>, Error> {
+        if self.page.is_empty() {
+            if self.pieces.is_empty() {
+                return Ok(None);
+            }
+            self = self.read_on_thread().await?;
+        }
+        let frame = match self.size.is_large() {
+            // A slice would keep the whole page while it waits in a send buffer.
+            true => {
+                Bytes::copy_from_slice(&self.page.split_to(self.page.len().min(SPARE_PAGE_BYTES)))
+            }
+            false => take(&mut self.page),
+        };
+        Ok(Some((frame, self)))
+    }
+
+    /// The thread owns the memory, as it goes on if the client leaves.
+    async fn read_on_thread(mut self) -> Result<Pages, Error> {
+        let budget = self.memory.budget().clone();
+        let large_for = self.size.is_large().then(|| self.memory.client().clone());
+        let read = move || self.read().map(|()| self);
+        let read = match large_for {
+            Some(client) => budget.read_large(&client, read).await,
+            None => budget.read(read).await,
+        };
+        read.ok_or(Error::Stopped)?
+    }
+
+    fn read(&mut self) -> Result<(), Error> {
+        let (started, mut page) = (Instant::now(), BytesMut::with_capacity(self.size.capacity));
+        while let Some(piece) = self.pieces.front_mut() {
+            match piece {
+                Piece::Encoded(encoded) => page.extend_from_slice(encoded),
+                Piece::KeyValues(range) => {
+                    range.fill(&mut page, self.size.bytes)?;
+                    if !range.is_done() {
+                        break;
+                    }
+                }
+            }
+            self.pieces.pop_front();
+        }
+        self.page = page.freeze();
+        self.read_time.took += started.elapsed();
+        Ok(())
+    }
+}
