@@ -8,13 +8,14 @@ use etcd_budget::Reservation;
 use etcd_mvcc::{FrozenRange, KeyValues, RangeResult};
 use etcd_proto::etcdserverpb::RangeResponse;
 use etcd_proto::grpc_framing::{PREFIX_BYTES, put_prefix};
+use futures_util::future::Either;
 use futures_util::{Stream, TryStreamExt as _, stream};
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use tonic::Status;
 
 use crate::Error;
-use crate::encoded_range_response::{EncodedRangeResponse, Frames};
+use crate::encoded_range_response::EncodedRangeResponse;
 use crate::leader_id::Header;
 use crate::pages::{PageSize, Pages, Piece, ReadTime};
 use crate::unary_fast_path::{check_len, respond_in_frames};
@@ -145,23 +146,20 @@ impl LongResponse {
         let mut head = BytesMut::new();
         put_prefix(wrapper.len() + len, &mut head);
         head.extend_from_slice(&wrapper);
-        let unsent = match contents {
+        Ok(match contents {
             Contents::Whole(response) => {
-                Unsent::Whole { frames: response.into_frames(head), _memory: memory }
+                let frames = response.into_frames(head).map(move |frame| {
+                    let _held = &memory;
+                    Ok(frame)
+                });
+                Either::Left(stream::iter(frames))
             }
             Contents::Paged(mut pieces) => {
                 pieces.push_front(Piece::Encoded(head.into()));
-                Unsent::Paged(Pages::new(pieces, page_size, memory, read_time))
+                let pages = Pages::new(pieces, page_size, memory, read_time);
+                Either::Right(pages.frames().map_err(Status::from))
             }
-        };
-        Ok(stream::try_unfold(unsent, |mut unsent| async move {
-            Ok(match unsent {
-                Unsent::Whole { ref mut frames, .. } => frames.next().map(|frame| (frame, unsent)),
-                Unsent::Paged(pages) => {
-                    pages.next_frame().await?.map(|(frame, pages)| (frame, Unsent::Paged(pages)))
-                }
-            })
-        }))
+        })
     }
 
     /// The whole message, for the services of this member.
@@ -169,9 +167,4 @@ impl LongResponse {
         let frames: Vec<Bytes> = self.frames()?.try_collect().await?;
         Ok(M::decode(Bytes::from(frames.concat()).slice(PREFIX_BYTES..)).map_err(Error::other)?)
     }
-}
-
-enum Unsent {
-    Whole { frames: Frames, _memory: Reservation },
-    Paged(Pages),
 }

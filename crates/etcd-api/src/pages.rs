@@ -7,12 +7,14 @@ use std::time::{Duration, Instant};
 use bytes::{Bytes, BytesMut};
 use etcd_budget::Reservation;
 use etcd_mvcc::FrozenRange;
+use futures_util::future::Either;
+use futures_util::{Stream, stream};
 
 use crate::Error;
 
 /// How much is read from storage at a time while memory is tight, and otherwise.
 pub(crate) const PAGE_BYTES: usize = 128 << 10;
-const SPARE_PAGE_BYTES: usize = 1 << 20;
+const SPARE_PAGE_BYTES: usize = 768 << 10;
 /// While memory is spare, the scattered records of a response are read in this many pages of at most this size.
 const SCATTERED_PAGES: usize = 4;
 const SCATTERED_PAGE_BYTES: usize = 32 << 20;
@@ -66,7 +68,8 @@ impl PageSize {
         let scattered = ranges().filter(|range| range.is_scattered()).map(|range| range.bytes);
         let large = (scattered.sum::<usize>() / SCATTERED_PAGES).min(SCATTERED_PAGE_BYTES);
         let filling = ranges().map(|range| range.filling_bytes(large)).max().unwrap_or(0);
-        let spare = needed(SPARE_PAGE_BYTES);
+        // A third one is read ahead.
+        let spare = needed(SPARE_PAGE_BYTES) + len.min(SPARE_PAGE_BYTES + longest);
         let bytes = if large > SPARE_PAGE_BYTES && memory.try_spare(spare + large + filling) {
             large
         } else if memory.try_spare(spare) {
@@ -79,6 +82,11 @@ impl PageSize {
 
     fn is_large(self) -> bool {
         self.bytes > SPARE_PAGE_BYTES
+    }
+
+    /// Whether a page is read before the client has taken the last one.
+    fn is_read_ahead(self) -> bool {
+        self.bytes == SPARE_PAGE_BYTES
     }
 }
 
@@ -117,14 +125,31 @@ impl Pages {
         Pages { pieces, size, page: Bytes::new(), memory, read_time }
     }
 
-    /// The next bytes, and the pages after them; `None` at the end.
-    pub(crate) async fn next_frame(mut self) -> Result<Option<(Bytes, Pages)>, Error> {
-        if self.page.is_empty() {
-            if self.pieces.is_empty() {
-                return Ok(None);
-            }
-            self = self.read_on_thread().await?;
+    /// The frames of the message.
+    pub(crate) fn frames(self) -> impl Stream<Item = Result<Bytes, Error>> {
+        stream::try_unfold(Either::Left(self.loaded()), |next| async {
+            let mut pages: Pages = next.await?;
+            let Some(frame) = pages.take_frame() else { return Ok(None) };
+            let next = match pages.size.is_read_ahead() {
+                true => {
+                    let task = tokio::spawn(pages.loaded());
+                    Either::Right(async { task.await.map_err(|_| Error::Stopped)? })
+                }
+                false => Either::Left(pages.loaded()),
+            };
+            Ok(Some((frame, next)))
+        })
+    }
+
+    /// Reads the next page, unless something is left of the last one or the message has ended.
+    async fn loaded(self) -> Result<Pages, Error> {
+        match self.page.is_empty() && !self.pieces.is_empty() {
+            true => self.read_on_thread().await,
+            false => Ok(self),
         }
+    }
+
+    fn take_frame(&mut self) -> Option<Bytes> {
         let frame = match self.size.is_large() {
             // A slice would keep the whole page while it waits in a send buffer.
             true => {
@@ -132,7 +157,7 @@ impl Pages {
             }
             false => take(&mut self.page),
         };
-        Ok(Some((frame, self)))
+        (!frame.is_empty()).then_some(frame)
     }
 
     /// The thread owns the memory, as it goes on if the client leaves.
