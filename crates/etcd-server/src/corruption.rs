@@ -319,21 +319,21 @@ async fn fetch_until_majority<F: Future<Output = Vec<PeerResult>>>(
     fetch: impl Fn() -> F,
 ) -> Vec<PeerResult> {
     let (deadline, mut pause) = (Instant::now() + MAJORITY_TIMEOUT, RETRY_PAUSE);
-    let may_be_compacting = |(_, result): &PeerResult| match result {
-        Ok(hash) => hash.compact_revision != own.compact_revision,
-        Err(error) => matches!(error, HashError::Refused(_)),
+    let is_final = |(_, result): &PeerResult| {
+        result.as_ref().is_ok_and(|hash| hash.compact_revision == own.compact_revision)
     };
+    let may_be_compacting =
+        |peer: &PeerResult| !is_final(peer) && !matches!(peer.1, Err(HashError::Unreachable(_)));
     let mut peers = fetch().await;
     while minority(local, own, &peers).0 == [UNKNOWN_MEMBER]
         && peers.iter().any(may_be_compacting)
         && Instant::now() < deadline
     {
         // Such a member hashes all its keys for each answer.
-        tokio::time::sleep(pause).await;
+        tokio::time::sleep_until(deadline.min(Instant::now() + pause)).await;
         pause *= 2;
         for answer in fetch().await {
-            let is_outdated =
-                |peer: &&mut PeerResult| peer.0 == answer.0 && may_be_compacting(peer);
+            let is_outdated = |peer: &&mut PeerResult| peer.0 == answer.0 && !is_final(peer);
             if let Some(peer) = peers.iter_mut().find(is_outdated) {
                 *peer = answer;
             }
@@ -428,8 +428,20 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_wait_for_a_majority_ends() {
         let fetch = || ready(vec![result(2, 8, 5), result(3, 9, 9)]);
+        let started = Instant::now();
         let peers = fetch_until_majority(MemberId(1), &hash(7, 5), fetch).await;
-        assert_eq!(corrupt_ids(&peers).0, [0]);
+        assert_eq!((corrupt_ids(&peers).0, started.elapsed()), (vec![0], MAJORITY_TIMEOUT));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_member_that_was_unreachable_once_still_counts() {
+        let is_first = Cell::new(true);
+        let fetch = || {
+            let fourth = if is_first.replace(false) { down(4) } else { result(4, 7, 5) };
+            ready(vec![result(2, 7, 5), result(3, 8, 5), fourth, result(5, 9, 9)])
+        };
+        let peers = fetch_until_majority(MemberId(1), &hash(7, 5), fetch).await;
+        assert_eq!(corrupt_ids(&peers).0, [3]);
     }
 
     #[test]
