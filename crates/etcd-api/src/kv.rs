@@ -395,6 +395,10 @@ impl KvService {
             response.report_read_time(move |pages| {
                 if let Some(slow) = SlowRead::detect(&api, took + pages, &caller, &identity) {
                     slow.log_range(&request, keys, bytes);
+                    // A read whose first part was slow is counted already.
+                    if took <= api.views.figures.slow_threshold() {
+                        api.views.figures.record_if_slow(took + pages);
+                    }
                 }
             });
         } else if let Some(slow) = SlowRead::detect(&self.api, took, caller, &identity) {

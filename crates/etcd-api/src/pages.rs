@@ -9,6 +9,7 @@ use etcd_budget::Reservation;
 use etcd_mvcc::FrozenRange;
 use futures_util::future::Either;
 use futures_util::{Stream, stream};
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::Error;
 
@@ -130,9 +131,9 @@ impl Pages {
         stream::try_unfold(Either::Left(self.loaded()), |next| async {
             let mut pages: Pages = next.await?;
             let Some(frame) = pages.take_frame() else { return Ok(None) };
-            let next = match pages.size.is_read_ahead() {
+            let next = match pages.size.is_read_ahead() && !pages.pieces.is_empty() {
                 true => {
-                    let task = tokio::spawn(pages.loaded());
+                    let task = AbortOnDropHandle::new(tokio::spawn(pages.loaded()));
                     Either::Right(async { task.await.map_err(|_| Error::Stopped)? })
                 }
                 false => Either::Left(pages.loaded()),
