@@ -25,7 +25,7 @@ const CLIENT_PAGE_KEYS: usize = 10_000;
 /// The memory for each key while a range is selected and measured: in key order, and sorted.
 const PLAIN_KEY_BYTES: usize = 32;
 const SORTED_KEY_BYTES: usize = 80;
-/// The memory for each key of a range that is measured.
+/// The memory that a range keeps for each key until its response is sent.
 const KEPT_KEY_BYTES: usize = 6;
 
 /// What the log says about a range.
@@ -124,7 +124,7 @@ fn read_range(
     selection_bytes: usize,
     memory: &mut Reservation,
 ) -> Result<Read, etcd_apply::Error> {
-    // Only these reads stop at a limit of bytes.
+    // `range_if_short` applies its limit of bytes only to values in key order.
     let can_give_up = is_plain(request) && !request.keys_only;
     if can_give_up
         && !has_many_keys(selection_bytes)

@@ -69,7 +69,7 @@ impl PageSize {
         let scattered = ranges().filter(|range| range.is_scattered()).map(|range| range.bytes);
         let large = (scattered.sum::<usize>() / SCATTERED_PAGES).min(SCATTERED_PAGE_BYTES);
         let filling = ranges().map(|range| range.filling_bytes(large)).max().unwrap_or(0);
-        // A third one is read ahead.
+        // With spare memory, one more page is read ahead.
         let spare = needed(SPARE_PAGE_BYTES) + len.min(SPARE_PAGE_BYTES + longest);
         let bytes = if large > SPARE_PAGE_BYTES && memory.try_spare(spare + large + filling) {
             large

@@ -15,8 +15,8 @@ use crate::reader::parse;
 use crate::record::{Record, strip_value};
 use crate::{Error, Revision, field_bytes};
 
-/// Records are measured in this many parts, each in the order of storage. Fewer parts would read fewer
-/// blocks twice, and take more memory.
+/// Records are measured in this many parts, each in the order of storage. Parts may share blocks, so
+/// fewer parts read less, but each takes more memory.
 const MEASURED_PARTS: usize = 5;
 /// The least and the most records of such a part.
 const MIN_MEASURED_KEYS: usize = 16 << 10;
@@ -194,8 +194,8 @@ impl FrozenRange {
         self.entries.is_empty()
     }
 
-    /// Appends the next fields, until `page` has at least `bytes` or none is left. Stops earlier
-    /// where thousands of them are shorter than the average.
+    /// Appends the next fields, until `page` has at least `bytes` or none is left. A page also
+    /// ends at a maximum number of key-values, which bounds the memory of the read.
     ///
     /// # Errors
     /// `Storage` or `Damaged`.

@@ -329,7 +329,7 @@ async fn fetch_until_majority<F: Future<Output = Vec<PeerResult>>>(
         && peers.iter().any(may_be_compacting)
         && Instant::now() < deadline
     {
-        // Such a member hashes all its keys for each answer.
+        // A member that is still compacting hashes all its keys for each answer, so back off.
         tokio::time::sleep_until(deadline.min(Instant::now() + pause)).await;
         pause *= 2;
         for answer in fetch().await {

@@ -25,8 +25,8 @@ impl FrozenRevisions {
         FrozenRevisions { contents: generation.revisions.contents(), generation }
     }
 
-    /// The length of a value, if the index of the blocks tells it without a read. It does so for a
-    /// row that has a block to itself, as most rows of 4 KiB or more have.
+    /// The length of a value, from the block index and without a read. Returns `None` unless the
+    /// row is alone in its block, as most rows of 4 KiB or more are.
     pub fn indexed_value_len(&self, key: &[u8]) -> Option<usize> {
         self.contents.indexed_value_len(key)
     }

@@ -60,7 +60,7 @@ fn responses_do_not_depend_on_the_memory_limit() {
     }
     let fixture = Fixture::new();
     let mut member = fixture.start(TIGHT);
-    // So few bytes are read whole if there is memory to spare.
+    // The store has under 8 MiB, so a range of it is read whole if memory is spare.
     fill(&member.client(), KEYS, VALUE_BYTES / 2);
     let paged = responses(&member);
     member.stop(Signal::TERM);
