@@ -124,12 +124,12 @@ fn read_range(
     selection_bytes: usize,
     memory: &mut Reservation,
 ) -> Result<Read, etcd_apply::Error> {
-    // `range_if_short` applies its limit of bytes only to values in key order.
+    // `range_within` applies its limit of bytes only to values in key order.
     let can_give_up = is_plain(request) && !request.keys_only;
     if can_give_up
         && !has_many_keys(selection_bytes)
         && memory.try_spare(memory.bytes() + CLIENT_PAGE_BYTES)
-        && let Some(result) = views.range_if_short(request, CLIENT_PAGE_BYTES)?
+        && let Some(result) = views.range_within(request, CLIENT_PAGE_BYTES)?
     {
         return Ok(Read::Whole(result));
     }

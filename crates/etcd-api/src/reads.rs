@@ -47,7 +47,7 @@ impl Api {
         }
         let inline = if is_plain(request) { INLINE_KEYS } else { self.inline_keys() };
         if estimate_range_keys(&self.views, request) <= inline
-            && let Some(short) = self.views.range_if_short(request, INLINE_BYTES).transpose()
+            && let Some(short) = self.views.range_within(request, INLINE_BYTES).transpose()
         {
             return Ok(Some(timed(&self.views, started, short)?));
         }
@@ -97,26 +97,24 @@ pub(crate) fn is_plain(request: &RangeRequest) -> bool {
     is_key_order && !is_filtered
 }
 
-/// Measures whether ranges have few keys and bytes together. Each key has an equal share of the
-/// bytes, and a range is read only up to the share of its keys.
+/// Whether ranges have few keys and bytes together. Reads only the index.
 pub(crate) fn are_short<'r>(views: &Views, ranges: impl Iterator<Item = &'r RangeRequest>) -> bool {
-    let ranges: Vec<_> = ranges
-        .filter(|range| !range.count_only)
-        .map(|range| (range, estimate_range_keys(views, range).max(1)))
-        .collect();
-    let total = ranges.iter().map(|(_, keys)| *keys).fold(0, i64::saturating_add);
-    total <= INLINE_KEYS
-        && ranges.into_iter().all(|(range, keys)| {
-            let query = RangeQuery {
-                key: range.key.clone(),
-                range_end: range.range_end.clone(),
-                revision: range.revision,
-                limit: keys,
-                ..RangeQuery::default()
-            };
-            let share = INLINE_BYTES * keys as usize / total as usize;
-            matches!(views.mvcc.range_within(&query, share), Ok(Some(_)))
-        })
+    let (reader, mut keys, mut bytes) = (views.mvcc.reader(), 0_i64, 0);
+    ranges.filter(|range| !range.count_only).all(|range| {
+        let query = RangeQuery {
+            key: range.key.clone(),
+            range_end: range.range_end.clone(),
+            revision: range.revision,
+            limit: estimate_range_keys(views, range).max(1),
+            ..RangeQuery::default()
+        };
+        keys = keys.saturating_add(query.limit);
+        keys <= INLINE_KEYS
+            && reader.record_bytes(&query).is_ok_and(|more| {
+                bytes += more;
+                bytes <= INLINE_BYTES
+            })
+    })
 }
 
 /// Estimates how many keys a range reads. Returns `i64::MAX` if there is no cheap estimate.

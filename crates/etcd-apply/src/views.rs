@@ -177,7 +177,7 @@ impl Views {
     }
 
     /// Like [`Views::long_range`], but returns `None` if the key-values have more than `limit` bytes.
-    /// See [`Mvcc::range_within`].
+    /// The metrics do not count it then. See [`Mvcc::range_within`].
     ///
     /// # Errors
     /// Fails like [`Views::range`].
@@ -186,28 +186,7 @@ impl Views {
         request: &RangeRequest,
         limit: usize,
     ) -> Result<Option<RangeResult<KeyValues>>, Error> {
-        self.try_read(request, |mvcc, query| mvcc.range_within(query, limit))
-    }
-
-    /// Like [`Views::range_within`], but gives up early. See [`Mvcc::range_if_short`].
-    ///
-    /// # Errors
-    /// Fails like [`Views::range`].
-    pub fn range_if_short(
-        &self,
-        request: &RangeRequest,
-        limit: usize,
-    ) -> Result<Option<RangeResult<KeyValues>>, Error> {
-        self.try_read(request, |mvcc, query| mvcc.range_if_short(query, limit))
-    }
-
-    /// The metrics count the read unless it gives up.
-    fn try_read<T>(
-        &self,
-        request: &RangeRequest,
-        read: impl Fn(&Mvcc, &RangeQuery) -> Result<Option<T>, etcd_mvcc::Error>,
-    ) -> Result<Option<T>, Error> {
-        let result = self.read_with_retries(request, read);
+        let result = self.read_with_retries(request, |mvcc, query| mvcc.range_within(query, limit));
         if !matches!(result, Ok(None)) {
             self.mvcc.metrics().ranges.increment();
         }

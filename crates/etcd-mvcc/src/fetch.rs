@@ -29,8 +29,6 @@ const SEEKS_MIN: usize = 4;
 /// Up to this many scattered records are looked up in key order. They then form long runs, which
 /// are sent without another copy. More of them would often share a block.
 const KEY_ORDER_MAX: usize = 1024;
-/// The size of all records is estimated from this many.
-const SAMPLE_RECORDS: usize = 16;
 /// Records that a scan finds are copied into shared buffers of this many bytes.
 const BUFFER_BYTES: usize = 64 << 10;
 /// A thread reads this many revisions of a long range at a time, which takes a few milliseconds.
@@ -40,25 +38,6 @@ const SORT_CHUNK: usize = 4096;
 
 /// A revision to load, and its index in the result.
 type Wanted = (Revision, usize);
-
-/// When a read gives up because of the size of its records.
-#[derive(Debug, Clone, Copy)]
-pub(crate) enum ByteLimit {
-    /// Once it has read more than this.
-    Exact(usize),
-    /// Also if its first records suggest that it will.
-    Estimated(usize),
-}
-
-impl ByteLimit {
-    /// Whether to give up when `read` of `wanted` records have `bytes`.
-    fn is_exceeded(self, bytes: usize, read: usize, wanted: usize) -> bool {
-        match self {
-            ByteLimit::Estimated(limit) if read == SAMPLE_RECORDS => bytes * wanted / read > limit,
-            ByteLimit::Estimated(limit) | ByteLimit::Exact(limit) => bytes > limit,
-        }
-    }
-}
 
 /// Loads the records of puts, in the order of `revisions`; `None` for a record that does not exist.
 pub(crate) fn records(
@@ -98,35 +77,17 @@ pub(crate) fn fields(storage: &Storage, revisions: Vec<Revision>) -> Result<Fiel
     let sorted = sorted(&revisions);
     drop(revisions);
     let parts: Vec<_> = sorted.chunks(PART_REVISIONS).collect();
-    let runs = read_parts(&parts, |part| runs(storage, part, ByteLimit::Exact(usize::MAX)))?;
-    Ok(Fields::new(runs.into_iter().flatten().flatten().collect(), sorted.len()))
+    let runs = read_parts(&parts, |part| runs(storage, part))?;
+    Ok(Fields::new(runs.into_iter().flatten().collect(), sorted.len()))
 }
 
-/// Like [`fields`], but on this thread only. Stops and returns `None` if the records exceed `limit`.
-///
-/// # Errors
-/// `Missing` if a record does not exist.
-pub(crate) fn fields_within(
-    storage: &Storage,
-    revisions: &[Revision],
-    limit: ByteLimit,
-) -> Result<Option<Fields>, Error> {
-    let runs = runs(storage, &sorted(revisions), limit)?;
-    Ok(runs.map(|runs| Fields::new(runs, revisions.len())))
-}
-
-fn runs(storage: &Storage, sorted: &[Wanted], limit: ByteLimit) -> Result<Option<Vec<Run>>, Error> {
-    let mut writer = FieldWriter::with_capacity(sorted.len());
-    let (mut bytes, mut read, mut missing) = (0, 0, None);
+fn runs(storage: &Storage, sorted: &[Wanted]) -> Result<Vec<Run>, Error> {
+    let (mut writer, mut missing) = (FieldWriter::with_capacity(sorted.len()), None);
     let mut take = |(revision, index): Wanted, record: Option<&[u8]>| {
         let Some(record) = record else {
             missing = Some(revision);
             return ControlFlow::Break(());
         };
-        (bytes, read) = (bytes + record.len(), read + 1);
-        if limit.is_exceeded(bytes, read, sorted.len()) {
-            return ControlFlow::Break(());
-        }
         writer.push(index, record);
         ControlFlow::Continue(())
     };
@@ -135,10 +96,7 @@ fn runs(storage: &Storage, sorted: &[Wanted], limit: ByteLimit) -> Result<Option
         left.sort_unstable_by_key(|(_, index)| *index);
     }
     look_up(storage, &left, take)?;
-    match missing {
-        Some(revision) => Err(Error::Missing(revision)),
-        None => Ok((!limit.is_exceeded(bytes, read, sorted.len())).then(|| writer.finish())),
-    }
+    missing.map_or_else(|| Ok(writer.finish()), |revision| Err(Error::Missing(revision)))
 }
 
 /// Pairs revisions with their indexes, in the order of storage.
@@ -294,24 +252,9 @@ mod tests {
         let mut writer = FieldWriter::with_capacity(records.len());
         records.iter().flatten().enumerate().for_each(|(index, record)| writer.push(index, record));
         let expected = Fields::new(writer.finish(), records.len());
-        let bytes = records.iter().flatten().map(Bytes::len).sum();
-        let within = |limit| fields_within(storage, &revisions, ByteLimit::Exact(limit)).unwrap();
-        assert_eq!(within(bytes - 1), None);
-        for fields in [within(bytes).unwrap(), fields(storage, revisions.clone()).unwrap()] {
-            assert_eq!(fields.keys, records.len());
-            assert_eq!(fields.chunks.concat(), expected.chunks.concat());
-        }
-    }
-
-    #[test]
-    fn only_an_estimated_limit_gives_up_after_a_sample() {
-        let after_sample =
-            |limit: ByteLimit| limit.is_exceeded(10 * SAMPLE_RECORDS, SAMPLE_RECORDS, 500);
-        assert!(after_sample(ByteLimit::Estimated(4999)));
-        assert!(!after_sample(ByteLimit::Estimated(5000)));
-        assert!(!after_sample(ByteLimit::Exact(4999)));
-        assert!(!ByteLimit::Estimated(5000).is_exceeded(100, 1, 500), "one record is no sample");
-        assert!(ByteLimit::Estimated(5000).is_exceeded(5001, 499, 500));
+        let fields = fields(storage, revisions).unwrap();
+        assert_eq!(fields.keys, records.len());
+        assert_eq!(fields.chunks.concat(), expected.chunks.concat());
     }
 
     #[test]

@@ -1,28 +1,23 @@
 //! Executes a range query without keeping its key-values in memory.
 
-use std::sync::OnceLock;
-use std::sync::atomic::AtomicUsize;
-use std::sync::atomic::Ordering::Relaxed;
-
 use etcd_storage::FrozenRevisions;
 
-use crate::common_prefix::common_prefix_len;
 use crate::cursor::Cursor;
-use crate::frozen_fetch::visit;
 use crate::frozen_range::FrozenRange;
 use crate::indexed_keys::IndexedKeys;
 use crate::query::{Content, RangeQuery, RangeResult, SortOrder, SortTarget};
-use crate::reader::{Reader, parse};
-use crate::{Error, Mvcc, Revision};
+use crate::reader::Reader;
+use crate::record_list::{RecordList, RecordRef};
+use crate::value_sort::sort_by_value;
+use crate::{Error, Mvcc};
 
-/// A sort by value keeps this many bytes of all values in memory.
-const SORTED_BYTES: usize = 8 << 20;
-
-/// The revisions that a query may return.
+/// The records that a query may return.
 #[derive(Debug)]
 pub struct Selection {
     query: RangeQuery,
-    revisions: Vec<Revision>,
+    /// More than the limit only if they are still to be sorted by value.
+    records: RecordList,
+    more: bool,
     count: i64,
     revision: i64,
 }
@@ -32,15 +27,15 @@ impl Selection {
     /// its batch is committed and before it is published.
     ///
     /// # Errors
-    /// `Storage`, `Damaged`, or `Missing` if `rows` lack a record.
+    /// `Storage`, `Damaged`, or `Missing` if `rows` lack a record that has to be read.
     pub fn measure(self, rows: FrozenRevisions) -> Result<RangeResult<FrozenRange>, Error> {
-        let Selection { query, mut revisions, count, revision } = self;
+        let Selection { query, mut records, more, count, revision } = self;
         if query.sort_target == SortTarget::Value {
-            sort_by_value(&rows, query.sort_order, &mut revisions)?;
+            let mut sorted = std::mem::take(&mut records).take(usize::MAX);
+            sort_by_value(&rows, query.sort_order, &mut sorted)?;
+            records = sorted.into_iter().take(query.limit()).collect();
         }
-        let more = revisions.len() > query.limit();
-        revisions.truncate(query.limit());
-        let kvs = FrozenRange::measure(rows, &query, &revisions)?;
+        let kvs = FrozenRange::measure(rows, &query, records)?;
         Ok(RangeResult { kvs, count, more, revision })
     }
 }
@@ -84,12 +79,34 @@ impl Reader<'_> {
     pub fn selection(&self, query: &RangeQuery) -> Result<Selection, Error> {
         let at = self.resolve(query.revision)?;
         let RangeResult { count, revision, .. } = self.result(self.count(&query.range(), at)?);
-        let mut revisions = self.candidates(Cursor::new(query.range(), at), query)?;
-        if query.sort_target != SortTarget::Value {
-            revisions.truncate(query.limit().saturating_add(1));
+        let mut cursor = Cursor::new(query.range(), at);
+        let (mut records, more) = if query.content == Content::CountOnly {
+            (RecordList::default(), false)
+        } else if query.is_plain() {
+            (self.record_list(&mut cursor, query.limit())?, count as u64 > query.limit() as u64)
+        } else {
+            let ranked = self.ranked(cursor, query)?;
+            let more = ranked.len() > query.limit();
+            let kept =
+                if query.sort_target == SortTarget::Value { usize::MAX } else { query.limit() };
+            (ranked.into_iter().take(kept).map(|(_, record)| record).collect(), more)
+        };
+        records.shrink_to_fit();
+        Ok(Selection { query: query.clone(), records, more, count, revision })
+    }
+
+    /// The records of the next keys, at most `limit` of them.
+    pub(crate) fn record_list(
+        &self,
+        cursor: &mut Cursor,
+        limit: usize,
+    ) -> Result<RecordList, Error> {
+        let mut records = RecordList::default();
+        while !cursor.is_done() && records.keys < limit {
+            let left = limit - records.keys;
+            cursor.step(self.store, left, |_, state| records.push(RecordRef::of(&state)))?;
         }
-        revisions.shrink_to_fit();
-        Ok(Selection { query: query.clone(), revisions, count, revision })
+        Ok(records)
     }
 
     /// The stored rows. They have every record that a later step of a cursor finds, as that fails
@@ -98,16 +115,14 @@ impl Reader<'_> {
         self.store.current().1.freeze_revisions()
     }
 
-    /// The revisions of the keys within the bounds, sorted as far as the index can.
-    fn candidates(&self, mut cursor: Cursor, query: &RangeQuery) -> Result<Vec<Revision>, Error> {
-        if query.content == Content::CountOnly {
-            return Ok(Vec::new());
-        }
+    /// The records of the keys within the bounds, sorted by a rank as far as the index can.
+    fn ranked(
+        &self,
+        mut cursor: Cursor,
+        query: &RangeQuery,
+    ) -> Result<Vec<(i64, RecordRef)>, Error> {
         let only_first = query.is_default_order() && !query.is_bounded();
         let limit = if only_first { query.limit().saturating_add(1) } else { usize::MAX };
-        if query.is_plain() {
-            return self.revisions(&mut cursor, limit);
-        }
         let sign = if query.sort_order == SortOrder::Descend { -1 } else { 1 };
         let mut found = Vec::new();
         while !cursor.is_done() && found.len() < limit {
@@ -120,63 +135,11 @@ impl Reader<'_> {
                     SortTarget::Value => 0,
                 };
                 if query.admits(state.revision.main, state.create_revision) {
-                    found.push((sign * rank, state.revision));
+                    found.push((sign * rank, RecordRef::of(&state)));
                 }
             })?;
         }
         found.sort_by_key(|(rank, _)| *rank);
-        Ok(found.into_iter().map(|(_, revision)| revision).collect())
+        Ok(found)
     }
-}
-
-/// A stable radix sort: by the first bytes of the values, and equal ones by their next bytes.
-fn sort_by_value(
-    rows: &FrozenRevisions,
-    order: SortOrder,
-    revisions: &mut [Revision],
-) -> Result<(), Error> {
-    let mut unsorted = vec![(0..revisions.len(), 0)];
-    while let Some((range, offset)) = unsorted.pop() {
-        let mut start = range.start;
-        let part = &mut revisions[range];
-        let width = (SORTED_BYTES / part.len().max(1)).max(16);
-        let mut digits: Vec<(Box<[u8]>, Revision)> =
-            part.iter().map(|revision| (Box::default(), *revision)).collect();
-        let wanted = digits.iter_mut().map(|(digit, revision)| (*revision, digit)).collect();
-        visit(rows, wanted, |revision, record, digit| {
-            let rest = &parse(revision, record)?.value[offset..];
-            **digit = rest[..rest.len().min(width)].into();
-            Ok(())
-        })?;
-        digits.sort_by(
-            |(a, _), (b, _)| if order == SortOrder::Descend { b.cmp(a) } else { a.cmp(b) },
-        );
-        part.iter_mut().zip(&digits).for_each(|(place, (_, revision))| *place = *revision);
-        for equal in digits.chunk_by(|(a, _), (b, _)| a == b) {
-            if equal.len() > 1 && equal[0].0.len() == width {
-                // Without this, long equal values would be read once for each digit.
-                let is_stuck = equal.len() == part.len();
-                let next = if is_stuck { common_value_bytes(rows, part)? } else { offset + width };
-                unsorted.push((start..start + equal.len(), next));
-            }
-            start += equal.len();
-        }
-    }
-    Ok(())
-}
-
-/// The length of the prefix that the values of all `revisions` share.
-fn common_value_bytes(rows: &FrozenRevisions, revisions: &[Revision]) -> Result<usize, Error> {
-    let (first, common) = (OnceLock::new(), AtomicUsize::new(usize::MAX));
-    visit(
-        rows,
-        revisions.iter().map(|revision| (*revision, ())).collect(),
-        |revision, record, ()| {
-            let value = parse(revision, record)?.value;
-            common
-                .fetch_min(common_prefix_len(first.get_or_init(|| value.to_vec()), value), Relaxed);
-            Ok(())
-        },
-    )?;
-    Ok(common.into_inner())
 }

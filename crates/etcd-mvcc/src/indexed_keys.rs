@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::cursor::Cursor;
 use crate::index::KeyState;
 use crate::store::Store;
-use crate::{Error, Revision, record};
+use crate::{Error, record};
 
 /// The keys of a range that are not read yet, in key order.
 #[derive(Debug, Clone)]
@@ -22,7 +22,7 @@ impl IndexedKeys {
     pub(crate) fn read(
         &mut self,
         limit: usize,
-        mut take: impl FnMut(Revision, &[u8]),
+        mut take: impl FnMut(&KeyState, &[u8]),
     ) -> Result<(), Error> {
         let (mut read, mut encoded) = (0, Vec::new());
         while !self.cursor.is_done() && read < limit {
@@ -31,7 +31,7 @@ impl IndexedKeys {
                 encoded.clear();
                 let main = revision.main;
                 record::encode_without_value(key, create_revision, main, version, &mut encoded);
-                take(revision, &encoded);
+                take(&state, &encoded);
                 read += 1;
             })?;
         }

@@ -5,13 +5,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::{Builder, available_parallelism};
 
 use etcd_storage::{RowSummary, Storage, Summaries, Table};
+use parking_lot::Mutex;
 
-use crate::Error;
 use crate::index::{Change, Index, TreeBuilder};
-use crate::merge::merge;
+use crate::merge::{merge, partition};
 use crate::record::{self, Record};
 use crate::revision::{Kind, RecordKey};
 use crate::sorted_run::{RunBuilder, SortedRun};
+use crate::{Error, parallel};
 
 /// The key in `Table::Meta` of the last scheduled compaction. Its value is a record key with sub 0.
 pub(crate) const SCHEDULED: &[u8] = b"scheduledCompactRev";
@@ -22,6 +23,8 @@ pub(crate) const FINISHED: &[u8] = b"finishedCompactRev";
 const RUN_BYTES: usize = 4 << 20;
 /// The maximum number of reader threads.
 const READERS_MAX: usize = 8;
+/// The keys are merged in this many ranges for each thread, so that all threads end at about one time.
+const RANGES_PER_THREAD: usize = 4;
 
 /// The result of reading all records.
 #[derive(Debug)]
@@ -82,11 +85,24 @@ fn read_all(storage: &Storage, run_bytes: usize) -> Result<(TreeBuilder, i64), E
         }
         Ok::<_, Error>(runs)
     })?;
-    let (mut tree, mut last) = (TreeBuilder::default(), 0);
-    merge(runs, |key, revision, change| {
-        last = last.max(revision.main);
-        tree.push(key, revision, change);
-    });
+    build(partition(runs, processors.min(READERS_MAX) * RANGES_PER_THREAD))
+}
+
+/// Merges each range of keys into leaves, on several threads. Also returns the last main revision.
+fn build(ranges: Vec<Vec<SortedRun>>) -> Result<(TreeBuilder, i64), Error> {
+    let ranges: Vec<_> = ranges.into_iter().map(Mutex::new).enumerate().collect();
+    let mut built = parallel::read_parts(&ranges, |(number, runs)| {
+        let (mut tree, mut last) = (TreeBuilder::default(), 0);
+        merge(std::mem::take(&mut runs.lock()), |key, revision, change| {
+            last = last.max(revision.main);
+            tree.push(key, revision, change);
+        });
+        Ok((*number, tree, last))
+    })?;
+    built.sort_unstable_by_key(|(number, ..)| *number);
+    let last = built.iter().map(|(.., last)| *last).max().unwrap_or(0);
+    let mut tree = TreeBuilder::default();
+    built.into_iter().for_each(|(_, greater, _)| tree.append(greater));
     Ok((tree, last))
 }
 
@@ -124,7 +140,7 @@ fn add_row(run: &mut RunBuilder, row: RowSummary<'_>) -> Result<(), &'static str
     }
     let Record { key, create_revision, version, lease, .. } = Record::parse(row.summary)?;
     let change = match kind {
-        Kind::Put => Change::Load { create_revision, version, lease },
+        Kind::Put => Change::Load { create_revision, version, lease, bytes: row.value_len },
         Kind::Tombstone => Change::Tombstone,
     };
     run.push(key, revision, change);

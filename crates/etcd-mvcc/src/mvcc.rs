@@ -8,7 +8,6 @@ use etcd_storage::Storage;
 
 use crate::compactor::{Compactor, CompactorOptions};
 use crate::cursor::Cursor;
-use crate::fetch::ByteLimit;
 use crate::hash;
 use crate::hash_cache::KeyValueHash;
 use crate::history::{self, History, HistoryLimits};
@@ -90,7 +89,7 @@ impl Mvcc {
         Ok(RangeResult { kvs, count, more, revision })
     }
 
-    /// Executes a range query, and returns `None` as soon as the key-values have more than `limit`
+    /// Executes a range query, or returns `None` without a read if the key-values have more than `limit`
     /// bytes. The limit does not apply to queries that sort, filter or return no values.
     ///
     /// # Errors
@@ -99,27 +98,6 @@ impl Mvcc {
         &self,
         query: &RangeQuery,
         limit: usize,
-    ) -> Result<Option<RangeResult<KeyValues>>, Error> {
-        self.limited_range(query, ByteLimit::Exact(limit))
-    }
-
-    /// Like [`Mvcc::range_within`], but also returns `None` if the first key-values suggest that
-    /// all would exceed `limit`. So little is read in vain.
-    ///
-    /// # Errors
-    /// As [`Reader::range`].
-    pub fn range_if_short(
-        &self,
-        query: &RangeQuery,
-        limit: usize,
-    ) -> Result<Option<RangeResult<KeyValues>>, Error> {
-        self.limited_range(query, ByteLimit::Estimated(limit))
-    }
-
-    fn limited_range(
-        &self,
-        query: &RangeQuery,
-        limit: ByteLimit,
     ) -> Result<Option<RangeResult<KeyValues>>, Error> {
         if query.is_plain() && query.content == Content::Full {
             self.reader().range_within(query, limit)

@@ -3,7 +3,6 @@
 use bytes::{Bytes, BytesMut};
 
 use crate::cursor::{Cursor, STEP_KEYS};
-use crate::fetch::ByteLimit;
 use crate::fields::{FieldWriter, Fields};
 use crate::index::KeyState;
 use crate::query::{Content, KeyValues, RangeQuery, RangeResult, SortOrder, SortTarget};
@@ -49,21 +48,38 @@ impl Reader<'_> {
         Ok(result)
     }
 
-    /// Executes a plain query for whole key-values; `None` if they exceed `limit`.
+    /// Executes a plain query for whole key-values; `None` if they exceed `limit` bytes.
     /// There must be no pending records.
     pub(crate) fn range_within(
         &self,
         query: &RangeQuery,
-        limit: ByteLimit,
+        limit: usize,
     ) -> Result<Option<RangeResult<KeyValues>>, Error> {
         let at = self.resolve(query.revision)?;
         let range = query.range();
         let count = self.count(&range, at)?;
-        let revisions = self.revisions(&mut Cursor::new(range, at), query.limit())?;
-        let Some(fields) = self.fields_within(at, &revisions, limit)? else { return Ok(None) };
+        let fields = self.fields_within(&mut Cursor::new(range, at), query.limit(), limit)?;
+        let Some(fields) = fields else { return Ok(None) };
         let RangeResult { count, revision, .. } = self.result(count);
         let more = fields.keys as i64 != count;
         Ok(Some(RangeResult { kvs: KeyValues::Fields(fields), count, more, revision }))
+    }
+
+    /// The length of the records of the first keys of a query, up to its limit. It ignores the sort
+    /// order and the bounds, and reads only the index.
+    ///
+    /// # Errors
+    /// As [`Reader::range`].
+    pub fn record_bytes(&self, query: &RangeQuery) -> Result<usize, Error> {
+        let mut cursor = Cursor::new(query.range(), self.resolve(query.revision)?);
+        let (mut left, mut bytes) = (query.limit(), 0);
+        while !cursor.is_done() && left > 0 {
+            cursor.step(self.store, left, |_, state| {
+                left -= 1;
+                bytes += state.record_bytes as usize;
+            })?;
+        }
+        Ok(bytes)
     }
 
     pub(crate) fn result(&self, count: u64) -> RangeResult {
@@ -128,18 +144,38 @@ impl Reader<'_> {
         Ok(Fields::new(writer.finish(), keys))
     }
 
-    /// The revisions of the next keys, at most `limit` of them.
-    pub(crate) fn revisions(
+    /// The whole key-values of the next keys, at most `limit` of them. Returns `None`, and reads no
+    /// record, if they exceed `bytes`. There must be no pending records.
+    pub(crate) fn fields_within(
         &self,
         cursor: &mut Cursor,
         limit: usize,
-    ) -> Result<Vec<Revision>, Error> {
-        let mut revisions = Vec::with_capacity(limit.min(STEP_KEYS));
-        while !cursor.is_done() && revisions.len() < limit {
-            let left = limit - revisions.len();
-            cursor.step(self.store, left, |_, state| revisions.push(state.revision))?;
+        bytes: usize,
+    ) -> Result<Option<Fields>, Error> {
+        let (revisions, found_bytes) = self.revisions_until(cursor, limit, bytes)?;
+        (found_bytes <= bytes).then(|| self.fields(cursor.revision(), revisions)).transpose()
+    }
+
+    /// The revisions of the next keys, at most `limit` of them.
+    fn revisions(&self, cursor: &mut Cursor, limit: usize) -> Result<Vec<Revision>, Error> {
+        Ok(self.revisions_until(cursor, limit, usize::MAX)?.0)
+    }
+
+    /// Also returns the length of their records, and stops early once that exceeds `bytes`.
+    fn revisions_until(
+        &self,
+        cursor: &mut Cursor,
+        limit: usize,
+        bytes: usize,
+    ) -> Result<(Vec<Revision>, usize), Error> {
+        let (mut revisions, mut found_bytes) = (Vec::with_capacity(limit.min(STEP_KEYS)), 0);
+        while !cursor.is_done() && revisions.len() < limit && found_bytes <= bytes {
+            cursor.step(self.store, limit - revisions.len(), |_, state| {
+                revisions.push(state.revision);
+                found_bytes += state.record_bytes as usize;
+            })?;
         }
-        Ok(revisions)
+        Ok((revisions, found_bytes))
     }
 
     /// The keys of the cursor's next step that are within the bounds.

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use crate::Error;
 use crate::cursor::Cursor;
-use crate::fetch::ByteLimit;
 use crate::fields::Fields;
 use crate::frozen_range::FrozenRange;
 use crate::query::{Content, RangeQuery};
@@ -96,8 +95,7 @@ impl RangePages {
             Some(page)
                 .filter(|page| page.chunks.iter().map(|chunk| chunk.len()).sum::<usize>() <= bytes)
         } else {
-            let revisions = reader.revisions(&mut cursor, limit)?;
-            reader.fields_within(cursor.revision(), &revisions, ByteLimit::Exact(bytes))?
+            reader.fields_within(&mut cursor, limit, bytes)?
         };
         if let Some(page) = &page {
             self.cursor = cursor;
@@ -113,8 +111,8 @@ impl RangePages {
     pub fn next_frozen(&mut self, limit: usize) -> Result<FrozenRange, Error> {
         let reader = Reader::new(&self.store);
         let rows = reader.freeze();
-        let revisions = reader.revisions(&mut self.cursor, limit.max(1).min(self.left))?;
-        self.left -= revisions.len();
-        FrozenRange::measure(rows, &self.query, &revisions)
+        let records = reader.record_list(&mut self.cursor, limit.max(1).min(self.left))?;
+        self.left -= records.keys;
+        FrozenRange::measure(rows, &self.query, records)
     }
 }

@@ -4,7 +4,6 @@ use bytes::Bytes;
 use etcd_storage::Table;
 
 use crate::cursor::Cursor;
-use crate::fetch::ByteLimit;
 use crate::fields::Fields;
 use crate::index::KeyState;
 use crate::pending::{EMPTY, Pending};
@@ -153,17 +152,6 @@ impl<'a> Reader<'a> {
     pub(crate) fn fields(&self, at: i64, revisions: Vec<Revision>) -> Result<Fields, Error> {
         fetch::fields(&self.store.storage(), revisions)
             .map_err(|error| self.or_compacted(error, at))
-    }
-
-    /// Like [`Reader::fields`], but `None` if the records exceed `limit`.
-    pub(crate) fn fields_within(
-        &self,
-        at: i64,
-        revisions: &[Revision],
-        limit: ByteLimit,
-    ) -> Result<Option<Fields>, Error> {
-        let fields = fetch::fields_within(&self.store.storage(), revisions, limit);
-        fields.map_err(|error| self.or_compacted(error, at))
     }
 
     /// Replaces `Missing` by `Compacted` if a compaction has overtaken the read at `at`.

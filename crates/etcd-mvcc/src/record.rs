@@ -4,7 +4,9 @@
 //! must be the same, as the hash of a store covers them.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use prost::encoding::{WireType, decode_varint, encode_key, encode_varint, int64};
+use prost::encoding::{
+    WireType, decode_varint, encode_key, encode_varint, encoded_len_varint, int64, key_len,
+};
 
 const KEY: u32 = 1;
 const CREATE_REVISION: u32 = 2;
@@ -78,6 +80,29 @@ pub(crate) fn encode(record: &Record<'_>, buffer: &mut Vec<u8>) {
     encode_number(LEASE, lease, buffer);
 }
 
+/// The length of an encoded record.
+pub(crate) fn encoded_len(record: &Record<'_>) -> u32 {
+    let Record { key, create_revision, mod_revision, version, value, lease } = *record;
+    let bytes = |tag, bytes: &[u8]| match bytes.len() {
+        0 => 0,
+        len => key_len(tag) + encoded_len_varint(len as u64) + len,
+    };
+    let len = u32::try_from(bytes(KEY, key) + bytes(VALUE, value));
+    len.expect("a record takes less than 4 GiB")
+        + generation_bytes(create_revision, version)
+        + number_bytes(MOD_REVISION, mod_revision)
+        + number_bytes(LEASE, lease)
+}
+
+/// What the create revision and the version add to the length of a record.
+pub(crate) fn generation_bytes(create_revision: i64, version: i64) -> u32 {
+    number_bytes(CREATE_REVISION, create_revision) + number_bytes(VERSION, version)
+}
+
+fn number_bytes(tag: u32, number: i64) -> u32 {
+    if number == 0 { 0 } else { int64::encoded_len(tag, &number) as u32 }
+}
+
 /// Appends what the index needs of a stored record. An invalid one is kept whole, so that the reader
 /// reports it. Index files store the result, so it must not change.
 pub(crate) fn summarize(stored: &[u8], summary: &mut Vec<u8>) {
@@ -146,6 +171,7 @@ mod tests {
         let mut buffer = Vec::new();
         encode(&record, &mut buffer);
         assert_eq!(buffer, kv.encode_to_vec());
+        assert_eq!(encoded_len(&record) as usize, buffer.len());
         buffer.into()
     }
 

@@ -1,5 +1,6 @@
 //! Sorts a part of the changes of a store by key, and packs them in memory.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 
 use prost::encoding::{decode_varint, encode_varint};
@@ -11,7 +12,7 @@ use crate::index::Change;
 /// A run is packed into chunks of about this length, which the merge frees as it goes.
 const CHUNK_BYTES: usize = 16 << 10;
 /// The maximum length of the numbers of a packed change.
-const NUMBERS_BYTES_MAX: usize = 70;
+const NUMBERS_BYTES_MAX: usize = 80;
 /// How many bytes of the keys one pass of the sort compares.
 const DIGIT_BYTES: usize = 11;
 /// How many changes are fetched into the processor's cache at a time.
@@ -42,23 +43,29 @@ impl RunBuilder {
 
     /// Takes all changes. Each key is packed without the prefix that it shares with the one before.
     pub(crate) fn take_sorted(&mut self) -> SortedRun {
-        let (mut chunks, mut before) = (Vec::<Vec<u8>>::new(), &[][..]);
+        let (mut chunks, mut before) = (VecDeque::<Chunk>::new(), &[][..]);
         for (key, Revision { main, sub }, change) in
             self.order().chunks(PREFETCH_CHANGES).flat_map(|it| self.prefetch(it))
         {
             let shared = common_prefix_len(key, before);
             let room = key.len() - shared + NUMBERS_BYTES_MAX;
-            if chunks.last().is_none_or(|chunk| chunk.capacity() - chunk.len() < room) {
-                chunks.push(Vec::with_capacity(CHUNK_BYTES.max(room)));
+            if chunks.back().is_none_or(|last| last.packed.capacity() - last.packed.len() < room) {
+                let packed = Vec::with_capacity(CHUNK_BYTES.max(room));
+                chunks.push_back(Chunk { before: before.to_vec(), packed });
             }
-            let chunk = chunks.last_mut().expect("there is one now");
+            let chunk = &mut chunks.back_mut().expect("there is one now").packed;
             encode_varint(shared as u64, chunk);
             encode_varint((key.len() - shared) as u64, chunk);
             chunk.extend_from_slice(&key[shared..]);
             let numbers: &[i64] = match change {
-                Change::Load { create_revision, version, lease } => {
-                    &[main, sub * 2, main.wrapping_sub(create_revision), version, lease]
-                }
+                Change::Load { create_revision, version, lease, bytes } => &[
+                    main,
+                    sub * 2,
+                    main.wrapping_sub(create_revision),
+                    version,
+                    lease,
+                    bytes.into(),
+                ],
                 Change::Tombstone => &[main, sub * 2 + 1],
                 Change::Put { .. } => unreachable!("stored puts have their version"),
             };
@@ -67,9 +74,7 @@ impl RunBuilder {
         }
         self.keys.clear();
         self.changes.clear();
-        chunks.reverse();
-        let (revision, change) = (Revision::default(), Change::Tombstone);
-        SortedRun { key: Vec::new(), revision, change, chunks, offset: 0 }
+        SortedRun { chunks }
     }
 
     fn key(&self, index: usize) -> &[u8] {
@@ -120,28 +125,98 @@ impl RunBuilder {
     }
 }
 
-/// Changes in the order of key and revision, of which one is unpacked.
+/// One or more packed changes.
+struct Chunk {
+    /// The key of the change before them, from which their first key takes its prefix.
+    before: Vec<u8>,
+    packed: Vec<u8>,
+}
+
+/// Packed changes in the order of key and revision.
+#[derive(Default)]
 pub(crate) struct SortedRun {
-    pub(crate) key: Vec<u8>,
-    pub(crate) revision: Revision,
-    pub(crate) change: Change,
-    /// The next chunk is the last one.
-    chunks: Vec<Vec<u8>>,
-    offset: usize,
+    chunks: VecDeque<Chunk>,
 }
 
 impl SortedRun {
+    /// A key for each chunk. So they are distributed as the changes are.
+    pub(crate) fn samples(&self) -> impl Iterator<Item = &[u8]> {
+        self.chunks.iter().skip(1).map(|chunk| &chunk.before[..])
+    }
+
+    /// Takes the changes of `key` and of all greater keys.
+    pub(crate) fn split_off(&mut self, key: &[u8]) -> SortedRun {
+        let at = self.chunks.partition_point(|chunk| &chunk.before[..] < key);
+        let mut chunks = self.chunks.split_off(at);
+        // Only the last chunk that stays can have changes of both sides.
+        let Some(Chunk { before, mut packed }) = self.chunks.pop_back() else {
+            return SortedRun { chunks };
+        };
+        let (mut change, mut left) = (Unpacked::after(before.clone()), &packed[..]);
+        let (mut last_key, mut end) = (before.clone(), 0);
+        while !left.is_empty() {
+            change.unpack(&mut left);
+            if &change.key[..] >= key {
+                chunks.push_front(Chunk { before: last_key, packed: packed.split_off(end) });
+                break;
+            }
+            last_key.clone_from(&change.key);
+            end = packed.len() - left.len();
+        }
+        if end > 0 {
+            self.chunks.push_back(Chunk { before, packed });
+        }
+        SortedRun { chunks }
+    }
+
+    pub(crate) fn into_reader(self) -> RunReader {
+        let before = self.chunks.front().map(|chunk| chunk.before.clone()).unwrap_or_default();
+        RunReader { current: Unpacked::after(before), rest: self, packed: Vec::new(), offset: 0 }
+    }
+}
+
+/// Unpacks the changes of a run, and frees its chunks as it goes.
+pub(crate) struct RunReader {
+    pub(crate) current: Unpacked,
+    packed: Vec<u8>,
+    offset: usize,
+    rest: SortedRun,
+}
+
+impl RunReader {
     /// Unpacks the next change. Returns how many bytes its key shares with the one before; `None` at the end.
     pub(crate) fn advance(&mut self) -> Option<usize> {
-        let chunk = self.chunks.last()?;
-        let mut left = &chunk[self.offset..];
+        if self.offset == self.packed.len() {
+            (self.packed, self.offset) = (self.rest.chunks.pop_front()?.packed, 0);
+        }
+        let mut left = &self.packed[self.offset..];
+        let shared = self.current.unpack(&mut left);
+        self.offset = self.packed.len() - left.len();
+        Some(shared)
+    }
+}
+
+pub(crate) struct Unpacked {
+    pub(crate) key: Vec<u8>,
+    pub(crate) revision: Revision,
+    pub(crate) change: Change,
+}
+
+impl Unpacked {
+    /// Is ready to unpack the change after one of `key`.
+    fn after(key: Vec<u8>) -> Unpacked {
+        Unpacked { key, revision: Revision::default(), change: Change::Tombstone }
+    }
+
+    /// Becomes the first change of `left`. Returns how many bytes of the key stay.
+    fn unpack(&mut self, left: &mut &[u8]) -> usize {
         let number = |left: &mut &[u8]| decode_varint(left).expect("it was packed here");
-        let shared = number(&mut left) as usize;
+        let shared = number(left) as usize;
         self.key.truncate(shared);
-        let len = number(&mut left) as usize;
+        let len = number(left) as usize;
         self.key.extend_from_slice(&left[..len]);
-        left = &left[len..];
-        let mut next = || number(&mut left).cast_signed();
+        *left = &left[len..];
+        let mut next = || number(left).cast_signed();
         let (main, sub_and_kind) = (next(), next());
         self.revision = Revision { main, sub: sub_and_kind / 2 };
         self.change = match sub_and_kind % 2 {
@@ -149,14 +224,10 @@ impl SortedRun {
                 create_revision: main.wrapping_sub(next()),
                 version: next(),
                 lease: next(),
+                bytes: next() as u32,
             },
             _ => Change::Tombstone,
         };
-        self.offset = chunk.len() - left.len();
-        if left.is_empty() {
-            self.chunks.pop();
-            self.offset = 0;
-        }
-        Some(shared)
+        shared
     }
 }

@@ -226,12 +226,14 @@ impl WriteTxn<'_> {
         let revision = self.next_revision();
         self.operations.puts += 1;
         self.operations.put_bytes += (key.len() + value.len()) as u64;
-        let changed = self.writer.change(key, revision, Change::Put { lease });
-        let KeyState { create_revision, version, .. } =
+        let record = Record { key, mod_revision: revision.main, value, lease, ..Record::default() };
+        let change = Change::Put { lease, bytes: record::encoded_len(&record) };
+        let changed = self.writer.change(key, revision, change);
+        let KeyState { create_revision, version, record_bytes, .. } =
             changed.after.expect("a put makes its key live");
-        let mod_revision = revision.main;
-        let record = Record { key, create_revision, mod_revision, version, value, lease };
+        let record = Record { create_revision, version, ..record };
         let record = self.writer.pending.push(revision, &record);
+        debug_assert_eq!(record.len(), record_bytes as usize);
         self.batch.put(Table::Key, &revision.put_key(), record);
         if let Some(events) = &mut self.events {
             let record = Bytes::copy_from_slice(record);

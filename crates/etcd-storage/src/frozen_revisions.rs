@@ -25,12 +25,6 @@ impl FrozenRevisions {
         FrozenRevisions { contents: generation.revisions.contents(), generation }
     }
 
-    /// The length of a value, from the block index and without a read. Returns `None` unless the
-    /// row is alone in its block, as most rows of 4 KiB or more are.
-    pub fn indexed_value_len(&self, key: &[u8]) -> Option<usize> {
-        self.contents.indexed_value_len(key)
-    }
-
     /// Scans like [`Storage::scan_with_seeks`](crate::Storage::scan_with_seeks).
     pub fn scan(
         &self,

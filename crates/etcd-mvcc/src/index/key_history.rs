@@ -1,7 +1,9 @@
 //! The history of one key: its changes that are not yet compacted.
 
-use crate::Revision;
+use std::num::NonZeroU32;
+
 use crate::revision::Kind;
+use crate::{Revision, record};
 
 /// The state of a live key at some revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,18 +17,40 @@ pub struct KeyState {
     /// The lease of the last put; zero for none. It is `None` for older puts, whose leases are only
     /// in their records.
     pub(crate) lease: Option<i64>,
+    /// The length of the last put's record.
+    pub(crate) record_bytes: u32,
 }
 
 /// A change of a key.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Change {
-    /// A put; `lease` is zero for none.
-    Put { lease: i64 },
+    /// A put; `lease` is zero for none. `bytes` is the length of its record without the create
+    /// revision and the version, which only the history knows.
+    Put { lease: i64, bytes: u32 },
     /// A delete.
     Tombstone,
     /// A put that is read from storage. The create revision and the version are those of its
-    /// record, as earlier puts may be compacted.
-    Load { create_revision: i64, version: i64, lease: i64 },
+    /// record, as earlier puts may be compacted. `bytes` is the length of the whole record.
+    Load { create_revision: i64, version: i64, lease: i64, bytes: u32 },
+}
+
+/// The length of a record. It is stored plus one, so that zero is free for the tag of an enum.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct RecordLen(NonZeroU32);
+
+impl RecordLen {
+    fn new(bytes: u32) -> RecordLen {
+        RecordLen(NonZeroU32::MIN.saturating_add(bytes))
+    }
+
+    /// That of a [`Change::Put`] with `bytes`.
+    fn of_put(bytes: u32, create_revision: i64, version: i64) -> RecordLen {
+        RecordLen::new(bytes + record::generation_bytes(create_revision, version))
+    }
+
+    fn get(self) -> u32 {
+        self.0.get() - 1
+    }
 }
 
 /// The changes of one key, oldest first. It is what etcd calls a `keyIndex`.
@@ -42,6 +66,7 @@ pub(crate) enum KeyHistory {
     One {
         /// `Revision::sub`.
         sub: u32,
+        len: RecordLen,
         /// `Revision::main`.
         main: i64,
         create_revision: i64,
@@ -67,17 +92,22 @@ pub(crate) struct Changes {
     tombstones: Vec<u32>,
 }
 
-/// The revision of a change, in 16 bytes.
+/// The revision of a change and the length of its record, in 16 bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct KeyRevision {
     main: i64,
     sub: u32,
-    kind: Kind,
+    /// `None` for a tombstone.
+    len: Option<RecordLen>,
 }
 
 impl KeyRevision {
-    fn new(revision: Revision, kind: Kind) -> KeyRevision {
-        KeyRevision { main: revision.main, sub: narrow(revision.sub), kind }
+    fn new(revision: Revision, len: Option<RecordLen>) -> KeyRevision {
+        KeyRevision { main: revision.main, sub: narrow(revision.sub), len }
+    }
+
+    fn kind(self) -> Kind {
+        if self.len.is_some() { Kind::Put } else { Kind::Tombstone }
     }
 
     fn revision(self) -> Revision {
@@ -93,19 +123,21 @@ fn narrow(sub: i64) -> u32 {
 impl KeyHistory {
     /// A history with one change.
     pub(super) fn new(revision: Revision, change: Change) -> KeyHistory {
-        let Revision { main, sub } = revision;
+        let (main, sub) = (revision.main, narrow(revision.sub));
         match change {
-            Change::Put { lease } => {
-                KeyHistory::One { main, sub: narrow(sub), create_revision: main, version: 1, lease }
+            Change::Put { lease, bytes } => {
+                let len = RecordLen::of_put(bytes, main, 1);
+                KeyHistory::One { main, sub, len, create_revision: main, version: 1, lease }
             }
-            Change::Load { create_revision, version, lease } => {
-                KeyHistory::One { main, sub: narrow(sub), create_revision, version, lease }
+            Change::Load { create_revision, version, lease, bytes } => {
+                let len = RecordLen::new(bytes);
+                KeyHistory::One { main, sub, len, create_revision, version, lease }
             }
             Change::Tombstone => KeyHistory::Many(Box::new(Changes {
                 create_revision: 0,
                 version: 0,
                 lease: 0,
-                revisions: vec![KeyRevision::new(revision, Kind::Tombstone)],
+                revisions: vec![KeyRevision::new(revision, None)],
                 tombstones: vec![0],
             })),
         }
@@ -113,17 +145,24 @@ impl KeyHistory {
 
     /// Adds a change, which must be newer than all others.
     pub(super) fn push(&mut self, revision: Revision, change: Change) {
-        let (kind, lease) = match change {
-            Change::Put { lease } | Change::Load { lease, .. } => (Kind::Put, lease),
-            Change::Tombstone => (Kind::Tombstone, 0),
+        let (len, lease) = match change {
+            Change::Put { lease, bytes } => {
+                let len = match self.newest() {
+                    Some(last) => RecordLen::of_put(bytes, last.create_revision, last.version + 1),
+                    None => RecordLen::of_put(bytes, revision.main, 1),
+                };
+                (Some(len), lease)
+            }
+            Change::Load { lease, bytes, .. } => (Some(RecordLen::new(bytes)), lease),
+            Change::Tombstone => (None, 0),
         };
         let changes = self.make_many();
         debug_assert!(changes.last().revision() < revision, "changes come in revision order");
-        if kind == Kind::Tombstone {
+        if len.is_none() {
             let index = u32::try_from(changes.revisions.len());
             changes.tombstones.push(index.expect("fewer than 2^32 changes"));
         }
-        changes.revisions.push(KeyRevision::new(revision, kind));
+        changes.revisions.push(KeyRevision::new(revision, len));
         changes.lease = lease;
     }
 
@@ -165,12 +204,15 @@ impl KeyHistory {
     /// The state of the key after its newest change; `None` if that is a tombstone.
     pub(crate) fn newest(&self) -> Option<KeyState> {
         match self {
-            &KeyHistory::One { main, sub, create_revision, version, lease } => Some(KeyState {
-                revision: Revision { main, sub: i64::from(sub) },
-                create_revision,
-                version,
-                lease: Some(lease),
-            }),
+            &KeyHistory::One { main, sub, len, create_revision, version, lease } => {
+                Some(KeyState {
+                    revision: Revision { main, sub: i64::from(sub) },
+                    create_revision,
+                    version,
+                    lease: Some(lease),
+                    record_bytes: len.get(),
+                })
+            }
             KeyHistory::Many(changes) => changes.state(changes.revisions.len() - 1),
         }
     }
@@ -179,7 +221,7 @@ impl KeyHistory {
     pub(crate) fn is_live(&self) -> bool {
         match self {
             KeyHistory::One { .. } => true,
-            KeyHistory::Many(changes) => changes.last().kind == Kind::Put,
+            KeyHistory::Many(changes) => changes.last().kind() == Kind::Put,
         }
     }
 
@@ -214,18 +256,18 @@ impl KeyHistory {
         let KeyHistory::Many(changes) = self else { return false };
         changes.compact(revision, dropped);
         let &[only] = &changes.revisions[..] else { return changes.revisions.is_empty() };
-        if let Some(KeyState { create_revision, version, .. }) = changes.state(0) {
-            let (main, sub, lease) = (only.main, only.sub, changes.lease);
-            *self = KeyHistory::One { sub, main, create_revision, version, lease };
+        if let (Some(state), KeyRevision { main, sub, len: Some(len) }) = (changes.state(0), only) {
+            let (KeyState { create_revision, version, .. }, lease) = (state, changes.lease);
+            *self = KeyHistory::One { sub, len, main, create_revision, version, lease };
         }
         false
     }
 
     fn make_many(&mut self) -> &mut Changes {
-        if let &mut KeyHistory::One { main, sub, create_revision, version, lease } = self {
+        if let &mut KeyHistory::One { main, sub, len, create_revision, version, lease } = self {
             // Few keys change more than once between two compactions.
             let mut revisions = Vec::with_capacity(2);
-            revisions.push(KeyRevision { main, sub, kind: Kind::Put });
+            revisions.push(KeyRevision { main, sub, len: Some(len) });
             let tombstones = Vec::new();
             let changes = Changes { create_revision, version, lease, revisions, tombstones };
             *self = KeyHistory::Many(Box::new(changes));
@@ -245,9 +287,7 @@ impl Changes {
     /// The state of the key after the change at `index`; `None` if that is a tombstone.
     fn state(&self, index: usize) -> Option<KeyState> {
         let change = self.revisions[index];
-        if change.kind == Kind::Tombstone {
-            return None;
-        }
+        let record_bytes = change.len?.get();
         let earlier_tombstones = self.tombstones.partition_point(|&other| (other as usize) < index);
         let (create_revision, version) = match earlier_tombstones.checked_sub(1) {
             None => (self.create_revision, self.version + index as i64),
@@ -257,7 +297,13 @@ impl Changes {
             }
         };
         let lease = (index + 1 == self.revisions.len()).then_some(self.lease);
-        Some(KeyState { revision: change.revision(), create_revision, version, lease })
+        Some(KeyState {
+            revision: change.revision(),
+            create_revision,
+            version,
+            lease,
+            record_bytes,
+        })
     }
 
     fn compact(&mut self, revision: i64, dropped: &mut Vec<(Revision, Kind)>) {
@@ -270,7 +316,7 @@ impl Changes {
             state.map_or((0, 0), |state| (state.create_revision, state.version));
         let kept = self.revisions.split_off(first);
         let old = std::mem::replace(&mut self.revisions, kept);
-        dropped.extend(old.into_iter().map(|change| (change.revision(), change.kind)));
+        dropped.extend(old.into_iter().map(|change| (change.revision(), change.kind())));
         self.tombstones.retain(|&index| index as usize >= first);
         for index in &mut self.tombstones {
             *index -= u32::try_from(first).expect("fewer than 2^32 changes");
@@ -281,7 +327,7 @@ impl Changes {
     fn first_kept(&self, revision: i64) -> usize {
         let visible = self.revisions.partition_point(|change| change.main <= revision);
         let Some(mut first) = visible.checked_sub(1) else { return 0 };
-        let is_tombstone = |index: usize| self.revisions[index].kind == Kind::Tombstone;
+        let is_tombstone = |index: usize| self.revisions[index].kind() == Kind::Tombstone;
         if is_tombstone(first) && self.revisions[first].main < revision {
             return visible;
         }
@@ -297,7 +343,7 @@ impl Changes {
 mod tests {
     use super::*;
 
-    const PUT: Change = Change::Put { lease: 0 };
+    const PUT: Change = Change::Put { lease: 0, bytes: 10 };
 
     fn history_of(changes: &[(i64, i64, Change)]) -> KeyHistory {
         let at = |&(main, sub, change): &(i64, i64, Change)| (Revision { main, sub }, change);
@@ -321,8 +367,24 @@ mod tests {
     }
 
     #[test]
-    fn a_single_put_needs_40_bytes() {
-        assert_eq!(size_of::<KeyHistory>(), 40);
+    fn a_single_put_needs_40_bytes_and_each_other_change_16() {
+        assert_eq!((size_of::<KeyHistory>(), size_of::<KeyRevision>()), (40, 16));
+    }
+
+    #[test]
+    fn the_length_of_a_record_includes_its_create_revision_and_version() {
+        let load = Change::Load { create_revision: 2, version: 126, lease: 0, bytes: 0 };
+        let mut history = history_of(&[
+            (200, 0, load),
+            (201, 0, PUT),
+            (202, 0, PUT),
+            (203, 0, Change::Tombstone),
+            (20_000, 0, PUT),
+        ]);
+        let lengths = [200, 201, 202, 20_000].map(|at| history.at(at).unwrap().record_bytes);
+        assert_eq!(lengths, [0, 10 + 2 + 2, 10 + 2 + 3, 10 + 4 + 2]);
+        dropped(&mut history, 20_000);
+        assert_eq!(history.newest().unwrap().record_bytes, lengths[3]);
     }
 
     #[test]
@@ -331,7 +393,7 @@ mod tests {
             (2, 0, PUT),
             (4, 0, PUT),
             (6, 0, Change::Tombstone),
-            (8, 0, Change::Put { lease: 5 }),
+            (8, 0, Change::Put { lease: 5, bytes: 10 }),
             (9, 0, PUT),
         ]);
         assert_eq!(state_at(&history, 1), None);
@@ -403,7 +465,7 @@ mod tests {
 
     #[test]
     fn a_loaded_record_keeps_the_version_of_compacted_puts() {
-        let load = Change::Load { create_revision: 2, version: 7, lease: 3 };
+        let load = Change::Load { create_revision: 2, version: 7, lease: 3, bytes: 0 };
         let mut history = history_of(&[(9, 0, load)]);
         assert_eq!(state_at(&history, 9), Some((9, 2, 7)));
         assert_eq!(history.newest().unwrap().lease, Some(3));

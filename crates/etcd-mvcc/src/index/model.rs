@@ -8,6 +8,8 @@ use proptest::prelude::*;
 
 use super::*;
 
+const PUT: Change = Change::Put { lease: 0, bytes: 0 };
+
 #[derive(Debug, Clone)]
 enum Step {
     Put(u16),
@@ -95,7 +97,7 @@ proptest! {
                 Step::Put(number) => {
                     main += 1;
                     let changed = index.change(
-                        &key(number), Revision::first_of(main), Change::Put { lease: 0 });
+                        &key(number), Revision::first_of(main), PUT);
                     let before = model.at(&key(number), main);
                     prop_assert_eq!(changed.before.map(|state| state.revision.main),
                         before.map(|(main, ..)| main));
@@ -149,7 +151,7 @@ proptest! {
         let mut keys: Vec<Bytes> = numbers.iter().map(|number| key(*number)).collect();
         keys.sort();
         keys.dedup();
-        for change in [Change::Put { lease: 0 }, Change::Tombstone] {
+        for change in [PUT, Change::Tombstone] {
             for key in &keys {
                 main += 1;
                 index.change(key, Revision::first_of(main), change);
@@ -172,7 +174,7 @@ fn a_key_with_one_revision_costs_little_memory() {
         let scattered = (mixed ^ mixed >> 29).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         let key = format!("/registry/pods/{scattered:016x}");
         key_bytes += key.len();
-        index.change(key.as_bytes(), Revision::first_of(2), Change::Put { lease: 0 });
+        index.change(key.as_bytes(), Revision::first_of(2), PUT);
     }
     let overhead = (index.tree.heap_bytes() - key_bytes) / count;
     assert!(overhead <= 70, "{overhead} bytes of overhead per key");
@@ -182,19 +184,23 @@ fn a_key_with_one_revision_costs_little_memory() {
 #[test]
 fn a_tree_that_is_built_from_sorted_changes_can_be_searched_and_changed() {
     let key = |number: i64| format!("k{number:06}").into_bytes();
-    for count in [0, 1, 63, 64, 63 * 63, 63 * 63 + 1, 9000] {
-        let mut tree = super::TreeBuilder::default();
+    let counts = [0, 1, 63, 64, 63 * 63, 63 * 63 + 1, 9000];
+    for (count, parts) in counts.into_iter().flat_map(|count| [(count, 1), (count, 3)]) {
+        let mut trees = Vec::from_iter((0..parts).map(|_| super::TreeBuilder::default()));
         for sub in 0..count {
-            tree.push(&key(sub * 2), Revision { main: 2, sub }, Change::Put { lease: 0 });
+            let tree = &mut trees[((sub * 2 + 1) * parts / (count * 2)) as usize];
+            tree.push(&key(sub * 2), Revision { main: 2, sub }, PUT);
             if sub % 2 == 0 {
                 tree.push(&key(sub * 2), Revision { main: 3, sub }, Change::Tombstone);
             }
         }
+        let mut tree = super::TreeBuilder::default();
+        trees.into_iter().for_each(|greater| tree.append(greater));
         let mut index = Index::loaded(tree, 3);
         assert_eq!((index.tree.check(), index.live()), (count as usize, count as u64 / 2));
         for sub in 0..count {
             assert!(index.get(&key(sub * 2)).is_some());
-            index.change(&key(sub * 2 + 1), Revision { main: 4, sub }, Change::Put { lease: 0 });
+            index.change(&key(sub * 2 + 1), Revision { main: 4, sub }, PUT);
         }
         assert_eq!([index.tree.check(), index.keys()], [count as usize * 2; 2]);
     }

@@ -383,24 +383,45 @@ impl TreeBuilder {
     pub(crate) fn push(&mut self, key: &[u8], revision: Revision, change: Change) {
         let Leaf { keys, histories } = &mut self.unfinished;
         if let Some(history) = histories.last_mut() {
-            let last = keys.get(keys.len() - 1);
-            if last == key {
+            if keys.get(keys.len() - 1) == key {
                 return history.push(revision, change);
             }
             if keys.len() == FANOUT {
-                let separator = separator(last, key);
-                let histories = std::mem::replace(histories, Vec::with_capacity(FANOUT + 1));
-                self.leaves.push((Node::Leaf(Leaf { keys: keys.take(), histories }), separator));
+                self.finish_leaf(key);
             }
         }
-        keys.push(key);
-        histories.push(KeyHistory::new(revision, change));
+        self.unfinished.keys.push(key);
+        self.unfinished.histories.push(KeyHistory::new(revision, change));
+    }
+
+    /// Adds the keys of another builder, which must all be greater.
+    pub(crate) fn append(&mut self, mut greater: TreeBuilder) {
+        let first = match greater.leaves.first() {
+            Some((Node::Leaf(first), _)) => first,
+            _ => &greater.unfinished,
+        };
+        if first.histories.is_empty() {
+            return;
+        }
+        if !self.unfinished.histories.is_empty() {
+            self.finish_leaf(first.keys.get(0));
+        }
+        self.leaves.append(&mut greater.leaves);
+        self.unfinished = greater.unfinished;
+    }
+
+    /// Finishes a leaf that is not empty, before the key `next`.
+    fn finish_leaf(&mut self, next: &[u8]) {
+        let Leaf { keys, histories } = &mut self.unfinished;
+        let separator = separator(keys.get(keys.len() - 1), next);
+        let histories = std::mem::replace(histories, Vec::with_capacity(FANOUT + 1));
+        self.leaves.push((Node::Leaf(Leaf { keys: keys.take(), histories }), separator));
     }
 
     /// The tree, and the number of its keys.
     pub(super) fn finish(self) -> (Tree, usize) {
         let TreeBuilder { leaves: mut level, unfinished: Leaf { mut keys, histories } } = self;
-        let count = level.len() * FANOUT + keys.len();
+        let count = level.iter().map(|(leaf, _)| leaf.len()).sum::<usize>() + keys.len();
         level.push((Node::Leaf(Leaf { keys: keys.take(), histories }), Vec::new()));
         while level.len() > 1 {
             let mut nodes = level.into_iter();

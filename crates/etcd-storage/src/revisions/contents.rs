@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::block::{ROW_HEADER_LEN, Row, Rows, find_row};
+use super::block::{Row, Rows, find_row};
 use super::block_reader::BlockReader;
 use super::deletion_bitmap::DeletionBitmap;
 use super::indexed_file::IndexedFile;
@@ -169,14 +169,6 @@ impl Contents {
             let len = row.encoded_len();
             RowLocation { file, file_index, row: first_row + index, len }
         }))
-    }
-
-    /// The length of the value of a live row that is the only one of its block.
-    pub(crate) fn indexed_value_len(&self, key: &[u8]) -> Option<usize> {
-        let BlockLocation::Block { file, block } = self.seek(key) else { return None };
-        let file = self.file(file)?;
-        let (row, len) = file.only_row(block, key)?;
-        (!file.deleted.contains(row)).then(|| len - ROW_HEADER_LEN - key.len())
     }
 
     /// The last row that is not deleted.
