@@ -51,7 +51,7 @@ impl Mvcc {
         if !(query.is_plain() && query.is_index_only()) {
             return reader.frozen_range(query);
         }
-        let (rows, at) = (reader.freeze(), reader.resolve(query.revision)?);
+        let (rows, at) = (self.store.freeze(), reader.resolve(query.revision)?);
         let RangeResult { count, revision, .. } = reader.result(reader.count(&query.range(), at)?);
         let index =
             IndexedKeys { store: self.store.clone(), cursor: Cursor::new(query.range(), at) };
@@ -67,7 +67,7 @@ impl Reader<'_> {
     /// # Errors
     /// As [`Reader::range`].
     pub fn frozen_range(&self, query: &RangeQuery) -> Result<RangeResult<FrozenRange>, Error> {
-        let rows = self.freeze();
+        let rows = self.store.freeze();
         self.selection(query)?.measure(rows)
     }
 
@@ -107,12 +107,6 @@ impl Reader<'_> {
             cursor.step(self.store, left, |_, state| records.push(RecordRef::of(&state)))?;
         }
         Ok(records)
-    }
-
-    /// The stored rows. They have every record that a later step of a cursor finds, as that fails
-    /// once a compaction has begun to remove any.
-    pub(crate) fn freeze(&self) -> FrozenRevisions {
-        self.store.current().1.freeze_revisions()
     }
 
     /// The records of the keys within the bounds, sorted by a rank as far as the index can.

@@ -13,8 +13,8 @@ use crate::record::{Record, strip_value};
 use crate::record_list::{RecordList, RecordRef};
 use crate::{Error, Revision, field_bytes};
 
-/// Records are read in this many parts to measure them without their values, each in the order of storage. Parts may share blocks, so
-/// fewer parts read less, but each takes more memory.
+/// Records are read in this many parts to measure them without their values. Parts may share blocks
+/// of storage, so fewer parts read less, but each takes more memory.
 const MEASURED_PARTS: usize = 5;
 /// The least and the most records of such a part.
 const MIN_MEASURED_KEYS: usize = 16 << 10;
@@ -146,7 +146,7 @@ impl FrozenRange {
     /// ends at a maximum number of key-values, which bounds the memory of the read.
     ///
     /// # Errors
-    /// `Storage` or `Damaged`.
+    /// `Storage`, `Damaged` or `Missing`.
     pub fn fill(&mut self, page: &mut BytesMut, bytes: usize) -> Result<(), Error> {
         let mut fields = self.next_fields(page, bytes);
         if let Some(mut index) = self.index.take() {

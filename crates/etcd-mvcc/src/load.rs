@@ -23,8 +23,8 @@ pub(crate) const FINISHED: &[u8] = b"finishedCompactRev";
 const RUN_BYTES: usize = 4 << 20;
 /// The maximum number of reader threads.
 const READERS_MAX: usize = 8;
-/// The keys are merged in this many ranges for each thread, so that all threads end at about one time.
-const RANGES_PER_THREAD: usize = 4;
+/// The keys are merged in this many ranges for each reader, so that no thread ends long after the others.
+const RANGES_PER_READER: usize = 4;
 
 /// The result of reading all records.
 #[derive(Debug)]
@@ -85,7 +85,7 @@ fn read_all(storage: &Storage, run_bytes: usize) -> Result<(TreeBuilder, i64), E
         }
         Ok::<_, Error>(runs)
     })?;
-    build(partition(runs, processors.min(READERS_MAX) * RANGES_PER_THREAD))
+    build(partition(runs, processors.min(READERS_MAX) * RANGES_PER_READER))
 }
 
 /// Merges each range of keys into leaves, on several threads. Also returns the last main revision.

@@ -1,4 +1,4 @@
-//! Runs long reads on several threads.
+//! Runs long reads, of storage or of sorted runs, on several threads.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::{Builder, available_parallelism, scope};

@@ -110,7 +110,7 @@ impl RangePages {
     /// As [`RangePages::next_page`].
     pub fn next_frozen(&mut self, limit: usize) -> Result<FrozenRange, Error> {
         let reader = Reader::new(&self.store);
-        let rows = reader.freeze();
+        let rows = self.store.freeze();
         let records = reader.record_list(&mut self.cursor, limit.max(1).min(self.left))?;
         self.left -= records.keys;
         FrozenRange::measure(rows, &self.query, records)

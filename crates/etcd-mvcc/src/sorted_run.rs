@@ -164,6 +164,7 @@ impl SortedRun {
             end = packed.len() - left.len();
         }
         if end > 0 {
+            packed.shrink_to_fit();
             self.chunks.push_back(Chunk { before, packed });
         }
         SortedRun { chunks }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use arc_swap::{ArcSwap, Guard};
-use etcd_storage::Storage;
+use etcd_storage::{FrozenRevisions, Storage};
 use parking_lot::{Mutex, RwLock};
 
 use crate::hash_cache::{HashCache, KeyValueHash};
@@ -61,6 +61,8 @@ impl Store {
     /// replaces it in storage.
     pub(crate) fn pin_storage(&self) {
         let pinned = self.storage().pinned();
+        // Waits for readers that are freezing the rows of the unpinned storage.
+        let _index = self.index.write();
         self.storage.store(Arc::new(pinned));
     }
 
@@ -104,6 +106,14 @@ impl Store {
         // The two are replaced only under the write lock.
         let _index = self.index.read();
         (self.visible(), self.storage())
+    }
+
+    /// The stored rows. They have every record that a later step of a cursor finds, as that fails
+    /// once a compaction or a snapshot has removed any.
+    pub(crate) fn freeze(&self) -> FrozenRevisions {
+        // Without the lock, a snapshot could be installed in between, while the index is still the old one.
+        let _index = self.index.read();
+        self.storage().freeze_revisions()
     }
 
     /// Caches the hash that the compaction of `epoch` has computed, unless the compaction must be

@@ -370,7 +370,7 @@ impl Branch {
     }
 }
 
-/// Builds a tree of full nodes from sorted changes, from the leaves up.
+/// Builds a tree from sorted changes, from the leaves up. Leaves are full, except the last of each builder.
 #[derive(Debug, Default)]
 pub(crate) struct TreeBuilder {
     /// The finished leaves, each with the separator after it.
