@@ -389,15 +389,15 @@ impl KvService {
         self.api.check_unchanged(&identity)?;
         let (took, keys, bytes) = (ended - summary.started, summary.keys, summary.bytes);
         if let ReadResponse::Long(response) = &mut response
-            && response.is_paged()
+            && let Some(pages) = response.pages()
         {
             let (api, caller, request) = (self.api.clone(), caller.clone(), request.clone());
-            response.report_read_time(move |pages| {
-                if let Some(slow) = SlowRead::detect(&api, took + pages, &caller, &identity) {
+            pages.report_read_time(move |paging| {
+                if let Some(slow) = SlowRead::detect(&api, took + paging, &caller, &identity) {
                     slow.log_range(&request, keys, bytes);
                     // A read whose first part was slow is counted already.
                     if took <= api.views.figures.slow_threshold() {
-                        api.views.figures.record_if_slow(took + pages);
+                        api.views.figures.record_if_slow(took + paging);
                     }
                 }
             });

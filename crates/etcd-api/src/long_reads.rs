@@ -26,7 +26,7 @@ const CLIENT_PAGE_KEYS: usize = 10_000;
 const PLAIN_KEY_BYTES: usize = 32;
 const SORTED_KEY_BYTES: usize = 80;
 /// The memory that a range keeps for each key until its response is sent.
-const KEPT_KEY_BYTES: usize = 6;
+pub(crate) const KEPT_KEY_BYTES: usize = 8;
 
 /// What the log says about a range.
 pub(crate) struct RangeSummary {
@@ -133,7 +133,6 @@ fn read_range(
     {
         return Ok(Read::Whole(result));
     }
-    views.mvcc.metrics().ranges.increment();
     let mut result = views.frozen_range(request)?;
     if result.kvs.bytes > PAGE_BYTES {
         return Ok(Read::Frozen(Box::new(result)));

@@ -1,7 +1,6 @@
 //! A response message that is encoded as fast as its client reads, and the memory that it holds.
 
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use etcd_budget::Reservation;
@@ -17,7 +16,7 @@ use tonic::Status;
 use crate::Error;
 use crate::encoded_range_response::EncodedRangeResponse;
 use crate::leader_id::Header;
-use crate::pages::{PageSize, Pages, Piece, ReadTime};
+use crate::pages::{Pages, Piece};
 use crate::unary_fast_path::{check_len, respond_in_frames};
 
 /// The field of `RangeStreamResponse` that has a `RangeResponse`.
@@ -71,13 +70,16 @@ pub(crate) fn field_start(field: u32, len: usize) -> Vec<u8> {
     start
 }
 
+/// [`Contents`] with their memory.
+enum Reserved {
+    Whole(EncodedRangeResponse, Reservation),
+    Paged(Pages),
+}
+
 pub(crate) struct LongResponse {
-    contents: Contents,
+    contents: Reserved,
     /// What comes between gRPC's prefix and the contents.
     wrapper: Vec<u8>,
-    page_size: PageSize,
-    memory: Reservation,
-    read_time: ReadTime,
     /// The length of the contents.
     pub(crate) len: usize,
 }
@@ -85,22 +87,22 @@ pub(crate) struct LongResponse {
 impl LongResponse {
     /// Resizes `memory` to what the contents need while they are sent.
     pub(crate) async fn new(contents: Contents, mut memory: Reservation) -> Box<LongResponse> {
-        let (len, mut page_size) = (contents.len(), PageSize::default());
+        let len = contents.len();
         let unsent = len.min(2 * memory.budget().send_buffer_bytes());
-        match &contents {
+        let contents = match contents {
             Contents::Whole(response) => {
                 let chunks = match &response.kvs {
                     KeyValues::Records(records) => records.len(),
                     KeyValues::Fields(fields) => fields.chunks.len(),
                 };
                 memory.resize(len + chunks * size_of::<Bytes>() + unsent);
+                Reserved::Whole(response, memory)
             }
             Contents::Paged(pieces) => {
-                (page_size, memory) = PageSize::reserve(pieces, unsent, memory).await;
+                Reserved::Paged(Pages::reserve(pieces, unsent, memory).await)
             }
-        }
-        let (wrapper, read_time) = Default::default();
-        Box::new(LongResponse { contents, wrapper, page_size, memory, read_time, len })
+        };
+        Box::new(LongResponse { contents, wrapper: Vec::new(), len })
     }
 
     /// A response whose memory is reserved already.
@@ -108,22 +110,16 @@ impl LongResponse {
         response: EncodedRangeResponse,
         memory: Reservation,
     ) -> Box<LongResponse> {
-        let (len, contents) = (response.encoded_len(), Contents::Whole(response));
-        let (wrapper, page_size, read_time) = Default::default();
-        Box::new(LongResponse { contents, wrapper, page_size, memory, read_time, len })
+        let (len, contents) = (response.encoded_len(), Reserved::Whole(response, memory));
+        Box::new(LongResponse { contents, wrapper: Vec::new(), len })
     }
 
-    /// Whether key-values are still to be read.
-    pub(crate) fn is_paged(&self) -> bool {
-        matches!(self.contents, Contents::Paged(_))
-    }
-
-    /// Calls `report` with the time that the reads of all pages took, once the response has ended or is dropped.
-    pub(crate) fn report_read_time(
-        &mut self,
-        report: impl FnOnce(Duration) + Send + Sync + 'static,
-    ) {
-        self.read_time.report = Some(Box::new(report));
+    /// The pages, if key-values are still to be read.
+    pub(crate) fn pages(&mut self) -> Option<&mut Pages> {
+        match &mut self.contents {
+            Reserved::Whole(..) => None,
+            Reserved::Paged(pages) => Some(pages),
+        }
     }
 
     /// The HTTP response of a unary call.
@@ -141,23 +137,21 @@ impl LongResponse {
     /// # Errors
     /// It is too long to be sent.
     pub(crate) fn frames(self) -> Result<impl Stream<Item = Result<Bytes, Status>>, Status> {
-        let LongResponse { contents, wrapper, page_size, memory, read_time, len } = self;
+        let LongResponse { contents, wrapper, len } = self;
         check_len(wrapper.len() + len)?;
         let mut head = BytesMut::new();
         put_prefix(wrapper.len() + len, &mut head);
         head.extend_from_slice(&wrapper);
         Ok(match contents {
-            Contents::Whole(response) => {
+            Reserved::Whole(response, memory) => {
                 let frames = response.into_frames(head).map(move |frame| {
                     let _held = &memory;
                     Ok(frame)
                 });
                 Either::Left(stream::iter(frames))
             }
-            Contents::Paged(mut pieces) => {
-                pieces.push_front(Piece::Encoded(head.into()));
-                let pages = Pages::new(pieces, page_size, memory, read_time);
-                Either::Right(pages.frames().map_err(Status::from))
+            Reserved::Paged(pages) => {
+                Either::Right(pages.frames(head.into()).map_err(Status::from))
             }
         })
     }

@@ -44,58 +44,33 @@ impl Piece {
     }
 }
 
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct PageSize {
-    /// A page ends with the first key-value that reaches this length.
-    bytes: usize,
-    /// What is allocated for it.
-    capacity: usize,
+/// How much is read at a time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum PageSize {
+    /// While memory is tight.
+    Small,
+    /// The next page is read before the client has taken the last one.
+    ReadAhead,
+    /// For scattered records, with this many bytes.
+    Large(usize),
 }
 
 impl PageSize {
-    /// Chooses the size, and resizes `memory` to what the pages need beside `unsent` bytes in send buffers.
-    pub(crate) async fn reserve(
-        pieces: &VecDeque<Piece>,
-        unsent: usize,
-        memory: Reservation,
-    ) -> (PageSize, Reservation) {
-        let len: usize = pieces.iter().map(Piece::len).sum();
-        let ranges = || pieces.iter().filter_map(Piece::range);
-        let longest = ranges().map(|range| range.longest_bytes).max().unwrap_or(0);
-        let lists: usize = ranges().map(|range| RANGE_BYTES + range.memory_bytes()).sum();
-        // The next page is read while the end of the last one is sent.
-        let needed = |page: usize| lists + unsent + len.min(2 * (page + longest));
-        let mut memory = memory.wait_for(needed(PAGE_BYTES)).await;
-        let scattered = ranges().filter(|range| range.is_scattered()).map(|range| range.bytes);
-        let large = (scattered.sum::<usize>() / SCATTERED_PAGES).min(SCATTERED_PAGE_BYTES);
-        let filling = ranges().map(|range| range.filling_bytes(large)).max().unwrap_or(0);
-        // With spare memory, one more page is read ahead.
-        let spare = needed(SPARE_PAGE_BYTES) + len.min(SPARE_PAGE_BYTES + longest);
-        let bytes = if large > SPARE_PAGE_BYTES && memory.try_spare(spare + large + filling) {
-            large
-        } else if memory.try_spare(spare) {
-            SPARE_PAGE_BYTES
-        } else {
-            PAGE_BYTES
-        };
-        (PageSize { bytes, capacity: len.min(bytes + longest) + RANGE_BYTES }, memory)
-    }
-
-    fn is_large(self) -> bool {
-        self.bytes > SPARE_PAGE_BYTES
-    }
-
-    /// Whether a page is read before the client has taken the last one.
-    fn is_read_ahead(self) -> bool {
-        self.bytes == SPARE_PAGE_BYTES
+    /// A page ends with the first key-value that reaches this length.
+    fn bytes(self) -> usize {
+        match self {
+            PageSize::Small => PAGE_BYTES,
+            PageSize::ReadAhead => SPARE_PAGE_BYTES,
+            PageSize::Large(bytes) => bytes,
+        }
     }
 }
 
 /// The time of all reads so far, without the waits for the client. It is reported when this is dropped.
 #[derive(Default)]
-pub(crate) struct ReadTime {
+struct ReadTime {
     took: Duration,
-    pub(crate) report: Option<Box<dyn FnOnce(Duration) + Send + Sync>>,
+    report: Option<Box<dyn FnOnce(Duration) + Send + Sync>>,
 }
 
 impl Drop for ReadTime {
@@ -110,6 +85,8 @@ impl Drop for ReadTime {
 pub(crate) struct Pages {
     pieces: VecDeque<Piece>,
     size: PageSize,
+    /// What is allocated for a page.
+    capacity: usize,
     /// What is left of the last page.
     page: Bytes,
     memory: Reservation,
@@ -117,21 +94,50 @@ pub(crate) struct Pages {
 }
 
 impl Pages {
-    pub(crate) fn new(
+    /// Chooses the size of the pages, and resizes `memory` to what they need beside `unsent` bytes in send buffers.
+    pub(crate) async fn reserve(
         pieces: VecDeque<Piece>,
-        size: PageSize,
+        unsent: usize,
         memory: Reservation,
-        read_time: ReadTime,
     ) -> Pages {
-        Pages { pieces, size, page: Bytes::new(), memory, read_time }
+        let len: usize = pieces.iter().map(Piece::len).sum();
+        let ranges = || pieces.iter().filter_map(Piece::range);
+        let longest = ranges().map(|range| range.longest_bytes).max().unwrap_or(0);
+        let lists: usize = ranges().map(|range| RANGE_BYTES + range.memory_bytes()).sum();
+        // The next page is read while the end of the last one is sent.
+        let needed = |page: usize| lists + unsent + len.min(2 * (page + longest));
+        let mut memory = memory.wait_for(needed(PAGE_BYTES)).await;
+        let scattered = ranges().filter(|range| range.is_scattered()).map(|range| range.bytes);
+        let large = (scattered.sum::<usize>() / SCATTERED_PAGES).min(SCATTERED_PAGE_BYTES);
+        let filling = ranges().map(|range| range.filling_bytes(large)).max().unwrap_or(0);
+        // With spare memory, one more page is read ahead.
+        let spare = needed(SPARE_PAGE_BYTES) + len.min(SPARE_PAGE_BYTES + longest);
+        let size = if large > SPARE_PAGE_BYTES && memory.try_spare(spare + large + filling) {
+            PageSize::Large(large)
+        } else if memory.try_spare(spare) {
+            PageSize::ReadAhead
+        } else {
+            PageSize::Small
+        };
+        let capacity = len.min(size.bytes() + longest) + RANGE_BYTES;
+        Pages { pieces, size, capacity, page: Bytes::new(), memory, read_time: ReadTime::default() }
     }
 
-    /// The frames of the message.
-    pub(crate) fn frames(self) -> impl Stream<Item = Result<Bytes, Error>> {
+    /// Calls `report` with the time that the reads of all pages took, once the response has ended or is dropped.
+    pub(crate) fn report_read_time(
+        &mut self,
+        report: impl FnOnce(Duration) + Send + Sync + 'static,
+    ) {
+        self.read_time.report = Some(Box::new(report));
+    }
+
+    /// The frames of the message, after the bytes of `head`.
+    pub(crate) fn frames(mut self, head: Vec<u8>) -> impl Stream<Item = Result<Bytes, Error>> {
+        self.pieces.push_front(Piece::Encoded(head));
         stream::try_unfold(Either::Left(self.loaded()), |next| async {
             let mut pages: Pages = next.await?;
             let Some(frame) = pages.take_frame() else { return Ok(None) };
-            let next = match pages.size.is_read_ahead() && !pages.pieces.is_empty() {
+            let next = match pages.size == PageSize::ReadAhead && !pages.pieces.is_empty() {
                 true => {
                     let task = AbortOnDropHandle::new(tokio::spawn(pages.loaded()));
                     Either::Right(async { task.await.map_err(|_| Error::Stopped)? })
@@ -151,12 +157,12 @@ impl Pages {
     }
 
     fn take_frame(&mut self) -> Option<Bytes> {
-        let frame = match self.size.is_large() {
+        let frame = match self.size {
             // A slice would keep the whole page while it waits in a send buffer.
-            true => {
+            PageSize::Large(_) => {
                 Bytes::copy_from_slice(&self.page.split_to(self.page.len().min(SPARE_PAGE_BYTES)))
             }
-            false => take(&mut self.page),
+            PageSize::Small | PageSize::ReadAhead => take(&mut self.page),
         };
         (!frame.is_empty()).then_some(frame)
     }
@@ -164,7 +170,8 @@ impl Pages {
     /// The thread owns the memory, as it goes on if the client leaves.
     async fn read_on_thread(mut self) -> Result<Pages, Error> {
         let budget = self.memory.budget().clone();
-        let large_for = self.size.is_large().then(|| self.memory.client().clone());
+        let large_for =
+            matches!(self.size, PageSize::Large(_)).then(|| self.memory.client().clone());
         let read = move || self.read().map(|()| self);
         let read = match large_for {
             Some(client) => budget.read_large(&client, read).await,
@@ -174,12 +181,12 @@ impl Pages {
     }
 
     fn read(&mut self) -> Result<(), Error> {
-        let (started, mut page) = (Instant::now(), BytesMut::with_capacity(self.size.capacity));
+        let (started, mut page) = (Instant::now(), BytesMut::with_capacity(self.capacity));
         while let Some(piece) = self.pieces.front_mut() {
             match piece {
                 Piece::Encoded(encoded) => page.extend_from_slice(encoded),
                 Piece::KeyValues(range) => {
-                    range.fill(&mut page, self.size.bytes)?;
+                    range.fill(&mut page, self.size.bytes())?;
                     if !range.is_done() {
                         break;
                     }

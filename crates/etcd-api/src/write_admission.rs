@@ -6,7 +6,6 @@ use bytes::Bytes;
 use etcd_apply::Views;
 use etcd_auth::Identity;
 use etcd_budget::{Charge, Pool, Reservation};
-use etcd_mvcc::Revision;
 use etcd_nesting::Deep;
 use etcd_proto::etcdserverpb::range_request::SortTarget;
 use etcd_proto::etcdserverpb::request_op::Request;
@@ -16,7 +15,7 @@ use tokio::time::Instant;
 use crate::admission::SMALL_BYTES;
 use crate::caller::Caller;
 use crate::deadline::Deadline;
-use crate::long_reads::{FIRST_BYTES, selection_bytes};
+use crate::long_reads::{FIRST_BYTES, KEPT_KEY_BYTES, selection_bytes};
 use crate::pages::RANGE_BYTES;
 use crate::reads::{are_short, max_keys, operations};
 use crate::{Api, Error};
@@ -147,7 +146,7 @@ impl Api {
         let (client, mut largest, mut kept) = (self.client(caller), 0, 0);
         for range in ranges {
             largest = selection_bytes(&self.views, range).max(largest);
-            kept += RANGE_BYTES + self.returned_keys(range) as usize * size_of::<Revision>();
+            kept += RANGE_BYTES + self.returned_keys(range) as usize * KEPT_KEY_BYTES;
         }
         self.budget().check_whole(&client, kept)?;
         Ok(self.budget().reserve(Pool::Lists, &client, FIRST_BYTES + largest + kept).await?)

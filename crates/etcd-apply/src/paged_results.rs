@@ -23,7 +23,7 @@ pub struct PagedResults(Arc<Slot>);
 
 impl PagedResults {
     /// Takes and measures the results once the command has its reply: one for each range, put and delete
-    /// in the order of execution, and `None` for writes without `prev_kv`. Blocks on storage.
+    /// in the order of execution, and `None` for writes without `prev_kv`. May block on storage.
     ///
     /// # Errors
     /// The storage fails.

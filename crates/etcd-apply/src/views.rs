@@ -193,12 +193,12 @@ impl Views {
         result
     }
 
-    /// Like [`Views::stored_range`], but leaves the key-values on disk. The metrics do not count it,
-    /// as it also serves to measure a range.
+    /// Like [`Views::stored_range`], but leaves the key-values on disk.
     ///
     /// # Errors
     /// Fails like [`Views::range`].
     pub fn frozen_range(&self, request: &RangeRequest) -> Result<RangeResult<FrozenRange>, Error> {
+        self.mvcc.metrics().ranges.increment();
         self.read_with_retries(request, Mvcc::frozen_range)
     }
 
