@@ -156,7 +156,8 @@ pub(crate) const FLAGS: &[Flag] = &[
         "max-concurrent-streams",
         Kind::Uint32,
         "4294967295",
-        "Maximum number of concurrent streams of one client connection.",
+        "Maximum number of concurrent streams of one client connection.\n    \
+         The default stands for one stream for each 64KiB of --memory-limit.",
     ),
     Flag::new(
         "grpc-keepalive-min-time",

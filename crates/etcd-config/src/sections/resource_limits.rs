@@ -38,7 +38,8 @@ pub(crate) const FLAGS: &[Flag] = &[
         Kind::Size,
         "0",
         "Resident memory, such as 700MiB; 0 is 90% of what the cgroup or the machine allows.\n    \
-         Allow 256MiB, and 100 bytes a key, 2KiB a watcher, 100KiB a connection, 24KiB a stream.",
+         Allow 256MiB, and for each key its length and 100 bytes, for each watcher 2KiB,\n    \
+         for each connection 100KiB, and for each stream 24KiB.",
     ),
     Flag::new(
         "max-client-connections",
