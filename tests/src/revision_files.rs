@@ -2,8 +2,10 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use crate::member::Member;
+use crate::process::built_program;
 
 /// How the names of revision files start.
 pub const ROWS: &str = "revisions-0";
@@ -15,6 +17,25 @@ pub const INDEX: &str = "revisions-f";
 /// Whether the member has compressed a file.
 pub fn has_compressed(member: &Member) -> bool {
     files(member, ROWS).values().any(|path| compressed_len(path).is_some())
+}
+
+/// Whether the member has neither an unfinished file, nor an index file without its revision file.
+pub fn has_no_leftovers(member: &Member) -> bool {
+    let rows = files(member, ROWS);
+    files(member, TEMPORARY).is_empty()
+        && files(member, INDEX).keys().all(|number| rows.contains_key(number))
+}
+
+/// Runs `etcdutl decompress` on a stopped member.
+///
+/// # Panics
+///
+/// When that fails, or leaves a compressed file.
+pub fn decompress(member: &Member) {
+    let mut command = Command::new(built_program("etcdutl"));
+    let output = command.args(["decompress", "--data-dir"]).arg(&member.data_dir).output();
+    assert!(output.as_ref().is_ok_and(|output| output.status.success()), "{output:?}");
+    assert!(!has_compressed(member));
 }
 
 /// The plain length in the header of a compressed file; `None` for other files.

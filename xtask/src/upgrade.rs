@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 
 use crate::checkout::Checkout;
-use crate::{compatibility, host, test_program};
+use crate::{cargo, compatibility, host, rocksdb, test_program};
 
 /// Options of `upgrade`.
 #[derive(clap::Args)]
@@ -16,7 +16,8 @@ pub(crate) struct Options {
     from: Option<PathBuf>,
 }
 
-/// Checks that each release installs a snapshot of the other. Then upgrades a cluster and rolls it back, twice.
+/// Checks that each release installs a snapshot of the other, and that the earlier one opens decompressed files.
+/// Then upgrades a cluster and rolls it back, twice.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     host::provide(host::BUILD)?;
     let earlier = match &options.from {
@@ -24,6 +25,8 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
         None => compatibility::build_first_release(checkout)?,
     };
     let earlier = format!("--upgrade-from={}", earlier.display());
+    rocksdb::provide(checkout)?;
+    cargo::run(&checkout.root, &["build", "--package", "etcdutl"])?;
     test_program::run(checkout, "upgrade_snapshots", std::slice::from_ref(&earlier))?;
     let arguments = ["--faults=rolling-restart", "--rounds=4", &earlier].map(str::to_owned);
     test_program::run(checkout, "torture", &arguments)

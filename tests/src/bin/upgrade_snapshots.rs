@@ -1,4 +1,5 @@
-//! Members of an earlier release and of this one send each other snapshots. `cargo xtask upgrade` runs it.
+//! Members of an earlier release and of this one send each other snapshots, and one goes back.
+//! `cargo xtask upgrade` runs it.
 
 #![expect(clippy::print_stdout, reason = "it is a program for people")]
 
@@ -7,7 +8,7 @@ use std::time::Duration;
 
 use clap::Parser;
 use etcd_tests::cluster::eventually;
-use etcd_tests::{Cluster, ClusterConfig, Member, revision_files};
+use etcd_tests::{Cluster, ClusterConfig, Member, Signal, revision_files};
 
 /// Together enough for files that are old enough to be compressed.
 const KEYS: usize = 140;
@@ -27,7 +28,9 @@ fn main() {
     check_snapshot(Some(&earlier), None);
     println!("this release has installed a snapshot of the earlier one");
     check_snapshot(None, Some(&earlier));
-    println!("the earlier release has installed a snapshot of compressed files");
+    println!(
+        "the earlier release has installed a snapshot of compressed files, and opened them decompressed"
+    );
 }
 
 /// `None` stands for the server of this release.
@@ -58,9 +61,19 @@ fn check_snapshot(sender: Option<&Path>, receiver: Option<&Path>) {
     eventually(TIMEOUT, "a promotion", || client.promote_member(id).ok());
 
     let revision = eventually(TIMEOUT, "a put", || client.put("end", "").ok());
-    let [sent, received] = [leader, &joiner].map(|member| {
+    let hash = |member: &Member| {
         let client = member.client().with_deadline(TIMEOUT);
         eventually(TIMEOUT, "a hash", || client.hash_kv(revision).ok()).hash
-    });
-    assert_eq!(received, sent, "the members differ");
+    };
+    let sent = hash(leader);
+    assert_eq!(hash(&joiner), sent, "the members differ");
+
+    if sender.is_none() {
+        let member = &mut cluster.members[0];
+        member.stop(Signal::TERM);
+        revision_files::decompress(member);
+        member.program = receiver.map(Path::to_owned);
+        member.start();
+        assert_eq!(hash(member), sent, "going back has changed the data");
+    }
 }
