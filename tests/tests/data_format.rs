@@ -2,10 +2,11 @@
 
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::Signal;
+use etcd_tests::revision_files::{TEMPORARY, files, has_compressed, has_no_leftovers};
 use etcd_tests::{Client, ServerLock, member::Member};
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Format 1, written by the release of commit 77cd4f6 and killed: forty keys of which one was deleted
 /// and one has a lease, a compaction, a user with a role.
@@ -36,10 +37,20 @@ fn data_of_format_1_are_converted_to_format_2() {
     let home = unpack(LARGE_FORMAT_1);
     let mut member = Member::standalone(home.path());
     let oldest = member.data_dir.join("member/state/00000001/revisions-0000000000000001");
+    // Kills in the middle of a conversion, as long as one is left.
+    for _ in 0..2 {
+        member.start();
+        let deadline = Instant::now() + TIMEOUT;
+        while files(&member, TEMPORARY).is_empty() && !has_compressed(&member) {
+            assert!(Instant::now() < deadline, "no conversion began");
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        member.stop(Signal::KILL);
+    }
     for _ in 0..2 {
         let client = member.start_serving().with_deadline(TIMEOUT);
         eventually(TIMEOUT, "a compressed file", || {
-            (oldest.metadata().ok()?.len() < 1 << 20).then_some(())
+            (oldest.metadata().ok()?.len() < 1 << 20 && has_no_leftovers(&member)).then_some(())
         });
         assert_eq!(client.hash_kv(LARGE_REVISION).expect("the revision is there").hash, LARGE_HASH);
         member.stop(Signal::KILL);

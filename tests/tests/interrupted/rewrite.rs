@@ -1,15 +1,16 @@
 //! A member is killed while it compresses files of revisions, and while a compaction rewrites them. Its disk fills up
 //! while it compresses them.
 
-use std::process::Command;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use etcd_proto::etcdserverpb::CompactionRequest;
 use etcd_tests::cluster::eventually;
-use etcd_tests::process::{built_program, server_is_ours};
+use etcd_tests::process::server_is_ours;
 use etcd_tests::random::{rng, rounds};
-use etcd_tests::revision_files::{INDEX, ROWS, TEMPORARY, compressed_len, files, has_compressed};
+use etcd_tests::revision_files::{
+    ROWS, TEMPORARY, compressed_len, decompress, files, has_compressed, has_no_leftovers,
+};
 use etcd_tests::{Client, Cluster, ClusterConfig, Fixture, Member, Signal, SmallDisk};
 use rand::RngExt as _;
 use rand::distr::{Alphanumeric, SampleString as _};
@@ -42,6 +43,7 @@ fn kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file() {
         let victim = 1 + round % 2;
         let member = &mut cluster.members[victim];
         // With plain files again the member has work to do.
+        member.stop(Signal::TERM);
         decompress(member);
         member.start();
         kill_after(member, &mut random, has_begun_to_compress);
@@ -60,7 +62,11 @@ fn kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file() {
             let failure = writer.compact(CompactionRequest { revision, physical: false }).err();
             failure.is_none_or(|failure| failure.code == tonic::Code::OutOfRange).then_some(())
         });
-        kill_after(member, &mut random, |member| !files(member, ROWS).keys().eq(before.keys()));
+        // Some kills come earlier, while the compaction hashes and deletes rows.
+        let is_early = random.random_ratio(1, 4);
+        kill_after(member, &mut random, |member| {
+            is_early || !files(member, ROWS).keys().eq(before.keys())
+        });
         let left = files(member, ROWS);
         member.start();
         wait_until_ready(member);
@@ -99,7 +105,8 @@ fn a_disk_that_fills_up_during_a_compression_loses_nothing() {
     let expected = hash(&member, revision);
 
     eventually(TIMEOUT, "a pause in the middle of a file", || {
-        decompress(&mut member);
+        member.stop(Signal::TERM);
+        decompress(&member);
         member.start();
         wait_for(&member, has_begun_to_compress);
         member.process().pause();
@@ -159,14 +166,6 @@ fn kill_after(member: &mut Member, random: &mut StdRng, has_begun: impl Fn(&Memb
     member.stop(Signal::KILL);
 }
 
-fn decompress(member: &mut Member) {
-    member.stop(Signal::TERM);
-    let mut command = Command::new(built_program("etcdutl"));
-    let output = command.args(["decompress", "--data-dir"]).arg(&member.data_dir).output();
-    assert!(output.as_ref().is_ok_and(|output| output.status.success()), "{output:?}");
-    assert!(!has_compressed(member));
-}
-
 /// Waits until the files hold no more than the member counts, and that is little more than is live.
 fn check_files(member: &Member) {
     assert!(!member.data_dir.join("member.damaged").exists(), "it got its data from the others");
@@ -175,9 +174,7 @@ fn check_files(member: &Member) {
         let bytes = rows
             .values()
             .map(|path| compressed_len(path).or_else(|| Some(path.metadata().ok()?.len())));
-        let is_clean = files(member, TEMPORARY).is_empty()
-            && files(member, INDEX).keys().all(|number| rows.contains_key(number))
-            && bytes.sum::<Option<u64>>()? <= size;
+        let is_clean = has_no_leftovers(member) && bytes.sum::<Option<u64>>()? <= size;
         (is_clean && size < (KEYS * VALUE_BYTES * 3 / 2) as u64).then_some(())
     });
 }

@@ -9,6 +9,7 @@ use etcd_proto::etcdserverpb::CompactionRequest;
 use etcd_tests::cluster::eventually;
 use etcd_tests::peer_throttle::PeerThrottle;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::revision_files::has_no_leftovers;
 use etcd_tests::{Cluster, ClusterConfig, Member, Scrape, Signal, random};
 use rand::RngExt;
 
@@ -167,14 +168,14 @@ impl Scenario {
         })
     }
 
-    /// Starts all members. They must become equal, and keep no directory but that of their state.
+    /// Starts all members. They must become equal, and keep no directory or file but those of their state.
     fn check(&mut self) {
         self.cluster.start_all();
         self.cluster.members.iter().for_each(Member::wait_until_ready);
         check_equal(&self.cluster);
         for member in &self.cluster.members {
             eventually(TIMEOUT, "no leftover files", || {
-                (directories(member).len() == 1).then_some(())
+                (directories(member).len() == 1 && has_no_leftovers(member)).then_some(())
             });
         }
     }
