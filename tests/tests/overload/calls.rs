@@ -130,6 +130,19 @@ impl Call {
         (messages, body)
     }
 
+    /// Reads the first lines of a JSON stream, which stays open until its body is dropped.
+    pub(crate) async fn lines(self, count: usize) -> (Vec<serde_json::Value>, Incoming) {
+        let (mut body, mut text, mut lines) = (self.open().await.into_body(), Vec::new(), 0);
+        while lines < count {
+            let frame = body.frame().await.expect("an open stream").expect("an unbroken response");
+            let data = frame.into_data().expect("no trailers");
+            lines += data.split(|byte| *byte == b'\n').count() - 1;
+            text.extend_from_slice(&data);
+        }
+        let values = serde_json::Deserializer::from_slice(&text).into_iter();
+        (values.take(count).map(|value| value.expect("JSON")).collect(), body)
+    }
+
     /// Reads the response to its end, or `enough` bytes of it. Returns how many there were, or `None`
     /// for the refusal of the budget. Any other outcome fails the test.
     pub(crate) async fn read(self, enough: usize) -> Option<usize> {

@@ -11,7 +11,9 @@ use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::stalled_clients::watch_from;
 use etcd_tests::{Cluster, ClusterConfig, Member, Scrape, Signal, random};
+use futures_util::FutureExt as _;
 use futures_util::future::join_all;
+use hyper::body::Incoming;
 use pb::request_op::Request as Op;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -21,6 +23,7 @@ use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
 
 const ALL: usize = usize::MAX;
+const STREAM_WATCHERS: usize = 1000;
 
 struct Floods {
     cluster: Cluster,
@@ -93,6 +96,12 @@ impl Floods {
         &self.cluster.members[self.leader]
     }
 
+    /// A member without which the others have a quorum.
+    fn follower(&self) -> Option<&Member> {
+        let members = &self.cluster.members;
+        (members.len() >= 3).then(|| &members[(self.leader + 1) % members.len()])
+    }
+
     fn size<T>(&self, small: T, full: T) -> T {
         if self.is_full { full } else { small }
     }
@@ -103,7 +112,7 @@ impl Floods {
         let few = self.flood("lists", clients, &list, bytes, ALL);
         if self.is_full {
             let many = self.flood("ten times as many", 10 * clients, &list, bytes, ALL);
-            assert!(many < 15 * few, "tenfold, and a half for noise");
+            assert!(many < few * 3 / 2, "the same time for each list, and a half for noise");
         }
         let sorted = pb::RangeRequest { sort_order: 2, sort_target: 3, ..everything() };
         let write = txn([put("w", ""), Op::RequestRange(everything())]);
@@ -137,6 +146,11 @@ impl Floods {
         let url = &self.member().client_url;
         let large = Call::grpc(url, "KV/Txn", &txn([put("w", vec![7; 1_500_000])]));
         self.flood("large txns", 200, &large, 1, ALL);
+        if let Some(follower) = self.follower() {
+            let large = txn([put("w", vec![7; 1_500_000])]);
+            let large = Call::grpc(&follower.client_url, "KV/Txn", &large);
+            self.flood("large txns through a follower", 200, &large, 1, ALL);
+        }
         let own = pb::RangeRequest { key: "o".into(), range_end: "p".into(), ..everything() };
         let echoes =
             [vec![put("own", vec![7; 1_500_000])], vec![Op::RequestRange(own); 100]].concat();
@@ -148,22 +162,18 @@ impl Floods {
             1,
         );
         let json = format!(r#"{{"key":"dw==","value":"{}"}}"#, "A".repeat(2_000_000));
-        self.flood(
-            "large JSON puts",
-            self.size(8, 200),
-            &Call::http(url, "/v3/kv/put", json),
-            1,
-            ALL,
-        );
+        let json_txn = format!(r#"{{"success":[{{"request_put":{json}}}]}}"#);
+        for (name, call) in [
+            ("large JSON puts", Call::http(url, "/v3/kv/put", json)),
+            ("large JSON txns", Call::http(url, "/v3/kv/txn", json_txn)),
+        ] {
+            self.flood(name, self.size(4, 200), &call, 1, ALL);
+        }
     }
 
     /// What waits for a slow member counts too.
     fn writes_beside_a_paused_follower(&self) {
-        let members = &self.cluster.members;
-        if members.len() < 3 {
-            return;
-        }
-        let follower = members[(self.leader + 1) % members.len()].process();
+        let Some(follower) = self.follower().map(Member::process) else { return };
         let large =
             Call::grpc(&self.member().client_url, "KV/Txn", &txn([put("w", vec![7; 1_500_000])]));
         follower.pause();
@@ -223,30 +233,48 @@ impl Floods {
         }
     }
 
-    /// Each watcher is either created, or refused with the reason.
     fn watchers(&self) {
-        const PER_STREAM: usize = 1000;
-        let (url, streams) = (&self.member().client_url, self.size(5, 100));
+        let url = &self.member().client_url;
         let mut call = Call::grpc(url, "Watch/Watch", &watch_from("quiet", "", 0));
-        call.body = call.body.repeat(PER_STREAM).into();
-        self.beside_small_requests("watchers by the thousand", async {
-            let calls: JoinSet<_> = (0..streams)
-                .map(|_| call.clone().messages::<pb::WatchResponse>(PER_STREAM))
-                .collect();
-            let open = calls.join_all().await;
+        call.body = call.body.repeat(STREAM_WATCHERS).into();
+        self.hold_watchers("watchers by the thousand", || {
+            call.clone().messages::<pb::WatchResponse>(STREAM_WATCHERS)
+        });
+        let create = r#"{"create_request":{"key":"cXVpZXQ="}}"#;
+        let call = Call::http(url, "/v3/watch", create.repeat(STREAM_WATCHERS));
+        let decode = |line: serde_json::Value| pb::WatchResponse {
+            created: line["result"]["created"] == true,
+            canceled: line["result"]["canceled"] == true,
+            cancel_reason: line["result"]["cancel_reason"].as_str().unwrap_or_default().into(),
+            ..Default::default()
+        };
+        self.hold_watchers("JSON watchers by the thousand", || {
+            let lines = call.clone().lines(STREAM_WATCHERS);
+            lines.map(move |(lines, body)| (lines.into_iter().map(decode).collect(), body))
+        });
+    }
+
+    /// Each watcher is either created, or refused with the reason.
+    fn hold_watchers<F>(&self, name: &str, open_stream: impl Fn() -> F)
+    where
+        F: Future<Output = (Vec<pb::WatchResponse>, Incoming)> + Send + 'static,
+    {
+        let (url, streams) = (&self.member().client_url, self.size(5, 100));
+        let watchers = || Scrape::of(url).value("etcd_debugging_mvcc_watcher_total");
+        eventually(TIMEOUT, "no earlier watchers", || (watchers() == 0.0).then_some(()));
+        self.beside_small_requests(name, async {
+            let open = (0..streams).map(|_| open_stream()).collect::<JoinSet<_>>().join_all().await;
             let mut created = 0;
             for response in open.iter().flat_map(|(responses, _)| responses) {
                 let reason = if response.canceled { "etcdserver: too many watchers" } else { "" };
                 assert_eq!((response.created, &*response.cancel_reason), (true, reason));
                 created += usize::from(!response.canceled);
             }
-            assert!(created > streams * PER_STREAM / 2, "only {created} watchers");
+            assert!(created > streams * STREAM_WATCHERS / 2, "only {created} watchers");
             // The load is that they stay.
             tokio::time::sleep(Duration::from_secs(self.size(1, 5))).await;
-            let watchers = tokio::task::block_in_place(|| Scrape::of(url))
-                .value("etcd_debugging_mvcc_watcher_total");
-            assert_eq!(watchers, created as f64);
-            format!("{created} of {} created", streams * PER_STREAM)
+            assert_eq!(tokio::task::block_in_place(watchers), created as f64);
+            format!("{created} of {} created", streams * STREAM_WATCHERS)
         });
     }
 
@@ -281,6 +309,7 @@ impl Floods {
     }
 
     /// Makes a call from many clients at once. Each gets at least `least` bytes, or the refusal.
+    /// Returns the time for each call that was served.
     fn flood(
         &self,
         name: &str,
@@ -289,12 +318,14 @@ impl Floods {
         least: usize,
         enough: usize,
     ) -> Duration {
-        self.beside_small_requests(name, async {
+        let mut served = Vec::new();
+        let took = self.beside_small_requests(name, async {
             let calls: JoinSet<_> = (0..clients).map(|_| call.clone().read(enough)).collect();
-            let served: Vec<usize> = calls.join_all().await.into_iter().flatten().collect();
+            served.extend(calls.join_all().await.into_iter().flatten());
             assert!(served.iter().min() >= Some(&least), "{name}: {served:?}");
             format!("{} of {clients} served", served.len())
-        })
+        });
+        took / served.len() as u32
     }
 
     /// Runs a load beside small requests, and returns its time. Checks the memory of all members, and that these succeed:

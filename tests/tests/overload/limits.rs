@@ -11,7 +11,9 @@ use etcd_tests::{
     Cluster, ClusterConfig, Fixture, Member, Outcome, RawClient, Scrape, Signal, WatchRecorder,
     http_client, wire,
 };
+use futures_util::future::join_all;
 use futures_util::{SinkExt as _, StreamExt as _};
+use http_body_util::BodyExt as _;
 use pb::watch_client::WatchClient;
 use prost::Message as _;
 use std::io::Read as _;
@@ -174,6 +176,40 @@ fn a_flag_limits_the_rate_of_every_user() {
     member.client().put("k", &"v".repeat(100_000)).expect("the first put");
     let refusal = member.client().put("k", "").expect_err("the same host is over its rate");
     assert_eq!(refusal.message, "etcdserver: rate limit exceeded, try again later");
+}
+
+#[test]
+fn a_flag_limits_the_requests_of_every_user() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--max-user-requests-per-second=1"]);
+    let (url, runtime) = (&member.client_url, Runtime::new().expect("threads"));
+    // A single client would only be delayed. After twenty at once, the delay is too long.
+    let text = eventually(TIMEOUT, "a refusal", || {
+        let call = || Call::http(url, "/v3/kv/range", EVERYTHING_JSON).open();
+        runtime.block_on(async {
+            let responses = join_all((0..20).map(|_| call())).await;
+            let refused = responses.into_iter().find(|response| response.status() == 503)?;
+            Some(refused.into_body().collect().await.expect("a body").to_bytes())
+        })
+    });
+    assert!(String::from_utf8_lossy(&text).contains("rate limit exceeded"), "{text:?}");
+}
+
+#[test]
+fn without_a_flag_the_memory_limit_is_below_that_of_the_machine() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&[]);
+    let meminfo = std::fs::read_to_string("/proc/meminfo").expect("Linux");
+    let total = meminfo.strip_prefix("MemTotal:").and_then(|rest| rest.split_whitespace().next());
+    let total = total.expect("the first line").parse::<f64>().expect("a number") * 1024.0;
+    let limit = Scrape::of(&member.client_url).value("etcd_budget_limit_bytes");
+    assert!(0.0 < limit && limit <= total * 0.9, "{limit} of {total} bytes");
 }
 
 #[test]
