@@ -107,7 +107,8 @@ async fn fill(run: &mut ScenarioRun<'_>) -> Result<u64> {
     Ok(bytes)
 }
 
-/// Updates a tenth of the pods and compacts, ten times. Records the greatest sizes before a compaction.
+/// Updates a tenth of the pods and compacts, ten times. Records the greatest sizes before a compaction,
+/// and the times of the compactions, which also rewrite files.
 async fn updates(
     run: &mut ScenarioRun<'_>,
     admin: &AdminClient,
@@ -116,15 +117,23 @@ async fn updates(
 ) -> Result<()> {
     run.set_message("updates");
     let (pods, tenth) = (run.config.pods, run.config.pods.count / 10);
-    let (mut disk, mut size) = (0, 0);
+    let (mut disk, mut unsettled, mut size) = (0, 0, 0);
+    let mut compactions = Vec::new();
     for first in (0..10).map(|round| first_put + round * tenth) {
         pods.put(&run.cluster.addresses(), first..first + tenth).await?;
+        unsettled = unsettled.max(run.cluster.disk_bytes()?);
         disk = disk.max(settle(&run.cluster).await?);
         size = size.max(admin.status().await?.db_size);
+        let begin = Instant::now();
         compact(admin).await?;
+        compactions.push(begin.elapsed());
     }
     let mut figures = Figures::default();
     figures.set("disk / after the fill", disk as f64 / filled_bytes as f64);
+    figures.set("the same before it settles", unsettled as f64 / filled_bytes as f64);
+    figures.set("all compactions s", compactions.iter().sum::<Duration>().as_secs_f64());
+    figures
+        .set("slowest compaction s", compactions.iter().max().map_or(0.0, Duration::as_secs_f64));
     figures.set("db size / live values", size as f64 / (pods.count as f64 * pods.bytes as f64));
     run.record("pod updates", figures);
     Ok(())
