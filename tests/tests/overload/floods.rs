@@ -77,7 +77,9 @@ impl Floods {
         let limit = number("ETCD_TEST_MEMORY_MIB");
         let (limit_mib, is_full) = (limit.unwrap_or(256), limit.is_some());
         let mut config = ClusterConfig::loopback(number("ETCD_TEST_MEMBERS").unwrap_or(1))
-            .flag(&format!("--memory-limit={limit_mib}MiB"));
+            .flag(&format!("--memory-limit={limit_mib}MiB"))
+            // With a large limit the floods write several gigabytes.
+            .flag("--quota-backend-bytes=17179869184");
         if !is_full {
             // Neither a slow test nor a slow disk may cause a timeout.
             config = config.flag("--stalled-client-timeout=0").flag("--unsafe-no-fsync");
