@@ -212,12 +212,7 @@ impl Budget {
         &self,
         read: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
-        let permit = self.readers().acquire().await;
-        let read = tokio::task::spawn_blocking(move || {
-            let _permit = permit;
-            read()
-        });
-        read.await.ok()
+        self.readers().run(read).await
     }
 
     /// As [`Budget::read`], for a step that may take seconds. A flood of them from one user or host

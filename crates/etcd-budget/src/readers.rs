@@ -1,20 +1,67 @@
 //! Shares the processors between long reads.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use crate::client::{Client, Tenant};
 
-/// Lets as many reads run as there are processors, in the order of their arrival.
+/// Lets as many reads run as there are processors, in the order of their arrival. A thread
+/// takes the next read itself: to wake another one would cost a third of the time of a small page.
 #[derive(Debug)]
 pub(crate) struct Readers {
     count: usize,
-    running: Arc<Semaphore>,
-    /// The large reads of each tenant that run, or wait for `running`.
+    queue: Arc<Mutex<Queue>>,
+    /// The large reads of each tenant that run, or wait in `queue`.
     large: Mutex<HashMap<Tenant, Weak<Semaphore>>>,
+}
+
+/// Each read in it holds memory of the budget or a permit, which bounds its length.
+#[derive(Default)]
+struct Queue {
+    reads: VecDeque<Box<dyn FnOnce() + Send>>,
+    /// Invariant: not zero while a read waits.
+    threads: usize,
+}
+
+impl std::fmt::Debug for Queue {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "{} reads for {} threads", self.reads.len(), self.threads)
+    }
+}
+
+/// A thread that the queue counts. `None` once it has ended.
+struct ReaderThread(Option<Arc<Mutex<Queue>>>);
+
+impl ReaderThread {
+    /// The next read; `None` ends the thread.
+    fn next(&mut self) -> Option<Box<dyn FnOnce() + Send>> {
+        let mut queue = self.0.as_ref()?.lock();
+        let read = queue.reads.pop_front();
+        if read.is_none() {
+            queue.threads -= 1;
+            drop(queue);
+            self.0 = None;
+        }
+        read
+    }
+
+    fn run(mut self) {
+        while let Some(read) = self.next() {
+            // The panic is logged, and the caller gets `None`.
+            let _ = catch_unwind(AssertUnwindSafe(read));
+        }
+    }
+}
+
+/// A runtime that shuts down drops a thread without running it. That fails the waiting reads.
+impl Drop for ReaderThread {
+    fn drop(&mut self) {
+        while self.next().is_some() {}
+    }
 }
 
 impl Default for Readers {
@@ -25,12 +72,34 @@ impl Default for Readers {
 
 impl Readers {
     fn new(count: usize) -> Readers {
-        Readers { count, running: Arc::new(Semaphore::new(count)), large: Mutex::default() }
+        Readers { count, queue: Arc::default(), large: Mutex::default() }
     }
 
-    /// Waits until a read may run.
-    pub(crate) async fn acquire(&self) -> OwnedSemaphorePermit {
-        self.running.clone().acquire_owned().await.expect("it is never closed")
+    /// Runs a read on a blocking thread, unless it is cancelled before its turn. Returns `None` if it
+    /// panics, or the runtime shuts down.
+    pub(crate) async fn run<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        let (sender, result) = oneshot::channel();
+        self.push(Box::new(move || {
+            if !sender.is_closed() {
+                // The caller may have gone meanwhile.
+                let _ = sender.send(read());
+            }
+        }));
+        result.await.ok()
+    }
+
+    fn push(&self, read: Box<dyn FnOnce() + Send>) {
+        let mut queue = self.queue.lock();
+        queue.reads.push_back(read);
+        if queue.threads < self.count {
+            queue.threads += 1;
+            drop(queue);
+            let thread = ReaderThread(Some(self.queue.clone()));
+            tokio::task::spawn_blocking(move || thread.run());
+        }
     }
 
     /// Waits until a large read may queue with the others. So they wait for one round of a tenant's
@@ -52,31 +121,61 @@ impl Readers {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
-    use tokio::task::JoinSet;
-    use tokio::time::{Instant, sleep};
+    use std::pin::{Pin, pin};
+    use std::sync::mpsc;
+    use std::task::{Context, Waker};
 
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn a_flood_of_large_reads_delays_other_reads_by_one_round() {
-        let (readers, start) = (Arc::new(Readers::new(2)), Instant::now());
-        let large_read = |user: &str| {
-            let (readers, client) = (readers.clone(), Client { address: None, user: user.into() });
-            async move {
-                let _permits = (readers.admit_large(&client).await, readers.acquire().await);
-                sleep(Duration::from_secs(1)).await;
-            }
-        };
-        let flood: JoinSet<_> = (0..100).map(|_| large_read("flood")).collect();
-        sleep(Duration::from_millis(500)).await;
-        drop(readers.acquire().await);
-        assert_eq!(start.elapsed(), Duration::from_secs(1));
-        large_read("other").await;
-        assert!(start.elapsed() <= Duration::from_secs(3));
-        flood.join_all().await;
-        large_read("third").await;
+    fn is_pending(future: Pin<&mut impl Future>) -> bool {
+        future.poll(&mut Context::from_waker(Waker::noop())).is_pending()
+    }
+
+    fn client(user: &str) -> Client {
+        Client { address: None, user: user.into() }
+    }
+
+    #[tokio::test]
+    async fn reads_run_in_their_order_unless_they_are_cancelled() {
+        let (readers, done) = (Readers::new(1), Arc::new(Mutex::new(Vec::new())));
+        let (release, released) = mpsc::channel::<()>();
+        let mut first = pin!(readers.run(move || released.recv()));
+        assert!(is_pending(first.as_mut()));
+        let mut waiting = Vec::from_iter((0..4).map(|number| {
+            let done = done.clone();
+            Box::pin(readers.run(move || done.lock().push(number)))
+        }));
+        assert!(waiting.iter_mut().all(|read| is_pending(read.as_mut())));
+        assert_eq!(readers.queue.lock().threads, 1);
+        drop((waiting.remove(1), release));
+        waiting.pop().expect("the last one").await;
+        assert_eq!(*done.lock(), [0, 2, 3]);
+    }
+
+    #[tokio::test]
+    async fn a_panic_fails_only_its_read() {
+        let readers = Readers::new(1);
+        let reads = tokio::join!(readers.run(|| panic!("on purpose")), readers.run(|| 7));
+        assert_eq!(reads, (None::<()>, Some(7)));
+    }
+
+    #[test]
+    fn a_read_fails_once_the_runtime_has_shut_down() {
+        let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
+        let (handle, readers) = (runtime.handle().clone(), Readers::new(1));
+        drop(runtime);
+        assert_eq!(handle.block_on(readers.run(|| ())), None);
+        assert_eq!(readers.queue.lock().threads, 0);
+    }
+
+    #[tokio::test]
+    async fn a_tenant_has_one_round_of_large_reads_in_the_queue() {
+        let (readers, flood) = (Readers::new(2), client("flood"));
+        let admitted = (readers.admit_large(&flood).await, readers.admit_large(&flood).await);
+        assert!(is_pending(pin!(readers.admit_large(&flood))));
+        assert!(!is_pending(pin!(readers.admit_large(&client("other")))));
+        drop(admitted);
+        drop(readers.admit_large(&client("third")).await);
         assert_eq!(readers.large.lock().len(), 1, "idle tenants are forgotten");
     }
 }
