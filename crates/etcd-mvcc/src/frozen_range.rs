@@ -186,8 +186,8 @@ impl FrozenRange {
         page: &'p mut BytesMut,
         bytes: usize,
     ) -> Vec<(Revision, &'p mut [u8])> {
-        let (mut lengths, start, mut end) = (Vec::new(), page.len(), page.len());
-        let max_keys = self.page_keys(bytes);
+        let (start, mut end, max_keys) = (page.len(), page.len(), self.page_keys(bytes));
+        let mut lengths = Vec::with_capacity(max_keys);
         while end < bytes
             && lengths.len() < max_keys
             && let Some(record) = self.unread.pop()

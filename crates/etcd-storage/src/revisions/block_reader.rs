@@ -1,5 +1,7 @@
 //! Reads blocks from files, and reads ahead for scans.
 
+use std::cell::Cell;
+
 use super::block::HEADER_LEN;
 use super::indexed_file::IndexedFile;
 use crate::Error;
@@ -7,8 +9,13 @@ use crate::Error;
 /// The longest read, unless a single block is longer.
 const READ_BYTES: u32 = 64 << 10;
 
-/// Capacity that is kept for the next lookup.
+/// Capacity that is kept for the thread's next read.
 const KEPT_CAPACITY: usize = 256 << 10;
+
+thread_local! {
+    /// The lookups and scans of a thread share one buffer.
+    static BUFFER: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
 
 /// Holds what it last read of one file.
 #[derive(Debug, Default)]
@@ -28,13 +35,14 @@ pub(super) struct BlockReader {
 }
 
 impl BlockReader {
-    /// Forgets what was read. A file's number is unique within one state only, and the next user of
-    /// this reader may read another one.
-    pub(super) fn reset(&mut self) {
-        self.file = 0;
-        if self.bytes.len() > KEPT_CAPACITY {
-            self.bytes = Vec::new();
+    /// Calls `read` with a new reader, which has the buffer of this thread.
+    pub(super) fn with<T>(read: impl FnOnce(&mut BlockReader) -> T) -> T {
+        let mut reader = BlockReader { bytes: BUFFER.take(), ..BlockReader::default() };
+        let result = read(&mut reader);
+        if reader.bytes.len() <= KEPT_CAPACITY {
+            BUFFER.set(reader.bytes);
         }
+        result
     }
 
     /// The rows of a block.

@@ -10,14 +10,22 @@ use crate::{Error, Seek};
 pub(super) fn scan(
     contents: &Contents,
     range: Range<&[u8]>,
+    visit: impl FnMut(&[u8], &[u8]) -> Seek,
+) -> Result<(), Error> {
+    BlockReader::with(|reader| scan_with(reader, contents, range, visit))
+}
+
+fn scan_with(
+    reader: &mut BlockReader,
+    contents: &Contents,
+    range: Range<&[u8]>,
     mut visit: impl FnMut(&[u8], &[u8]) -> Seek,
 ) -> Result<(), Error> {
     let Range { start, end } = range;
-    let mut reader = BlockReader::default();
     let mut location = contents.seek(start);
     // The key that is sought within the current block; `None` once it is reached.
     let mut target = Some(start.to_vec());
-    while let Some(rows) = contents.rows(location, &mut reader)? {
+    while let Some(rows) = contents.rows(location, reader)? {
         for row in rows.live() {
             if target.as_ref().is_some_and(|target| row.key < &target[..]) {
                 continue;

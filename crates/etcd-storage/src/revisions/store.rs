@@ -1,6 +1,5 @@
 //! The table of revisions as the rest of the crate uses it.
 
-use std::cell::RefCell;
 use std::ops::{ControlFlow, Range};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -21,11 +20,6 @@ use super::scan;
 use super::summary::Summarizer;
 use crate::column_families::Family;
 use crate::{Error, Seek};
-
-thread_local! {
-    /// Lookups of a thread share one buffer.
-    static READER: RefCell<BlockReader> = RefCell::default();
-}
 
 /// The table of revisions. It allows one writer and any number of concurrent readers.
 pub(crate) struct Revisions {
@@ -96,8 +90,7 @@ impl Revisions {
 
     /// The value of `key`.
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        READER.with_borrow_mut(|reader| {
-            reader.reset();
+        BlockReader::with(|reader| {
             self.with_value(key, reader, |value| value.map(Bytes::copy_from_slice))
         })
     }
@@ -108,8 +101,7 @@ impl Revisions {
         keys: impl IntoIterator<Item: AsRef<[u8]>>,
         mut visit: impl FnMut(usize, Option<&[u8]>) -> ControlFlow<()>,
     ) -> Result<(), Error> {
-        READER.with_borrow_mut(|reader| {
-            reader.reset();
+        BlockReader::with(|reader| {
             for (index, key) in keys.into_iter().enumerate() {
                 if self.with_value(key.as_ref(), reader, |value| visit(index, value))?.is_break() {
                     break;
