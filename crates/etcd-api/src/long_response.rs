@@ -42,13 +42,6 @@ impl Contents {
     pub(crate) fn range(header: Option<Header>, result: RangeResult<FrozenRange>) -> Contents {
         Contents::Paged(range_pieces(header, result).into())
     }
-
-    fn len(&self) -> usize {
-        match self {
-            Contents::Whole(response) => response.encoded_len(),
-            Contents::Paged(pieces) => pieces.iter().map(Piece::len).sum(),
-        }
-    }
 }
 
 pub(crate) fn range_pieces(header: Option<Header>, result: RangeResult<FrozenRange>) -> [Piece; 3] {
@@ -70,6 +63,11 @@ pub(crate) fn field_start(field: u32, len: usize) -> Vec<u8> {
     start
 }
 
+/// How much of a message of `len` bytes can wait in send buffers.
+fn unsent_bytes(len: usize, memory: &Reservation) -> usize {
+    len.min(2 * memory.budget().send_buffer_bytes())
+}
+
 /// [`Contents`] with their memory.
 enum Reserved {
     Whole(EncodedRangeResponse, Reservation),
@@ -86,23 +84,28 @@ pub(crate) struct LongResponse {
 
 impl LongResponse {
     /// Resizes `memory` to what the contents need while they are sent.
-    pub(crate) async fn new(contents: Contents, mut memory: Reservation) -> Box<LongResponse> {
-        let len = contents.len();
-        let unsent = len.min(2 * memory.budget().send_buffer_bytes());
-        let contents = match contents {
-            Contents::Whole(response) => {
-                let chunks = match &response.kvs {
-                    KeyValues::Records(records) => records.len(),
-                    KeyValues::Fields(fields) => fields.chunks.len(),
-                };
-                memory.resize(len + chunks * size_of::<Bytes>() + unsent);
-                Reserved::Whole(response, memory)
-            }
-            Contents::Paged(pieces) => {
-                Reserved::Paged(Pages::reserve(pieces, unsent, memory).await)
-            }
+    pub(crate) async fn new(contents: Contents, memory: Reservation) -> Box<LongResponse> {
+        let pieces = match contents {
+            Contents::Whole(response) => return LongResponse::whole(response, memory),
+            Contents::Paged(pieces) => pieces,
         };
-        Box::new(LongResponse { contents, wrapper: Vec::new(), len })
+        let len = pieces.iter().map(Piece::len).sum();
+        let pages = Pages::reserve(pieces, unsent_bytes(len, &memory), memory).await;
+        Box::new(LongResponse { contents: Reserved::Paged(pages), wrapper: Vec::new(), len })
+    }
+
+    /// Like [`LongResponse::new`]. Key-values that are in memory need not wait.
+    pub(crate) fn whole(
+        response: EncodedRangeResponse,
+        mut memory: Reservation,
+    ) -> Box<LongResponse> {
+        let len = response.encoded_len();
+        let chunks = match &response.kvs {
+            KeyValues::Records(records) => records.len(),
+            KeyValues::Fields(fields) => fields.chunks.len(),
+        };
+        memory.resize(len + chunks * size_of::<Bytes>() + unsent_bytes(len, &memory));
+        LongResponse::reserved(response, memory)
     }
 
     /// A response whose memory is reserved already.

@@ -10,7 +10,7 @@ use etcd_mvcc::{Fields, KeyValues, RangeResult};
 use etcd_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use etcd_proto::etcdserverpb::{RangeRequest, ResponseHeader};
 use etcd_spans::Step;
-use tokio::sync::mpsc;
+use tokio::sync::mpsc::{self, OwnedPermit};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
@@ -52,7 +52,7 @@ pub(crate) fn check(request: &RangeRequest) -> Result<(), Error> {
     Ok(())
 }
 
-/// Reads the range as fast as the client takes the messages. Each message is read on a blocking
+/// Reads the range as fast as the client takes the messages. Messages are read on a blocking
 /// thread, and no thread waits for the client. The caller's rights are checked again before each
 /// message.
 pub(crate) fn start(
@@ -66,8 +66,10 @@ pub(crate) fn start(
     tokio::spawn(async move {
         // The step ends with the stream.
         let _step = step;
+        let call =
+            Call { api, parts: Parts::of(request), caller, identity, sender: sender.clone() };
         let sent = tokio::select! {
-            sent = send(&api, Parts::of(request), &caller, &identity, &sender) => sent,
+            sent = Box::new(call).send() => sent,
             () = sender.closed() => return,
         };
         if let Err(error) = sent {
@@ -78,39 +80,81 @@ pub(crate) fn start(
     ReceiverStream::new(messages)
 }
 
-/// Each message queues for its own memory. Only the first can be refused.
-async fn send(
-    api: &Arc<Api>,
-    mut parts: Parts,
-    caller: &Caller,
-    identity: &Identity,
-    sender: &mpsc::Sender<Part>,
-) -> Result<(), Error> {
-    let (budget, client) = (api.budget(), api.client(caller));
-    while let Ok(permit) = sender.reserve().await {
-        let mut memory = match parts.list {
-            None => budget.reserve(Pool::Lists, &client, FIRST_BYTES).await?,
-            Some(_) => budget.reservation(Pool::Lists, client.clone()).wait_for(FIRST_BYTES).await,
-        };
-        let reading = api.clone();
-        let read = budget.read(move || (parts.next(&reading, &mut memory), parts, memory));
-        let (next, rest, memory) = read.await.ok_or(Error::Stopped)?;
-        parts = rest;
-        let (contents, is_last) = next?;
-        api.check_unchanged(identity)?;
-        let mut message = LongResponse::new(contents, memory).await;
-        message.wrap_for_stream();
-        parts.bytes += message.len;
-        api.record_cost(caller, "RangeStream", &parts.request.key, message.len);
-        permit.send(Ok(message));
-        if is_last {
-            if let Some(slow) = SlowRead::detect(api, parts.took, caller, identity) {
-                slow.log_range(&parts.request, parts.keys, parts.bytes);
+struct Call {
+    api: Arc<Api>,
+    parts: Parts,
+    caller: Caller,
+    identity: Identity,
+    sender: mpsc::Sender<Part>,
+}
+
+/// What a message needs before it is read: its place in the queue, and memory.
+type Room = (OwnedPermit<Part>, Reservation);
+
+impl Call {
+    /// Each message queues for its own memory. Only the first can be refused.
+    async fn send(mut self: Box<Self>) -> Result<(), Error> {
+        let (budget, client) = (self.api.budget().clone(), self.api.client(&self.caller));
+        while let Ok(permit) = self.sender.clone().reserve_owned().await {
+            let memory = match self.parts.list {
+                None => budget.reserve(Pool::Lists, &client, FIRST_BYTES).await?,
+                Some(_) => {
+                    budget.reservation(Pool::Lists, client.clone()).wait_for(FIRST_BYTES).await
+                }
+            };
+            let read;
+            let reading = budget.read(move || (self.read((permit, memory)), self));
+            (read, self) = reading.await.ok_or(Error::Stopped)?;
+            let (contents, is_last, (permit, memory)) = read?;
+            self.queue(LongResponse::new(contents, memory).await, permit)?;
+            if is_last {
+                let Call { api, parts, caller, identity, .. } = &*self;
+                if let Some(slow) = SlowRead::detect(api, parts.took, caller, identity) {
+                    slow.log_range(&parts.request, parts.keys, parts.bytes);
+                }
+                break;
             }
-            break;
+        }
+        Ok(())
+    }
+
+    /// Reads and queues messages as long as nothing has to wait, which saves two switches of threads
+    /// for each. Returns the message that it has read last, and whether that ends the stream.
+    fn read(&mut self, mut room: Room) -> Result<(Contents, bool, Room), Error> {
+        loop {
+            match self.parts.next(&self.api, &mut room.1)? {
+                (Contents::Whole(response), false) => {
+                    let Some(next) = self.spare_room(&room.1) else {
+                        return Ok((Contents::Whole(response), false, room));
+                    };
+                    let (permit, memory) = std::mem::replace(&mut room, next);
+                    self.queue(LongResponse::whole(response, memory), permit)?;
+                }
+                (contents, is_last) => return Ok((contents, is_last, room)),
+            }
         }
     }
-    Ok(())
+
+    /// Room for one more message, unless the client lags, memory is tight, or another read waits.
+    fn spare_room(&self, last: &Reservation) -> Option<Room> {
+        let permit = self.sender.clone().try_reserve_owned().ok()?;
+        let mut memory = last.budget().reservation(Pool::Lists, last.client().clone());
+        (!last.budget().has_waiting_reads() && memory.try_spare(FIRST_BYTES))
+            .then_some((permit, memory))
+    }
+
+    fn queue(
+        &mut self,
+        mut message: Box<LongResponse>,
+        permit: OwnedPermit<Part>,
+    ) -> Result<(), Error> {
+        self.api.check_unchanged(&self.identity)?;
+        message.wrap_for_stream();
+        self.parts.bytes += message.len;
+        self.api.record_cost(&self.caller, "RangeStream", &self.parts.request.key, message.len);
+        permit.send(Ok(message));
+        Ok(())
+    }
 }
 
 /// The messages that are not sent yet.

@@ -425,20 +425,27 @@ async fn large_events(
     let mut memory = budget.reservation(Pool::Responses, client.clone());
     loop {
         let limit = memory.bytes().max(UNRESERVED_BYTES);
-        let (events, bytes) = match made.take() {
-            Some(made) => made,
+        // The thread reserves the events itself, as this future may not be polled for long.
+        let reserve = move |(events, bytes)| match bytes <= limit && memory.try_resize(bytes) {
+            true => Ok((events, Held::new(memory))),
+            false => Err(bytes),
+        };
+        let reserved = match made.take() {
+            Some(made) => reserve(made),
             None => {
                 let (changed, mvcc) = (changed.clone(), mvcc.clone());
                 let make = move || {
-                    events_within(&changed, limit, |change| change.previous(mvcc.as_ref()?))
+                    reserve(events_within(&changed, limit, |change| {
+                        change.previous(mvcc.as_ref()?)
+                    }))
                 };
                 budget.read(make).await.ok_or(Error::Stopped)?
             }
         };
-        if bytes <= limit && memory.try_resize(bytes) {
-            return Ok((events, Held::new(memory)));
-        }
-        drop((events, memory));
+        let bytes = match reserved {
+            Ok(reserved) => return Ok(reserved),
+            Err(bytes) => bytes,
+        };
         budget.check_whole(client, bytes)?;
         memory = budget.reservation(Pool::Lists, client.clone()).wait_for(bytes).await;
     }

@@ -68,7 +68,7 @@ struct Shared {
     has_rates: AtomicBool,
     buckets: Mutex<Buckets>,
     usage: Usage,
-    readers: OnceLock<Readers>,
+    readers: OnceLock<Arc<Readers>>,
 }
 
 #[derive(Debug, Default)]
@@ -222,16 +222,16 @@ impl Budget {
         client: &Client,
         read: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
-        let permit = self.readers().admit_large(client).await;
-        self.read(move || {
-            let _permit = permit;
-            read()
-        })
-        .await
+        self.readers().run_large(client, read).await
     }
 
-    fn readers(&self) -> &Readers {
-        self.0.readers.get_or_init(Readers::default)
+    /// Whether a step of a long read waits for a thread.
+    pub fn has_waiting_reads(&self) -> bool {
+        self.readers().is_contended()
+    }
+
+    fn readers(&self) -> &Arc<Readers> {
+        self.0.readers.get_or_init(Arc::default)
     }
 
     /// Counts that a client has reached a limit. Logs it once a minute for each user or host.

@@ -1,11 +1,12 @@
 //! Shares the processors between long reads.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::client::{Client, Tenant};
 
@@ -19,10 +20,14 @@ pub(crate) struct Readers {
     large: Mutex<HashMap<Tenant, Weak<Semaphore>>>,
 }
 
-/// Each read in it holds memory of the budget or a permit, which bounds its length.
+type Read = Box<dyn FnOnce() + Send>;
+
+/// It has one read at most for each caller that waits.
 #[derive(Default)]
 struct Queue {
-    reads: VecDeque<Box<dyn FnOnce() + Send>>,
+    /// By the number of their arrival.
+    reads: BTreeMap<u64, Read>,
+    arrivals: u64,
     /// Invariant: not zero while a read waits.
     threads: usize,
 }
@@ -33,14 +38,25 @@ impl std::fmt::Debug for Queue {
     }
 }
 
+/// Removes a read from the queue when its caller goes, which frees its memory at once.
+struct Queued<'q>(&'q Mutex<Queue>, u64);
+
+impl Drop for Queued<'_> {
+    fn drop(&mut self) {
+        let read = self.0.lock().reads.remove(&self.1);
+        // Its memory is released without the lock.
+        drop(read);
+    }
+}
+
 /// A thread that the queue counts. `None` once it has ended.
 struct ReaderThread(Option<Arc<Mutex<Queue>>>);
 
 impl ReaderThread {
     /// The next read; `None` ends the thread.
-    fn next(&mut self) -> Option<Box<dyn FnOnce() + Send>> {
+    fn next(&mut self) -> Option<Read> {
         let mut queue = self.0.as_ref()?.lock();
-        let read = queue.reads.pop_front();
+        let read = queue.reads.pop_first().map(|(_, read)| read);
         if read.is_none() {
             queue.threads -= 1;
             drop(queue);
@@ -82,29 +98,52 @@ impl Readers {
         read: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
         let (sender, result) = oneshot::channel();
-        self.push(Box::new(move || {
-            if !sender.is_closed() {
-                // The caller may have gone meanwhile.
-                let _ = sender.send(read());
-            }
-        }));
+        // The caller may have gone by the time of the result.
+        let _queued = self.push(Box::new(move || drop(sender.send(read()))));
         result.await.ok()
     }
 
-    fn push(&self, read: Box<dyn FnOnce() + Send>) {
+    /// Like [`Readers::run`], after the tenant's earlier large reads.
+    pub(crate) async fn run_large<T: Send + 'static>(
+        self: &Arc<Self>,
+        client: &Client,
+        read: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        let (readers, client) = (self.clone(), client.clone());
+        // A caller whose client has stalled is not polled, and would keep the permit that it is given.
+        let task = tokio::spawn(async move {
+            let permit = readers.admit_large(&client).await;
+            let admitted = move || {
+                let _permit = permit;
+                read()
+            };
+            readers.run(admitted).await
+        });
+        AbortOnDropHandle::new(task).await.ok()?
+    }
+
+    /// Whether a read waits for a thread.
+    pub(crate) fn is_contended(&self) -> bool {
+        !self.queue.lock().reads.is_empty()
+    }
+
+    fn push(&self, read: Read) -> Queued<'_> {
         let mut queue = self.queue.lock();
-        queue.reads.push_back(read);
+        queue.arrivals += 1;
+        let number = queue.arrivals;
+        queue.reads.insert(number, read);
         if queue.threads < self.count {
             queue.threads += 1;
             drop(queue);
             let thread = ReaderThread(Some(self.queue.clone()));
             tokio::task::spawn_blocking(move || thread.run());
         }
+        Queued(&self.queue, number)
     }
 
     /// Waits until a large read may queue with the others. So they wait for one round of a tenant's
     /// large reads, however many it has.
-    pub(crate) async fn admit_large(&self, client: &Client) -> OwnedSemaphorePermit {
+    async fn admit_large(&self, client: &Client) -> OwnedSemaphorePermit {
         self.semaphore(client.tenant()).acquire_owned().await.expect("it is never closed")
     }
 
@@ -124,6 +163,7 @@ mod tests {
     use std::pin::{Pin, pin};
     use std::sync::mpsc;
     use std::task::{Context, Waker};
+    use std::time::Duration;
 
     use super::*;
 
@@ -147,7 +187,9 @@ mod tests {
         }));
         assert!(waiting.iter_mut().all(|read| is_pending(read.as_mut())));
         assert_eq!(readers.queue.lock().threads, 1);
-        drop((waiting.remove(1), release));
+        drop(waiting.remove(1));
+        assert_eq!(Arc::strong_count(&done), 4, "the cancelled read keeps its memory");
+        drop(release);
         waiting.pop().expect("the last one").await;
         assert_eq!(*done.lock(), [0, 2, 3]);
     }
@@ -166,6 +208,17 @@ mod tests {
         drop(runtime);
         assert_eq!(handle.block_on(readers.run(|| ())), None);
         assert_eq!(readers.queue.lock().threads, 0);
+    }
+
+    #[tokio::test]
+    async fn a_caller_that_is_not_polled_does_not_hold_up_large_reads() {
+        let (readers, user) = (Arc::new(Readers::new(1)), client("user"));
+        let running = readers.admit_large(&user).await;
+        let mut stalled = pin!(readers.run_large(&user, || ()));
+        assert!(is_pending(stalled.as_mut()));
+        drop(running);
+        let next = tokio::time::timeout(Duration::from_secs(120), readers.run_large(&user, || 7));
+        assert_eq!(next.await, Ok(Some(7)));
     }
 
     #[tokio::test]
