@@ -11,7 +11,7 @@ use etcd_storage::{Seek, Storage, Table};
 
 use crate::fields::{FieldWriter, Fields, Run};
 use crate::parallel::read_parts;
-use crate::revision::RecordKey;
+use crate::revision::{RecordKey, compare_to_put};
 use crate::{Error, Revision};
 
 /// The minimum number of revisions for a scan. Fewer are looked up.
@@ -126,7 +126,7 @@ fn scan<'a>(
     sorted: &'a [Wanted],
     mut take: impl FnMut(Wanted, Option<&[u8]>) -> ControlFlow<()>,
 ) -> Result<&'a [Wanted], Error> {
-    let [(first, _), .., (last, _)] = sorted else { return Ok(sorted) };
+    let [(first, _), ..] = sorted else { return Ok(sorted) };
     if sorted.len() < SCAN_MIN {
         return Ok(sorted);
     }
@@ -135,13 +135,14 @@ fn scan<'a>(
     let mut last_found = *first;
     let (mut seeks, mut skipped) = (1, 0);
     let mut is_done = false;
-    let end = Revision { sub: last.sub + 1, ..*last }.put_key();
-    storage.scan_with_seeks(Table::Key, &first.put_key()..&end, |key, value| {
+    // It ends itself after the last wanted row.
+    storage.scan_with_seeks(Table::Key, &first.put_key()..&[], |key, value| {
         skipped += 1;
         while let [next, rest @ ..] = left
-            && key >= &next_key[..]
+            && let order = compare_to_put(key, &next_key)
+            && order.is_ge()
         {
-            let is_found = key == &next_key[..];
+            let is_found = order.is_eq();
             if take(*next, is_found.then_some(value)).is_break() {
                 (left, is_done) = (&[], true);
                 return Seek::End;

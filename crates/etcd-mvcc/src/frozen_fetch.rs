@@ -6,6 +6,7 @@ use etcd_storage::{FrozenRevisions, Seek};
 use parking_lot::Mutex;
 
 use crate::parallel::read_parts;
+use crate::revision::compare_to_put;
 use crate::{Error, Revision, fetch};
 
 /// A thread reads this many records at a time.
@@ -36,7 +37,7 @@ fn scan<T>(
     let (first, mut result) = (current.0.put_key(), None);
     rows.scan(&first[..]..&[], |key, record| {
         let revision = current.0;
-        match key.cmp(&revision.put_key()[..]) {
+        match compare_to_put(key, &revision.put_key()) {
             Ordering::Less => return Seek::To(revision.put_key().to_vec()),
             Ordering::Greater => return Seek::End,
             Ordering::Equal => {}

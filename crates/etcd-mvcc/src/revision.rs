@@ -1,5 +1,6 @@
 //! Revisions, and the keys under which their records are stored.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::ops::Deref;
 
@@ -55,6 +56,15 @@ impl Revision {
         bytes[..8].copy_from_slice(&self.main.to_be_bytes());
         bytes[9..].copy_from_slice(&self.sub.to_be_bytes());
         bytes
+    }
+}
+
+/// Compares the key of a row with that of a put. In a scan they are mostly equal, and a comparison
+/// of a fixed length finds that without a call.
+pub(crate) fn compare_to_put(key: &[u8], put: &[u8; PUT_KEY_LEN]) -> Ordering {
+    match <&[u8; PUT_KEY_LEN]>::try_from(key) {
+        Ok(key) if key == put => Ordering::Equal,
+        _ => key.cmp(put),
     }
 }
 
