@@ -31,22 +31,26 @@ fn unpack(fixture: &str) -> tempfile::TempDir {
     home
 }
 
+/// A member with data of format 1 that was killed in the middle of a file's conversion; `None` if the
+/// kill came too late.
+fn kill_in_conversion() -> Option<(tempfile::TempDir, Member)> {
+    let home = unpack(LARGE_FORMAT_1);
+    let mut member = Member::standalone(home.path());
+    member.start();
+    let deadline = Instant::now() + TIMEOUT;
+    while files(&member, TEMPORARY).is_empty() && !has_compressed(&member) {
+        assert!(Instant::now() < deadline, "no conversion began");
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    member.stop(Signal::KILL);
+    (!files(&member, TEMPORARY).is_empty()).then_some((home, member))
+}
+
 #[test]
 fn data_of_format_1_are_converted_to_format_2() {
     let _server_lock = ServerLock::take();
-    let home = unpack(LARGE_FORMAT_1);
-    let mut member = Member::standalone(home.path());
+    let (_home, mut member) = eventually(TIMEOUT, "a kill in a conversion", kill_in_conversion);
     let oldest = member.data_dir.join("member/state/00000001/revisions-0000000000000001");
-    // Kills in the middle of a conversion, as long as one is left.
-    for _ in 0..2 {
-        member.start();
-        let deadline = Instant::now() + TIMEOUT;
-        while files(&member, TEMPORARY).is_empty() && !has_compressed(&member) {
-            assert!(Instant::now() < deadline, "no conversion began");
-            std::thread::sleep(Duration::from_millis(1));
-        }
-        member.stop(Signal::KILL);
-    }
     for _ in 0..2 {
         let client = member.start_serving().with_deadline(TIMEOUT);
         eventually(TIMEOUT, "a compressed file", || {

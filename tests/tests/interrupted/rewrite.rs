@@ -62,8 +62,8 @@ fn kills_during_compressions_and_compactions_lose_nothing_and_leave_no_file() {
             let failure = writer.compact(CompactionRequest { revision, physical: false }).err();
             failure.is_none_or(|failure| failure.code == tonic::Code::OutOfRange).then_some(())
         });
-        // Some kills come earlier, while the compaction hashes and deletes rows.
-        let is_early = random.random_ratio(1, 4);
+        // One kill in four comes earlier, while the compaction hashes and deletes rows.
+        let is_early = round % 4 == 2;
         kill_after(member, &mut random, |member| {
             is_early || !files(member, ROWS).keys().eq(before.keys())
         });

@@ -65,7 +65,9 @@ fn a_flooded_member_stays_within_its_limit_and_serves_others() {
         "hashes",
         "unread-requests",
     ] {
-        eventually(TIMEOUT, pool, || (used(floods.member(), pool) == 0.0).then_some(()));
+        for member in &floods.cluster.members {
+            eventually(TIMEOUT, pool, || (used(member, pool) == 0.0).then_some(()));
+        }
     }
 }
 
@@ -151,7 +153,12 @@ impl Floods {
         if let Some(follower) = self.follower() {
             let large = txn([put("w", vec![7; 1_500_000])]);
             let large = Call::grpc(&follower.client_url, "KV/Txn", &large);
-            self.flood("large txns through a follower", 200, &large, 1, ALL);
+            self.beside_small_requests_at(follower, "large txns through a follower", async {
+                let calls: JoinSet<_> = (0..200).map(|_| large.clone().read(ALL)).collect();
+                let served = calls.join_all().await.into_iter().flatten().count();
+                assert!(served > 0, "all were refused");
+                format!("{served} of 200 served")
+            });
         }
         let own = pb::RangeRequest { key: "o".into(), range_end: "p".into(), ..everything() };
         let echoes =
@@ -330,11 +337,20 @@ impl Floods {
         took / served.len() as u32
     }
 
-    /// Runs a load beside small requests, and returns its time. Checks the memory of all members, and that these succeed:
-    /// in the full form each within a second.
-    #[expect(clippy::print_stdout, reason = "the figures are for a person")]
     fn beside_small_requests(&self, name: &str, load: impl Future<Output = String>) -> Duration {
-        let client = self.member().client().with_deadline(TIMEOUT);
+        self.beside_small_requests_at(self.member(), name, load)
+    }
+
+    /// Runs a load beside small requests to `member`, and returns its time. Checks the memory of all members,
+    /// and that these succeed: in the full form each within a second.
+    #[expect(clippy::print_stdout, reason = "the figures are for a person")]
+    fn beside_small_requests_at(
+        &self,
+        member: &Member,
+        name: &str,
+        load: impl Future<Output = String>,
+    ) -> Duration {
+        let client = member.client().with_deadline(TIMEOUT);
         let lease = client.grant(0, 3600).expect("a lease");
         let (running, ended) = mpsc::channel::<()>();
         let requests = std::thread::spawn(move || {
