@@ -1,10 +1,9 @@
 //! Reads that wait for the budget. One of a few megabytes is read whole while there is memory to
 //! spare, and all others page by page.
 
-use bytes::BytesMut;
 use etcd_apply::{FrozenTxn, Views};
 use etcd_budget::{Pool, Reservation};
-use etcd_mvcc::{Fields, FrozenRange, KeyValues, RangeResult};
+use etcd_mvcc::{FrozenRange, KeyValues, RangeResult};
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{RangeRequest, TxnRequest};
 use tokio::time::Instant;
@@ -133,17 +132,13 @@ fn read_range(
     {
         return Ok(Read::Whole(result));
     }
-    let mut result = views.frozen_range(request)?;
+    let result = views.frozen_range(request)?;
     if result.kvs.bytes > PAGE_BYTES {
         return Ok(Read::Frozen(Box::new(result)));
     }
     // A single page need not wait for a thread again.
-    let mut page = BytesMut::new();
-    while !result.kvs.is_done() {
-        result.kvs.fill(&mut page, PAGE_BYTES)?;
-    }
     let RangeResult { kvs, count, more, revision } = result;
-    let kvs = KeyValues::Fields(Fields { keys: kvs.keys, chunks: vec![page.freeze()] });
+    let kvs = KeyValues::Fields(kvs.into_fields()?);
     Ok(Read::Whole(RangeResult { kvs, count, more, revision }))
 }
 

@@ -4,7 +4,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use etcd_storage::FrozenRevisions;
 use prost::encoding::{WireType, encode_key, encode_varint};
 
-use crate::fields::KVS;
+use crate::fields::{Fields, KVS};
 use crate::frozen_fetch::visit;
 use crate::indexed_keys::IndexedKeys;
 use crate::query::{Content, RangeQuery};
@@ -167,6 +167,19 @@ impl FrozenRange {
                 false => Err(Error::damaged(&revision.put_key(), "the index has another length")),
             }
         })
+    }
+
+    /// Reads all key-values into one buffer. None may have been read yet.
+    ///
+    /// # Errors
+    /// As [`FrozenRange::fill`].
+    pub fn into_fields(mut self) -> Result<Fields, Error> {
+        let (bytes, mut page) = (self.bytes, BytesMut::with_capacity(self.bytes));
+        while !self.is_done() {
+            self.fill(&mut page, bytes)?;
+        }
+        let chunks = Vec::from_iter((!page.is_empty()).then(|| page.freeze()));
+        Ok(Fields { chunks, keys: self.keys })
     }
 
     /// Writes a record into its field. Returns false if that has another length.
