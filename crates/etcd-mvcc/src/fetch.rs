@@ -35,6 +35,8 @@ const BUFFER_BYTES: usize = 64 << 10;
 const PART_REVISIONS: usize = 16 << 10;
 /// The length of the pieces that are sorted first.
 const SORT_CHUNK: usize = 4096;
+/// Runs are sorted as wholes if they have this many revisions on average.
+const RUN_MIN: usize = 16;
 
 /// A revision to load, and its index in the result.
 type Wanted = (Revision, usize);
@@ -101,9 +103,33 @@ fn runs(storage: &Storage, sorted: &[Wanted]) -> Result<Vec<Run>, Error> {
 
 /// Pairs revisions with their indexes, in the order of storage.
 fn sorted(revisions: &[Revision]) -> Vec<Wanted> {
-    let mut sorted: Vec<_> = revisions.iter().copied().zip(0..).collect();
-    sort(&mut sorted);
+    let mut sorted = Vec::with_capacity(revisions.len());
+    match neighbours(revisions) {
+        Some(mut runs) => {
+            runs.sort_unstable_by_key(|(run, _)| run[0]);
+            runs.into_iter().for_each(|(run, at)| sorted.extend(run.iter().copied().zip(at..)));
+        }
+        None => sorted.extend(revisions.iter().copied().zip(0..)),
+    }
+    // Runs may overlap.
+    if !sorted.is_sorted_by_key(|(revision, _)| *revision) {
+        sort(&mut sorted);
+    }
     sorted
+}
+
+/// The runs of revisions that are neighbours in storage too, each with its first index; `None` if
+/// they are short. Sorting whole runs takes a fraction of the time.
+fn neighbours(revisions: &[Revision]) -> Option<Vec<(&[Revision], usize)>> {
+    let (mut runs, mut at) = (Vec::new(), 0);
+    for run in revisions.chunk_by(|a, b| a < b && b.main - a.main <= 1) {
+        if runs.len() > revisions.len() / RUN_MIN {
+            return None;
+        }
+        runs.push((run, at));
+        at += run.len();
+    }
+    Some(runs)
 }
 
 /// Sorts revisions into the order of storage.
@@ -131,7 +157,6 @@ fn scan<'a>(
         return Ok(sorted);
     }
     let mut left = sorted;
-    let mut next_key = first.put_key();
     let mut last_found = *first;
     let (mut seeks, mut skipped) = (1, 0);
     let mut is_done = false;
@@ -139,7 +164,7 @@ fn scan<'a>(
     storage.scan_with_seeks(Table::Key, &first.put_key()..&[], |key, value| {
         skipped += 1;
         while let [next, rest @ ..] = left
-            && let order = compare_to_put(key, &next_key)
+            && let order = compare_to_put(key, next.0)
             && order.is_ge()
         {
             let is_found = order.is_eq();
@@ -148,9 +173,6 @@ fn scan<'a>(
                 return Seek::End;
             }
             left = rest;
-            if let [(revision, _), ..] = left {
-                next_key = revision.put_key();
-            }
             if is_found {
                 (last_found, skipped) = (next.0, 0);
                 break;
@@ -172,7 +194,7 @@ fn scan<'a>(
             return Seek::End;
         }
         (seeks, skipped) = (seeks + 1, 0);
-        Seek::To(next_key.to_vec())
+        Seek::To(next.put_key().to_vec())
     })?;
     if !is_done {
         // The scan reached its end, so the remaining records do not exist. The function returns
@@ -256,6 +278,19 @@ mod tests {
         let fields = fields(storage, revisions).unwrap();
         assert_eq!(fields.keys, records.len());
         assert_eq!(fields.chunks.concat(), expected.chunks.concat());
+    }
+
+    #[test]
+    fn runs_are_sorted_whether_they_overlap_or_not() {
+        let run = |main, subs: std::ops::Range<i64>| subs.map(move |sub| Revision { main, sub });
+        let apart = run(9, 0..40).chain(run(2, 0..40)).chain(run(5, 0..40));
+        let overlapping = run(5, 0..40).chain(run(6, 0..40)).chain(run(5, 40..80));
+        for revisions in [Vec::from_iter(apart), Vec::from_iter(overlapping)] {
+            assert!(neighbours(&revisions).is_some());
+            let mut expected: Vec<Wanted> = revisions.iter().copied().zip(0..).collect();
+            expected.sort_unstable();
+            assert_eq!(sorted(&revisions), expected);
+        }
     }
 
     #[test]

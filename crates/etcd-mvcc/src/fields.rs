@@ -42,6 +42,11 @@ pub fn field_bytes(record_bytes: usize) -> usize {
 
 /// Appends the header of a field with a key-value of `record_bytes`.
 pub fn put_field_header(record_bytes: usize, target: &mut impl BufMut) {
+    // Most lengths take two bytes, and one write is cheaper than three.
+    if let 0x80..0x4000 = record_bytes {
+        let key = (KVS << 3 | WireType::LengthDelimited as u32) as u8;
+        return target.put_slice(&[key, record_bytes as u8 | 0x80, (record_bytes >> 7) as u8]);
+    }
     encode_key(KVS, WireType::LengthDelimited, target);
     encode_varint(record_bytes as u64, target);
 }
@@ -115,6 +120,16 @@ mod tests {
         let kvs = (0..indexes.len()).map(|index| record(index, value_bytes)).collect();
         let expected = RangeResponse { kvs, ..RangeResponse::default() };
         assert_eq!(fields.chunks.concat(), expected.encode_to_vec());
+    }
+
+    #[test]
+    fn a_header_is_the_key_and_the_length() {
+        for len in [0, 127, 128, 300, 0x3fff, 0x4000] {
+            let (mut header, mut expected) = (Vec::new(), vec![0x12]);
+            put_field_header(len, &mut header);
+            encode_varint(len as u64, &mut expected);
+            assert_eq!(header, expected);
+        }
     }
 
     #[test]

@@ -37,7 +37,7 @@ fn scan<T>(
     let (first, mut result) = (current.0.put_key(), None);
     rows.scan(&first[..]..&[], |key, record| {
         let revision = current.0;
-        match compare_to_put(key, &revision.put_key()) {
+        match compare_to_put(key, revision) {
             Ordering::Less => return Seek::To(revision.put_key().to_vec()),
             Ordering::Greater => return Seek::End,
             Ordering::Equal => {}

@@ -59,13 +59,17 @@ impl Revision {
     }
 }
 
-/// Compares the key of a row with that of a put. In a scan they are mostly equal, and a comparison
-/// of a fixed length finds that without a call.
-pub(crate) fn compare_to_put(key: &[u8], put: &[u8; PUT_KEY_LEN]) -> Ordering {
-    match <&[u8; PUT_KEY_LEN]>::try_from(key) {
-        Ok(key) if key == put => Ordering::Equal,
-        _ => key.cmp(put),
+/// Compares the key of a row with that of the put at `revision`. In a scan they are mostly equal,
+/// which it finds without encoding the revision.
+#[inline]
+pub(crate) fn compare_to_put(key: &[u8], revision: Revision) -> Ordering {
+    if let Some((main, [SEPARATOR, sub @ ..])) = key.split_first_chunk()
+        && i64::from_be_bytes(*main) == revision.main
+        && sub.try_into().is_ok_and(|sub| i64::from_be_bytes(sub) == revision.sub)
+    {
+        return Ordering::Equal;
     }
+    key.cmp(&revision.put_key())
 }
 
 impl fmt::Display for Revision {

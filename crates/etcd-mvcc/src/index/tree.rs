@@ -187,7 +187,11 @@ impl Node {
     fn walk(&self, from: &[u8], visit: &mut Visit<'_>) -> ControlFlow<()> {
         match self {
             Node::Leaf(leaf) => {
-                let first = leaf.keys.search(from).unwrap_or_else(|index| index);
+                // A search would load the keys of each leaf, which few walks look at.
+                let first = match from {
+                    [] => 0,
+                    _ => leaf.keys.search(from).unwrap_or_else(|index| index),
+                };
                 for index in first..leaf.histories.len() {
                     visit(leaf.keys.get(index), &leaf.histories[index])?;
                 }
