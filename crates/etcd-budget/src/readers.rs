@@ -11,7 +11,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::client::{Client, Tenant};
 
 /// Lets as many reads run as there are processors, in the order of their arrival. A thread
-/// takes the next read itself: to wake another one would cost a third of the time of a small page.
+/// takes the next read itself, since a switch of threads is costly for a small page.
 #[derive(Debug)]
 pub(crate) struct Readers {
     count: usize,
@@ -22,7 +22,7 @@ pub(crate) struct Readers {
 
 type Read = Box<dyn FnOnce() + Send>;
 
-/// It has one read at most for each caller that waits.
+/// The reads that wait for a thread. Each has a waiting caller, which bounds their number.
 #[derive(Default)]
 struct Queue {
     /// By the number of their arrival.

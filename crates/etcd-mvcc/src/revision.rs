@@ -60,7 +60,7 @@ impl Revision {
 }
 
 /// Compares the key of a row with that of the put at `revision`. In a scan they are mostly equal,
-/// which it finds without encoding the revision.
+/// so it tests for that first, without encoding the revision.
 #[inline]
 pub(crate) fn compare_to_put(key: &[u8], revision: Revision) -> Ordering {
     if let Some((main, [SEPARATOR, sub @ ..])) = key.split_first_chunk()

@@ -139,7 +139,7 @@ pub(crate) struct SortedRun {
 }
 
 impl SortedRun {
-    /// A key for each chunk. So they are distributed as the changes are.
+    /// One key from each chunk. Chunks are about equally long, so these keys are a uniform sample.
     pub(crate) fn samples(&self) -> impl Iterator<Item = &[u8]> {
         self.chunks.iter().skip(1).map(|chunk| &chunk.before[..])
     }

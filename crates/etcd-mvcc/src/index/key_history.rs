@@ -43,7 +43,7 @@ impl RecordLen {
         RecordLen(NonZeroU32::MIN.saturating_add(bytes))
     }
 
-    /// That of a [`Change::Put`] with `bytes`.
+    /// Adds the create revision and the version to the `bytes` of a [`Change::Put`].
     fn of_put(bytes: u32, create_revision: i64, version: i64) -> RecordLen {
         RecordLen::new(bytes + record::generation_bytes(create_revision, version))
     }
