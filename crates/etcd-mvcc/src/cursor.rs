@@ -33,6 +33,22 @@ impl Cursor {
         self.next.is_none()
     }
 
+    /// Passes the states of the next live keys to `found`, in as many steps as `limit` keys take.
+    pub(crate) fn advance(
+        &mut self,
+        store: &Store,
+        mut limit: usize,
+        mut found: impl FnMut(KeyState),
+    ) -> Result<(), Error> {
+        while !self.is_done() && limit > 0 {
+            self.step(store, limit, |_, state| {
+                limit -= 1;
+                found(state);
+            })?;
+        }
+        Ok(())
+    }
+
     /// Passes the next live keys to `found`, at most `limit` of them. A step may find none although
     /// there are more.
     pub(crate) fn step(

@@ -104,7 +104,7 @@ fn runs(storage: &Storage, sorted: &[Wanted]) -> Result<Vec<Run>, Error> {
 /// Pairs revisions with their indexes, in the order of storage.
 fn sorted(revisions: &[Revision]) -> Vec<Wanted> {
     let mut sorted = Vec::with_capacity(revisions.len());
-    match neighbours(revisions) {
+    match sequential_runs(revisions) {
         Some(mut runs) => {
             runs.sort_unstable_by_key(|(run, _)| run[0]);
             runs.into_iter().for_each(|(run, at)| sorted.extend(run.iter().copied().zip(at..)));
@@ -120,7 +120,7 @@ fn sorted(revisions: &[Revision]) -> Vec<Wanted> {
 
 /// The runs of revisions that are neighbours in storage too, each with its first index; `None` if
 /// they are short. Sorting whole runs takes a fraction of the time.
-fn neighbours(revisions: &[Revision]) -> Option<Vec<(&[Revision], usize)>> {
+fn sequential_runs(revisions: &[Revision]) -> Option<Vec<(&[Revision], usize)>> {
     let (mut runs, mut at) = (Vec::new(), 0);
     for run in revisions.chunk_by(|a, b| a < b && b.main - a.main <= 1) {
         if runs.len() > revisions.len() / RUN_MIN {
@@ -286,7 +286,7 @@ mod tests {
         let apart = run(9, 0..40).chain(run(2, 0..40)).chain(run(5, 0..40));
         let overlapping = run(5, 0..40).chain(run(6, 0..40)).chain(run(5, 40..80));
         for revisions in [Vec::from_iter(apart), Vec::from_iter(overlapping)] {
-            assert!(neighbours(&revisions).is_some());
+            assert!(sequential_runs(&revisions).is_some());
             let mut expected: Vec<Wanted> = revisions.iter().copied().zip(0..).collect();
             expected.sort_unstable();
             assert_eq!(sorted(&revisions), expected);

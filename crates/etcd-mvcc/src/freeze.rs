@@ -102,10 +102,7 @@ impl Reader<'_> {
         limit: usize,
     ) -> Result<RecordList, Error> {
         let mut records = RecordList::default();
-        while !cursor.is_done() && records.keys < limit {
-            let left = limit - records.keys;
-            cursor.step(self.store, left, |_, state| records.push(RecordRef::of(&state)))?;
-        }
+        cursor.advance(self.store, limit, |state| records.push(RecordRef::of(&state)))?;
         Ok(records)
     }
 

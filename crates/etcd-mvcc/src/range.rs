@@ -72,13 +72,8 @@ impl Reader<'_> {
     /// As [`Reader::range`].
     pub fn record_bytes(&self, query: &RangeQuery) -> Result<usize, Error> {
         let mut cursor = Cursor::new(query.range(), self.resolve(query.revision)?);
-        let (mut left, mut bytes) = (query.limit(), 0);
-        while !cursor.is_done() && left > 0 {
-            cursor.step(self.store, left, |_, state| {
-                left -= 1;
-                bytes += state.record_bytes as usize;
-            })?;
-        }
+        let mut bytes = 0;
+        cursor.advance(self.store, query.limit(), |state| bytes += state.record_bytes as usize)?;
         Ok(bytes)
     }
 

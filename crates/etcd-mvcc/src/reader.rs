@@ -81,11 +81,8 @@ impl<'a> Reader<'a> {
                 return Ok(count);
             }
         }
-        let mut cursor = Cursor::new(range.clone(), at);
         let mut count = 0;
-        while !cursor.is_done() {
-            cursor.step(self.store, usize::MAX, |_, _| count += 1)?;
-        }
+        Cursor::new(range.clone(), at).advance(self.store, usize::MAX, |_| count += 1)?;
         Ok(count)
     }
 
