@@ -21,12 +21,16 @@ const SMALL_BYTES: usize = 32 << 10;
 const WHOLE_BYTES: usize = 4 << 20;
 /// How much longer than a message its JSON is assumed to be.
 const JSON_FACTOR: usize = 3;
+/// How much of a frame is printed at a time. Only the frame itself counts against the budget.
+const STEP_BYTES: usize = 128 << 10;
 
 pub(crate) struct JsonResponse {
     pub(crate) call: CallResponse,
     method: MethodDescriptor,
     budget: Budget,
     client: Client,
+    /// What is left of the last frame of the call.
+    frame: Bytes,
     input: BytesMut,
     /// Set in the middle of a message.
     printer: Option<JsonPrinter>,
@@ -52,7 +56,8 @@ impl JsonResponse {
         budget: Budget,
         client: Client,
     ) -> JsonResponse {
-        JsonResponse { call, method, budget, client, input: BytesMut::new(), printer: None }
+        let (frame, input) = Default::default();
+        JsonResponse { call, method, budget, client, frame, input, printer: None }
     }
 
     /// Whether the last chunk has left its message unfinished.
@@ -79,10 +84,13 @@ impl JsonResponse {
                     return Ok(Some(chunk.text.into()));
                 }
             }
-            match self.call.next().await {
-                Next::Data(data) => self.input.extend_from_slice(&data),
-                Next::End(status) => return status.map(|()| None),
+            if self.frame.is_empty() {
+                self.frame = match self.call.next().await {
+                    Next::Data(data) => data,
+                    Next::End(status) => return status.map(|()| None),
+                };
             }
+            self.input.extend_from_slice(&self.frame.split_to(self.frame.len().min(STEP_BYTES)));
         }
     }
 

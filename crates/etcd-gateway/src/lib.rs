@@ -38,6 +38,7 @@ mod proto_to_json;
 mod json_printer;
 mod json_reader;
 mod bindings;
+mod message_writer;
 mod metadata;
 mod grpc_call;
 mod json_response;

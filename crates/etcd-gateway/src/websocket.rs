@@ -11,14 +11,13 @@ use std::sync::atomic::Ordering::Relaxed;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use etcd_budget::{Budget, Client, Pool};
 use etcd_transport::{Upgraded, pending_upgrade};
-use futures_util::stream::{SplitSink, SplitStream};
-use futures_util::{SinkExt, StreamExt, stream};
+use futures_util::stream::SplitStream;
+use futures_util::{StreamExt, stream};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
-use http_body_util::BodyExt;
 use tokio::sync::mpsc;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
@@ -30,6 +29,7 @@ use crate::counted_socket::CountedSocket;
 use crate::gateway::client;
 use crate::gateway_error::GatewayError;
 use crate::http_methods::text;
+use crate::message_writer::{FRAME_BYTES, MessageWriter};
 use crate::{Gateway, metadata};
 
 /// The number of incoming messages that are buffered for the call.
@@ -158,10 +158,14 @@ async fn run_call(gateway: Gateway, path: String, call: Parts, socket: Upgraded)
     let socket = CountedSocket::new(socket, Arc::clone(&received), memory);
     let config = WebSocketConfig::default()
         .read_buffer_size(READ_BUFFER_BYTES)
+        .write_buffer_size(0)
+        // Pongs would pile up for a client that sends pings and reads nothing.
+        .max_write_buffer_size(2 * FRAME_BYTES)
         .max_message_size(Some(limit))
         .max_frame_size(Some(limit));
     let socket = WebSocket::from_raw_socket(socket, Role::Server, Some(config)).await;
-    let (mut sink, mut source) = socket.split();
+    let (sink, mut source) = socket.split();
+    let mut writer = MessageWriter::new(sink);
     let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
     let messages = stream::unfold(receiver, async |mut receiver: mpsc::Receiver<Bytes>| {
         let message = receiver.recv().await?;
@@ -169,15 +173,17 @@ async fn run_call(gateway: Gateway, path: String, call: Parts, socket: Upgraded)
     });
     let responding = async {
         let response = gateway.handle(&path, call, Body::from_stream(messages)).await;
-        write(response.into_body(), &mut sink, &budget, &client).await;
+        writer.write_lines(response.into_body()).await;
     };
     let ended = tokio::select! {
         () = responding => Ok(()),
         ended = read(&mut source, &received, sender) => ended,
     };
-    if let Err(NoRoom) = ended {
-        refuse(sink.reunite(source).expect("they are a pair"), limit, &budget, &client).await;
-    }
+    let Err(NoRoom) = ended else { return };
+    let Some(sink) = writer.between_messages() else {
+        return budget.report(Pool::Streams.name(), &client);
+    };
+    refuse(sink.reunite(source).expect("they are a pair"), limit, &budget, &client).await;
 }
 
 /// Discards the rest of a message during the delay: a client that is still sending would see a reset in
@@ -188,7 +194,8 @@ async fn refuse(mut socket: WebSocket, limit: usize, budget: &Budget, client: &C
         error = &mut refusal => error,
         _ = socket.get_mut().discard(limit) => refusal.await,
     };
-    send_error(&mut socket.split().0, Code::Unavailable, error).await;
+    let line = GatewayError::new(Code::Unavailable, error.to_string()).line();
+    MessageWriter::new(socket).write_lines(line.into()).await;
 }
 
 /// Forwards the client's messages to the call until the client closes the socket.
@@ -217,56 +224,6 @@ async fn read(
         // A call that has stopped reading may still send responses.
         let _ = sender.send(data).await;
     }
-}
-
-/// Sends each line of a response as a message, for which it must be whole. Lines end with chunks.
-async fn write(
-    mut body: Body,
-    sink: &mut SplitSink<WebSocket, Message>,
-    budget: &Budget,
-    client: &Client,
-) {
-    let mut text = BytesMut::new();
-    let mut memory = budget.reservation(Pool::Responses, client.clone());
-    while let Some(frame) = body.frame().await {
-        let Ok(frame) = frame else { return };
-        // The line is copied into a message, and that into the buffer of the socket.
-        let bytes = 3 * text.len();
-        let size_check = budget.check_whole(client, bytes);
-        if size_check.is_err() || bytes > 0 && !memory.try_resize(bytes) {
-            drop((text, body, memory));
-            let (code, error) = match size_check {
-                Err(too_large) => (Code::ResourceExhausted, too_large),
-                Ok(()) => (Code::Unavailable, budget.refuse(Pool::Responses, client).await),
-            };
-            return send_error(sink, code, error).await;
-        }
-        text.extend_from_slice(&frame.into_data().unwrap_or_default());
-        if let Some(line) = text.strip_suffix(b"\n") {
-            if send(sink, line).await.is_none() {
-                return;
-            }
-            text = BytesMut::new();
-            memory = budget.reservation(Pool::Responses, client.clone());
-        }
-    }
-    if !text.is_empty() {
-        // The last line may lack a newline.
-        let _ = send(sink, &text).await;
-    }
-}
-
-async fn send_error(
-    sink: &mut SplitSink<WebSocket, Message>,
-    code: Code,
-    error: etcd_budget::Error,
-) {
-    send(sink, GatewayError::new(code, error.to_string()).line().trim_ascii_end()).await;
-}
-
-async fn send(sink: &mut SplitSink<WebSocket, Message>, line: &[u8]) -> Option<()> {
-    let line = String::from_utf8(line.to_vec()).ok()?;
-    sink.send(Message::text(line)).await.ok()
 }
 
 #[cfg(test)]
