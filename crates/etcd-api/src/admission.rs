@@ -2,16 +2,18 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use etcd_auth::TokenKind;
 use etcd_budget::{Budget, Client, Cost, Pool, Reservation};
 use etcd_proto::etcdserverpb::LeaseTimeToLiveRequest;
 
 use crate::caller::Caller;
+use crate::long_response::LongResponse;
 use crate::{Api, Error};
 
 /// A message up to this size needs no reservation: its stream is counted.
 pub(crate) const SMALL_BYTES: usize = 32 << 10;
-/// One in this many small requests is recorded for the debug page.
+/// One in this many small requests is recorded for the debug page, and for high rates.
 const SAMPLE: u32 = 1024;
 
 /// An extension of a response: memory that is held until the response is sent.
@@ -24,6 +26,16 @@ pub(crate) fn holding<T>(message: T, memory: Option<Reservation>) -> tonic::Resp
         response.extensions_mut().insert(Held::new(memory));
     }
     response
+}
+
+/// The cost of a large request. That of a small one is `None`, or now and then the cost of a whole sample.
+fn sample(bytes: usize) -> Option<Cost> {
+    let requests = match bytes {
+        SMALL_BYTES.. => 1,
+        _ if rand::random::<u32>().is_multiple_of(SAMPLE) => u64::from(SAMPLE),
+        _ => return None,
+    };
+    Some(Cost { requests, bytes: requests * bytes as u64 })
 }
 
 impl Api {
@@ -44,12 +56,15 @@ impl Api {
             }
             _ => caller.certificate_name().map(str::to_owned),
         };
+        if let (Some(user), Some(connection)) = (&user, caller.connection()) {
+            connection.note_user(user);
+        }
         Client { address: caller.address(), user: user.unwrap_or_default() }
     }
 
     /// Waits until the rates of the user and of the key allow a request.
     pub(crate) async fn throttle(&self, caller: &Caller, key: &[u8]) -> Result<(), Error> {
-        if self.budget().has_rates() {
+        if self.budget().is_throttling() {
             Box::pin(self.budget().throttle(&self.client(caller), key)).await?;
         }
         Ok(())
@@ -58,21 +73,40 @@ impl Api {
     /// Records a request that has succeeded. Others do not count, or a user without permissions
     /// could use up the rate of a prefix.
     pub(crate) fn record_cost(&self, caller: &Caller, method: &str, key: &[u8], bytes: usize) {
-        if self.budget().has_rates() {
-            self.budget().charge_rates(&self.client(caller), key, bytes);
+        let (budget, sampled) = (self.budget(), sample(bytes));
+        let exact = budget.has_low_rate().then_some(Cost { requests: 1, bytes: bytes as u64 });
+        let Some(charged) = exact.or(sampled) else { return };
+        let client = self.client(caller);
+        budget.charge_cost(&client, key, charged);
+        if let Some(cost) = sampled {
+            budget.usage().record(&client, method, key, cost);
         }
+    }
+
+    /// As [`Api::record_cost`] for `response`, which is a part of `bytes`. Against high rates, pages count only
+    /// when they are read: charged at once, a few large lists would exceed even those.
+    pub(crate) fn record_long_cost(
+        &self,
+        caller: &Caller,
+        method: &str,
+        key: &Bytes,
+        bytes: usize,
+        response: &mut LongResponse,
+    ) {
+        let len = response.len;
+        let Some(pages) = response.pages().filter(|_| !self.budget().has_low_rate()) else {
+            return self.record_cost(caller, method, key, bytes);
+        };
+        pages.charge_rates(key.clone());
+        self.budget().charge_rates(&self.client(caller), key, bytes - len);
         self.record_usage(caller, method, key, bytes);
     }
 
     /// Records a request for the debug page alone.
     pub(crate) fn record_usage(&self, caller: &Caller, method: &str, key: &[u8], bytes: usize) {
-        let requests = match bytes {
-            SMALL_BYTES.. => 1,
-            _ if rand::random::<u32>().is_multiple_of(SAMPLE) => u64::from(SAMPLE),
-            _ => return,
-        };
-        let cost = Cost { requests, bytes: requests * bytes as u64 };
-        self.budget().usage().record(&self.client(caller), method, key, cost);
+        if let Some(cost) = sample(bytes) {
+            self.budget().usage().record(&self.client(caller), method, key, cost);
+        }
     }
 
     /// Waits for the memory of a response that is made as a whole; `None` for a small one.

@@ -10,7 +10,7 @@ use etcd_nesting::Deep;
 use etcd_proto::etcdserverpb::kv_server::Kv;
 use etcd_proto::etcdserverpb::response_op;
 use etcd_proto::etcdserverpb::{
-    CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse,
+    CompactionRequest, CompactionResponse, Compare, DeleteRangeRequest, DeleteRangeResponse,
     InternalRaftRequest, PutRequest, PutResponse, RangeRequest, RangeResponse, RangeStreamResponse,
     TxnRequest, TxnResponse,
 };
@@ -32,7 +32,7 @@ use crate::long_response::{LongResponse, ReadResponse};
 use crate::methods::{DELETE_RANGE, PUT, RANGE, TXN};
 use crate::metrics::RequestType;
 use crate::range_stream::{self, Messages};
-use crate::reads::{is_read_only, is_serializable};
+use crate::reads::{is_guarded_delete, is_read_only, is_serializable};
 use crate::request_checks::{check_delete_range, check_put, check_range, check_txn};
 use crate::request_stats::{RequestStats, RequestSummary, ResponseSize};
 use crate::slow_read::SlowRead;
@@ -91,7 +91,7 @@ impl KvService {
         check_put(request)?;
         let _step = self.api.step(caller, "put", || span_attributes::put(request));
         let command = EncodedCommand::put(request);
-        let (answer, ended) = if memory.is_some() || self.api.budget().has_rates() {
+        let (answer, ended) = if memory.is_some() || self.api.budget().has_low_rate() {
             let write = CountedWrite { key: request.key.clone(), bytes, memory };
             write.propose(&self.api, caller, command, deadline).await?
         } else {
@@ -155,8 +155,12 @@ impl KvService {
         request: Deep<TxnRequest>,
     ) -> Result<TxnResult, Status> {
         let summary = request.visit(RequestSummary::txn);
-        let (key, request_bytes) = summary.txn_cost();
-        self.api.throttle(caller, &key).await?;
+        let (key, operation_bytes) = summary.txn_cost();
+        let request_bytes =
+            operation_bytes + request.compare.iter().map(Compare::encoded_len).sum::<usize>();
+        if !is_guarded_delete(&request) {
+            self.api.throttle(caller, &key).await?;
+        }
         let deadline = self.deadline(caller);
         let mut stats = self.stats(deadline, TXN, caller, summary);
         // As in etcd, the quota is checked before the request.
@@ -166,7 +170,7 @@ impl KvService {
             check_overlaps(request)
         })?;
         let _step = self.api.step(caller, "txn", || request.visit(span_attributes::txn));
-        let (ExecutedTxn { result, succeeded, bytes }, ended) = match is_read_only(&request) {
+        let (ExecutedTxn { mut result, succeeded, bytes }, ended) = match is_read_only(&request) {
             true => self.read_txn(caller, request, deadline).await?,
             false => self.write_txn(caller, request, &key, request_bytes, deadline).await?,
         };
@@ -174,7 +178,11 @@ impl KvService {
             stats.txn_failed();
         }
         stats.responded(ended, || ResponseSize { count: 0, bytes });
-        self.api.record_cost(caller, "Txn", &key, request_bytes + bytes);
+        let bytes = request_bytes + bytes;
+        match &mut result {
+            ReadResponse::Short(_) => self.api.record_cost(caller, "Txn", &key, bytes),
+            ReadResponse::Long(long) => self.api.record_long_cost(caller, "Txn", &key, bytes, long),
+        }
         Ok(result)
     }
 
@@ -202,7 +210,7 @@ impl KvService {
             EncodedCommand::of(&Deep::new(InternalRaftRequest { txn, ..Default::default() }))
         };
         command.paged = paging.as_ref().map(|(results, _)| results.clone());
-        let (answer, ended) = if proposal.is_some() || self.api.budget().has_rates() {
+        let (answer, ended) = if proposal.is_some() || self.api.budget().has_low_rate() {
             let write = CountedWrite { key: key.clone(), bytes, memory: proposal };
             write.propose(&self.api, caller, command, deadline).await?
         } else {
@@ -359,9 +367,15 @@ impl KvService {
         let _step = self.api.step(caller, "range", || span_attributes::range(request));
         let read = self.read_range(caller, request, deadline).await;
         self.observe_read(RequestType::Range, deadline, &read);
-        let ((response, RangeSummary { count, bytes, .. }), ended) = read?;
+        let ((mut response, RangeSummary { count, bytes, .. }), ended) = read?;
         stats.responded(ended, || ResponseSize { count, bytes });
-        self.api.record_cost(caller, "Range", &request.key, bytes);
+        let key = &request.key;
+        match &mut response {
+            ReadResponse::Short(_) => self.api.record_cost(caller, "Range", key, bytes),
+            ReadResponse::Long(long) => {
+                self.api.record_long_cost(caller, "Range", key, bytes, long)
+            }
+        }
         Ok(response)
     }
 

@@ -46,6 +46,7 @@ impl Api {
         mut request: LeaseGrantRequest,
         deadline: Deadline,
     ) -> Result<LeaseGrantResponse, Status> {
+        self.throttle(caller, b"").await?;
         self.check_quota(LEASE_COST, caller, deadline).await?;
         self.permit_any_user(caller, deadline).await?;
         if request.id == 0 {
@@ -60,6 +61,7 @@ impl Api {
         let CommandResponse::LeaseGrant(mut response) = answer else {
             return Err(Error::unexpected_reply().into());
         };
+        self.record_cost(caller, "LeaseGrant", b"", 0);
         response.header = self.complete_header(response.header);
         Ok(response)
     }

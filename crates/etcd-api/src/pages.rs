@@ -5,7 +5,7 @@ use std::mem::take;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
-use etcd_budget::Reservation;
+use etcd_budget::{Cost, Pool, Reservation};
 use etcd_mvcc::FrozenRange;
 use futures_util::future::Either;
 use futures_util::{Stream, stream};
@@ -47,7 +47,7 @@ impl Piece {
 /// How much is read at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum PageSize {
-    /// While memory is tight.
+    /// While memory is tight. A page is larger if there is room for it when it is read.
     Small,
     /// The next page is read before the client has taken the last one.
     ReadAhead,
@@ -81,12 +81,28 @@ impl Drop for ReadTime {
     }
 }
 
+/// A page that has memory of its own until it is sent.
+struct ReservedPage {
+    page: BytesMut,
+    _memory: Reservation,
+}
+
+impl AsRef<[u8]> for ReservedPage {
+    fn as_ref(&self) -> &[u8] {
+        &self.page
+    }
+}
+
 /// The unsent part of a message, and its memory.
 pub(crate) struct Pages {
     pieces: VecDeque<Piece>,
     size: PageSize,
-    /// What is allocated for a page.
-    capacity: usize,
+    /// The length of `pieces` that is not read yet.
+    unread: usize,
+    /// The length of the longest key-value.
+    longest: usize,
+    /// The key for whose rates the pages count.
+    charged_key: Option<Bytes>,
     /// What is left of the last page.
     page: Bytes,
     memory: Reservation,
@@ -119,8 +135,13 @@ impl Pages {
         } else {
             PageSize::Small
         };
-        let capacity = len.min(size.bytes() + longest) + RANGE_BYTES;
-        Pages { pieces, size, capacity, page: Bytes::new(), memory, read_time: ReadTime::default() }
+        let (page, read_time) = (Bytes::new(), ReadTime::default());
+        Pages { pieces, size, unread: len, longest, charged_key: None, page, memory, read_time }
+    }
+
+    /// Counts each page against the rates of the client and of `key` when it is read.
+    pub(crate) fn charge_rates(&mut self, key: Bytes) {
+        self.charged_key = Some(key);
     }
 
     /// Calls `report` with the time that the reads of all pages took, once the response has ended or is dropped.
@@ -133,11 +154,12 @@ impl Pages {
 
     /// The frames of the message, after the bytes of `head`.
     pub(crate) fn frames(mut self, head: Vec<u8>) -> impl Stream<Item = Result<Bytes, Error>> {
+        self.unread += head.len();
         self.pieces.push_front(Piece::Encoded(head));
         stream::try_unfold(Either::Left(self.loaded()), |next| async {
             let mut pages: Pages = next.await?;
             let Some(frame) = pages.take_frame() else { return Ok(None) };
-            let next = match pages.size == PageSize::ReadAhead && !pages.pieces.is_empty() {
+            let next = match pages.reads_ahead() {
                 true => {
                     let task = AbortOnDropHandle::new(tokio::spawn(pages.loaded()));
                     Either::Right(async { task.await.map_err(|_| Error::Stopped)? })
@@ -146,6 +168,13 @@ impl Pages {
             };
             Ok(Some((frame, next)))
         })
+    }
+
+    /// Reading ahead gains nothing while other reads wait, and its pages would leave the processor's cache.
+    fn reads_ahead(&self) -> bool {
+        self.size == PageSize::ReadAhead
+            && !self.pieces.is_empty()
+            && !self.memory.budget().has_waiting_reads()
     }
 
     /// Reads the next page, unless something is left of the last one or the message has ended.
@@ -180,13 +209,32 @@ impl Pages {
         read.ok_or(Error::Stopped)?
     }
 
+    /// What is allocated for a page that ends at `bytes`.
+    fn capacity(&self, bytes: usize) -> usize {
+        self.unread.min(bytes + self.longest) + RANGE_BYTES
+    }
+
+    /// The memory for one larger page in place of a small one. Of many lists, most wait for a thread and hold no page.
+    fn reserve_larger_page(&self) -> Option<Reservation> {
+        let (budget, bytes) = (self.memory.budget(), self.capacity(SPARE_PAGE_BYTES));
+        // Short reads need most of the pool, or they would queue behind these lists.
+        let has_room = budget.used(Pool::Responses) + bytes <= budget.capacity(Pool::Responses) / 4;
+        if self.size != PageSize::Small || self.unread <= PAGE_BYTES || !has_room {
+            return None;
+        }
+        let mut memory = budget.reservation(Pool::Responses, self.memory.client().clone());
+        memory.try_spare(bytes).then_some(memory)
+    }
+
     fn read(&mut self) -> Result<(), Error> {
-        let (started, mut page) = (Instant::now(), BytesMut::with_capacity(self.capacity));
+        let (started, larger) = (Instant::now(), self.reserve_larger_page());
+        let bytes = if larger.is_some() { SPARE_PAGE_BYTES } else { self.size.bytes() };
+        let mut page = BytesMut::with_capacity(self.capacity(bytes));
         while let Some(piece) = self.pieces.front_mut() {
             match piece {
                 Piece::Encoded(encoded) => page.extend_from_slice(encoded),
                 Piece::KeyValues(range) => {
-                    range.fill(&mut page, self.size.bytes())?;
+                    range.fill(&mut page, bytes)?;
                     if !range.is_done() {
                         break;
                     }
@@ -194,7 +242,15 @@ impl Pages {
             }
             self.pieces.pop_front();
         }
-        self.page = page.freeze();
+        self.unread -= page.len();
+        if let Some(key) = &self.charged_key {
+            let cost = Cost { requests: 0, bytes: page.len() as u64 };
+            self.memory.budget().charge_cost(self.memory.client(), key, cost);
+        }
+        self.page = match larger {
+            Some(_memory) => Bytes::from_owner(ReservedPage { page, _memory }),
+            None => page.freeze(),
+        };
         self.read_time.took += started.elapsed();
         Ok(())
     }

@@ -18,13 +18,20 @@ use crate::limits::MAX_SENT_BYTES;
 use crate::promotion_peer::PromotionService;
 use crate::waiting_keys_peer::WaitingKeysService;
 
+/// These requests never queue, so they must be small. The largest has a batch of lease ids.
+const MAX_REQUEST_BYTES: usize = 128 << 10;
+
 /// Adds these services to those of the peer listener.
 pub fn add_peer_routes(api: Api, routes: Routes) -> Routes {
     let api = Arc::new(api);
-    let leader = LeaderServer::new(LeaderService::new(api.clone()));
-    let routes = routes.add_service(leader.max_encoding_message_size(MAX_SENT_BYTES));
-    let routes = routes.add_service(PromotionServer::new(PromotionService { api: api.clone() }));
-    let routes = routes.add_service(WaitingKeysServer::new(WaitingKeysService { api }));
+    let leader = LeaderServer::new(LeaderService::new(api.clone()))
+        .max_decoding_message_size(MAX_REQUEST_BYTES)
+        .max_encoding_message_size(MAX_SENT_BYTES);
+    let promotion = PromotionServer::new(PromotionService { api: api.clone() })
+        .max_decoding_message_size(MAX_REQUEST_BYTES);
+    let waiting_keys = WaitingKeysServer::new(WaitingKeysService { api })
+        .max_decoding_message_size(MAX_REQUEST_BYTES);
+    let routes = routes.add_service(leader).add_service(promotion).add_service(waiting_keys);
     routes.into_axum_router().layer(map_response(hold_memory)).into()
 }
 

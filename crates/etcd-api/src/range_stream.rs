@@ -89,7 +89,7 @@ struct Call {
 }
 
 /// What a message needs before it is read: its place in the queue, and memory.
-type Room = (OwnedPermit<Part>, Reservation);
+type MessageSlot = (OwnedPermit<Part>, Reservation);
 
 impl Call {
     /// Each message queues for its own memory. Only the first can be refused.
@@ -120,23 +120,23 @@ impl Call {
 
     /// Reads and queues messages as long as nothing has to wait, which saves two switches of threads
     /// for each. Returns the message that it has read last, and whether that ends the stream.
-    fn read(&mut self, mut room: Room) -> Result<(Contents, bool, Room), Error> {
+    fn read(&mut self, mut slot: MessageSlot) -> Result<(Contents, bool, MessageSlot), Error> {
         loop {
-            match self.parts.next(&self.api, &mut room.1)? {
+            match self.parts.next(&self.api, &mut slot.1)? {
                 (Contents::Whole(response), false) => {
-                    let Some(next) = self.spare_room(&room.1) else {
-                        return Ok((Contents::Whole(response), false, room));
+                    let Some(next) = self.spare_slot(&slot.1) else {
+                        return Ok((Contents::Whole(response), false, slot));
                     };
-                    let (permit, memory) = std::mem::replace(&mut room, next);
+                    let (permit, memory) = std::mem::replace(&mut slot, next);
                     self.queue(LongResponse::whole(response, memory), permit)?;
                 }
-                (contents, is_last) => return Ok((contents, is_last, room)),
+                (contents, is_last) => return Ok((contents, is_last, slot)),
             }
         }
     }
 
-    /// Room for one more message, unless the client lags, memory is tight, or another read waits.
-    fn spare_room(&self, last: &Reservation) -> Option<Room> {
+    /// The slot of one more message, unless the client lags, memory is tight, or another read waits.
+    fn spare_slot(&self, last: &Reservation) -> Option<MessageSlot> {
         let permit = self.sender.clone().try_reserve_owned().ok()?;
         let mut memory = last.budget().reservation(Pool::Lists, last.client().clone());
         (!last.budget().has_waiting_reads() && memory.try_spare(FIRST_BYTES))

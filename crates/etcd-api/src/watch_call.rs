@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::error::Error as _;
+use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_budget::{Client, Pool, Reservation};
+use etcd_budget::{Client, Cost, Pool, Reservation};
 use etcd_figures::Stopwatch;
 use etcd_mvcc::{KeyRange, Mvcc};
 use etcd_proto::etcdserverpb::watch_create_request::FilterType;
@@ -44,6 +45,8 @@ const GUARANTEED_WATCHERS: usize = 4;
 const TOO_MANY_WATCHERS: &str = "etcdserver: too many watchers";
 /// The most that the events of a response take before their memory is reserved.
 const UNRESERVED_BYTES: usize = 4 << 20;
+/// Events are recorded for the debug page in portions of this length.
+const RECORDED_BYTES: usize = 1 << 20;
 
 /// The watchers of one client, and their responses.
 pub(crate) struct WatchCall {
@@ -57,6 +60,8 @@ pub(crate) struct WatchCall {
     requests: Option<Streaming<WatchRequest>>,
     watchers: BTreeMap<i64, WatchOptions>,
     watcher_memory: Reservation,
+    /// The length of the events since the last portion that was recorded.
+    unrecorded_bytes: usize,
     /// The steps of a traced call: each lasts as long as its watcher.
     steps: HashMap<i64, LongStep>,
     /// Responses to send.
@@ -105,6 +110,7 @@ impl WatchCall {
         progress.set_missed_tick_behavior(MissedTickBehavior::Delay);
         WatchCall {
             permit: WatchPermit::new(&api),
+            unrecorded_bytes: 0,
             watcher_memory: api.budget().reservation(Pool::Watchers, client.clone()),
             api,
             caller,
@@ -298,7 +304,10 @@ impl WatchCall {
             Box::pin(self.reauthorize_watchers()).await;
         }
         match notification {
-            Notification::Changed(changed) => return self.respond_with_events(changed).await,
+            Notification::Changed(changed) => {
+                self.record_usage(&changed);
+                return self.respond_with_events(changed).await;
+            }
             Notification::Compacted { id, .. } | Notification::Progress { id: Some(id), .. }
                 if !self.watchers.contains_key(&id) => {}
             Notification::Compacted { id, compact_revision } => self.send(WatchResponse {
@@ -315,6 +324,17 @@ impl WatchCall {
             }
         }
         Ok(())
+    }
+
+    /// A portion counts for the key of its last event.
+    fn record_usage(&mut self, changed: &Changed) {
+        for change in changed.iter() {
+            self.unrecorded_bytes += change.record.len();
+            if self.unrecorded_bytes >= RECORDED_BYTES {
+                let cost = Cost { requests: 0, bytes: take(&mut self.unrecorded_bytes) as u64 };
+                self.api.budget().usage().record(&self.client, "Watch", &change.kv.key, cost);
+            }
+        }
     }
 
     async fn respond_with_events(&mut self, changed: Changed) -> Result<(), Status> {

@@ -400,6 +400,10 @@ impl StateMachine for Applier {
         &self.storage
     }
 
+    fn budget(&self) -> etcd_budget::Budget {
+        self.views.budget().clone()
+    }
+
     fn apply(
         &mut self,
         entries: &[Entry],

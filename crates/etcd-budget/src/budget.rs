@@ -15,7 +15,7 @@ use crate::holders::{Holders, largest};
 use crate::limit_log::LimitLog;
 use crate::rate_limits::Buckets;
 use crate::readers::Readers;
-use crate::{Client, Error, Holder, Pool, RateLimits, Usage};
+use crate::{Client, Cost, Error, Holder, Pool, RateLimits, Usage};
 
 /// A refusal takes between this and twice as long, so that retries come slowly and not together.
 const REFUSAL_DELAY: Duration = Duration::from_millis(500);
@@ -66,6 +66,9 @@ struct Shared {
     last_refusal: Mutex<Option<Instant>>,
     log: Mutex<LimitLog>,
     has_rates: AtomicBool,
+    has_low_rate: AtomicBool,
+    /// Written under the lock of `buckets`.
+    is_throttling: AtomicBool,
     buckets: Mutex<Buckets>,
     usage: Usage,
     readers: OnceLock<Arc<Readers>>,
@@ -93,7 +96,9 @@ impl Budget {
     pub fn update(&self, baseline: usize) {
         self.0.baseline.store(baseline, Relaxed);
         Pool::ALL.iter().for_each(|pool| self.grant(*pool, &mut self.queue(*pool)));
-        self.0.buckets.lock().remove_empty();
+        let mut buckets = self.0.buckets.lock();
+        buckets.remove_empty();
+        self.0.is_throttling.store(buckets.overflows(), Relaxed);
     }
 
     /// The bytes that the member needs without clients. The pools divide the rest.
@@ -227,7 +232,7 @@ impl Budget {
 
     /// Whether a step of a long read waits for a thread.
     pub fn has_waiting_reads(&self) -> bool {
-        self.readers().is_contended()
+        self.readers().has_waiting_reads()
     }
 
     fn readers(&self) -> &Arc<Readers> {
@@ -259,12 +264,23 @@ impl Budget {
     /// Replaces the rate limits, and empties their buckets.
     pub fn set_rates(&self, limits: RateLimits) {
         self.0.has_rates.store(limits != RateLimits::default(), Relaxed);
+        self.0.has_low_rate.store(limits.has_low_rate(), Relaxed);
         *self.0.buckets.lock() = Buckets::new(limits);
     }
 
     /// Whether any rate is limited. If not, requests need not be throttled or charged.
     pub fn has_rates(&self) -> bool {
         self.0.has_rates.load(Relaxed)
+    }
+
+    /// Whether a rate is so low that each request must be charged. Otherwise a sample of the small ones is enough.
+    pub fn has_low_rate(&self) -> bool {
+        self.0.has_low_rate.load(Relaxed)
+    }
+
+    /// Whether a user or a prefix may be over its rate. If not, [`Budget::throttle`] delays nobody.
+    pub fn is_throttling(&self) -> bool {
+        self.0.is_throttling.load(Relaxed)
     }
 
     /// Waits until the rates allow a request for `key`.
@@ -287,7 +303,15 @@ impl Budget {
 
     /// Counts a request that was served against the rates.
     pub fn charge_rates(&self, client: &Client, key: &[u8], bytes: usize) {
-        self.0.buckets.lock().charge(client, key, bytes);
+        self.charge_cost(client, key, Cost { requests: 1, bytes: bytes as u64 });
+    }
+
+    /// Counts several requests, or a part of a response, against the rates.
+    pub fn charge_cost(&self, client: &Client, key: &[u8], cost: Cost) {
+        let mut buckets = self.0.buckets.lock();
+        if buckets.charge(client, key, cost) {
+            self.0.is_throttling.store(true, Relaxed);
+        }
     }
 
     /// The costs of the last minutes.

@@ -29,6 +29,11 @@ impl FairQueue {
         clients.and_then(|clients| clients.get(client)).copied().unwrap_or(0)
     }
 
+    /// How many clients of the same tenant hold or wait for bytes.
+    pub(crate) fn tenant_clients(&self, client: &Client) -> usize {
+        self.demands.get(&client.tenant()).map_or(0, HashMap::len)
+    }
+
     pub(crate) fn demands(&self) -> impl Iterator<Item = (&Client, &usize)> {
         self.demands.values().flatten()
     }
@@ -53,7 +58,7 @@ impl FairQueue {
         bytes: usize,
     ) -> (Ticket, oneshot::Receiver<()>) {
         self.change_demand(client, 0, bytes);
-        let clients = self.demands.get(&client.tenant()).map_or(1, HashMap::len);
+        let clients = self.tenant_clients(client).max(1);
         self.sequence += 1;
         let finish = self.virtual_time + self.demand(client) as u128 * clients as u128;
         let (grant, granted) = oneshot::channel();

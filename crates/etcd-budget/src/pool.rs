@@ -30,6 +30,8 @@ pub enum Pool {
     UnreadRequests,
     /// Commands of medium size on their way through the log. Further ones wait for [`Pool::Proposals`].
     MediumProposals,
+    /// What a leader holds for other members: entries that they have not acknowledged, and their proposals.
+    Replication,
 }
 
 impl Pool {
@@ -48,6 +50,7 @@ impl Pool {
         Pool::Hashes,
         Pool::UnreadRequests,
         Pool::MediumProposals,
+        Pool::Replication,
     ];
 
     /// The least capacity of a pool in bytes. [`Pool::Hashes`] never has more.
@@ -72,6 +75,7 @@ impl Pool {
             Pool::Hashes => "hashes",
             Pool::UnreadRequests => "unread-requests",
             Pool::MediumProposals => "medium-proposals",
+            Pool::Replication => "replication",
         }
     }
 
@@ -81,14 +85,14 @@ impl Pool {
         match self {
             Pool::Connections | Pool::Streams | Pool::Watchers => 45 * percent,
             Pool::Lists => 17 * percent,
-            Pool::Requests => 8 * percent,
-            Pool::History => 6 * percent,
+            Pool::Requests => 7 * percent,
+            Pool::History => 5 * percent,
             // Small writes wait in the log behind these, however much memory there is.
             Pool::Proposals => (5 * percent).min(32 << 20),
             Pool::MediumProposals => percent.min(16 << 20),
             Pool::Responses | Pool::Events => 4 * percent,
             Pool::UnreadRequests => 3 * percent,
-            Pool::Peers => 2 * percent,
+            Pool::Peers | Pool::Replication => 2 * percent,
             Pool::Hashes => 0,
         }
     }

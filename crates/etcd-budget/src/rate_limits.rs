@@ -6,12 +6,16 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::Cost;
 use crate::client::{Client, Tenant};
 
 /// A bucket holds the allowance of this time.
 const BURST: Duration = Duration::from_secs(1);
 /// The maximum number of buckets that are not empty. Further tenants are not limited.
 const MAX_BUCKETS: usize = 1 << 16;
+
+/// From these rates on, a sample of the small requests is precise enough.
+const HIGH: Rate = Rate { requests: 100_000, bytes: 1 << 30 };
 
 /// An allowance for each second; zero means no limit.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -41,6 +45,14 @@ enum Subject {
 }
 
 impl RateLimits {
+    /// Whether any rate is so low that each request must be counted.
+    pub(crate) fn has_low_rate(&self) -> bool {
+        let is_low = |rate: &Rate| {
+            (1..HIGH.requests).contains(&rate.requests) || (1..HIGH.bytes).contains(&rate.bytes)
+        };
+        is_low(&self.default) || self.users.values().chain(self.prefixes.values()).any(is_low)
+    }
+
     fn matching(&self, client: &Client, key: &[u8]) -> impl Iterator<Item = (Subject, Rate)> {
         let own = self.users.get(&client.user).unwrap_or(&self.default);
         let prefixes = self.prefixes.iter().enumerate();
@@ -72,21 +84,30 @@ impl Buckets {
         latest.map_or(Duration::ZERO, |at| at.saturating_duration_since(Instant::now() + BURST))
     }
 
-    pub(crate) fn charge(&mut self, client: &Client, key: &[u8], bytes: usize) {
-        let now = Instant::now();
+    /// Returns whether one of its buckets overflows, so that later requests have to wait.
+    pub(crate) fn charge(&mut self, client: &Client, key: &[u8], cost: Cost) -> bool {
+        let (now, mut overflows) = (Instant::now(), false);
         for (subject, rate) in self.limits.matching(client, key) {
             if self.empty_at.len() >= MAX_BUCKETS && !self.empty_at.contains_key(&subject) {
                 continue;
             }
             let buckets = self.empty_at.entry(subject).or_insert([now; 2]);
             for (at, (cost, rate)) in
-                buckets.iter_mut().zip([(1, rate.requests), (bytes, rate.bytes)])
+                buckets.iter_mut().zip([(cost.requests, rate.requests), (cost.bytes, rate.bytes)])
             {
                 if rate > 0 {
                     *at = now.max(*at) + Duration::from_secs_f64(cost as f64 / rate as f64);
+                    overflows |= *at > now + BURST;
                 }
             }
         }
+        overflows
+    }
+
+    /// Whether any bucket overflows.
+    pub(crate) fn overflows(&self) -> bool {
+        let full_at = Instant::now() + BURST;
+        self.empty_at.values().flatten().any(|at| *at > full_at)
     }
 
     pub(crate) fn remove_empty(&mut self) {

@@ -123,7 +123,7 @@ impl Readers {
     }
 
     /// Whether a read waits for a thread.
-    pub(crate) fn is_contended(&self) -> bool {
+    pub(crate) fn has_waiting_reads(&self) -> bool {
         !self.queue.lock().reads.is_empty()
     }
 

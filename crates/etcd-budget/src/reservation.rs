@@ -7,8 +7,10 @@ use crate::fair_queue::{FairQueue, Ticket};
 use crate::{Budget, Client, Error, Pool};
 
 /// The maximum number of new requests that wait for a pool. The second half of the queue is for
-/// clients that have nothing in the pool.
+/// clients that have nothing in the pool, and the last quarter for tenants with few clients in it.
 pub(crate) const MAX_WAITING: usize = 2048;
+/// Up to this many clients of a tenant are few.
+const FEW_CLIENTS: usize = 16;
 /// How long a new request waits at most.
 pub const MAX_WAIT: Duration = Duration::from_secs(30);
 
@@ -41,7 +43,12 @@ impl Budget {
     ) -> Result<Reservation, Error> {
         let has_place = {
             let queue = self.queue(pool);
-            queue.len() < if queue.demand(client) == 0 { MAX_WAITING } else { MAX_WAITING / 2 }
+            let places = match (queue.demand(client), queue.tenant_clients(client)) {
+                (0, ..FEW_CLIENTS) => MAX_WAITING,
+                (0, _) => MAX_WAITING / 4 * 3,
+                _ => MAX_WAITING / 2,
+            };
+            queue.len() < places
         };
         let granted = self.reservation(pool, client.clone()).wait_for(bytes);
         if has_place && let Ok(reservation) = tokio::time::timeout(MAX_WAIT, granted).await {

@@ -75,6 +75,21 @@ async fn a_full_queue_refuses_slowly_and_keeps_places_for_others() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_connections_of_one_user_do_not_take_all_places() {
+    let (budget, _held) = full().await;
+    let clients: Vec<_> = (0..MAX_WAITING as u16).map(|port| client("flood", port)).collect();
+    let mut flood: Vec<_> =
+        clients.iter().map(|it| Box::pin(budget.reserve(POOL, it, 1))).collect();
+    flood
+        .iter_mut()
+        .for_each(|it| assert!(tokio::task::unconstrained(it).now_or_never().is_none()));
+    let (before, other) = (budget.waiting(POOL), client("other", 1));
+    let mut other = Box::pin(budget.reserve(POOL, &other, 1));
+    assert!((&mut other).now_or_never().is_none());
+    assert_eq!(budget.waiting(POOL), before + 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn stalled_clients_get_less_time_while_others_wait() {
     let (budget, _held) = full().await;
     let start = Instant::now();
@@ -103,6 +118,22 @@ async fn rates_hold_for_their_user_and_prefix_alone() {
     }
     budget.charge_rates(&client("a", 1), b"p/1", 1000);
     assert_eq!(budget.throttle(&client("b", 1), b"p/2").await, Err(Error::RateLimited));
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_are_throttled_only_while_a_bucket_overflows() {
+    let (budget, client) = (Budget::default(), client("a", 1));
+    let default = Rate { requests: 100_000, bytes: 0 };
+    budget.set_rates(RateLimits { default, ..RateLimits::default() });
+    assert!(budget.has_rates() && !budget.has_low_rate());
+    budget.charge_cost(&client, b"k", Cost { requests: 100_000, bytes: 0 });
+    assert!(!budget.is_throttling(), "that is the burst");
+    budget.charge_cost(&client, b"k", Cost { requests: 200_000, bytes: 0 });
+    for expected in [true, true, false] {
+        assert_eq!(budget.is_throttling(), expected);
+        advance(Duration::from_secs(1)).await;
+        budget.update(0);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use etcd_budget::{Budget, Charge, Pool};
 use etcd_proto::raftpb::{Message, MessageType};
 use futures_util::future::{
     AbortHandle, Abortable, BoxFuture, FutureExt as _, Pending, abortable, pending,
@@ -20,6 +21,8 @@ use crate::thrifty::ThriftyQueue;
 
 /// No more requests are taken while so many are unanswered.
 const APPENDS_IN_FLIGHT: usize = 64;
+/// So many bytes of entries may be unanswered even if those for a slow member have filled the pool.
+const GUARANTEED_BYTES: usize = 4 << 20;
 
 /// What is known of a request when its response arrives.
 #[derive(Clone, Copy)]
@@ -46,13 +49,29 @@ struct Calls {
     kind: MessageType,
     connection: PeerConnection,
     acknowledged: AcknowledgedLog,
-    in_flight: VecDeque<(SentAppend, BoxFuture<'static, CallResult>)>,
+    budget: Budget,
+    in_flight: VecDeque<Call>,
     /// Whether the follower has accepted a request of this stream. Before that, a request without
     /// entries is a heartbeat or a probe, which needs its response.
     is_matched: bool,
 }
 
+/// A request without a response yet.
+struct Call {
+    sent: SentAppend,
+    response: BoxFuture<'static, CallResult>,
+    /// The length of its entries.
+    bytes: usize,
+    _memory: Option<Charge>,
+}
+
 impl Calls {
+    fn has_room(&self) -> bool {
+        self.in_flight.len() < APPENDS_IN_FLIGHT
+            && (!self.budget.is_full(Pool::Replication)
+                || self.in_flight.iter().map(|call| call.bytes).sum::<usize>() < GUARANTEED_BYTES)
+    }
+
     fn send(&mut self, request: &AppendEntriesRequest) {
         let message = codec::append_to_wire(self.kind, request);
         if request.entries.is_empty() && self.is_matched && self.connection.is_connected() {
@@ -61,7 +80,10 @@ impl Calls {
         }
         let acknowledged = self.acknowledged.last();
         let sent = SentAppend { vote: request.vote, at: Instant::now(), acknowledged };
-        self.in_flight.push_back((sent, self.connection.call(message).boxed()));
+        let bytes = message.entries.iter().map(|entry| entry.data.len()).sum();
+        let _memory = (bytes > 0).then(|| self.budget.charge(Pool::Replication, bytes));
+        let response = self.connection.call(message).boxed();
+        self.in_flight.push_back(Call { sent, response, bytes, _memory });
     }
 }
 
@@ -72,9 +94,10 @@ impl<S: Stream<Item = AppendEntriesRequest> + Unpin> AppendStream<S> {
         kind: MessageType,
         connection: PeerConnection,
         acknowledged: AcknowledgedLog,
+        budget: Budget,
     ) -> AppendStream<S> {
         let in_flight = VecDeque::new();
-        let calls = Calls { kind, connection, acknowledged, in_flight, is_matched: false };
+        let calls = Calls { kind, connection, acknowledged, budget, in_flight, is_matched: false };
         AppendStream {
             requests: Some(requests),
             queue: ThriftyQueue::default(),
@@ -93,7 +116,7 @@ impl<S: Stream<Item = AppendEntriesRequest> + Unpin> AppendStream<S> {
 
     /// Sends all requests that are due.
     fn poll_requests(&mut self, cx: &mut Context<'_>) {
-        while self.calls.in_flight.len() < APPENDS_IN_FLIGHT
+        while self.calls.has_room()
             && let Some(requests) = &mut self.requests
             && let Poll::Ready(next) = requests.poll_next_unpin(cx)
         {
@@ -122,7 +145,7 @@ impl<S: Stream<Item = AppendEntriesRequest> + Unpin> Stream for AppendStream<S> 
             return Poll::Ready(Some(Err(CallError::Lost("the member lags too far".to_owned()))));
         }
         this.poll_requests(cx);
-        let Some((sent, response)) = this.calls.in_flight.front_mut() else {
+        let Some(Call { sent, response, .. }) = this.calls.in_flight.front_mut() else {
             return if this.requests.is_none() { Poll::Ready(None) } else { Poll::Pending };
         };
         let (sent, response) = (*sent, ready!(response.poll_unpin(cx)));

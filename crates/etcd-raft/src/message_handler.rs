@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use etcd_budget::Pool;
 use etcd_membership::{MemberId, Members};
 use etcd_proto::raftpb::{Entry, Message, MessageType, ProposalBatch};
 use openraft::raft::{StreamAppendError, TransferLeaderRequest};
@@ -204,6 +205,9 @@ impl<M: StateMachine> MessageHandler<M> {
     }
 
     async fn propose(&self, entries: Vec<Entry>) -> Result<Message, Status> {
+        // The member that forwards them bounds their bytes.
+        let bytes = entries.iter().map(|entry| entry.data.len()).sum();
+        let _memory = self.peers.budget().charge(Pool::Replication, bytes);
         let mut proposals = Vec::new();
         for entry in entries {
             let batch = ProposalBatch::decode(entry.data)

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use etcd_budget::Budget;
 use etcd_figures::Stopwatch;
 use etcd_membership::{ClusterId, MemberId};
 use etcd_proto::raftpb::{Message, MessageType};
@@ -82,6 +83,7 @@ struct Shared {
     heartbeat_interval: Duration,
     metrics: Arc<Metrics>,
     tasks: Tasks,
+    budget: Budget,
     disk_spaces: DiskSpaces,
     reverse: ReverseCalls,
     /// Handles requests of other members on streams of this one. Set when this member has started.
@@ -107,13 +109,13 @@ struct KnownPeers {
 
 impl Peers {
     pub(crate) fn new(
-        cluster: ClusterId,
-        member: MemberId,
+        (cluster, member): (ClusterId, MemberId),
         version: &'static str,
         connector: Connector,
         timing: Timing,
         metrics: Arc<Metrics>,
         tasks: Tasks,
+        budget: Budget,
     ) -> Peers {
         let Timing { heartbeat_interval, election_timeout, .. } = timing;
         let shared = Shared {
@@ -126,6 +128,7 @@ impl Peers {
             heartbeat_interval,
             metrics,
             tasks,
+            budget,
             disk_spaces: DiskSpaces::default(),
             reverse: ReverseCalls::new(heartbeat_interval * REVERSE_IDLE_INTERVALS),
             handler: Arc::default(),
@@ -136,6 +139,10 @@ impl Peers {
             removed: CancellationToken::new(),
         };
         Peers { shared: Arc::new(shared) }
+    }
+
+    pub(crate) fn budget(&self) -> &Budget {
+        &self.shared.budget
     }
 
     /// The connection to a member. `urls` are used for a member that is not known yet; those of others are kept by
@@ -464,8 +471,9 @@ impl RaftNetworkV2<TypeConfig> for Network {
     {
         // The connection has a timeout of its own.
         let _ = option;
+        let (connection, budget) = (self.entries.clone(), self.peers.budget().clone());
         let mut appends =
-            AppendStream::new(input, self.kind, self.entries.clone(), self.acknowledged.clone());
+            AppendStream::new(input, self.kind, connection, self.acknowledged.clone(), budget);
         if self.kind == MessageType::MsgHeartbeat {
             self.record_heartbeat();
         } else {

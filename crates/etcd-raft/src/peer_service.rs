@@ -14,7 +14,7 @@ use futures_util::Stream;
 use futures_util::future::FutureExt as _;
 use openraft::storage::Snapshot;
 use parking_lot::RwLock;
-use tokio::sync::watch;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
 use tonic::{Extensions, Request, Response, Status, Streaming};
@@ -33,6 +33,8 @@ use crate::{Applied, DiskSpace, Metrics, Position, StateMachine, codec};
 
 /// The limit of a message of a snapshot transfer. The largest lists the files, with about 100 bytes for each.
 const MAX_OFFER_BYTES: usize = 16 << 20;
+/// The most snapshots that are received at once. Only the leader's is wanted, but earlier attempts may not have ended.
+pub(crate) const MAX_INCOMING_SNAPSHOTS: usize = 4;
 
 /// The service. Cheap to clone.
 pub(crate) struct PeerService<M: StateMachine> {
@@ -46,6 +48,7 @@ pub(crate) struct Shared<M: StateMachine> {
     pub(crate) handler: Arc<MessageHandler<M>>,
     pub(crate) storage: Storage,
     pub(crate) snapshots: SnapshotReceiver,
+    pub(crate) snapshot_permits: Arc<Semaphore>,
     pub(crate) applied: watch::Receiver<Position>,
     pub(crate) reverse: ReverseCalls,
     pub(crate) keep_alive_interval: Duration,
@@ -182,8 +185,8 @@ impl<M: StateMachine> Shared<M> {
         self.handler.check_removed(sender(request))
     }
 
-    /// Refuses a snapshot while the disk is full or hangs. That spares its sender the checkpoint.
-    fn check_disk(&self) -> Result<(), Status> {
+    /// Refuses a snapshot while the disk is full or hangs, or too many arrive. That spares its sender the checkpoint.
+    fn admit_snapshot(&self) -> Result<OwnedSemaphorePermit, Status> {
         let MessageHandler { peers, log, .. } = &*self.handler;
         if peers.disk_spaces().own() == DiskSpace::Full {
             return Err(Status::resource_exhausted("the member's disk is full"));
@@ -191,7 +194,8 @@ impl<M: StateMachine> Shared<M> {
         if log.writing_for() > peers.disk_timeout() {
             return Err(Status::resource_exhausted("the member's disk hangs"));
         }
-        Ok(())
+        let permit = self.snapshot_permits.clone().try_acquire_owned();
+        permit.map_err(|_| Status::resource_exhausted("the member receives too many snapshots"))
     }
 
     /// Receives a snapshot and installs it. Returns the response for its sender.
@@ -258,7 +262,7 @@ impl<M: StateMachine> Peer for PeerService<M> {
     ) -> Result<Response<Message>, Status> {
         let shared = self.shared()?;
         shared.check_metadata(&request)?;
-        shared.check_disk()?;
+        let _permit = shared.admit_snapshot()?;
         let sender = sender(&request);
         let (chunks, tasks) = (request.into_inner(), &shared.handler.tasks);
         let receiving = snapshot::receive(&shared.storage, &shared.metrics, chunks, tasks);
@@ -276,7 +280,7 @@ impl<M: StateMachine> Snapshots for PeerService<M> {
     ) -> Result<Response<Self::TransferStream>, Status> {
         let shared = self.shared()?;
         shared.check_metadata(&request)?;
-        shared.check_disk()?;
+        let permit = shared.admit_snapshot()?;
         let sender = sender(&request);
         let (sent, responses) = snapshot_transfer::outgoing();
         let duplex = Duplex::new(sent, request.into_inner());
@@ -284,6 +288,7 @@ impl<M: StateMachine> Snapshots for PeerService<M> {
         shared.handler.tasks.clone().spawn_connection(async move {
             let mut attempt = shared.snapshots.attempt(duplex);
             let response = shared.install_snapshot(sender, attempt.receive()).await;
+            drop(permit);
             let mut applied = shared.applied.clone();
             let applied = |index| async move {
                 // An error means that the member has stopped.

@@ -210,7 +210,7 @@ impl<R: Send + 'static> Raft<R> {
         let (tasks, thread) = runtime(executor)?;
         let (config, timing) = (config(&options)?.into(), timing(&options));
         let (first_error, metrics) = (FirstError::default(), Arc::<Metrics>::default());
-        let peers = peers(&options, framed, &metrics, &tasks);
+        let peers = peers(&options, framed, &metrics, &tasks, machine.budget());
         let applied = Applied::load(machine.storage())?;
         let log = open_log(options.log, &applied, first_error.clone(), &tasks).await?;
         let waiters = Arc::new(Waiters::new(first_proposal_id(options.member)));

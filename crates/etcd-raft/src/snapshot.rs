@@ -26,6 +26,8 @@ use crate::{Applied, Metrics, codec};
 const CHUNK_BYTES: usize = 256 << 10;
 /// Chunks that are read and not sent yet.
 const CHUNKS_IN_FLIGHT: usize = 4;
+/// How long the receiver waits for a chunk. A half-open connection would keep its permit for ever.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A snapshot as openraft knows it.
 pub(crate) type Snapshot = openraft::alias::SnapshotOf<TypeConfig, SnapshotFiles>;
@@ -192,7 +194,7 @@ pub(crate) async fn receive(
     tasks: &Tasks,
 ) -> Result<(Message, Applied, SnapshotFiles), Status> {
     let started = Stopwatch::start();
-    let header = match chunks.message().await?.and_then(|chunk| chunk.part) {
+    let header = match next_chunk(&mut chunks).await?.and_then(|chunk| chunk.part) {
         Some(Part::Header(header)) => header,
         _ => return Err(Status::invalid_argument("a snapshot starts with its header")),
     };
@@ -200,7 +202,7 @@ pub(crate) async fn receive(
     let (parts, received) = mpsc::channel::<Part>(CHUNKS_IN_FLIGHT);
     let writing =
         tokio::spawn(write_files(directory.clone(), received, metrics.clone(), tasks.clone()));
-    while let Some(chunk) = chunks.message().await? {
+    while let Some(chunk) = next_chunk(&mut chunks).await? {
         let Some(part) = chunk.part else { continue };
         if parts.send(part).await.is_err() {
             // The writer has failed. Its error is returned below.
@@ -213,6 +215,14 @@ pub(crate) async fn receive(
     metrics.snapshot_saves.record_duration(started.elapsed());
     let (applied, files) = verify(scratch, tasks).await?;
     Ok((header, applied, files))
+}
+
+async fn next_chunk(
+    chunks: &mut Streaming<SnapshotChunk>,
+) -> Result<Option<SnapshotChunk>, Status> {
+    let silent =
+        |_| Status::unavailable(format!("the other member sent nothing for {CHUNK_TIMEOUT:?}"));
+    tokio::time::timeout(CHUNK_TIMEOUT, chunks.message()).await.map_err(silent)?
 }
 
 /// The status for a snapshot that could not be written to `directory`.

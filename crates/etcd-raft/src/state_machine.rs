@@ -1,5 +1,6 @@
 //! The interface of the replicated state.
 
+use etcd_budget::Budget;
 use etcd_membership::Members;
 use etcd_storage::Storage;
 
@@ -27,6 +28,11 @@ pub trait StateMachine: Send + Sync + 'static {
         entries: &[Entry],
         applied: &Applied,
     ) -> Result<Vec<Self::Reply>, StateMachineError>;
+
+    /// The memory budget that counts what a leader holds for other members. By default one without limits.
+    fn budget(&self) -> Budget {
+        Budget::default()
+    }
 
     /// Whether a command is always applied within microseconds. A few such commands are applied on the thread of the
     /// consensus, which saves two switches between threads. Others would delay heartbeats there.

@@ -1,9 +1,9 @@
 //! Counts connections and their streams against the memory budget. When there is no room for a new
 //! connection, idle ones make way.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,8 +13,9 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use crate::Remote;
+use crate::coalescing_writer::MAX_COPIED;
 use crate::read_batch::ReadBatch;
+use crate::{Connection, Remote};
 
 /// The buffers and the task of a connection.
 const CONNECTION_BYTES: usize = 48 << 10;
@@ -24,12 +25,18 @@ const STREAM_BYTES: usize = 12 << 10;
 const GUARANTEED_HEADER_BYTES: usize = 128 << 10;
 /// A request up to this size is part of [`STREAM_BYTES`], and a response up to this size is never refused.
 const TINY_BYTES: usize = 4 << 10;
-/// A connection may have this many streams even if other connections have used up the pool.
+/// A connection may open this many more streams after other connections have used up the pool.
 const GUARANTEED_STREAMS: usize = 4;
 /// A connection with this many bytes of unsent responses loses its guaranteed streams.
 const GUARANTEED_UNSENT_BYTES: usize = 512 << 10;
 /// What h2 keeps of a stream beside the data of its response.
 const UNSENT_STREAM_BYTES: usize = 1 << 10;
+/// The most that a connection buffers for one write. h2 writes each frame by itself, and most clients allow only 16 KiB.
+const MAX_WRITE_BUFFER_BYTES: usize = 128 << 10;
+/// A read buffer up to this size is part of [`CONNECTION_BYTES`].
+const READ_BUFFER_BYTES: usize = 32 << 10;
+/// What a stream is assumed to buffer while its client does not read it.
+pub(crate) const STALLED_STREAM_BYTES: usize = 48 << 10;
 /// A connection is idle after this time without a request.
 const IDLE_TIME: Duration = Duration::from_secs(1);
 /// How often a connection that waits looks for room.
@@ -81,7 +88,9 @@ impl Admission {
         let account = Arc::new(Account {
             admission: Arc::clone(self),
             client,
+            connection: OnceLock::new(),
             streams: AtomicUsize::new(0),
+            pooled_streams: AtomicUsize::new(0),
             read_batch: ReadBatch::default(),
             unsent: AtomicUsize::new(0),
             was_used: AtomicBool::new(false),
@@ -115,8 +124,12 @@ impl Admission {
 pub(crate) struct Account {
     pub(crate) admission: Arc<Admission>,
     client: Client,
+    /// Set after the handshake.
+    connection: OnceLock<Connection>,
     /// Open HTTP/2 streams.
     streams: AtomicUsize,
+    /// The fewest streams since the pool last had room for a request. Those are mostly watches.
+    pooled_streams: AtomicUsize,
     pub(crate) read_batch: ReadBatch,
     /// The memory of all [`Unsent`] data.
     unsent: AtomicUsize,
@@ -128,16 +141,29 @@ pub(crate) struct Account {
 }
 
 impl Account {
+    pub(crate) fn set_connection(&self, connection: Connection) {
+        self.connection.get_or_init(|| connection);
+    }
+
+    fn report(&self, limit: &'static str) {
+        let user = self.connection.get().map(Connection::last_user).unwrap_or_default();
+        self.admission.budget.report(limit, &Client { user, ..self.client.clone() });
+    }
+
     /// Notes a new request, and returns whether there is room for it.
     pub(crate) fn admit_request(&self, version: Version) -> bool {
         self.was_used.store(true, Relaxed);
         self.is_http1.store(version != Version::HTTP_2, Relaxed);
-        let has_room = self.streams.load(Relaxed) < GUARANTEED_STREAMS
-            && self.unsent.load(Relaxed) < GUARANTEED_UNSENT_BYTES
-            || self.admission.is_for_peers()
-            || !self.admission.budget.is_full(Pool::Streams);
+        let streams = self.streams.load(Relaxed);
+        if self.admission.is_for_peers() || !self.admission.budget.is_full(Pool::Streams) {
+            self.pooled_streams.store(streams + 1, Relaxed);
+            return true;
+        }
+        let pooled = self.pooled_streams.fetch_min(streams, Relaxed).min(streams);
+        let has_room = streams - pooled < GUARANTEED_STREAMS
+            && self.unsent.load(Relaxed) < GUARANTEED_UNSENT_BYTES;
         if !has_room {
-            self.admission.budget.report(Pool::Streams.name(), &self.client);
+            self.report(Pool::Streams.name());
         }
         has_room
     }
@@ -153,7 +179,7 @@ impl Account {
             && self.unsent.load(Relaxed) >= GUARANTEED_UNSENT_BYTES
             && budget.used(Pool::Streams) / 5 > budget.capacity(Pool::Streams) / 4
         {
-            budget.report("unsent-responses", &self.client);
+            self.report("unsent-responses");
             return None;
         }
         let bytes = UNSENT_STREAM_BYTES + data.len();
@@ -172,7 +198,7 @@ impl Account {
         if bytes <= GUARANTEED_HEADER_BYTES {
             memory.resize(bytes);
         } else if !memory.try_spare(bytes) {
-            self.admission.budget.report("headers", &self.client);
+            self.report("headers");
             return false;
         }
         true
@@ -246,15 +272,26 @@ impl Account {
         !self.was_used.load(Relaxed)
     }
 
-    /// Completes when a client that reads nothing from now on has had its time.
-    pub(crate) async fn stall_timeout(self: Arc<Self>) {
+    /// How much the connection may buffer until it writes. The buffer outlives a poll only if the client stalls.
+    pub(crate) fn write_buffer_bytes(&self) -> usize {
+        (self.admission.budget.send_buffer_bytes() / 2).clamp(MAX_COPIED, MAX_WRITE_BUFFER_BYTES)
+    }
+
+    /// Counts a read buffer that has grown to `bytes`.
+    pub(crate) fn charge_read_buffer(&self, bytes: usize) -> Option<Charge> {
+        (bytes > READ_BUFFER_BYTES && !self.admission.is_for_peers())
+            .then(|| self.admission.budget.charge(Pool::Streams, bytes))
+    }
+
+    /// Completes when a client that reads nothing from now on has had its time. Counts `unsent` bytes meanwhile.
+    pub(crate) async fn stall_timeout(self: Arc<Self>, unsent: usize) {
         if self.admission.is_for_peers() {
             return std::future::pending().await;
         }
         let budget = &self.admission.budget;
-        let _unsent = budget.charge(Pool::Streams, 4 * STREAM_BYTES);
+        let _unsent = budget.charge(Pool::Streams, unsent);
         budget.clone().stall_timeout().await;
-        budget.report("stalled-client", &self.client);
+        self.report("stalled-client");
     }
 }
 
@@ -312,6 +349,23 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_connection_with_many_watches_gets_more_streams_from_a_full_pool() {
+        let budget = Budget::default();
+        budget.configure(Options { memory_bytes: 0, ..Options::UNLIMITED });
+        let account = Admission::new(budget.clone(), Pool::Connections).admit(Remote::Unix).await;
+        let open = |count| -> Vec<_> {
+            let open = |_| account.admit_request(Version::HTTP_2).then(|| account.open_stream());
+            (0..count).filter_map(open).collect()
+        };
+        let watches = open(100);
+        let _flood = budget.charge(Pool::Streams, Pool::MIN_BYTES);
+        assert_eq!(open(9).len(), GUARANTEED_STREAMS);
+        assert_eq!(open(9).len(), GUARANTEED_STREAMS, "the earlier ones have ended");
+        drop(watches);
+        assert_eq!(open(9).len(), GUARANTEED_STREAMS);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_full_pool_admits_some_connections_for_a_while() {

@@ -8,9 +8,8 @@ use std::task::{Context, Poll, ready};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// The maximum size of the buffer, in bytes. A write that does not fit is sent at once, after the
-/// buffer.
-const MAX_BUFFERED: usize = 32 << 10;
+/// A longer write is not copied: it is sent at once, after the buffer.
+pub(crate) const MAX_COPIED: usize = 32 << 10;
 /// The buffer's first capacity, in bytes. An idle connection has no buffer.
 const INITIAL_CAPACITY: usize = 4 << 10;
 
@@ -22,10 +21,10 @@ pub(crate) struct CoalescingWriter<S>(Arc<Mutex<Buffered<S>>>);
 /// The half that flushes.
 pub(crate) struct Flusher<S>(Arc<Mutex<Buffered<S>>>);
 
-/// Splits a stream into the two halves.
-pub(crate) fn coalesce<S>(stream: S) -> (CoalescingWriter<S>, Flusher<S>) {
+/// Splits a stream into the two halves. They buffer up to `limit` bytes, which is at least [`MAX_COPIED`].
+pub(crate) fn coalesce<S>(stream: S, limit: usize) -> (CoalescingWriter<S>, Flusher<S>) {
     let buffer = Vec::new();
-    let buffered = Buffered { stream, buffer, sent: 0, is_flushed: true, has_flusher: true };
+    let buffered = Buffered { stream, buffer, limit, sent: 0, is_flushed: true, has_flusher: true };
     let buffered = Arc::new(Mutex::new(buffered));
     (CoalescingWriter(buffered.clone()), Flusher(buffered))
 }
@@ -33,6 +32,7 @@ pub(crate) fn coalesce<S>(stream: S) -> (CoalescingWriter<S>, Flusher<S>) {
 struct Buffered<S> {
     stream: S,
     buffer: Vec<u8>,
+    limit: usize,
     /// How many bytes of `buffer` have been sent.
     sent: usize,
     /// Whether neither the buffer nor the stream holds unsent bytes.
@@ -88,9 +88,14 @@ impl<S: AsyncWrite + Unpin> Buffered<S> {
     ) -> Poll<io::Result<usize>> {
         let length: usize = slices.iter().map(|slice| slice.len()).sum();
         self.is_flushed = false;
-        if self.buffer.len() + length <= MAX_BUFFERED {
-            if self.buffer.capacity() == 0 {
-                self.buffer.reserve(INITIAL_CAPACITY);
+        let needed = self.buffer.len() + length;
+        if length <= MAX_COPIED && needed <= self.limit {
+            if needed > self.buffer.capacity() {
+                let capacity = match needed {
+                    ..=MAX_COPIED => needed.next_power_of_two().max(INITIAL_CAPACITY),
+                    _ => self.limit,
+                };
+                self.buffer.reserve_exact(capacity - self.buffer.len());
             }
             slices.iter().for_each(|slice| self.buffer.extend_from_slice(slice));
             return Poll::Ready(Ok(length));
@@ -172,6 +177,8 @@ mod tests {
 
     use super::*;
 
+    const LIMIT: usize = 2 * MAX_COPIED;
+
     async fn flush<S: AsyncWrite + Unpin>(flusher: &Flusher<S>) -> io::Result<()> {
         poll_fn(|cx| flusher.poll_flush(cx)).await
     }
@@ -179,7 +186,7 @@ mod tests {
     #[tokio::test]
     async fn writes_are_sent_when_they_are_flushed() {
         let (mut client, server) = duplex(64);
-        let (mut stream, flusher) = coalesce(server);
+        let (mut stream, flusher) = coalesce(server, LIMIT);
         stream.write_all(b"one").await.expect("buffered");
         let slices = [IoSlice::new(b" t"), IoSlice::new(b"wo")];
         assert_eq!(stream.write_vectored(&slices).await.expect("buffered"), 4);
@@ -194,7 +201,7 @@ mod tests {
     #[tokio::test]
     async fn without_a_flusher_the_writer_flushes() {
         let (mut client, server) = duplex(64);
-        let (mut stream, flusher) = coalesce(server);
+        let (mut stream, flusher) = coalesce(server, LIMIT);
         drop(flusher);
         stream.write_all(b"one").await.expect("buffered");
         stream.flush().await.expect("sent");
@@ -205,18 +212,18 @@ mod tests {
     #[tokio::test]
     async fn any_mixture_of_writes_arrives_in_order() {
         let (mut client, server) = duplex(1000);
-        let (mut stream, flusher) = coalesce(server);
+        let (mut stream, flusher) = coalesce(server, LIMIT);
         let sent: Vec<u8> = (0..400_000_u32).map(|byte| (byte % 251) as u8).collect();
         let expected = sent.clone();
         let writing = async move {
             let mut rest = &sent[..];
             for length in [
                 1,
-                MAX_BUFFERED,
+                MAX_COPIED,
                 7,
-                MAX_BUFFERED - 7,
+                MAX_COPIED - 7,
                 1,
-                3 * MAX_BUFFERED,
+                3 * MAX_COPIED,
                 100,
                 20_000,
                 20_000,
@@ -242,9 +249,11 @@ mod tests {
     #[tokio::test]
     async fn the_buffer_is_bounded() {
         let (_client, server) = duplex(1);
-        let (mut stream, _flusher) = coalesce(server);
-        stream.write_all(&[0; MAX_BUFFERED]).await.expect("buffered");
-        // One byte fits into the duplex stream; the rest waits for the client.
+        let (mut stream, _flusher) = coalesce(server, LIMIT);
+        assert!(stream.write_all(&[0; LIMIT]).now_or_never().is_none(), "not copied");
+        for _ in 0..LIMIT / MAX_COPIED {
+            stream.write_all(&[0; MAX_COPIED]).await.expect("buffered");
+        }
         assert!(stream.write_all(&[0; 2]).now_or_never().is_none());
     }
 }

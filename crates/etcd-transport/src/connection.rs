@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 /// The connection on which a request arrived. Every request has it as an extension.
 ///
@@ -16,6 +16,26 @@ pub struct Connection {
     pub listener: Arc<str>,
     /// The client's identity from the TLS handshake; `None` without TLS.
     pub tls: Option<Arc<TlsInfo>>,
+    last_user: Arc<Mutex<String>>,
+}
+
+impl Connection {
+    pub(crate) fn new(remote: Remote, listener: Arc<str>, tls: Option<TlsInfo>) -> Connection {
+        let name = tls.as_ref().and_then(|tls| tls.common_name.clone()).unwrap_or_default();
+        Connection { remote, listener, tls: tls.map(Arc::new), last_user: Arc::new(name.into()) }
+    }
+
+    /// Names the user of a request. The log has the last one when this connection reaches a limit.
+    pub fn note_user(&self, user: &str) {
+        if let Ok(mut last) = self.last_user.lock() {
+            user.clone_into(&mut last);
+        }
+    }
+
+    /// The last user that was noted, else the common name of the certificate, else nothing.
+    pub(crate) fn last_user(&self) -> String {
+        self.last_user.lock().map(|user| user.clone()).unwrap_or_default()
+    }
 }
 
 /// The other end of a connection.

@@ -5,7 +5,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use etcd_budget::Reservation;
+use etcd_budget::{Charge, Reservation};
 use tokio::io::{AsyncRead, ReadBuf};
 
 use crate::admission::Account;
@@ -19,7 +19,8 @@ use crate::read_adapter::{PollRead, ReadAdapter};
 /// ones stay.
 pub(crate) fn h2_compat<S>(stream: S, account: Arc<Account>) -> ReadAdapter<S, FrameReader> {
     let headers = account.reservation();
-    ReadAdapter::new(stream, FrameReader { rewriter: FrameRewriter::default(), account, headers })
+    let rewriter = FrameRewriter::default();
+    ReadAdapter::new(stream, FrameReader { rewriter, account, headers, http1_buffer: (0, None) })
 }
 
 pub(crate) struct FrameReader {
@@ -27,6 +28,8 @@ pub(crate) struct FrameReader {
     account: Arc<Account>,
     /// A large header block that is arriving.
     headers: Reservation,
+    /// The largest read buffer of HTTP/1 so far. It grows with large requests, and an idle connection keeps it.
+    http1_buffer: (usize, Option<Charge>),
 }
 
 impl FrameReader {
@@ -57,6 +60,10 @@ impl PollRead for FrameReader {
         if self.account.read_batch.has_ended() && self.rewriter.is_http2() {
             cx.waker().wake_by_ref();
             return Poll::Pending;
+        }
+        if buffer.capacity() > self.http1_buffer.0 && !self.rewriter.is_http2() {
+            let bytes = buffer.capacity();
+            self.http1_buffer = (bytes, self.account.charge_read_buffer(bytes));
         }
         let before = buffer.filled().len();
         ready!(Pin::new(stream).poll_read(cx, buffer))?;

@@ -95,17 +95,14 @@ pub(crate) async fn establish(
     };
     let listener = Arc::clone(url);
     let Some(tls) = tls else {
-        return Ok(Established::Plain(socket, Connection { remote, listener, tls: None }));
+        return Ok(Established::Plain(socket, Connection::new(remote, listener, None)));
     };
     let limit = policy.handshake_timeout;
     let handshake = timeout(limit, accept_tls(socket, remote, tls, policy.san_check)).await;
     let (stream, identity) = handshake.unwrap_or_else(|_| {
         Err(Rejection::new(format!("TLS handshake took longer than {limit:?}")))
     })?;
-    Ok(Established::Tls(
-        Box::new(stream),
-        Connection { remote, listener, tls: Some(Arc::new(identity)) },
-    ))
+    Ok(Established::Tls(Box::new(stream), Connection::new(remote, listener, Some(identity))))
 }
 
 async fn accept_tls(

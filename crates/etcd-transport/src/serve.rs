@@ -305,9 +305,11 @@ async fn serve_http<S>(
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let remote = connection.remote;
+    account.set_connection(connection.clone());
     let stream = WriteTimeout::new(stream, Arc::clone(&account));
     let stream = PrefaceTimeout::new(stream, shared.limits.header_read_timeout, permit);
-    let (io, flusher) = coalesce(h2_compat(stream, Arc::clone(&account)));
+    let (io, flusher) =
+        coalesce(h2_compat(stream, Arc::clone(&account)), account.write_buffer_bytes());
     let new_requests = NewRequests::new(Arc::clone(&account));
     let http = shared.limits.http(&connection, new_requests.clone());
     let mux =

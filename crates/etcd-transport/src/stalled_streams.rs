@@ -15,7 +15,7 @@ use hyper::body::{Body, Frame, SizeHint};
 use pin_project_lite::pin_project;
 use tonic::Status;
 
-use crate::admission::{Account, OpenStream};
+use crate::admission::{Account, OpenStream, STALLED_STREAM_BYTES};
 use crate::read_ahead::ReadAhead;
 
 // hyper's future owns the body, and offers no other way between it and the [`TimedStream`] around it.
@@ -130,7 +130,8 @@ impl<F: Future<Output = ()>> Future for TimedStream<F> {
         }
         match BODY_POLL.get() {
             Some(BodyPoll::Ready) => {
-                *this.timeout = Some(Box::pin(this.stream.account.clone().stall_timeout()))
+                *this.timeout =
+                    Some(Box::pin(this.stream.account.clone().stall_timeout(STALLED_STREAM_BYTES)))
             }
             Some(BodyPoll::Pending) => *this.timeout = None,
             Some(BodyPoll::NoRoom) => return Poll::Ready(()),

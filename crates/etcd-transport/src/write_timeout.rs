@@ -16,11 +16,13 @@ pub(crate) struct WriteTimeout<S> {
     account: Arc<Account>,
     timeout: Option<BoxFuture<'static, ()>>,
     has_expired: bool,
+    /// Whether the last flush had to wait, as that of TLS can.
+    is_flushing: bool,
 }
 
 impl<S: Unpin> WriteTimeout<S> {
     pub(crate) fn new(stream: S, account: Arc<Account>) -> WriteTimeout<S> {
-        WriteTimeout { stream, account, timeout: None, has_expired: false }
+        WriteTimeout { stream, account, timeout: None, has_expired: false, is_flushing: false }
     }
 
     fn poll_timed<T>(
@@ -32,8 +34,9 @@ impl<S: Unpin> WriteTimeout<S> {
             return Poll::Ready(result);
         }
         if !self.has_expired {
-            let timeout =
-                self.timeout.get_or_insert_with(|| Box::pin(self.account.clone().stall_timeout()));
+            let timeout = self.timeout.get_or_insert_with(|| {
+                Box::pin(self.account.clone().stall_timeout(self.account.write_buffer_bytes()))
+            });
             ready!(timeout.as_mut().poll(cx));
             self.has_expired = true;
         }
@@ -77,9 +80,13 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<S> {
         self.stream.is_write_vectored()
     }
 
-    /// A socket is flushed at once, even while a write waits, so that is no progress.
+    /// A socket is flushed at once, even while a write waits, so only a flush that had to wait is progress.
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.poll_timed(cx, S::poll_flush)
+        let flushed = self.poll_timed(cx, S::poll_flush);
+        if std::mem::replace(&mut self.is_flushing, flushed.is_pending()) && flushed.is_ready() {
+            self.timeout = None;
+        }
+        flushed
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::grpc_framing::{MessageReader, with_prefix};
-use etcd_tests::{Client, Member, Scrape};
+use etcd_tests::cluster::eventually;
+use etcd_tests::{Client, Member, Outcome, RawClient, Scrape, http_client, wire};
+use futures_util::{SinkExt as _, StreamExt as _};
 use http::{Request, Response};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
@@ -13,6 +15,8 @@ use pb::request_op::Request as Op;
 use prost::Message;
 use std::time::Duration;
 use tokio::net::TcpStream;
+use tokio_tungstenite::client_async_with_config;
+use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tonic::{Code, Status};
 
 /// Long enough for a busy machine.
@@ -54,6 +58,27 @@ pub(crate) fn used(member: &Member, pool: &str) -> f64 {
     Scrape::of(&member.client_url).value(&format!("etcd_budget_used_bytes{{pool=\"{pool}\"}}"))
 }
 
+pub(crate) fn wait_for_metric(member: &Member, series: &str, value: f64) {
+    eventually(TIMEOUT, series, || {
+        let scrape = Scrape::of(&member.client_url);
+        (scrape.has(series) && scrape.value(series) == value).then_some(())
+    });
+}
+
+/// The token of a user whose password is "secret".
+pub(crate) fn log_in(member: &Member, user: &str) -> String {
+    let login = [wire::bytes(1, user.as_bytes()), wire::bytes(2, b"secret")].concat();
+    let outcome = RawClient::connect(&member.client_url).call("Auth/Authenticate", &login);
+    let Outcome::Ok(messages) = outcome else { panic!("no token") };
+    pb::AuthenticateResponse::decode(messages[0].clone()).expect("a response").token
+}
+
+pub(crate) fn debug_page(member: &Member) -> String {
+    http_client::request("GET", &format!("{}/debug/memory", member.client_url), &[])
+        .expect("a page")
+        .body
+}
+
 pub(crate) async fn connect(url: &str) -> TcpStream {
     let socket = TcpStream::connect(url.trim_start_matches("http://")).await.expect("a connection");
     socket.set_nodelay(true).expect("a socket");
@@ -65,8 +90,7 @@ pub(crate) async fn connect(url: &str) -> TcpStream {
 pub(crate) struct Call {
     url: String,
     path: String,
-    /// The cluster that a call between members names.
-    cluster: Option<u64>,
+    metadata: Vec<(&'static str, String)>,
     pub(crate) body: Bytes,
 }
 
@@ -76,16 +100,20 @@ impl Call {
     }
 
     pub(crate) fn http(url: &str, path: &str, body: impl Into<Bytes>) -> Call {
-        Call { url: url.to_owned(), path: path.to_owned(), cluster: None, body: body.into() }
+        Call { url: url.to_owned(), path: path.to_owned(), metadata: Vec::new(), body: body.into() }
     }
 
     /// A call that another member of the cluster would make.
     pub(crate) fn from_peer(member: &Member, path: &str, message: &impl Message) -> Call {
-        let cluster = member.client().status().expect("a status").header.map(|it| it.cluster_id);
-        Call {
-            cluster,
-            ..Call::http(&member.peer_url, path, with_prefix(&message.encode_to_vec()))
-        }
+        let header = member.client().status().expect("a status").header.expect("a header");
+        Call::http(&member.peer_url, path, with_prefix(&message.encode_to_vec()))
+            .with_metadata("x-etcd-cluster-id", format!("{:x}", header.cluster_id))
+            .with_metadata("x-raft-to", format!("{:x}", header.member_id))
+    }
+
+    pub(crate) fn with_metadata(mut self, name: &'static str, value: String) -> Call {
+        self.metadata.push((name, value));
+        self
     }
 
     /// Waits for the headers of the response.
@@ -101,8 +129,8 @@ impl Call {
             tokio::spawn(connection);
             let mut request =
                 Request::post(self.url + &self.path).header("content-type", "application/grpc");
-            if let Some(cluster) = self.cluster {
-                request = request.header("x-etcd-cluster-id", format!("{cluster:x}"));
+            for (name, value) in self.metadata {
+                request = request.header(name, value);
             }
             return sender
                 .send_request(request.body(body).expect("a request"))
@@ -114,6 +142,26 @@ impl Call {
         let method = if self.path.starts_with("/v3/") { "POST" } else { "GET" };
         let request = Request::builder().method(method).uri(self.path).header("host", "localhost");
         sender.send_request(request.body(body).expect("a request")).await.expect("a response")
+    }
+
+    /// The code with which a gRPC call ends.
+    pub(crate) async fn code(self) -> Code {
+        let (head, body) = self.open().await.into_parts();
+        if let Some(status) = Status::from_header_map(&head.headers) {
+            return status.code();
+        }
+        let body = body.collect().await.expect("an unbroken response");
+        body.trailers().and_then(Status::from_header_map).expect("a status").code()
+    }
+
+    /// Sends the body as a message on a WebSocket, and returns the first message of the response.
+    pub(crate) async fn over_websocket(self) -> String {
+        let config = WebSocketConfig::default().max_message_size(None);
+        let (url, socket) = (format!("ws://localhost{}", self.path), connect(&self.url).await);
+        let (mut socket, _) =
+            client_async_with_config(url, socket, Some(config)).await.expect("a WebSocket");
+        socket.send(self.body.into()).await.expect("the member reads it");
+        socket.next().await.expect("a response").expect("a message").to_string()
     }
 
     /// Reads the first messages of a gRPC stream, which stays open until its body is dropped.

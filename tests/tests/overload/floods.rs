@@ -2,10 +2,14 @@
 //!
 //! `ETCD_TEST_MEMORY_MIB` selects the full form, which needs an optimized server and also checks times.
 
-use crate::calls::{Call, EVERYTHING_JSON, TIMEOUT, connect, everything, fill, put, txn, used};
+use crate::calls::{
+    Call, EVERYTHING_JSON, REFUSAL, TIMEOUT, connect, everything, fill, put, txn, used,
+};
 use crate::raw_floods::RawFlood;
 use etcd_proto::etcdserverpb as pb;
-use etcd_proto::leasepb::LeaseInternalRequest;
+use etcd_proto::leasepb::{LeaseInternalRequest, RenewAllRequest};
+use etcd_proto::raftpb::transfer_message::Step;
+use etcd_proto::raftpb::{FileData, TransferMessage};
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
@@ -21,8 +25,10 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::runtime::Runtime;
 use tokio::task::JoinSet;
+use tonic::Code;
 
 const ALL: usize = usize::MAX;
+const RENEW_ALL: &str = "/leasepb.Leader/RenewAll";
 const STREAM_WATCHERS: usize = 1000;
 
 struct Floods {
@@ -47,6 +53,8 @@ fn a_flooded_member_stays_within_its_limit_and_serves_others() {
     floods.writes();
     floods.writes_beside_a_paused_follower();
     floods.lease_keys_for_peers();
+    floods.renewals_from_peers();
+    floods.snapshots_from_peers();
     floods.raw_floods();
     floods.watchers();
     floods.idle_clients();
@@ -64,6 +72,7 @@ fn a_flooded_member_stays_within_its_limit_and_serves_others() {
         "watchers",
         "hashes",
         "unread-requests",
+        "replication",
     ] {
         for member in &floods.cluster.members {
             eventually(TIMEOUT, pool, || (used(member, pool) == 0.0).then_some(()));
@@ -142,6 +151,14 @@ impl Floods {
         ] {
             self.flood(name, clients, &call, least, enough);
         }
+        let list = Call::http(url, "/v3/kv/range", EVERYTHING_JSON);
+        self.beside_small_requests("WebSocket lists", async {
+            let read = |_| list.clone().over_websocket().map(|it| (it.len(), it.contains(REFUSAL)));
+            let lists =
+                (0..self.size(1, clients)).map(read).collect::<JoinSet<_>>().join_all().await;
+            assert!(lists.iter().all(|(len, is_refused)| *len > bytes || *is_refused), "{lists:?}");
+            format!("{} of {} served", lists.iter().filter(|list| !list.1).count(), lists.len())
+        });
         let hash = Call::http(&self.member().peer_url, "/members/hashkv", "{}");
         self.flood("hashes for peers", self.size(5, clients), &hash, 1, ALL);
     }
@@ -187,12 +204,15 @@ impl Floods {
             Call::grpc(&self.member().client_url, "KV/Txn", &txn([put("w", vec![7; 1_500_000])]));
         follower.pause();
         self.beside_small_requests("large txns beside a paused follower", async {
-            let mut served = 0;
+            let mut held = 0_f64;
             for _ in 0..200 {
-                served += usize::from(large.clone().read(ALL).await.is_some());
+                assert!(large.clone().read(ALL).await.is_some(), "one txn at a time always fits");
+                held = held.max(tokio::task::block_in_place(|| used(self.member(), "replication")));
             }
-            assert_eq!(served, 200, "one txn at a time always fits");
-            format!("{served} served")
+            // The pool, and the last message for each follower.
+            let bound = (self.limit_mib / 50).max(8) + 8;
+            assert!((1e6..(bound << 20) as f64).contains(&held), "{held} bytes");
+            format!("200 served, {:.0} MB held for followers", held / 1e6)
         });
         follower.signal(Signal::CONT);
     }
@@ -208,6 +228,36 @@ impl Floods {
         let request = LeaseInternalRequest { lease_time_to_live_request: Some(request) };
         let call = Call::from_peer(self.member(), "/leasepb.Leader/TimeToLive", &request);
         self.flood("keys of a lease for peers", self.size(20, 200), &call, keys * key_bytes, ALL);
+    }
+
+    /// Followers forward renewals in batches of up to 8,192.
+    fn renewals_from_peers(&self) {
+        let lease = self.member().client().grant(0, 3600).expect("a lease");
+        let renew = |ids| Call::from_peer(self.member(), RENEW_ALL, &RenewAllRequest { ids });
+        self.flood("renewals from peers", self.size(20, 200), &renew(vec![lease; 8192]), 8192, ALL);
+        self.refused("overlong renewals", &renew(vec![1; 4_000_000]), &[Code::OutOfRange]);
+    }
+
+    /// No snapshot begins with its header, so each call ends after its first message.
+    fn snapshots_from_peers(&self) {
+        let data = FileData { data: vec![7; 8_000_000].into(), crc32c: 0 };
+        let message = TransferMessage { sequence: 0, step: Some(Step::Data(data)) };
+        let call = Call::from_peer(self.member(), "/raftpb.Snapshots/Transfer", &message);
+        self.refused(
+            "snapshots from peers",
+            &call,
+            &[Code::InvalidArgument, Code::ResourceExhausted],
+        );
+    }
+
+    /// Makes a call from many clients at once. Each ends with one of `codes`.
+    fn refused(&self, name: &str, call: &Call, codes: &[Code]) {
+        self.beside_small_requests(name, async {
+            let calls: JoinSet<_> = (0..self.size(50, 200)).map(|_| call.clone().code()).collect();
+            let ends = calls.join_all().await;
+            assert!(ends.iter().all(|code| codes.contains(code)), "{name}: {ends:?}");
+            format!("{} refused", ends.len())
+        });
     }
 
     /// Each flood could fill more than the limit.
@@ -228,6 +278,7 @@ impl Floods {
                 7,
                 "streams",
             ),
+            ("WebSocket pings", RawFlood::websocket_pings(), 25, "streams"),
             ("unread renewals", RawFlood::unread_renewals(), 7, "unread-requests"),
             ("unread JSON renewals", RawFlood::unread_json_renewals(), 7, "unread-requests"),
         ] {

@@ -1,46 +1,18 @@
-//! The limits of streams, connections, watchers, users and prefixes.
+//! The limits of streams, connections and watchers.
 
 use crate::calls::{
-    Call, EVERYTHING_JSON, REFUSAL, TIMEOUT, connect, everything, fill, put, txn, used,
+    Call, EVERYTHING_JSON, REFUSAL, TIMEOUT, debug_page, everything, fill, log_in, used,
+    wait_for_metric,
 };
-use etcd_proto::etcdserverpb as pb;
+use etcd_proto::etcdserverpb::watch_client::WatchClient;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::stalled_clients::watch_from;
-use etcd_tests::{
-    Cluster, ClusterConfig, Fixture, Member, Outcome, RawClient, Scrape, Signal, WatchRecorder,
-    http_client, wire,
-};
-use futures_util::future::join_all;
-use futures_util::{SinkExt as _, StreamExt as _};
-use http_body_util::BodyExt as _;
-use pb::watch_client::WatchClient;
-use prost::Message as _;
-use std::io::Read as _;
+use etcd_tests::{Fixture, Scrape};
+use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::path::Path;
 use tokio::runtime::Runtime;
-use tokio_tungstenite::client_async;
-use tonic::Code;
 use tonic::transport::Endpoint;
-
-fn wait_for_metric(member: &Member, series: &str, value: f64) {
-    eventually(TIMEOUT, series, || {
-        let scrape = Scrape::of(&member.client_url);
-        (scrape.has(series) && scrape.value(series) == value).then_some(())
-    });
-}
-
-fn replace(file: &Path, text: &str) {
-    let new = file.with_extension("new");
-    std::fs::write(&new, text).and_then(|()| std::fs::rename(new, file)).expect("a file");
-}
-
-fn debug_page(member: &Member) -> String {
-    http_client::request("GET", &format!("{}/debug/memory", member.client_url), &[])
-        .expect("a page")
-        .body
-}
 
 #[test]
 fn a_client_that_does_not_read_loses_that_stream_alone() {
@@ -80,41 +52,24 @@ fn a_client_that_does_not_read_loses_that_stream_alone() {
 }
 
 #[test]
-fn what_a_cluster_needs_to_live_passes_the_lists_that_wait() {
+fn the_buffer_of_an_http1_connection_counts_after_a_large_request() {
     if !server_is_ours() {
         return;
     }
     let fixture = Fixture::new();
-    let member = fixture.start(&["--memory-limit=128MiB", "--stalled-client-timeout=0"]);
-    let (client, url) = (member.client().with_deadline(TIMEOUT), &member.client_url);
-    fill(&client, 800, 20_000);
-    let (runtime, list) =
-        (Runtime::new().expect("threads"), Call::grpc(url, "KV/Range", &everything()));
-    // No list is read, so the pool stays full. A list that is refused comes again.
-    for list in vec![list; 10] {
-        runtime.spawn(async move {
-            let mut unread = Vec::new();
-            loop {
-                unread.push(list.clone().open().await);
-            }
-        });
-    }
-    eventually(TIMEOUT, "lists that wait", || {
-        (Scrape::of(url).value("etcd_budget_waiting{pool=\"lists\"}") > 0.0).then_some(())
-    });
-    let events = WatchRecorder::default();
-    runtime.spawn(events.clone().watch(vec![url.clone()], "w/"));
-    let lease = client.grant(0, 600).expect("a lease");
-    let revision = client.put_leased("w/1", "v", lease).expect("a put");
-    assert_eq!(client.keep_alive(lease), Ok(600));
-    assert_eq!(client.get_prefix("w/").expect("a small read").len(), 1);
-    eventually(TIMEOUT, "an event", || (events.revision() == revision).then_some(()));
-    let health = http_client::request("GET", &format!("{url}/health"), &[]).expect("a response");
-    assert_eq!(health.status, 200);
-    assert_eq!(client.alarm(pb::AlarmRequest::default()).expect("a list").alarms, []);
-    client.delete_prefix("k/1").expect("a delete");
-    client.compact(pb::CompactionRequest { revision, physical: true }).expect("a compaction");
-    client.defragment().expect("a defragmentation");
+    let member = fixture.start(&[]);
+    let body = format!(r#"{{"key":"dw==","value":"{}"}}"#, "A".repeat(1_000_000));
+    let head =
+        format!("POST /v3/kv/put HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}", body.len());
+    let mut socket =
+        TcpStream::connect(member.client_url.trim_start_matches("http://")).expect("a connection");
+    socket.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).expect("a request");
+    let mut status = [0; 12];
+    socket.read_exact(&mut status).expect("a response");
+    assert_eq!(&status, b"HTTP/1.1 200");
+    assert!(used(&member, "streams") > 32768.0);
+    drop(socket);
+    eventually(TIMEOUT, "a free buffer", || (used(&member, "streams") < 32768.0).then_some(()));
 }
 
 #[test]
@@ -124,12 +79,9 @@ fn a_websocket_message_without_room_gets_the_refusal() {
     }
     let fixture = Fixture::new();
     let member = fixture.start(&["--memory-limit=128MiB"]);
-    let put = async |bytes| {
-        let opened = client_async("ws://localhost/v3/kv/put", connect(&member.client_url).await);
-        let (mut socket, _) = opened.await.expect("a WebSocket");
+    let put = |bytes| {
         let json = format!(r#"{{"key":"dw==","value":"{}"}}"#, "A".repeat(bytes));
-        socket.send(json.into()).await.expect("the member reads it");
-        socket.next().await.expect("a response").expect("a message").to_string()
+        Call::http(&member.client_url, "/v3/kv/put", json).over_websocket()
     };
     Runtime::new().expect("threads").block_on(async {
         assert!(put(200_000).await.contains(r#""revision":"2""#));
@@ -167,38 +119,6 @@ fn idle_connections_make_way_and_watchers_are_bounded() {
 }
 
 #[test]
-fn a_flag_limits_the_rate_of_every_user() {
-    if !server_is_ours() {
-        return;
-    }
-    let fixture = Fixture::new();
-    let member = fixture.start(&["--max-user-bytes-per-second=1"]);
-    member.client().put("k", &"v".repeat(100_000)).expect("the first put");
-    let refusal = member.client().put("k", "").expect_err("the same host is over its rate");
-    assert_eq!(refusal.message, "etcdserver: rate limit exceeded, try again later");
-}
-
-#[test]
-fn a_flag_limits_the_requests_of_every_user() {
-    if !server_is_ours() {
-        return;
-    }
-    let fixture = Fixture::new();
-    let member = fixture.start(&["--max-user-requests-per-second=1"]);
-    let (url, runtime) = (&member.client_url, Runtime::new().expect("threads"));
-    // A single client would only be delayed. After twenty at once, the delay is too long.
-    let text = eventually(TIMEOUT, "a refusal", || {
-        let call = || Call::http(url, "/v3/kv/range", EVERYTHING_JSON).open();
-        runtime.block_on(async {
-            let responses = join_all((0..20).map(|_| call())).await;
-            let refused = responses.into_iter().find(|response| response.status() == 503)?;
-            Some(refused.into_body().collect().await.expect("a body").to_bytes())
-        })
-    });
-    assert!(String::from_utf8_lossy(&text).contains("rate limit exceeded"), "{text:?}");
-}
-
-#[test]
 fn without_a_flag_the_memory_limit_is_below_that_of_the_machine() {
     if !server_is_ours() {
         return;
@@ -213,101 +133,41 @@ fn without_a_flag_the_memory_limit_is_below_that_of_the_machine() {
 }
 
 #[test]
-fn rates_follow_their_file_and_name_who_exceeds_them() {
+fn the_debug_page_shows_a_watch_that_replays_much() {
     if !server_is_ours() {
         return;
     }
     let fixture = Fixture::new();
-    let file = fixture.home().join("limits.yaml");
-    replace(&file, "prefixes: {slow/: {bytes-per-second: 1}}");
-    let member = fixture.start(&[&format!("--limits-file={}", file.display()), "--bcrypt-cost=4"]);
-    let (client, value) = (member.client(), "v".repeat(100_000));
-    let refusal = "Unavailable: etcdserver: rate limit exceeded, try again later";
-    client.put("slow/1", &value).expect("the first put");
-    replace(&file, "prefixes: {slow/: {misspelt: 1}}");
-    member.process().wait_for_line("unknown field `misspelt`", TIMEOUT);
-    assert_eq!(client.put("slow/2", "").expect_err("over the rate").to_string(), refusal);
-    client.put("other", "").expect("another prefix");
-    assert!(debug_page(&member).contains("Put slow/1"));
+    let member = fixture.start(&[]);
+    fill(&member.client(), 200, 20_000);
+    let replay = Call::grpc(&member.client_url, "Watch/Watch", &watch_from("k/", "k0", 1));
+    Runtime::new().expect("threads").block_on(replay.read(200 * 20_000)).expect("the events");
+    let page = debug_page(&member);
+    assert!(page.contains("Watch k/1"), "{page}");
+}
 
-    replace(&file, "users: {root: {bytes-per-second: 1}}");
-    member.process().wait_for_line("reloaded the limits file", TIMEOUT);
-    client.put("slow/2", "").expect("the prefix is free again");
+#[test]
+fn the_log_names_the_user_of_a_stalled_stream() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--stalled-client-timeout=1s", "--bcrypt-cost=4"]);
+    let (client, runtime) = (member.client(), Runtime::new().expect("threads"));
+    fill(&client, 200, 20_000);
     client
         .add_user("root", "secret")
         .and_then(|()| client.grant_role("root", "root"))
         .and_then(|()| client.enable_auth())
         .expect("a user");
-    let raw = RawClient::connect(&member.client_url);
-    let login = [wire::bytes(1, b"root"), wire::bytes(2, b"secret")].concat();
-    let Outcome::Ok(messages) = raw.call("Auth/Authenticate", &login) else { panic!("no token") };
-    let token = pb::AuthenticateResponse::decode(messages[0].clone()).expect("a response").token;
-    let get = etcd_tests::Call::new("KV/Range")
-        .message(&wire::bytes(1, b"slow/1"))
-        .header("token", token.as_bytes());
-    assert_eq!([get.clone(), get].map(|get| raw.send(get).to_string()), ["OK", refusal]);
-    eventually(TIMEOUT, "a line with the user and the address", || {
-        let parts = ["a client has reached a limit", "root", "127.0.0.1:"];
+    let list = Call::grpc(&member.client_url, "KV/Range", &everything());
+    let _unread = runtime.block_on(list.with_metadata("token", log_in(&member, "root")).open());
+    let line = eventually(TIMEOUT, "a stalled client", || {
         member
             .process()
             .lines()
             .into_iter()
-            .find(|line| parts.iter().all(|part| line.contains(part)))
+            .find(|line| line.contains(r#""limit":"stalled-client""#))
     });
-    assert!(!debug_page(&member).contains("slow/"), "keys are secret now");
-}
-
-#[test]
-fn a_prefix_quota_waits_for_all_members_and_is_the_same_on_each() {
-    if !server_is_ours() {
-        return;
-    }
-    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).flag("--unsafe-no-fsync"));
-    let file = cluster.home.path().join("limits.yaml");
-    replace(&file, "{}");
-    cluster
-        .members
-        .iter_mut()
-        .for_each(|member| member.set_flag("--limits-file", &file.display().to_string()));
-    cluster.start_all();
-    let leader = cluster.leader();
-    let (client, follower) = (cluster.members[leader].client(), (leader + 1) % 3);
-    let wait_for_bytes = |cluster: &Cluster, bytes| {
-        for member in &cluster.members {
-            wait_for_metric(member, "etcd_budget_prefix_bytes{prefix=\"t/\"}", bytes);
-        }
-    };
-    cluster.members[follower].stop(Signal::TERM);
-    replace(&file, "prefixes: {t/: {max-keys: 3, max-bytes: 100}}");
-    eventually(TIMEOUT, "a leader that waits", || {
-        let mut lines = cluster
-            .members
-            .iter()
-            .filter(|member| member.is_started())
-            .flat_map(|member| member.process().lines());
-        lines.find(|line| line.contains("quotas wait for member"))
-    });
-    client.put("t/a", &"v".repeat(197)).expect("no quota is in force");
-    cluster.start_all();
-    wait_for_bytes(&cluster, 200.0);
-
-    assert_eq!(client.put("t/b", "").expect_err("too many bytes").code, Code::ResourceExhausted);
-    client.put("t/a", &"v".repeat(150)).expect("a value may shrink");
-    client.put("u", &"v".repeat(500)).expect("another prefix");
-    client.delete_prefix("t").expect("a delete");
-    let lease = client.grant(0, 600).expect("a lease");
-    client.put_leased("t/l", "1234567", lease).expect("a put");
-    let three = || client.txn(txn(["t/1", "t/2", "t/3"].map(|key| put(key, "v"))));
-    assert_eq!(
-        three().expect_err("too many keys").message,
-        "etcdserver: quota of the key prefix exceeded"
-    );
-    cluster.members[follower].stop(Signal::TERM);
-    cluster.start_all();
-    wait_for_bytes(&cluster, 10.0);
-    client.revoke(lease).expect("a revocation");
-    three().expect("the key of the lease is gone");
-    wait_for_bytes(&cluster, 12.0);
-    cluster.wait_for_same_revision();
-    assert_eq!(client.alarm(pb::AlarmRequest::default()).expect("a list").alarms, []);
+    assert!(line.contains(r#""user":"root""#), "{line}");
 }

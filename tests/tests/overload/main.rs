@@ -2,7 +2,9 @@
 //! so these tests do nothing against it.
 
 mod calls;
+mod queue;
 mod raw_floods;
+mod tenants;
 mod floods;
 mod paging;
 mod limits;

@@ -70,6 +70,21 @@ fn responses_do_not_depend_on_the_memory_limit() {
 }
 
 #[test]
+fn a_list_on_a_websocket_is_paged_too() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(TIGHT);
+    // Whole, its message and the copies would exceed a quarter of the limit.
+    fill(&member.client(), KEYS, VALUE_BYTES);
+    let call = Call::http(&member.client_url, "/v3/kv/range", EVERYTHING_JSON);
+    let message = Runtime::new().expect("threads").block_on(call.over_websocket());
+    let list: serde_json::Value = serde_json::from_str(&message).expect("JSON");
+    assert_eq!(list["kvs"].as_array().map(Vec::len), Some(KEYS), "{}", list["error"]);
+}
+
+#[test]
 fn a_slow_list_takes_little_memory_and_outlives_a_compaction() {
     if !server_is_ours() {
         return;

@@ -87,6 +87,12 @@ impl RawFlood {
         RawFlood { is_websocket: true, bytes }
     }
 
+    /// The member cannot send the pongs.
+    pub(crate) fn websocket_pings() -> RawFlood {
+        let ping = [&[0x89, 0x80 | 125][..], &[0; 4 + 125]].concat();
+        RawFlood { is_websocket: true, bytes: ping.repeat(250_000) }
+    }
+
     fn http2(bytes: Vec<u8>) -> RawFlood {
         RawFlood { is_websocket: false, bytes }
     }

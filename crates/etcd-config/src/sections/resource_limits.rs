@@ -56,13 +56,13 @@ pub(crate) const FLAGS: &[Flag] = &[
     Flag::new(
         "max-user-requests-per-second",
         Kind::Uint,
-        "0",
-        "Ranges, puts and txns of each user, or of each host without one; 0 is no limit.",
+        "500000",
+        "Ranges, puts, txns and lease grants of each user, or host without one; 0 is no limit.",
     ),
     Flag::new(
         "max-user-bytes-per-second",
         Kind::Size,
-        "0",
+        "10GiB",
         "Bytes of these requests and their responses; 0 is no limit.",
     ),
     Flag::new(

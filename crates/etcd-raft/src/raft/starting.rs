@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcd_budget::Budget;
 use etcd_membership::{ClusterId, MemberId};
 use etcd_storage::{Log, Storage};
 use openraft::errors::Fatal;
 use openraft::{Config, SnapshotPolicy};
 use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
 
 use crate::channels::Channels;
 use crate::divergence::purge_if_diverged;
@@ -24,7 +26,7 @@ use crate::message_handler::MessageHandler;
 use crate::message_stream::{ConnectFramed, Connector};
 use crate::network::Peers;
 use crate::openraft_types::TypeConfig;
-use crate::peer_service::{PeerService, Shared};
+use crate::peer_service::{MAX_INCOMING_SNAPSHOTS, PeerService, Shared};
 use crate::proposer::Proposer;
 use crate::read_index::ReadIndexLoop;
 use crate::reconfiguration::{Context, Reconfiguration};
@@ -144,6 +146,7 @@ pub(super) fn peer_service<M: StateMachine>(
         cluster,
         handler: Arc::new(handler),
         snapshots: SnapshotReceiver::new(storage.clone(), metrics.clone(), tasks.clone()),
+        snapshot_permits: Arc::new(Semaphore::new(MAX_INCOMING_SNAPSHOTS)),
         applied,
         storage,
         reverse: peers.reverse().clone(),
@@ -160,15 +163,16 @@ pub(super) fn peers(
     framed: Option<ConnectFramed>,
     metrics: &Arc<Metrics>,
     tasks: &Tasks,
+    budget: Budget,
 ) -> Peers {
     Peers::new(
-        options.cluster,
-        options.member,
+        (options.cluster, options.member),
         options.version,
         Connector { grpc: options.connect.clone(), framed },
         timing(options),
         metrics.clone(),
         tasks.clone(),
+        budget,
     )
 }
 

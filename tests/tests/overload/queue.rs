@@ -1,0 +1,128 @@
+//! The order in which requests are served while lists have filled their pool.
+
+use crate::calls::{Call, REFUSAL, TIMEOUT, everything, fill, log_in, wait_for_metric};
+use etcd_proto::etcdserverpb as pb;
+use etcd_tests::cluster::eventually;
+use etcd_tests::process::server_is_ours;
+use etcd_tests::{Fixture, Member, Scrape, WatchRecorder, http_client, stalled_clients};
+use pb::kv_client::KvClient;
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+use tokio::runtime::Runtime;
+use tokio::task::JoinSet;
+use tonic::Code;
+
+const WAITING: &str = "etcd_budget_waiting{pool=\"lists\"}";
+const KEYS: usize = 400;
+const VALUE_BYTES: usize = 20_000;
+
+/// Opens more lists than the pool has room for, and reads none. Returns how many wait, the others, and the
+/// channel that keeps later ones.
+fn fill_pool(
+    member: &Member,
+    runtime: &Runtime,
+    list: Call,
+) -> (usize, impl Sized + use<>, impl Sized + use<>) {
+    const LISTS: usize = 150;
+    let ((sender, later), mut unread) = (mpsc::channel(), Vec::new());
+    for (list, sender) in vec![(list, sender); LISTS] {
+        runtime.spawn(async move { sender.send(list.open().await) });
+    }
+    let waiting = eventually(TIMEOUT, "all lists", || {
+        unread.extend(later.try_iter());
+        let waiting = Scrape::of(&member.client_url).value(WAITING) as usize;
+        (waiting + unread.len() == LISTS).then_some(waiting)
+    });
+    assert!(waiting > LISTS / 2, "only {waiting} wait");
+    (waiting, unread, later)
+}
+
+#[test]
+fn the_list_of_one_user_passes_the_many_of_another() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member =
+        fixture.start(&["--memory-limit=192MiB", "--stalled-client-timeout=0", "--bcrypt-cost=4"]);
+    let (client, runtime) = (member.client(), Runtime::new().expect("threads"));
+    fill(&client, KEYS, VALUE_BYTES);
+    for user in ["root", "flood"] {
+        client
+            .add_user(user, "secret")
+            .and_then(|()| client.grant_role(user, "root"))
+            .expect("a user");
+    }
+    client.enable_auth().expect("authentication");
+    let list = Call::grpc(&member.client_url, "KV/Range", &everything());
+    let [flood, other] =
+        ["flood", "root"].map(|user| list.clone().with_metadata("token", log_in(&member, user)));
+    let (waiting, unread, _later) = fill_pool(&member, &runtime, flood);
+    let other = runtime.spawn(other.read(usize::MAX));
+    wait_for_metric(&member, WAITING, (waiting + 1) as f64);
+    // The next lists of the flood stay unread too, and fill the pool again.
+    drop(unread);
+    assert!(runtime.block_on(other).expect("no panic") > Some(KEYS * VALUE_BYTES));
+}
+
+#[test]
+fn a_list_without_a_place_in_the_queue_is_refused_slowly() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--memory-limit=256MiB", "--stalled-client-timeout=0"]);
+    let (url, runtime) = (&member.client_url, Runtime::new().expect("threads"));
+    fill(&member.client(), KEYS, VALUE_BYTES);
+    let _lists = fill_pool(&member, &runtime, Call::grpc(url, "KV/Range", &everything()));
+    let (refusal, took) = runtime.block_on(async {
+        let client = KvClient::new(stalled_clients::connect(url).await);
+        let list = |mut client: KvClient<_>| async move {
+            let started = Instant::now();
+            (client.range(everything()).await.expect_err("the pool is full"), started.elapsed())
+        };
+        // One connection gets half of the 2,048 places.
+        let mut lists: JoinSet<_> = vec![client; 1024].into_iter().map(list).collect();
+        lists.join_next().await.expect("a list").expect("no panic")
+    });
+    assert_eq!((refusal.code(), refusal.message()), (Code::Unavailable, REFUSAL));
+    assert!(took >= Duration::from_millis(500), "{took:?}");
+}
+
+#[test]
+fn what_a_cluster_needs_to_live_passes_the_lists_that_wait() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--memory-limit=128MiB", "--stalled-client-timeout=0"]);
+    let (client, url) = (member.client().with_deadline(TIMEOUT), &member.client_url);
+    fill(&client, 800, 20_000);
+    let (runtime, list) =
+        (Runtime::new().expect("threads"), Call::grpc(url, "KV/Range", &everything()));
+    // No list is read, so the pool stays full. A list that is refused comes again.
+    for list in vec![list; 10] {
+        runtime.spawn(async move {
+            let mut unread = Vec::new();
+            loop {
+                unread.push(list.clone().open().await);
+            }
+        });
+    }
+    eventually(TIMEOUT, "lists that wait", || {
+        (Scrape::of(url).value("etcd_budget_waiting{pool=\"lists\"}") > 0.0).then_some(())
+    });
+    let events = WatchRecorder::default();
+    runtime.spawn(events.clone().watch(vec![url.clone()], "w/"));
+    let lease = client.grant(0, 600).expect("a lease");
+    let revision = client.put_leased("w/1", "v", lease).expect("a put");
+    assert_eq!(client.keep_alive(lease), Ok(600));
+    assert_eq!(client.get_prefix("w/").expect("a small read").len(), 1);
+    eventually(TIMEOUT, "an event", || (events.revision() == revision).then_some(()));
+    let health = http_client::request("GET", &format!("{url}/health"), &[]).expect("a response");
+    assert_eq!(health.status, 200);
+    assert_eq!(client.alarm(pb::AlarmRequest::default()).expect("a list").alarms, []);
+    client.delete_prefix("k/1").expect("a delete");
+    client.compact(pb::CompactionRequest { revision, physical: true }).expect("a compaction");
+    client.defragment().expect("a defragmentation");
+}

@@ -1,0 +1,181 @@
+//! The rates and quotas of users and key prefixes.
+
+use crate::calls::{
+    Call, EVERYTHING_JSON, TIMEOUT, debug_page, everything, fill, log_in, put, txn, wait_for_metric,
+};
+use etcd_proto::etcdserverpb as pb;
+use etcd_tests::cluster::eventually;
+use etcd_tests::process::server_is_ours;
+use etcd_tests::{Cluster, ClusterConfig, Fixture, RawClient, Scrape, Signal, wire};
+use futures_util::future::join_all;
+use http_body_util::BodyExt as _;
+use pb::request_op::Request as Op;
+use std::path::Path;
+use tokio::runtime::Runtime;
+use tonic::Code;
+
+fn replace(file: &Path, text: &str) {
+    let new = file.with_extension("new");
+    std::fs::write(&new, text).and_then(|()| std::fs::rename(new, file)).expect("a file");
+}
+
+#[test]
+fn compares_and_grants_count_against_a_rate_and_a_guarded_delete_passes() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--max-user-bytes-per-second=1000"]);
+    let client = member.client();
+    let compare = vec![pb::Compare { key: vec![b'k'; 1_000_000].into(), ..Default::default() }];
+    client.txn(pb::TxnRequest { compare, ..txn([put("k", "")]) }).expect("the first txn");
+    let refusal = client.grant(0, 60).expect_err("the same host is over its rate");
+    assert_eq!(refusal.message, "etcdserver: rate limit exceeded, try again later");
+    let delete = pb::DeleteRangeRequest { key: "k".into(), ..Default::default() };
+    client.txn(txn([Op::RequestDeleteRange(delete)])).expect("a delete");
+}
+
+#[test]
+fn the_unread_pages_of_a_list_do_not_count_against_a_high_rate() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--max-user-bytes-per-second=1GiB"]);
+    fill(&member.client(), 500, 20_000);
+    let gigabyte = txn(vec![Op::RequestRange(everything()); 100]);
+    let (call, runtime) =
+        (Call::grpc(&member.client_url, "KV/Txn", &gigabyte), Runtime::new().expect("threads"));
+    let _unread = runtime.block_on(join_all(vec![call; 8].into_iter().map(Call::open)));
+    member.client().put("k", "").expect("a put");
+    assert!(!Scrape::of(&member.client_url).has("etcd_budget_limit_reached_total{limit=\"rate\"}"));
+}
+
+#[test]
+fn a_flag_limits_the_rate_of_every_user() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--max-user-bytes-per-second=1"]);
+    member.client().put("k", &"v".repeat(100_000)).expect("the first put");
+    let refusal = member.client().put("k", "").expect_err("the same host is over its rate");
+    assert_eq!(refusal.message, "etcdserver: rate limit exceeded, try again later");
+}
+
+#[test]
+fn a_flag_limits_the_requests_of_every_user() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--max-user-requests-per-second=1"]);
+    let (url, runtime) = (&member.client_url, Runtime::new().expect("threads"));
+    // A single client would only be delayed. After twenty at once, the delay is too long.
+    let text = eventually(TIMEOUT, "a refusal", || {
+        let call = || Call::http(url, "/v3/kv/range", EVERYTHING_JSON).open();
+        runtime.block_on(async {
+            let responses = join_all((0..20).map(|_| call())).await;
+            let refused = responses.into_iter().find(|response| response.status() == 503)?;
+            Some(refused.into_body().collect().await.expect("a body").to_bytes())
+        })
+    });
+    assert!(String::from_utf8_lossy(&text).contains("rate limit exceeded"), "{text:?}");
+}
+
+#[test]
+fn rates_follow_their_file_and_name_who_exceeds_them() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let file = fixture.home().join("limits.yaml");
+    replace(&file, "prefixes: {slow/: {bytes-per-second: 1}}");
+    let member = fixture.start(&[&format!("--limits-file={}", file.display()), "--bcrypt-cost=4"]);
+    let (client, value) = (member.client(), "v".repeat(100_000));
+    let refusal = "Unavailable: etcdserver: rate limit exceeded, try again later";
+    client.put("slow/1", &value).expect("the first put");
+    replace(&file, "prefixes: {slow/: {misspelt: 1}}");
+    member.process().wait_for_line("unknown field `misspelt`", TIMEOUT);
+    assert_eq!(client.put("slow/2", "").expect_err("over the rate").to_string(), refusal);
+    client.put("other", "").expect("another prefix");
+    assert!(debug_page(&member).contains("Put slow/1"));
+
+    replace(&file, "users: {root: {bytes-per-second: 1}}");
+    member.process().wait_for_line("reloaded the limits file", TIMEOUT);
+    client.put("slow/2", "").expect("the prefix is free again");
+    client
+        .add_user("root", "secret")
+        .and_then(|()| client.grant_role("root", "root"))
+        .and_then(|()| client.enable_auth())
+        .expect("a user");
+    let (raw, token) = (RawClient::connect(&member.client_url), log_in(&member, "root"));
+    let get = etcd_tests::Call::new("KV/Range")
+        .message(&wire::bytes(1, b"slow/1"))
+        .header("token", token.as_bytes());
+    assert_eq!([get.clone(), get].map(|get| raw.send(get).to_string()), ["OK", refusal]);
+    eventually(TIMEOUT, "a line with the user and the address", || {
+        let parts = ["a client has reached a limit", "root", "127.0.0.1:"];
+        member
+            .process()
+            .lines()
+            .into_iter()
+            .find(|line| parts.iter().all(|part| line.contains(part)))
+    });
+    assert!(!debug_page(&member).contains("slow/"), "keys are secret now");
+}
+
+#[test]
+fn a_prefix_quota_waits_for_all_members_and_is_the_same_on_each() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).flag("--unsafe-no-fsync"));
+    let file = cluster.home.path().join("limits.yaml");
+    replace(&file, "{}");
+    cluster
+        .members
+        .iter_mut()
+        .for_each(|member| member.set_flag("--limits-file", &file.display().to_string()));
+    cluster.start_all();
+    let leader = cluster.leader();
+    let (client, follower) = (cluster.members[leader].client(), (leader + 1) % 3);
+    let wait_for_bytes = |cluster: &Cluster, bytes| {
+        for member in &cluster.members {
+            wait_for_metric(member, "etcd_budget_prefix_bytes{prefix=\"t/\"}", bytes);
+        }
+    };
+    cluster.members[follower].stop(Signal::TERM);
+    replace(&file, "prefixes: {t/: {max-keys: 3, max-bytes: 100}}");
+    eventually(TIMEOUT, "a leader that waits", || {
+        let mut lines = cluster
+            .members
+            .iter()
+            .filter(|member| member.is_started())
+            .flat_map(|member| member.process().lines());
+        lines.find(|line| line.contains("quotas wait for member"))
+    });
+    client.put("t/a", &"v".repeat(197)).expect("no quota is in force");
+    cluster.start_all();
+    wait_for_bytes(&cluster, 200.0);
+
+    assert_eq!(client.put("t/b", "").expect_err("too many bytes").code, Code::ResourceExhausted);
+    client.put("t/a", &"v".repeat(150)).expect("a value may shrink");
+    client.put("u", &"v".repeat(500)).expect("another prefix");
+    client.delete_prefix("t").expect("a delete");
+    let lease = client.grant(0, 600).expect("a lease");
+    client.put_leased("t/l", "1234567", lease).expect("a put");
+    let three = || client.txn(txn(["t/1", "t/2", "t/3"].map(|key| put(key, "v"))));
+    assert_eq!(
+        three().expect_err("too many keys").message,
+        "etcdserver: quota of the key prefix exceeded"
+    );
+    cluster.members[follower].stop(Signal::TERM);
+    cluster.start_all();
+    wait_for_bytes(&cluster, 10.0);
+    client.revoke(lease).expect("a revocation");
+    three().expect("the key of the lease is gone");
+    wait_for_bytes(&cluster, 12.0);
+    cluster.wait_for_same_revision();
+    assert_eq!(client.alarm(pb::AlarmRequest::default()).expect("a list").alarms, []);
+}
