@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_auth::{Auth, Identity, Store};
+use etcd_budget::Budget;
 use etcd_figures::Stopwatch;
 use etcd_lease::{Clock, Lessor};
 use etcd_membership::Members;
@@ -400,7 +401,7 @@ impl StateMachine for Applier {
         &self.storage
     }
 
-    fn budget(&self) -> etcd_budget::Budget {
+    fn budget(&self) -> Budget {
         self.views.budget().clone()
     }
 

@@ -3,6 +3,7 @@
 use std::time::SystemTime;
 
 use etcd_apply::{Applier, Reply};
+use etcd_budget::Budget;
 use etcd_membership::Members;
 use etcd_raft::{Applied, Entry, Payload, StateMachine, StateMachineError};
 use etcd_spans::{ApplyTimes, Spans};
@@ -21,11 +22,16 @@ impl TracedApplier {
     }
 }
 
+#[warn(clippy::missing_trait_methods, reason = "a default would hide the method of the applier")]
 impl StateMachine for TracedApplier {
     type Reply = Reply;
 
     fn storage(&self) -> &Storage {
         self.applier.storage()
+    }
+
+    fn budget(&self) -> Budget {
+        self.applier.budget()
     }
 
     fn apply(

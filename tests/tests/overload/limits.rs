@@ -8,7 +8,7 @@ use etcd_proto::etcdserverpb::watch_client::WatchClient;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::stalled_clients::watch_from;
-use etcd_tests::{Fixture, Scrape};
+use etcd_tests::{Cluster, ClusterConfig, Fixture, Scrape, Signal};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use tokio::runtime::Runtime;
@@ -70,6 +70,28 @@ fn the_buffer_of_an_http1_connection_counts_after_a_large_request() {
     assert!(used(&member, "streams") > 32768.0);
     drop(socket);
     eventually(TIMEOUT, "a free buffer", || (used(&member, "streams") < 32768.0).then_some(()));
+}
+
+#[test]
+fn entries_count_until_a_follower_has_acknowledged_them() {
+    if !server_is_ours() {
+        return;
+    }
+    let cluster = Cluster::start(&ClusterConfig::loopback(3).flag("--unsafe-no-fsync"));
+    // On a slow machine, the leader may close its stream to the follower before the metric is read.
+    eventually(TIMEOUT, "an entry in the pool", || {
+        let leader = cluster.leader();
+        let (leader, follower) =
+            (&cluster.members[leader], cluster.members[(leader + 1) % 3].process());
+        follower.pause();
+        let put = leader.client().put("k", &"v".repeat(1_000_000));
+        let held = used(leader, "replication");
+        follower.signal(Signal::CONT);
+        (put.is_ok() && held >= 1e6).then_some(())
+    });
+    cluster.members.iter().for_each(|member| {
+        wait_for_metric(member, "etcd_budget_used_bytes{pool=\"replication\"}", 0.0);
+    });
 }
 
 #[test]
