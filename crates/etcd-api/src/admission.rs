@@ -2,13 +2,11 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use etcd_auth::TokenKind;
 use etcd_budget::{Budget, Client, Cost, Pool, Reservation};
 use etcd_proto::etcdserverpb::LeaseTimeToLiveRequest;
 
 use crate::caller::Caller;
-use crate::long_response::LongResponse;
 use crate::{Api, Error};
 
 /// A message up to this size needs no reservation: its stream is counted.
@@ -81,25 +79,6 @@ impl Api {
         if let Some(cost) = sampled {
             budget.usage().record(&client, method, key, cost);
         }
-    }
-
-    /// As [`Api::record_cost`] for `response`, which is a part of `bytes`. Against high rates, pages count only
-    /// when they are read: charged at once, a few large lists would exceed even those.
-    pub(crate) fn record_long_cost(
-        &self,
-        caller: &Caller,
-        method: &str,
-        key: &Bytes,
-        bytes: usize,
-        response: &mut LongResponse,
-    ) {
-        let len = response.len;
-        let Some(pages) = response.pages().filter(|_| !self.budget().has_low_rate()) else {
-            return self.record_cost(caller, method, key, bytes);
-        };
-        pages.charge_rates(key.clone());
-        self.budget().charge_rates(&self.client(caller), key, bytes - len);
-        self.record_usage(caller, method, key, bytes);
     }
 
     /// Records a request for the debug page alone.

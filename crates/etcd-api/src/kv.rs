@@ -178,11 +178,7 @@ impl KvService {
             stats.txn_failed();
         }
         stats.responded(ended, || ResponseSize { count: 0, bytes });
-        let bytes = request_bytes + bytes;
-        match &mut result {
-            ReadResponse::Short(_) => self.api.record_cost(caller, "Txn", &key, bytes),
-            ReadResponse::Long(long) => self.api.record_long_cost(caller, "Txn", &key, bytes, long),
-        }
+        self.api.record_response_cost(caller, "Txn", &key, request_bytes + bytes, &mut result);
         Ok(result)
     }
 
@@ -369,13 +365,7 @@ impl KvService {
         self.observe_read(RequestType::Range, deadline, &read);
         let ((mut response, RangeSummary { count, bytes, .. }), ended) = read?;
         stats.responded(ended, || ResponseSize { count, bytes });
-        let key = &request.key;
-        match &mut response {
-            ReadResponse::Short(_) => self.api.record_cost(caller, "Range", key, bytes),
-            ReadResponse::Long(long) => {
-                self.api.record_long_cost(caller, "Range", key, bytes, long)
-            }
-        }
+        self.api.record_response_cost(caller, "Range", &request.key, bytes, &mut response);
         Ok(response)
     }
 

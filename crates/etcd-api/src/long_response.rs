@@ -13,11 +13,12 @@ use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use tonic::Status;
 
-use crate::Error;
+use crate::caller::Caller;
 use crate::encoded_range_response::EncodedRangeResponse;
 use crate::leader_id::Header;
 use crate::pages::{Pages, Piece};
 use crate::unary_fast_path::{check_len, respond_in_frames};
+use crate::{Api, Error};
 
 /// The field of `RangeStreamResponse` that has a `RangeResponse`.
 const RANGE_RESPONSE: u32 = 1;
@@ -27,6 +28,29 @@ pub(crate) enum ReadResponse<T> {
     /// It is encoded at once.
     Short(T),
     Long(Box<LongResponse>),
+}
+
+impl Api {
+    /// As [`Api::record_cost`] for `bytes` that include `response`. Against high rates, its pages count only when
+    /// they are read: charged at once, a few large lists would exceed even those.
+    pub(crate) fn record_response_cost<T>(
+        &self,
+        caller: &Caller,
+        method: &str,
+        key: &Bytes,
+        bytes: usize,
+        response: &mut ReadResponse<T>,
+    ) {
+        if let ReadResponse::Long(response) = response
+            && let LongResponse { contents: Reserved::Paged(pages), len, .. } = &mut **response
+            && !self.budget().has_low_rate()
+        {
+            pages.charge_rates(key.clone());
+            self.budget().charge_rates(&self.client(caller), key, bytes - *len);
+            return self.record_usage(caller, method, key, bytes);
+        }
+        self.record_cost(caller, method, key, bytes);
+    }
 }
 
 /// The contents of a message.

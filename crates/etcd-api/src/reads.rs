@@ -192,7 +192,10 @@ pub(crate) fn is_serializable(request: &TxnRequest) -> bool {
 /// Whether a txn only deletes, or else gets one key. Kubernetes deletes in this way.
 pub(crate) fn is_guarded_delete(request: &TxnRequest) -> bool {
     let deletes = |it: &RequestOp| matches!(it.request, Some(Request::RequestDeleteRange(_)));
-    let gets = |it: &RequestOp| matches!(&it.request, Some(Request::RequestRange(range)) if range.range_end.is_empty());
+    let gets = |it: &RequestOp| match &it.request {
+        Some(Request::RequestRange(range)) => range.range_end.is_empty(),
+        _ => false,
+    };
     !request.success.is_empty()
         && request.success.iter().all(deletes)
         && request.failure.len() <= 1

@@ -65,7 +65,6 @@ struct Shared {
     holders: Mutex<Holders>,
     last_refusal: Mutex<Option<Instant>>,
     log: Mutex<LimitLog>,
-    has_rates: AtomicBool,
     has_low_rate: AtomicBool,
     /// Written under the lock of `buckets`.
     is_throttling: AtomicBool,
@@ -263,14 +262,8 @@ impl Budget {
 
     /// Replaces the rate limits, and empties their buckets.
     pub fn set_rates(&self, limits: RateLimits) {
-        self.0.has_rates.store(limits != RateLimits::default(), Relaxed);
         self.0.has_low_rate.store(limits.has_low_rate(), Relaxed);
         *self.0.buckets.lock() = Buckets::new(limits);
-    }
-
-    /// Whether any rate is limited. If not, requests need not be throttled or charged.
-    pub fn has_rates(&self) -> bool {
-        self.0.has_rates.load(Relaxed)
     }
 
     /// Whether a rate is so low that each request must be charged. Otherwise a sample of the small ones is enough.

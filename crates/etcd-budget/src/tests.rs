@@ -125,7 +125,7 @@ async fn requests_are_throttled_only_while_a_bucket_overflows() {
     let (budget, client) = (Budget::default(), client("a", 1));
     let default = Rate { requests: 100_000, bytes: 0 };
     budget.set_rates(RateLimits { default, ..RateLimits::default() });
-    assert!(budget.has_rates() && !budget.has_low_rate());
+    assert!(!budget.has_low_rate());
     budget.charge_cost(&client, b"k", Cost { requests: 100_000, bytes: 0 });
     assert!(!budget.is_throttling(), "that is the burst");
     budget.charge_cost(&client, b"k", Cost { requests: 200_000, bytes: 0 });
