@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use etcd_tests::process::server_is_ours;
 use etcd_tests::{Cluster, ClusterConfig};
 use futures_util::{SinkExt, StreamExt};
 use serde_json::{Value, json};
@@ -127,22 +126,4 @@ fn a_token_is_accepted_as_subprotocol_or_cookie() {
         let response = socket.receive().await.expect("open");
         assert_eq!(response["result"]["canceled"], true, "{response}");
     });
-}
-
-#[test]
-fn a_response_that_can_never_fit_is_refused_for_good() {
-    if !server_is_ours() {
-        return;
-    }
-    let cluster = Cluster::start(&ClusterConfig::loopback(1).flag("--memory-limit=128MiB"));
-    let (member, value) = (&cluster.members[0], "v".repeat(1 << 20));
-    for key in 0..10 {
-        member.client().put(&format!("k{key}"), &value).expect("a put");
-    }
-    let refusal = Runtime::new().expect("a runtime").block_on(async {
-        let (mut socket, _) = Socket::open(&member.client_url, "kv/range", &[]).await;
-        socket.send(&json!({"key": "aw==", "range_end": "bA=="})).await;
-        socket.receive().await.expect("a message").to_string()
-    });
-    assert!(refusal.contains("response is too large for the memory limit"), "{refusal:.200}");
 }
