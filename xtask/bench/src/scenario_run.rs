@@ -1,5 +1,7 @@
 //! One run of a scenario: a fresh cluster, and the loads that are measured on it.
 
+use std::io::Write;
+
 use anyhow::{Result, ensure};
 use indicatif::ProgressBar;
 
@@ -26,6 +28,7 @@ pub(crate) struct ScenarioRun<'s> {
     pub(crate) config: &'s RunConfig,
     progress: &'s ProgressBar,
     outcome: Outcome,
+    logs_figures: bool,
 }
 
 impl<'s> ScenarioRun<'s> {
@@ -43,7 +46,19 @@ impl<'s> ScenarioRun<'s> {
         progress.set_message("start");
         let cluster =
             Cluster::start_with_tracing(program, members, &config.scratch, tracing).await?;
-        Ok(ScenarioRun { cluster, config, progress, outcome: Outcome::default() })
+        Ok(ScenarioRun {
+            cluster,
+            config,
+            progress,
+            outcome: Outcome::default(),
+            logs_figures: false,
+        })
+    }
+
+    /// Prints the figures of each load to stderr at once, so that a long run that fails does not
+    /// lose them.
+    pub(crate) fn with_logged_figures(self) -> ScenarioRun<'s> {
+        ScenarioRun { logs_figures: true, ..self }
     }
 
     /// Measures a load and records its figures, if the load is selected.
@@ -117,6 +132,10 @@ impl<'s> ScenarioRun<'s> {
 
     /// Adds the figures of a load to the outcome.
     pub(crate) fn record(&mut self, load: &str, figures: Figures) {
+        if self.logs_figures {
+            // The figures still reach the results if stderr is closed.
+            let _ = self.progress.suspend(|| writeln!(std::io::stderr(), "{load}: {figures}"));
+        }
         let load = load.to_owned();
         self.outcome.measurements.push(Measurement { load, point: None, figures });
     }

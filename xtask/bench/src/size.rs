@@ -42,7 +42,7 @@ pub(crate) async fn run(
     config: &RunConfig,
     progress: &ProgressBar,
 ) -> Result<Outcome> {
-    let mut run = ScenarioRun::start(program, 1, config, progress).await?;
+    let mut run = ScenarioRun::start(program, 1, config, progress).await?.with_logged_figures();
     let filled_bytes = fill(&mut run).await?;
     let pods = config.pods.count;
     let (gets, pages) = (config.load_config(100), config.load_config(4));
