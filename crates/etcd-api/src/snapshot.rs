@@ -4,12 +4,11 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use etcd_budget::{Budget, Client, Cost, MAX_WAIT, Pool, Reservation};
+use etcd_budget::{Budget, Client, Cost, Pool, Reservation};
 use etcd_figures::Stopwatch;
 use etcd_proto::etcdserverpb::{ResponseHeader, SnapshotResponse};
 use sha2::{Digest as _, Sha256};
-use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
-use tokio::time::timeout;
+use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
@@ -32,19 +31,17 @@ const MAX_SNAPSHOTS: usize = 64;
 /// The memory of a snapshot: its threads, its pages and its messages.
 const SNAPSHOT_BYTES: usize = 10 << 20;
 
-static PERMITS: Semaphore = Semaphore::const_new(MAX_SNAPSHOTS);
-
 /// Sends the current state as fast as the client takes it. It writes nothing to disk and blocks no
 /// write: the storage keeps replaced data until the stream ends.
 pub(crate) fn start(api: Arc<Api>, client: Client) -> Messages {
     let (sender, messages) = mpsc::channel(MESSAGE_QUEUE);
     tokio::spawn(async move {
         let admitted = tokio::select! {
-            admitted = admit(&PERMITS, api.budget(), &client) => admitted,
+            admitted = admit(api.budget(), &client) => admitted,
             () = sender.closed() => return,
         };
-        let (permit, memory) = match admitted {
-            Ok(admitted) => admitted,
+        let reservations = match admitted {
+            Ok(reservations) => reservations,
             Err(error) => return drop(sender.send(Err(Error::from(error).into())).await),
         };
         // Use a dedicated thread, because waiting for clients would exhaust the runtime's blocking
@@ -52,7 +49,7 @@ pub(crate) fn start(api: Arc<Api>, client: Client) -> Messages {
         let thread = std::thread::Builder::new().name("snapshot".to_owned());
         let error_sender = sender.clone();
         let sending = thread.spawn(move || {
-            let _held = (permit, memory);
+            let _held = reservations;
             let started = Stopwatch::start();
             let sent = send(&api, &sender);
             if let Ok(bytes) = sent {
@@ -69,16 +66,9 @@ pub(crate) fn start(api: Arc<Api>, client: Client) -> Messages {
 }
 
 /// Waits for the thread and the memory of a snapshot.
-async fn admit<'p>(
-    permits: &'p Semaphore,
-    budget: &Budget,
-    client: &Client,
-) -> Result<(SemaphorePermit<'p>, Reservation), etcd_budget::Error> {
-    let Ok(permit) = timeout(MAX_WAIT, permits.acquire()).await else {
-        return Err(budget.refuse(Pool::Lists, client).await);
-    };
-    let memory = budget.reserve(Pool::Lists, client, SNAPSHOT_BYTES).await?;
-    Ok((permit.expect("the semaphore is never closed"), memory))
+async fn admit(budget: &Budget, client: &Client) -> Result<[Reservation; 2], etcd_budget::Error> {
+    let thread = budget.reserve(Pool::Snapshots, client, Pool::MIN_BYTES / MAX_SNAPSHOTS).await?;
+    Ok([thread, budget.reserve(Pool::Lists, client, SNAPSHOT_BYTES).await?])
 }
 
 /// Logs the end of a snapshot, or sends the error to the client.
@@ -182,15 +172,34 @@ impl io::Write for Chunks<'_> {
 
 #[cfg(test)]
 mod tests {
+    use futures_util::FutureExt as _;
+    use futures_util::future::try_join_all;
+
     use super::*;
+
+    async fn take_all_threads(budget: &Budget, client: &Client) -> Vec<[Reservation; 2]> {
+        try_join_all((0..MAX_SNAPSHOTS).map(|_| admit(budget, client))).await.unwrap()
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_snapshot_that_gets_no_thread_in_time_is_refused() {
-        let (budget, client, permits) = (Budget::default(), Client::default(), Semaphore::new(1));
-        let first = admit(&permits, &budget, &client).await.unwrap();
-        let second = admit(&permits, &budget, &client).await;
-        assert!(matches!(second, Err(etcd_budget::Error::Exhausted)));
-        drop(first);
-        assert!(admit(&permits, &budget, &client).await.is_ok());
+        let (budget, client) = (Budget::default(), Client::default());
+        let mut running = take_all_threads(&budget, &client).await;
+        assert!(matches!(admit(&budget, &client).await, Err(etcd_budget::Error::Exhausted)));
+        running.pop();
+        assert!(admit(&budget, &client).await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_snapshot_of_one_user_passes_the_many_of_another() {
+        let budget = Budget::default();
+        let [flood, backup] =
+            ["flood", "backup"].map(|user| Client { address: None, user: user.into() });
+        let mut running = take_all_threads(&budget, &flood).await;
+        let mut waiting = [&flood, &flood, &backup].map(|client| Box::pin(admit(&budget, client)));
+        assert!(waiting.iter_mut().all(|snapshot| snapshot.now_or_never().is_none()));
+        running.pop();
+        let [.., last] = waiting;
+        assert!(matches!(last.now_or_never(), Some(Ok(_))));
     }
 }

@@ -32,6 +32,8 @@ pub enum Pool {
     MediumProposals,
     /// What a leader holds for other members: entries that they have not acknowledged, and their proposals.
     Replication,
+    /// The threads of snapshots that are sent to clients. Their memory is in [`Pool::Lists`].
+    Snapshots,
 }
 
 impl Pool {
@@ -51,9 +53,10 @@ impl Pool {
         Pool::UnreadRequests,
         Pool::MediumProposals,
         Pool::Replication,
+        Pool::Snapshots,
     ];
 
-    /// The least capacity of a pool in bytes. [`Pool::Hashes`] never has more.
+    /// The least capacity of a pool in bytes. [`Pool::Hashes`] and [`Pool::Snapshots`] never have more.
     pub const MIN_BYTES: usize = 8 << 20;
 
     /// These pools share half of the budget.
@@ -76,6 +79,7 @@ impl Pool {
             Pool::UnreadRequests => "unread-requests",
             Pool::MediumProposals => "medium-proposals",
             Pool::Replication => "replication",
+            Pool::Snapshots => "snapshots",
         }
     }
 
@@ -93,7 +97,7 @@ impl Pool {
             Pool::Responses | Pool::Events => 4 * percent,
             Pool::UnreadRequests => 3 * percent,
             Pool::Peers | Pool::Replication => 2 * percent,
-            Pool::Hashes => 0,
+            Pool::Hashes | Pool::Snapshots => 0,
         }
     }
 }
