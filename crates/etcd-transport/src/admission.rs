@@ -90,7 +90,8 @@ impl Admission {
             client,
             connection: OnceLock::new(),
             streams: AtomicUsize::new(0),
-            pooled_streams: AtomicUsize::new(0),
+            max_streams: AtomicUsize::new(usize::MAX),
+            earlier_streams: AtomicUsize::new(0),
             read_batch: ReadBatch::default(),
             unsent: AtomicUsize::new(0),
             was_used: AtomicBool::new(false),
@@ -128,8 +129,11 @@ pub(crate) struct Account {
     connection: OnceLock<Connection>,
     /// Open HTTP/2 streams.
     streams: AtomicUsize,
-    /// The fewest streams since the pool last had room for a request. Those are mostly watches.
-    pooled_streams: AtomicUsize,
+    /// What HTTP/2 allows the client. It holds further calls back.
+    max_streams: AtomicUsize,
+    /// The streams that were opened before the pool was full and are still open, mostly watches. The
+    /// guaranteed streams come on top of them.
+    earlier_streams: AtomicUsize,
     pub(crate) read_batch: ReadBatch,
     /// The memory of all [`Unsent`] data.
     unsent: AtomicUsize,
@@ -141,8 +145,9 @@ pub(crate) struct Account {
 }
 
 impl Account {
-    pub(crate) fn set_connection(&self, connection: Connection) {
+    pub(crate) fn set_connection(&self, connection: Connection, max_streams: u32) {
         self.connection.get_or_init(|| connection);
+        self.max_streams.store(max_streams as usize, Relaxed);
     }
 
     fn report(&self, limit: &'static str) {
@@ -156,11 +161,11 @@ impl Account {
         self.is_http1.store(version != Version::HTTP_2, Relaxed);
         let streams = self.streams.load(Relaxed);
         if self.admission.is_for_peers() || !self.admission.budget.is_full(Pool::Streams) {
-            self.pooled_streams.store(streams + 1, Relaxed);
+            self.earlier_streams.store(streams + 1, Relaxed);
             return true;
         }
-        let pooled = self.pooled_streams.fetch_min(streams, Relaxed).min(streams);
-        let has_room = streams - pooled < GUARANTEED_STREAMS
+        let earlier = self.earlier_streams.fetch_min(streams, Relaxed).min(streams);
+        let has_room = streams - earlier < GUARANTEED_STREAMS
             && self.unsent.load(Relaxed) < GUARANTEED_UNSENT_BYTES;
         if !has_room {
             self.report(Pool::Streams.name());
@@ -214,7 +219,9 @@ impl Account {
     }
 
     pub(crate) fn open_stream(self: &Arc<Self>) -> OpenStream {
-        self.streams.fetch_add(1, Relaxed);
+        if self.streams.fetch_add(1, Relaxed) + 1 == self.max_streams.load(Relaxed) {
+            self.report("max-concurrent-streams");
+        }
         let (budget, request_bytes) = (&self.admission.budget, self.read_batch.claim());
         OpenStream {
             account: Arc::clone(self),

@@ -106,7 +106,7 @@ impl Limits {
         http.http1().timer(TokioTimer::new()).header_read_timeout(self.header_read_timeout);
         http.http2()
             .timer(TokioTimer::new())
-            .max_concurrent_streams(self.max_concurrent_streams)
+            .max_concurrent_streams(self.max_streams())
             .keep_alive_interval(self.keepalive_interval)
             .keep_alive_timeout(self.keepalive_timeout)
             .initial_stream_window_size(STREAM_WINDOW)
@@ -119,13 +119,17 @@ impl Limits {
             let budget = &self.admission.budget;
             http.http1().max_buf_size(budget.send_buffer_bytes());
             http.http2().max_send_buf_size(budget.send_buffer_bytes());
-            if self.max_concurrent_streams >= UNLIMITED_STREAMS {
-                let streams = u32::try_from(budget.options().memory_bytes / MEMORY_PER_STREAM)
-                    .unwrap_or(u32::MAX);
-                http.http2().max_concurrent_streams(self.max_concurrent_streams.min(streams));
-            }
         }
         http
+    }
+
+    /// The most concurrent streams of a connection.
+    fn max_streams(&self) -> u32 {
+        if self.admission.is_for_peers() || self.max_concurrent_streams < UNLIMITED_STREAMS {
+            return self.max_concurrent_streams;
+        }
+        let streams = self.admission.budget.options().memory_bytes / MEMORY_PER_STREAM;
+        self.max_concurrent_streams.min(u32::try_from(streams).unwrap_or(u32::MAX))
     }
 }
 
@@ -305,7 +309,7 @@ async fn serve_http<S>(
     S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
 {
     let remote = connection.remote;
-    account.set_connection(connection.clone());
+    account.set_connection(connection.clone(), shared.limits.max_streams());
     let stream = WriteTimeout::new(stream, Arc::clone(&account));
     let stream = PrefaceTimeout::new(stream, shared.limits.header_read_timeout, permit);
     let (io, flusher) =

@@ -65,6 +65,15 @@ pub(crate) fn wait_for_metric(member: &Member, series: &str, value: f64) {
     });
 }
 
+/// Adds users with the role root and the password "secret", and enables authentication.
+pub(crate) fn enable_auth(client: &Client, users: &[&str]) {
+    for user in users {
+        client.add_user(user, "secret").expect("a user");
+        client.grant_role(user, "root").expect("a role");
+    }
+    client.enable_auth().expect("authentication");
+}
+
 /// The token of a user whose password is "secret".
 pub(crate) fn log_in(member: &Member, user: &str) -> String {
     let login = [wire::bytes(1, user.as_bytes()), wire::bytes(2, b"secret")].concat();

@@ -1,8 +1,8 @@
 //! The limits of streams, connections and watchers.
 
 use crate::calls::{
-    Call, EVERYTHING_JSON, REFUSAL, TIMEOUT, debug_page, everything, fill, log_in, used,
-    wait_for_metric,
+    Call, EVERYTHING_JSON, REFUSAL, TIMEOUT, debug_page, enable_auth, everything, fill, log_in,
+    used, wait_for_metric,
 };
 use etcd_proto::etcdserverpb::watch_client::WatchClient;
 use etcd_tests::cluster::eventually;
@@ -177,11 +177,7 @@ fn the_log_names_the_user_of_a_stalled_stream() {
     let member = fixture.start(&["--stalled-client-timeout=1s", "--bcrypt-cost=4"]);
     let (client, runtime) = (member.client(), Runtime::new().expect("threads"));
     fill(&client, 200, 20_000);
-    client
-        .add_user("root", "secret")
-        .and_then(|()| client.grant_role("root", "root"))
-        .and_then(|()| client.enable_auth())
-        .expect("a user");
+    enable_auth(&client, &["root"]);
     let list = Call::grpc(&member.client_url, "KV/Range", &everything());
     let _unread = runtime.block_on(list.with_metadata("token", log_in(&member, "root")).open());
     let line = eventually(TIMEOUT, "a stalled client", || {
@@ -192,4 +188,25 @@ fn the_log_names_the_user_of_a_stalled_stream() {
             .find(|line| line.contains(r#""limit":"stalled-client""#))
     });
     assert!(line.contains(r#""user":"root""#), "{line}");
+}
+
+#[test]
+fn the_log_names_a_client_that_uses_all_streams_of_its_connection() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--max-concurrent-streams=20"]);
+    let runtime = Runtime::new().expect("threads");
+    let endpoint = Endpoint::from_shared(member.client_url.clone()).expect("a URL");
+    let mut watch = WatchClient::new(runtime.block_on(endpoint.connect()).expect("a connection"));
+    let mut open = || {
+        runtime.block_on(watch.watch(tokio_stream::once(watch_from("k", "", 1)))).expect("a stream")
+    };
+    let _streams: Vec<_> = (0..19).map(|_| open()).collect();
+    let series = "etcd_budget_limit_reached_total{limit=\"max-concurrent-streams\"}";
+    assert!(!Scrape::of(&member.client_url).has(series));
+    let _last = open();
+    let logged = r#""limit":"max-concurrent-streams","remote":"127.0.0.1:"#;
+    member.process().wait_for_line(logged, TIMEOUT);
 }

@@ -105,6 +105,25 @@ fn a_slow_list_takes_little_memory_and_outlives_a_compaction() {
 }
 
 #[test]
+fn a_list_needs_less_than_a_megabyte() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--memory-limit=700MiB", "--stalled-client-timeout=0"]);
+    let runtime = Runtime::new().expect("threads");
+    fill(&member.client(), KEYS, VALUE_BYTES);
+    let list = Call::grpc(&member.client_url, "KV/Range", &everything());
+    let open = || runtime.block_on(list.clone().open());
+    // The first ones take the memory that is spare.
+    let _first: Vec<_> = (0..40).map(|_| open()).collect();
+    let before = used(&member, "lists");
+    let _last = open();
+    let needed = used(&member, "lists") - before;
+    assert!((1.0..1e6).contains(&needed), "{needed} bytes");
+}
+
+#[test]
 fn a_large_list_is_paged_however_much_memory_there_is_and_logged_at_its_end() {
     if !server_is_ours() {
         return;

@@ -1,10 +1,14 @@
 //! The order in which requests are served while lists have filled their pool.
 
-use crate::calls::{Call, REFUSAL, TIMEOUT, everything, fill, log_in, wait_for_metric};
+use crate::calls::{
+    Call, REFUSAL, TIMEOUT, enable_auth, everything, fill, log_in, wait_for_metric,
+};
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Fixture, Member, Scrape, WatchRecorder, http_client, stalled_clients};
+use http::Response;
+use hyper::body::Incoming;
 use pb::kv_client::KvClient;
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
@@ -16,13 +20,17 @@ const WAITING: &str = "etcd_budget_waiting{pool=\"lists\"}";
 const KEYS: usize = 400;
 const VALUE_BYTES: usize = 20_000;
 
-/// Opens more lists than the pool has room for, and reads none. Returns how many wait, the others, and the
-/// channel that keeps later ones.
-fn fill_pool(
-    member: &Member,
-    runtime: &Runtime,
-    list: Call,
-) -> (usize, impl Sized + use<>, impl Sized + use<>) {
+/// Lists that nobody reads.
+struct UnreadLists {
+    /// How many wait for the pool.
+    waiting: usize,
+    admitted: Vec<Response<Incoming>>,
+    /// Keeps those that are admitted later.
+    _later: mpsc::Receiver<Response<Incoming>>,
+}
+
+/// Opens more lists than the pool has room for.
+fn fill_pool(member: &Member, runtime: &Runtime, list: Call) -> UnreadLists {
     const LISTS: usize = 150;
     let ((sender, later), mut unread) = (mpsc::channel(), Vec::new());
     for (list, sender) in vec![(list, sender); LISTS] {
@@ -34,7 +42,7 @@ fn fill_pool(
         (waiting + unread.len() == LISTS).then_some(waiting)
     });
     assert!(waiting > LISTS / 2, "only {waiting} wait");
-    (waiting, unread, later)
+    UnreadLists { waiting, admitted: unread, _later: later }
 }
 
 #[test]
@@ -47,21 +55,15 @@ fn the_list_of_one_user_passes_the_many_of_another() {
         fixture.start(&["--memory-limit=192MiB", "--stalled-client-timeout=0", "--bcrypt-cost=4"]);
     let (client, runtime) = (member.client(), Runtime::new().expect("threads"));
     fill(&client, KEYS, VALUE_BYTES);
-    for user in ["root", "flood"] {
-        client
-            .add_user(user, "secret")
-            .and_then(|()| client.grant_role(user, "root"))
-            .expect("a user");
-    }
-    client.enable_auth().expect("authentication");
+    enable_auth(&client, &["root", "flood"]);
     let list = Call::grpc(&member.client_url, "KV/Range", &everything());
     let [flood, other] =
         ["flood", "root"].map(|user| list.clone().with_metadata("token", log_in(&member, user)));
-    let (waiting, unread, _later) = fill_pool(&member, &runtime, flood);
+    let lists = fill_pool(&member, &runtime, flood);
     let other = runtime.spawn(other.read(usize::MAX));
-    wait_for_metric(&member, WAITING, (waiting + 1) as f64);
+    wait_for_metric(&member, WAITING, (lists.waiting + 1) as f64);
     // The next lists of the flood stay unread too, and fill the pool again.
-    drop(unread);
+    drop(lists.admitted);
     assert!(runtime.block_on(other).expect("no panic") > Some(KEYS * VALUE_BYTES));
 }
 

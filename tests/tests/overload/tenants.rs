@@ -1,7 +1,8 @@
 //! The rates and quotas of users and key prefixes.
 
 use crate::calls::{
-    Call, EVERYTHING_JSON, TIMEOUT, debug_page, everything, fill, log_in, put, txn, wait_for_metric,
+    Call, EVERYTHING_JSON, TIMEOUT, debug_page, enable_auth, everything, fill, log_in, put, txn,
+    wait_for_metric,
 };
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::cluster::eventually;
@@ -104,11 +105,7 @@ fn rates_follow_their_file_and_name_who_exceeds_them() {
     replace(&file, "users: {root: {bytes-per-second: 1}}");
     member.process().wait_for_line("reloaded the limits file", TIMEOUT);
     client.put("slow/2", "").expect("the prefix is free again");
-    client
-        .add_user("root", "secret")
-        .and_then(|()| client.grant_role("root", "root"))
-        .and_then(|()| client.enable_auth())
-        .expect("a user");
+    enable_auth(&client, &["root"]);
     let (raw, token) = (RawClient::connect(&member.client_url), log_in(&member, "root"));
     let get = etcd_tests::Call::new("KV/Range")
         .message(&wire::bytes(1, b"slow/1"))
