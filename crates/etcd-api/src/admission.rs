@@ -26,7 +26,7 @@ pub(crate) fn holding<T>(message: T, memory: Option<Reservation>) -> tonic::Resp
     response
 }
 
-/// The cost of a large request. That of a small one is `None`, or now and then the cost of a whole sample.
+/// The cost to record for a request. Of small ones, only one in [`SAMPLE`] is recorded, and it counts for all of them.
 fn sample(bytes: usize) -> Option<Cost> {
     let requests = match bytes {
         SMALL_BYTES.. => 1,

@@ -189,7 +189,8 @@ pub(crate) fn is_serializable(request: &TxnRequest) -> bool {
     })
 }
 
-/// Whether a txn only deletes, or else gets one key. Kubernetes deletes in this way.
+/// Whether a txn only deletes if its comparisons succeed, and at most gets one key if they fail. Kubernetes
+/// deletes in this way.
 pub(crate) fn is_guarded_delete(request: &TxnRequest) -> bool {
     let deletes = |it: &RequestOp| matches!(it.request, Some(Request::RequestDeleteRange(_)));
     let gets = |it: &RequestOp| match &it.request {

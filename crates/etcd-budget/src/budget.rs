@@ -345,6 +345,13 @@ pub struct Charge {
     bytes: usize,
 }
 
+impl Charge {
+    /// The bytes that it counts.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+}
+
 impl Drop for Charge {
     fn drop(&mut self) {
         self.budget.counter(self.pool).fetch_sub(self.bytes, Relaxed);

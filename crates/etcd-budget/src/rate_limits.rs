@@ -15,7 +15,7 @@ const BURST: Duration = Duration::from_secs(1);
 const MAX_BUCKETS: usize = 1 << 16;
 
 /// From these rates on, a sample of the small requests is precise enough.
-const HIGH: Rate = Rate { requests: 100_000, bytes: 1 << 30 };
+const MIN_SAMPLED_RATE: Rate = Rate { requests: 100_000, bytes: 1 << 30 };
 
 /// An allowance for each second; zero means no limit.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -48,7 +48,8 @@ impl RateLimits {
     /// Whether any rate is so low that each request must be counted.
     pub(crate) fn has_low_rate(&self) -> bool {
         let is_low = |rate: &Rate| {
-            (1..HIGH.requests).contains(&rate.requests) || (1..HIGH.bytes).contains(&rate.bytes)
+            (1..MIN_SAMPLED_RATE.requests).contains(&rate.requests)
+                || (1..MIN_SAMPLED_RATE.bytes).contains(&rate.bytes)
         };
         is_low(&self.default) || self.users.values().chain(self.prefixes.values()).any(is_low)
     }

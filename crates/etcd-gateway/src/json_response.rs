@@ -22,7 +22,7 @@ const WHOLE_BYTES: usize = 4 << 20;
 /// How much longer than a message its JSON is assumed to be.
 const JSON_FACTOR: usize = 3;
 /// How much of a frame is printed at a time. Only the frame itself counts against the budget.
-const STEP_BYTES: usize = 128 << 10;
+const MAX_PRINTED_BYTES: usize = 128 << 10;
 
 pub(crate) struct JsonResponse {
     pub(crate) call: CallResponse,
@@ -90,7 +90,8 @@ impl JsonResponse {
                     Next::End(status) => return status.map(|()| None),
                 };
             }
-            self.input.extend_from_slice(&self.frame.split_to(self.frame.len().min(STEP_BYTES)));
+            self.input
+                .extend_from_slice(&self.frame.split_to(self.frame.len().min(MAX_PRINTED_BYTES)));
         }
     }
 

@@ -60,16 +60,16 @@ struct Calls {
 struct Call {
     sent: SentAppend,
     response: BoxFuture<'static, CallResult>,
-    /// The length of its entries.
-    bytes: usize,
-    _memory: Option<Charge>,
+    /// The memory of its entries, if it has any.
+    entries: Option<Charge>,
 }
 
 impl Calls {
     fn has_room(&self) -> bool {
+        let entries = self.in_flight.iter().filter_map(|call| call.entries.as_ref());
         self.in_flight.len() < APPENDS_IN_FLIGHT
             && (!self.budget.is_full(Pool::Replication)
-                || self.in_flight.iter().map(|call| call.bytes).sum::<usize>() < GUARANTEED_BYTES)
+                || entries.map(Charge::bytes).sum::<usize>() < GUARANTEED_BYTES)
     }
 
     fn send(&mut self, request: &AppendEntriesRequest) {
@@ -81,9 +81,9 @@ impl Calls {
         let acknowledged = self.acknowledged.last();
         let sent = SentAppend { vote: request.vote, at: Instant::now(), acknowledged };
         let bytes = message.entries.iter().map(|entry| entry.data.len()).sum();
-        let _memory = (bytes > 0).then(|| self.budget.charge(Pool::Replication, bytes));
+        let entries = (bytes > 0).then(|| self.budget.charge(Pool::Replication, bytes));
         let response = self.connection.call(message).boxed();
-        self.in_flight.push_back(Call { sent, response, bytes, _memory });
+        self.in_flight.push_back(Call { sent, response, entries });
     }
 }
 

@@ -20,7 +20,7 @@ use crate::read_adapter::{PollRead, ReadAdapter};
 pub(crate) fn h2_compat<S>(stream: S, account: Arc<Account>) -> ReadAdapter<S, FrameReader> {
     let headers = account.reservation();
     let rewriter = FrameRewriter::default();
-    ReadAdapter::new(stream, FrameReader { rewriter, account, headers, http1_buffer: (0, None) })
+    ReadAdapter::new(stream, FrameReader { rewriter, account, headers, http1_buffer: None })
 }
 
 pub(crate) struct FrameReader {
@@ -29,7 +29,7 @@ pub(crate) struct FrameReader {
     /// A large header block that is arriving.
     headers: Reservation,
     /// The largest read buffer of HTTP/1 so far. It grows with large requests, and an idle connection keeps it.
-    http1_buffer: (usize, Option<Charge>),
+    http1_buffer: Option<Charge>,
 }
 
 impl FrameReader {
@@ -61,9 +61,9 @@ impl PollRead for FrameReader {
             cx.waker().wake_by_ref();
             return Poll::Pending;
         }
-        if buffer.capacity() > self.http1_buffer.0 && !self.rewriter.is_http2() {
-            let bytes = buffer.capacity();
-            self.http1_buffer = (bytes, self.account.charge_read_buffer(bytes));
+        let charged = self.http1_buffer.as_ref().map_or(0, Charge::bytes);
+        if !self.rewriter.is_http2() && buffer.capacity() > charged {
+            self.http1_buffer = self.account.charge_read_buffer(buffer.capacity());
         }
         let before = buffer.filled().len();
         ready!(Pin::new(stream).poll_read(cx, buffer))?;
