@@ -203,7 +203,7 @@ impl Budget {
 
     /// Whether others lack memory that stalled clients may hold.
     fn is_tight(&self) -> bool {
-        [Pool::Lists, Pool::History].into_iter().any(|pool| self.waiting(pool) > 0)
+        [Pool::Lists, Pool::History, Pool::Snapshots].into_iter().any(|pool| self.waiting(pool) > 0)
             || [Pool::Streams, Pool::Events, Pool::Responses]
                 .into_iter()
                 .any(|pool| self.is_full(pool))

@@ -101,6 +101,17 @@ async fn stalled_clients_get_less_time_while_others_wait() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn stalled_clients_get_less_time_while_a_snapshot_waits_for_a_thread() {
+    let (budget, _held) = full().await;
+    let reserve = || budget.reservation(Pool::Snapshots, client("a", 1)).wait_for(ALL);
+    let (_running, mut waiting) = (reserve().await, Box::pin(reserve()));
+    assert!((&mut waiting).now_or_never().is_none());
+    let start = Instant::now();
+    budget.clone().stall_timeout().await;
+    assert_eq!(start.elapsed().as_secs(), 5);
+}
+
+#[tokio::test(start_paused = true)]
 async fn rates_hold_for_their_user_and_prefix_alone() {
     let budget = Budget::default();
     budget.set_rates(RateLimits {

@@ -71,6 +71,7 @@ fn a_flooded_member_stays_within_its_limit_and_serves_others() {
         "history",
         "watchers",
         "hashes",
+        "snapshots",
         "unread-requests",
         "replication",
     ] {
