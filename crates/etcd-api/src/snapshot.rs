@@ -7,6 +7,8 @@ use bytes::{Bytes, BytesMut};
 use etcd_budget::{Budget, Client, Cost, Pool, Reservation};
 use etcd_figures::Stopwatch;
 use etcd_proto::etcdserverpb::{ResponseHeader, SnapshotResponse};
+use futures_util::StreamExt as _;
+use futures_util::stream::BoxStream;
 use sha2::{Digest as _, Sha256};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -16,20 +18,25 @@ use crate::{Api, Error};
 
 /// The maximum number of bytes of the file in a message (etcd: 32 KiB).
 const CHUNK_BYTES: usize = 32 << 10;
-/// The same for files of at least `LARGE_FILE_BYTES`. Fewer messages save time on both sides.
-const LARGE_CHUNK_BYTES: usize = 256 << 10;
+/// The same for files of at least `LARGE_FILE_BYTES`. Fewer messages save time on both sides. With its
+/// other fields, such a message fills an allocation of 48 KiB.
+const LARGE_CHUNK_BYTES: usize = 47 << 10;
 const LARGE_FILE_BYTES: u64 = 64 << 20;
 /// The maximum number of messages that wait for a slow client.
-const MESSAGE_QUEUE: usize = 4;
+const MESSAGE_QUEUE: usize = 1;
 
 /// The responses of a call.
-pub(crate) type Messages = ReceiverStream<Result<SnapshotResponse, Status>>;
+pub(crate) type Messages = BoxStream<'static, Result<SnapshotResponse, Status>>;
 
 /// The maximum number of snapshots that are sent at a time. Each has a thread, which waits for its
 /// client.
 const MAX_SNAPSHOTS: usize = 64;
-/// The memory of a snapshot: its threads, its pages and its messages.
-const SNAPSHOT_BYTES: usize = 10 << 20;
+/// The memory of a snapshot while it is measured, which reads whole index files.
+const MEASURING_BYTES: usize = 10 << 20;
+/// Its memory while it is sent: its thread, its pages, its messages and the send buffers.
+const SENDING_BYTES: usize = 896 << 10;
+/// How often a record is in memory: compressed, in its block, in its leaf and in its pages.
+const RECORD_COPIES: usize = 4;
 
 /// Sends the current state as fast as the client takes it. It writes nothing to disk and blocks no
 /// write: the storage keeps replaced data until the stream ends.
@@ -49,9 +56,9 @@ pub(crate) fn start(api: Arc<Api>, client: Client) -> Messages {
         let thread = std::thread::Builder::new().name("snapshot".to_owned());
         let error_sender = sender.clone();
         let sending = thread.spawn(move || {
-            let _held = reservations;
+            let [_thread, mut memory] = reservations;
             let started = Stopwatch::start();
-            let sent = send(&api, &sender);
+            let sent = send(&api, &mut memory, &sender);
             if let Ok(bytes) = sent {
                 api.budget().usage().record(&client, "Snapshot", b"", Cost { requests: 1, bytes });
                 api.views.figures.copies.record_duration(started.elapsed());
@@ -62,13 +69,27 @@ pub(crate) fn start(api: Arc<Api>, client: Client) -> Messages {
             let _ = error_sender.send(Err(Status::resource_exhausted(error.to_string()))).await;
         }
     });
-    ReceiverStream::new(messages)
+    with_digest(messages)
+}
+
+/// Puts the SHA-256 of the file into the empty message that follows it. The task of the call computes that while the
+/// thread reads on.
+fn with_digest(messages: mpsc::Receiver<Result<SnapshotResponse, Status>>) -> Messages {
+    let mut digest = Sha256::new();
+    Box::pin(ReceiverStream::new(messages).map(move |message| {
+        let mut message = message?;
+        match message.blob.is_empty() {
+            true => message.blob = Bytes::copy_from_slice(&digest.finalize_reset()),
+            false => digest.update(&message.blob),
+        }
+        Ok(message)
+    }))
 }
 
 /// Waits for the thread and the memory of a snapshot.
 async fn admit(budget: &Budget, client: &Client) -> Result<[Reservation; 2], etcd_budget::Error> {
     let thread = budget.reserve(Pool::Snapshots, client, Pool::MIN_BYTES / MAX_SNAPSHOTS).await?;
-    Ok([thread, budget.reserve(Pool::Lists, client, SNAPSHOT_BYTES).await?])
+    Ok([thread, budget.reserve(Pool::Lists, client, MEASURING_BYTES).await?])
 }
 
 /// Logs the end of a snapshot, or sends the error to the client.
@@ -90,12 +111,14 @@ fn finish(
 
 fn send(
     api: &Api,
+    memory: &mut Reservation,
     sender: &mpsc::Sender<Result<SnapshotResponse, Status>>,
 ) -> Result<u64, etcd_apply::Error> {
     // The snapshot has at least the revision of this header.
     let header = api.header(api.views.mvcc.revision());
     api.views.buckets(|buckets| {
         let layout = buckets.measure()?;
+        memory.resize(SENDING_BYTES + RECORD_COPIES * buckets.longest_record_bytes());
         let version = buckets.storage_version().unwrap_or_default().to_owned();
         let mut chunks = Chunks::new(sender, header, layout.byte_size(), version);
         buckets.write(layout, &mut chunks)?;
@@ -112,7 +135,6 @@ struct Chunks<'s> {
     remaining: u64,
     chunk_bytes: usize,
     version: String,
-    digest: Sha256,
     buffer: BytesMut,
 }
 
@@ -123,24 +145,21 @@ impl<'s> Chunks<'s> {
         remaining: u64,
         version: String,
     ) -> Chunks<'s> {
-        let digest = Sha256::new();
         let chunk_bytes =
             if remaining < LARGE_FILE_BYTES { CHUNK_BYTES } else { LARGE_CHUNK_BYTES };
-        Chunks { sender, header, remaining, chunk_bytes, version, digest, buffer: BytesMut::new() }
+        Chunks { sender, header, remaining, chunk_bytes, version, buffer: BytesMut::new() }
     }
 
-    /// Sends the rest of the file, and its digest in a message of its own.
+    /// Sends the rest of the file, and an empty message for its digest.
     fn finish(mut self) -> io::Result<()> {
         if !self.buffer.is_empty() {
             self.send_buffer()?;
         }
-        let digest = Bytes::copy_from_slice(&self.digest.finalize_reset());
-        self.send(digest)
+        self.send(Bytes::new())
     }
 
     fn send_buffer(&mut self) -> io::Result<()> {
         let blob = self.buffer.split().freeze();
-        self.digest.update(&blob);
         self.remaining -= blob.len() as u64;
         self.send(blob)
     }

@@ -42,8 +42,8 @@ pub struct Buckets<'v> {
     view: &'v View<'v>,
     applied: Applied,
     storage_version: Option<String>,
-    /// Set by measuring; `None` if the bucket `key` is small.
-    key_pages: OnceLock<Option<KeyPages>>,
+    /// Set by measuring.
+    key_pages: OnceLock<KeyPages>,
 }
 
 /// Receives the buckets in name order, each followed by its pairs in key order.
@@ -90,13 +90,18 @@ impl<'v> Buckets<'v> {
     pub fn measure(&self) -> Result<Layout, Error> {
         Layout::measure(|writer| {
             self.visit(writer, |writer| {
-                let measured = KeyPages::measure(self.view, |run| writer.measure_leaves(run))?;
-                match self.key_pages.get_or_init(|| measured) {
-                    Some(_) => Ok(()),
-                    None => self.visit_rows(Table::Key, writer),
+                let measured = KeyPages::measure(self.view, writer)?;
+                match self.key_pages.get_or_init(|| measured).is_large {
+                    true => Ok(()),
+                    false => self.visit_rows(Table::Key, writer),
                 }
             })
         })
+    }
+
+    /// The length of the longest stored key-value; zero before [`measure`](Buckets::measure).
+    pub fn longest_record_bytes(&self) -> usize {
+        self.key_pages.get().map_or(0, |pages| pages.longest_value_bytes)
     }
 
     /// Writes everything as a bbolt file that etcd can read, from front to back.
@@ -109,7 +114,7 @@ impl<'v> Buckets<'v> {
         }
         layout.write(sink, |writer| {
             self.visit(writer, |writer| match self.key_pages.get() {
-                Some(Some(pages)) => pages.write(self.view, writer),
+                Some(pages) if pages.is_large => KeyPages::write(self.view, writer),
                 _ => self.visit_rows(Table::Key, writer),
             })
         })

@@ -180,7 +180,7 @@ impl<F: FnMut(&[u8]) -> std::io::Result<()>> std::io::Write for Sink<F> {
 }
 
 #[test]
-fn a_large_state_gives_the_same_file_with_and_without_workers() {
+fn a_large_state_gives_the_same_file_to_concurrent_exports() {
     let harness = large_state();
     let rows = harness.rows().into_iter().filter(|(table, ..)| *table == Table::Key);
     let rows =
@@ -192,7 +192,7 @@ fn a_large_state_gives_the_same_file_with_and_without_workers() {
     let write =
         |sink: &mut dyn std::io::Write| harness.views.buckets(|all| all.write(layout, sink));
     let mut too_small = vec![0; 1 << 20];
-    write(&mut &mut too_small[..]).expect_err("the workers end when the sink fails");
+    write(&mut &mut too_small[..]).expect_err("it ends when the sink fails");
     let (mut first, mut concurrent) = (Vec::new(), Vec::new());
     let mut sink = Sink(|bytes: &[u8]| {
         if first.len() > 1 << 20 && concurrent.is_empty() {

@@ -1,4 +1,4 @@
-//! Builds consecutive leaves of a bucket apart from the file, so that several threads can share the work.
+//! Builds consecutive leaves of a bucket. They can be measured from the lengths of their values alone.
 
 use crate::Error;
 use crate::node::Node;
@@ -55,9 +55,16 @@ impl LeafRun {
         self.last.push(0, key, value)
     }
 
+    /// The leaves so far.
+    pub fn layout(&self) -> &RunLayout {
+        &self.layout
+    }
+
     /// Returns the pages, numbered from `first` on.
     pub(crate) fn finish(&mut self, first: u64) -> Result<&[u8], Error> {
         self.encode_last()?;
+        // The sink may block for long, so the buffer of the last leaf is freed first.
+        self.last = Node::new(Kind::Leaf);
         let mut page = 0;
         for leaf in &self.layout.leaves {
             // A header starts with the number of its page.
@@ -93,7 +100,7 @@ impl RunLayout {
         }
         key.clone_into(&mut self.last_key);
         let added = ELEMENT_BYTES + bytes;
-        if !self.leaves.last().is_some_and(|leaf| leaf.takes(added)) {
+        if self.starts_leaf(key, value_bytes) {
             self.bytes = self.byte_size() + HEADER_BYTES;
             self.leaves.push(Leaf { first_key: key.to_vec(), pairs: 0, bytes: HEADER_BYTES });
         }
@@ -102,6 +109,11 @@ impl RunLayout {
         leaf.bytes += added;
         self.bytes += added;
         Ok(())
+    }
+
+    /// Whether such a pair would begin a new leaf. A run that ends there wastes no space.
+    pub fn starts_leaf(&self, key: &[u8], value_bytes: usize) -> bool {
+        !self.leaves.last().is_some_and(|leaf| leaf.takes(ELEMENT_BYTES + key.len() + value_bytes))
     }
 
     /// The size of the pages.
