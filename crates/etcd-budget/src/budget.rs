@@ -172,7 +172,7 @@ impl Budget {
 
     /// The bytes of a response that the transport may buffer for a client that does not read.
     pub fn send_buffer_bytes(&self) -> usize {
-        (self.options().memory_bytes / 8192).clamp(64 << 10, 400 << 10)
+        (self.options().memory_bytes / 8192).clamp(64 << 10, 128 << 10)
     }
 
     /// Checks that a response that cannot be paged may take `bytes`: a quarter of the limit.

@@ -17,12 +17,14 @@ use crate::json_printer::JsonPrinter;
 /// A message up to this length is always one chunk.
 const SMALL_BYTES: usize = 32 << 10;
 /// A message up to this length is one chunk while there is memory to spare, as some clients parse
-/// each chunk by itself.
+/// each chunk by itself. Not so in a snapshot, whose many chunks would fill the send buffer.
 const WHOLE_BYTES: usize = 4 << 20;
 /// How much longer than a message its JSON is assumed to be.
 const JSON_FACTOR: usize = 3;
-/// How much of a frame is printed at a time. Only the frame itself counts against the budget.
-const MAX_PRINTED_BYTES: usize = 128 << 10;
+/// How much of a frame is printed at a time. hyper queues 16 chunks for an HTTP/1 client that does not read.
+const MAX_PRINTED_BYTES: usize = 8 << 10;
+/// The task yields after this many such parts, since printing delays the other clients of its thread.
+const PARTS_PER_YIELD: usize = 8;
 
 pub(crate) struct JsonResponse {
     pub(crate) call: CallResponse,
@@ -34,6 +36,7 @@ pub(crate) struct JsonResponse {
     input: BytesMut,
     /// Set in the middle of a message.
     printer: Option<JsonPrinter>,
+    printed_parts: usize,
 }
 
 /// Text that keeps its reservation until it is sent.
@@ -57,7 +60,7 @@ impl JsonResponse {
         client: Client,
     ) -> JsonResponse {
         let (frame, input) = Default::default();
-        JsonResponse { call, method, budget, client, frame, input, printer: None }
+        JsonResponse { call, method, budget, client, frame, input, printer: None, printed_parts: 0 }
     }
 
     /// Whether the last chunk has left its message unfinished.
@@ -78,9 +81,12 @@ impl JsonResponse {
                     self.end_message(&mut chunk.text);
                     return Ok(Some(Bytes::from_owner(chunk)));
                 }
-                // Printing takes long enough to delay the other clients of this thread.
-                tokio::task::yield_now().await;
+                self.printed_parts += 1;
+                if self.printed_parts.is_multiple_of(PARTS_PER_YIELD) {
+                    tokio::task::yield_now().await;
+                }
                 if !is_whole && !chunk.text.is_empty() {
+                    chunk.text.shrink_to_fit();
                     return Ok(Some(chunk.text.into()));
                 }
             }
@@ -103,7 +109,7 @@ impl JsonResponse {
             chunk.text.extend_from_slice(b"{\"result\":");
         }
         self.printer = Some(JsonPrinter::new(self.method.output(), len, &mut chunk.text));
-        if (SMALL_BYTES..WHOLE_BYTES).contains(&len) {
+        if (SMALL_BYTES..WHOLE_BYTES).contains(&len) && self.method.name() != "Snapshot" {
             let mut memory = self.budget.reservation(Pool::Lists, self.client.clone());
             chunk.memory = memory.try_spare(JSON_FACTOR * len).then_some(memory);
         }

@@ -281,7 +281,8 @@ impl Account {
 
     /// How much the connection may buffer until it writes. The buffer outlives a poll only if the client stalls.
     pub(crate) fn write_buffer_bytes(&self) -> usize {
-        (self.admission.budget.send_buffer_bytes() / 2).clamp(MAX_COPIED, MAX_WRITE_BUFFER_BYTES)
+        (self.admission.budget.options().memory_bytes / 16_384)
+            .clamp(MAX_COPIED, MAX_WRITE_BUFFER_BYTES)
     }
 
     /// Counts a read buffer that has grown to `bytes`.

@@ -117,7 +117,9 @@ impl Limits {
             .max_local_error_reset_streams(MAX_CANCELLED_REQUESTS);
         if !self.admission.is_for_peers() {
             let budget = &self.admission.budget;
-            http.http1().max_buf_size(budget.send_buffer_bytes());
+            // This also bounds the headers of a request.
+            http.http1()
+                .max_buf_size((budget.options().memory_bytes / 8192).clamp(64 << 10, 400 << 10));
             http.http2().max_send_buf_size(budget.send_buffer_bytes());
         }
         http
