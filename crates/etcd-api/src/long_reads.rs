@@ -11,20 +11,24 @@ use tokio::time::Instant;
 use crate::caller::Caller;
 use crate::encoded_range_response::EncodedRangeResponse;
 use crate::long_response::{Contents, LongResponse};
-use crate::pages::PAGE_BYTES;
-use crate::reads::{is_plain, max_keys, operations, timed};
+use crate::reads::{is_key_order, is_plain, max_keys, operations, timed};
 use crate::{Api, Error};
 
-/// What a read reserves before it knows its size.
-pub(crate) const FIRST_BYTES: usize = 4 * PAGE_BYTES;
+/// What a read reserves before it knows its size. It covers the pages of most responses, which so queue only once.
+pub(crate) const FIRST_BYTES: usize = 768 << 10;
+/// A result up to this length is read whole even while memory is tight.
+const SHORT_RESULT_BYTES: usize = 128 << 10;
 /// The largest result that is read whole: about a page that a client asks for.
 pub(crate) const CLIENT_PAGE_BYTES: usize = 8 << 20;
 /// The most keys of such a result. Kubernetes asks for no larger pages.
 const CLIENT_PAGE_KEYS: usize = 10_000;
-/// The memory for each key while a range is selected and measured: in key order, and sorted.
-const PLAIN_KEY_BYTES: usize = 32;
+/// The memory for each key while a range is selected and measured: in key order if the list cannot spill to
+/// disk, and sorted.
+const PLAIN_KEY_BYTES: usize = 10;
 const SORTED_KEY_BYTES: usize = 80;
-/// The memory that a range keeps for each key until its response is sent.
+/// A selection that needs more memory counts as a large read of its user.
+const LARGE_SELECTION_BYTES: usize = 4000 * SORTED_KEY_BYTES;
+/// The memory that a range keeps for each key until its response is sent, if the list cannot spill to disk.
 pub(crate) const KEPT_KEY_BYTES: usize = 8;
 
 /// What the log says about a range.
@@ -104,17 +108,12 @@ impl Api {
         let (budget, client, views) = (self.budget(), self.client(caller), self.views.clone());
         let mut memory = budget.reserve(Pool::Lists, &client, FIRST_BYTES + bytes).await?;
         let read = move || Ok((read(&views, &mut memory)?, memory));
-        let result = match has_many_keys(bytes) {
+        let result = match bytes > LARGE_SELECTION_BYTES {
             true => budget.read_large(&client, read).await,
             false => budget.read(read).await,
         };
         result.ok_or(Error::Stopped)?
     }
-}
-
-/// Whether a selection of this size has more keys than a page that a client asks for.
-fn has_many_keys(selection_bytes: usize) -> bool {
-    selection_bytes > CLIENT_PAGE_KEYS * PLAIN_KEY_BYTES
 }
 
 fn read_range(
@@ -126,17 +125,17 @@ fn read_range(
     // `range_within` applies its limit of bytes only to values in key order.
     let can_give_up = is_plain(request) && !request.keys_only;
     if can_give_up
-        && !has_many_keys(selection_bytes)
+        && selection_bytes <= CLIENT_PAGE_KEYS * PLAIN_KEY_BYTES
         && memory.try_spare(memory.bytes() + CLIENT_PAGE_BYTES)
         && let Some(result) = views.range_within(request, CLIENT_PAGE_BYTES)?
     {
         return Ok(Read::Whole(result));
     }
     let result = views.frozen_range(request)?;
-    if result.kvs.bytes > PAGE_BYTES {
+    if result.kvs.bytes > SHORT_RESULT_BYTES {
         return Ok(Read::Frozen(Box::new(result)));
     }
-    // A single page need not wait for a thread again.
+    // A short result need not wait for a thread again.
     let RangeResult { kvs, count, more, revision } = result;
     let kvs = KeyValues::Fields(kvs.into_fields()?);
     Ok(Read::Whole(RangeResult { kvs, count, more, revision }))
@@ -147,7 +146,7 @@ pub(crate) fn selection_bytes(views: &Views, request: &RangeRequest) -> usize {
     let keys = max_keys(views, request);
     match (is_plain(request), usize::try_from(request.limit)) {
         (true, Ok(limit @ 1..)) => keys.min(limit) * PLAIN_KEY_BYTES,
-        (true, _) => keys * PLAIN_KEY_BYTES,
-        (false, _) => keys * SORTED_KEY_BYTES,
+        _ if is_key_order(request) => keys * PLAIN_KEY_BYTES,
+        _ => keys * SORTED_KEY_BYTES,
     }
 }

@@ -5,20 +5,23 @@ use std::mem::take;
 use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
-use etcd_budget::{Cost, Pool, Reservation};
-use etcd_mvcc::FrozenRange;
-use futures_util::future::Either;
+use etcd_budget::{Cost, Reservation};
+use etcd_mvcc::{FrozenRange, field_bytes};
 use futures_util::{Stream, stream};
+use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::Error;
 
-/// How much is read from storage at a time while memory is tight, and otherwise.
-pub(crate) const PAGE_BYTES: usize = 128 << 10;
-const SPARE_PAGE_BYTES: usize = 768 << 10;
+/// How much is read from storage at a time, unless one key-value is longer. No frame is longer.
+const PAGE_BYTES: usize = 64 << 10;
+/// The most frames that are read ahead of the transport.
+const QUEUED_FRAMES: usize = 3;
 /// While memory is spare, the scattered records of a response are read in this many pages of at most this size.
 const SCATTERED_PAGES: usize = 4;
 const SCATTERED_PAGE_BYTES: usize = 32 << 20;
+/// A longer response always has small pages. The more pages there are, the fewer records of one share a block.
+const MAX_SCATTERED_BYTES: usize = 8 * SCATTERED_PAGE_BYTES;
 /// The memory of a paged range beside that of its keys.
 pub(crate) const RANGE_BYTES: usize = 512;
 
@@ -36,32 +39,15 @@ impl Piece {
         }
     }
 
+    /// The most bytes that must go into one page together.
+    fn longest_part(&self) -> usize {
+        self.range().map_or(self.len(), |range| field_bytes(range.longest_bytes).min(range.bytes))
+    }
+
     fn range(&self) -> Option<&FrozenRange> {
         match self {
             Piece::Encoded(_) => None,
             Piece::KeyValues(range) => Some(range),
-        }
-    }
-}
-
-/// How much is read at a time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum PageSize {
-    /// While memory is tight. A page is larger if there is room for it when it is read.
-    Small,
-    /// The next page is read before the client has taken the last one.
-    ReadAhead,
-    /// For scattered records, with this many bytes.
-    Large(usize),
-}
-
-impl PageSize {
-    /// A page ends with the first key-value that reaches this length.
-    fn bytes(self) -> usize {
-        match self {
-            PageSize::Small => PAGE_BYTES,
-            PageSize::ReadAhead => SPARE_PAGE_BYTES,
-            PageSize::Large(bytes) => bytes,
         }
     }
 }
@@ -81,29 +67,16 @@ impl Drop for ReadTime {
     }
 }
 
-/// A page that has memory of its own until it is sent.
-struct ReservedPage {
-    page: BytesMut,
-    _memory: Reservation,
-}
-
-impl AsRef<[u8]> for ReservedPage {
-    fn as_ref(&self) -> &[u8] {
-        &self.page
-    }
-}
-
 /// The unsent part of a message, and its memory.
 pub(crate) struct Pages {
     pieces: VecDeque<Piece>,
-    size: PageSize,
+    /// More than [`PAGE_BYTES`] only for scattered records.
+    page_bytes: usize,
     /// The length of `pieces` that is not read yet.
     unread: usize,
-    /// The length of the longest key-value.
-    longest: usize,
     /// The key for whose rates the pages count.
     charged_key: Option<Bytes>,
-    /// What is left of the last page.
+    /// What is left of a page that is longer than a frame.
     page: Bytes,
     memory: Reservation,
     read_time: ReadTime,
@@ -120,23 +93,19 @@ impl Pages {
         let ranges = || pieces.iter().filter_map(Piece::range);
         let longest = ranges().map(|range| range.longest_bytes).max().unwrap_or(0);
         let lists: usize = ranges().map(|range| RANGE_BYTES + range.memory_bytes()).sum();
-        // The next page is read while the end of the last one is sent.
-        let needed = |page: usize| lists + unsent + len.min(2 * (page + longest));
-        let mut memory = memory.wait_for(needed(PAGE_BYTES)).await;
-        let scattered = ranges().filter(|range| range.is_scattered()).map(|range| range.bytes);
-        let large = (scattered.sum::<usize>() / SCATTERED_PAGES).min(SCATTERED_PAGE_BYTES);
+        // The transport holds up to three frames beside its buffers, and a long key-value has a page of its own.
+        let needed = lists + unsent + len.min((QUEUED_FRAMES + 3) * PAGE_BYTES) + longest;
+        let mut memory = memory.wait_for(needed).await;
+        let scattered: usize =
+            ranges().filter(|range| range.is_scattered()).map(|range| range.bytes).sum();
+        let large = (scattered / SCATTERED_PAGES).min(SCATTERED_PAGE_BYTES);
         let filling = ranges().map(|range| range.filling_bytes(large)).max().unwrap_or(0);
-        // With spare memory, one more page is read ahead.
-        let spare = needed(SPARE_PAGE_BYTES) + len.min(SPARE_PAGE_BYTES + longest);
-        let size = if large > SPARE_PAGE_BYTES && memory.try_spare(spare + large + filling) {
-            PageSize::Large(large)
-        } else if memory.try_spare(spare) {
-            PageSize::ReadAhead
-        } else {
-            PageSize::Small
-        };
+        let is_large = large > QUEUED_FRAMES * PAGE_BYTES
+            && len <= MAX_SCATTERED_BYTES
+            && memory.try_spare(needed + large + filling);
+        let page_bytes = if is_large { large } else { PAGE_BYTES };
         let (page, read_time) = (Bytes::new(), ReadTime::default());
-        Pages { pieces, size, unread: len, longest, charged_key: None, page, memory, read_time }
+        Pages { pieces, page_bytes, unread: len, charged_key: None, page, memory, read_time }
     }
 
     /// Counts each page against the rates of the client and of `key` when it is read.
@@ -156,81 +125,86 @@ impl Pages {
     pub(crate) fn frames(mut self, head: Vec<u8>) -> impl Stream<Item = Result<Bytes, Error>> {
         self.unread += head.len();
         self.pieces.push_front(Piece::Encoded(head));
-        stream::try_unfold(Either::Left(self.loaded()), |next| async {
-            let mut pages: Pages = next.await?;
-            let Some(frame) = pages.take_frame() else { return Ok(None) };
-            let next = match pages.reads_ahead() {
-                true => {
-                    let task = AbortOnDropHandle::new(tokio::spawn(pages.loaded()));
-                    Either::Right(async { task.await.map_err(|_| Error::Stopped)? })
-                }
-                false => Either::Left(pages.loaded()),
-            };
-            Ok(Some((frame, next)))
+        let (queue, frames) = mpsc::channel(QUEUED_FRAMES);
+        let reader = AbortOnDropHandle::new(tokio::spawn(self.read_all(queue)));
+        stream::try_unfold((frames, reader), |(mut frames, reader)| async {
+            match frames.recv().await {
+                Some(frame) => Ok(Some((frame, (frames, reader)))),
+                None => reader.await.map_err(|_| Error::Stopped)?.map(|_| None),
+            }
         })
     }
 
-    /// Reading ahead gains nothing while other reads wait, and its pages would leave the processor's cache.
-    fn reads_ahead(&self) -> bool {
-        self.size == PageSize::ReadAhead
-            && !self.pieces.is_empty()
-            && !self.memory.budget().has_waiting_reads()
-    }
-
-    /// Reads the next page, unless something is left of the last one or the message has ended.
-    async fn loaded(self) -> Result<Pages, Error> {
-        match self.page.is_empty() && !self.pieces.is_empty() {
-            true => self.read_on_thread().await,
-            false => Ok(self),
-        }
-    }
-
-    fn take_frame(&mut self) -> Option<Bytes> {
-        let frame = match self.size {
-            // A slice would keep the whole page while it waits in a send buffer.
-            PageSize::Large(_) => {
-                Bytes::copy_from_slice(&self.page.split_to(self.page.len().min(SPARE_PAGE_BYTES)))
+    /// Refills the queue whenever it is down to one frame. Returns itself, so that its memory stays reserved until the
+    /// queue is empty.
+    async fn read_all(mut self, queue: mpsc::Sender<Bytes>) -> Result<Pages, Error> {
+        let (budget, client) = (self.memory.budget().clone(), self.memory.client().clone());
+        while !self.is_done() && queue.reserve_many(QUEUED_FRAMES - 1).await.is_ok() {
+            if !self.page.is_empty() {
+                self.queue_rest(&queue);
+                continue;
             }
-            PageSize::Small | PageSize::ReadAhead => take(&mut self.page),
-        };
-        (!frame.is_empty()).then_some(frame)
-    }
-
-    /// The thread owns the memory, as it goes on if the client leaves.
-    async fn read_on_thread(mut self) -> Result<Pages, Error> {
-        let budget = self.memory.budget().clone();
-        let large_for =
-            matches!(self.size, PageSize::Large(_)).then(|| self.memory.client().clone());
-        let read = move || self.read().map(|()| self);
-        let read = match large_for {
-            Some(client) => budget.read_large(&client, read).await,
-            None => budget.read(read).await,
-        };
-        read.ok_or(Error::Stopped)?
-    }
-
-    /// What is allocated for a page that ends at `bytes`.
-    fn capacity(&self, bytes: usize) -> usize {
-        self.unread.min(bytes + self.longest) + RANGE_BYTES
-    }
-
-    /// The memory for one larger page in place of a small one. Of many lists, most wait for a thread and hold no page.
-    fn reserve_larger_page(&self) -> Option<Reservation> {
-        let (budget, bytes) = (self.memory.budget(), self.capacity(SPARE_PAGE_BYTES));
-        // Short reads need most of the pool, or they would queue behind these lists.
-        let has_room = budget.used(Pool::Responses) + bytes <= budget.capacity(Pool::Responses) / 4;
-        if self.size != PageSize::Small || self.unread <= PAGE_BYTES || !has_room {
-            return None;
+            let (is_large, queue) = (self.page_bytes > PAGE_BYTES, queue.clone());
+            // The thread owns the memory, as it goes on if the client leaves.
+            let read = move || self.fill(&queue).map(|()| self);
+            let read = match is_large {
+                true => budget.read_large(&client, read).await,
+                false => budget.read(read).await,
+            };
+            self = read.ok_or(Error::Stopped)??;
         }
-        let mut memory = budget.reservation(Pool::Responses, self.memory.client().clone());
-        memory.try_spare(bytes).then_some(memory)
+        Ok(self)
     }
 
-    fn read(&mut self) -> Result<(), Error> {
-        let (started, larger) = (Instant::now(), self.reserve_larger_page());
-        let bytes = if larger.is_some() { SPARE_PAGE_BYTES } else { self.size.bytes() };
-        let mut page = BytesMut::with_capacity(self.capacity(bytes));
+    fn is_done(&self) -> bool {
+        self.page.is_empty() && self.pieces.is_empty()
+    }
+
+    /// Reads pages until the queue is full, or another read needs the thread. So a fast client costs no switch of threads.
+    fn fill(&mut self, queue: &mpsc::Sender<Bytes>) -> Result<(), Error> {
+        let start = self.unread;
+        while self.page.is_empty()
+            && !self.pieces.is_empty()
+            && let Ok(permit) = queue.try_reserve()
+        {
+            let page = self.read()?;
+            if page.len() <= PAGE_BYTES {
+                permit.send(page);
+            } else {
+                drop(permit);
+                self.page = page;
+                self.queue_rest(queue);
+            }
+            if start - self.unread >= QUEUED_FRAMES * PAGE_BYTES
+                && self.memory.budget().has_waiting_reads()
+            {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Queues as much of a long page as there is room for.
+    fn queue_rest(&mut self, queue: &mpsc::Sender<Bytes>) {
+        while !self.page.is_empty()
+            && let Ok(permit) = queue.try_reserve()
+        {
+            let frame = match self.page.len() > PAGE_BYTES {
+                true => self.page.split_to(PAGE_BYTES),
+                false => take(&mut self.page),
+            };
+            // A slice would keep the whole page while it waits in a send buffer.
+            permit.send(Bytes::copy_from_slice(&frame));
+        }
+    }
+
+    fn read(&mut self) -> Result<Bytes, Error> {
+        let (started, bytes) = (Instant::now(), self.page_bytes);
+        let mut page = BytesMut::with_capacity(self.unread.min(bytes));
         while let Some(piece) = self.pieces.front_mut() {
+            if !page.is_empty() && piece.longest_part() > bytes.saturating_sub(page.len()) {
+                break;
+            }
             match piece {
                 Piece::Encoded(encoded) => page.extend_from_slice(encoded),
                 Piece::KeyValues(range) => {
@@ -247,11 +221,7 @@ impl Pages {
             let cost = Cost { requests: 0, bytes: page.len() as u64 };
             self.memory.budget().charge_cost(self.memory.client(), key, cost);
         }
-        self.page = match larger {
-            Some(_memory) => Bytes::from_owner(ReservedPage { page, _memory }),
-            None => page.freeze(),
-        };
         self.read_time.took += started.elapsed();
-        Ok(())
+        Ok(page.freeze())
     }
 }

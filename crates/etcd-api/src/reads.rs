@@ -88,13 +88,15 @@ pub(crate) fn timed<T>(
 
 /// Whether a range returns keys in their order, without a filter.
 pub(crate) fn is_plain(request: &RangeRequest) -> bool {
-    let is_key_order = request.sort_target == SortTarget::Key as i32
-        && request.sort_order != SortOrder::Descend as i32;
     let is_filtered = request.min_mod_revision != 0
         || request.max_mod_revision != 0
         || request.min_create_revision != 0
         || request.max_create_revision != 0;
-    is_key_order && !is_filtered
+    is_key_order(request) && !is_filtered
+}
+
+pub(crate) fn is_key_order(request: &RangeRequest) -> bool {
+    request.sort_target == SortTarget::Key as i32 && request.sort_order != SortOrder::Descend as i32
 }
 
 /// Whether ranges have few keys and bytes together. Reads only the index.

@@ -57,20 +57,32 @@ impl Cursor {
         limit: usize,
         mut found: impl FnMut(&[u8], KeyState),
     ) -> Result<(), Error> {
+        self.step_filtered(store, limit, |key, state| {
+            found(key, state);
+            true
+        })
+    }
+
+    /// Like [`Cursor::step`], but only the keys that `accept` returns true for count against `limit`.
+    pub(crate) fn step_filtered(
+        &mut self,
+        store: &Store,
+        limit: usize,
+        mut accept: impl FnMut(&[u8], KeyState) -> bool,
+    ) -> Result<(), Error> {
         let Some(from) = self.next.take() else { return Ok(()) };
         let index = store.index.read();
         // A compaction raises the compact revision before it removes anything from the index.
         store.check_readable(self.revision)?;
-        let (mut visited, mut live) = (0, 0);
+        let (mut visited, mut accepted) = (0, 0);
         index.walk(&self.range, &from, |key, history| {
-            if visited == STEP_KEYS || live == limit {
+            if visited == STEP_KEYS || accepted == limit {
                 self.next = Some(key.to_vec());
                 return ControlFlow::Break(());
             }
             visited += 1;
             if let Some(state) = history.at(self.revision) {
-                live += 1;
-                found(key, state);
+                accepted += usize::from(accept(key, state));
             }
             ControlFlow::Continue(())
         });

@@ -42,12 +42,17 @@ pub fn field_bytes(record_bytes: usize) -> usize {
 
 /// Appends the header of a field with a key-value of `record_bytes`.
 pub fn put_field_header(record_bytes: usize, target: &mut impl BufMut) {
+    put_header(KVS, record_bytes, target);
+}
+
+/// Like [`put_field_header`], for any field number below 16.
+pub(crate) fn put_header(field_number: u32, record_bytes: usize, target: &mut impl BufMut) {
     // Most lengths take two bytes, and one write is cheaper than three.
     if let 0x80..0x4000 = record_bytes {
-        let key = (KVS << 3 | WireType::LengthDelimited as u32) as u8;
+        let key = (field_number << 3 | WireType::LengthDelimited as u32) as u8;
         return target.put_slice(&[key, record_bytes as u8 | 0x80, (record_bytes >> 7) as u8]);
     }
-    encode_key(KVS, WireType::LengthDelimited, target);
+    encode_key(field_number, WireType::LengthDelimited, target);
     encode_varint(record_bytes as u64, target);
 }
 

@@ -3,10 +3,13 @@
 use etcd_storage::FrozenRevisions;
 
 use crate::cursor::Cursor;
-use crate::frozen_range::FrozenRange;
+use crate::frozen_fetch::visit;
+use crate::frozen_range::{FrozenRange, stripped};
+use crate::index::KeyState;
 use crate::indexed_keys::IndexedKeys;
 use crate::query::{Content, RangeQuery, RangeResult, SortOrder, SortTarget};
 use crate::reader::Reader;
+use crate::record::{self, Record};
 use crate::record_list::{RecordList, RecordRef};
 use crate::value_sort::sort_by_value;
 use crate::{Error, Mvcc};
@@ -31,13 +34,49 @@ impl Selection {
     pub fn measure(self, rows: FrozenRevisions) -> Result<RangeResult<FrozenRange>, Error> {
         let Selection { query, mut records, more, count, revision } = self;
         if query.sort_target == SortTarget::Value {
-            let mut sorted = std::mem::take(&mut records).take(usize::MAX);
+            let mut sorted = records.take_while(|_| true)?;
             sort_by_value(&rows, query.sort_order, &mut sorted)?;
-            records = sorted.into_iter().take(query.limit()).collect();
+            sorted.truncate(query.limit());
+            if query.content != Content::Full {
+                measure_without_values(&rows, &query, &mut sorted)?;
+            }
+            records = RecordList::default();
+            records.extend(sorted);
         }
-        let kvs = FrozenRange::measure(rows, &query, records)?;
-        Ok(RangeResult { kvs, count, more, revision })
+        records.spill_to(rows.spill());
+        Ok(RangeResult {
+            kvs: FrozenRange::new(rows, &query, None, records),
+            count,
+            more,
+            revision,
+        })
     }
+}
+
+/// Reads the records, as these lengths include leases that the index may not have.
+fn measure_without_values(
+    rows: &FrozenRevisions,
+    query: &RangeQuery,
+    records: &mut [RecordRef],
+) -> Result<(), Error> {
+    let wanted = records.iter_mut().map(|record| (record.revision(), record)).collect();
+    visit(rows, wanted, |revision, stored, record| {
+        let stripped = stripped(query, revision, stored)?;
+        **record = record.with_len(stripped.as_deref().unwrap_or(stored).len());
+        Ok(())
+    })
+}
+
+/// The record of a key, with its length in the result of `query` as far as the index knows it.
+#[inline]
+fn record_ref(query: &RangeQuery, key: &[u8], state: &KeyState) -> RecordRef {
+    if !query.is_index_only() {
+        return RecordRef::of(state);
+    }
+    let KeyState { revision, create_revision, version, .. } = *state;
+    let returned =
+        Record { key, create_revision, mod_revision: revision.main, version, value: &[], lease: 0 };
+    RecordRef::of(state).with_len(record::encoded_len(&returned) as usize)
 }
 
 impl Mvcc {
@@ -52,11 +91,16 @@ impl Mvcc {
             return reader.frozen_range(query);
         }
         let (rows, at) = (self.store.freeze(), reader.resolve(query.revision)?);
-        let RangeResult { count, revision, .. } = reader.result(reader.count(&query.range(), at)?);
+        let Selection { records, more, count, revision, .. } =
+            reader.select_into(RecordList::spilling(rows.spill()), query)?;
         let index =
             IndexedKeys { store: self.store.clone(), cursor: Cursor::new(query.range(), at) };
-        let kvs = FrozenRange::measure_keys(rows, query, index)?;
-        Ok(RangeResult { more: kvs.keys as i64 != count, kvs, count, revision })
+        Ok(RangeResult {
+            kvs: FrozenRange::new(rows, query, Some(index), records),
+            count,
+            more,
+            revision,
+        })
     }
 }
 
@@ -68,41 +112,61 @@ impl Reader<'_> {
     /// As [`Reader::range`].
     pub fn frozen_range(&self, query: &RangeQuery) -> Result<RangeResult<FrozenRange>, Error> {
         let rows = self.store.freeze();
-        self.selection(query)?.measure(rows)
+        self.select_into(RecordList::spilling(rows.spill()), query)?.measure(rows)
     }
 
-    /// Finds the keys of a query in the index, and reads no record. The reader may be that of a
+    /// Finds the keys of a query in the index, and does no I/O. The reader may be that of a
     /// transaction.
     ///
     /// # Errors
     /// As [`Reader::range`].
     pub fn selection(&self, query: &RangeQuery) -> Result<Selection, Error> {
+        self.select_into(RecordList::default(), query)
+    }
+
+    fn select_into(&self, mut records: RecordList, query: &RangeQuery) -> Result<Selection, Error> {
         let at = self.resolve(query.revision)?;
         let RangeResult { count, revision, .. } = self.result(self.count(&query.range(), at)?);
         let mut cursor = Cursor::new(query.range(), at);
-        let (mut records, more) = if query.content == Content::CountOnly {
-            (RecordList::default(), false)
-        } else if query.is_plain() {
-            (self.record_list(&mut cursor, query.limit())?, count as u64 > query.limit() as u64)
+        let more = if query.content == Content::CountOnly {
+            false
+        } else if query.sort_target == SortTarget::Key && query.is_default_order() {
+            records = self.record_list(records, &mut cursor, query.limit(), query)?;
+            match query.is_bounded() {
+                true => !self.record_list(RecordList::default(), &mut cursor, 1, query)?.is_empty(),
+                false => count as u64 > query.limit() as u64,
+            }
         } else {
             let ranked = self.ranked(cursor, query)?;
             let more = ranked.len() > query.limit();
             let kept =
                 if query.sort_target == SortTarget::Value { usize::MAX } else { query.limit() };
-            (ranked.into_iter().take(kept).map(|(_, record)| record).collect(), more)
+            records.extend(ranked.into_iter().take(kept).map(|(_, record)| record));
+            more
         };
         records.shrink_to_fit();
         Ok(Selection { query: query.clone(), records, more, count, revision })
     }
 
-    /// The records of the next keys, at most `limit` of them.
+    /// Adds the records of the next keys within the bounds to a list, until that has `limit`.
     pub(crate) fn record_list(
         &self,
+        mut records: RecordList,
         cursor: &mut Cursor,
         limit: usize,
+        query: &RangeQuery,
     ) -> Result<RecordList, Error> {
-        let mut records = RecordList::default();
-        cursor.advance(self.store, limit, |state| records.push(RecordRef::of(&state)))?;
+        let mut step = Vec::new();
+        while !cursor.is_done() && records.keys < limit {
+            cursor.step_filtered(self.store, limit - records.keys, |key, state| {
+                let is_admitted = query.admits(state.revision.main, state.create_revision);
+                if is_admitted {
+                    step.push(record_ref(query, key, &state));
+                }
+                is_admitted
+            })?;
+            records.extend(step.drain(..));
+        }
         Ok(records)
     }
 
@@ -117,7 +181,7 @@ impl Reader<'_> {
         let sign = if query.sort_order == SortOrder::Descend { -1 } else { 1 };
         let mut found = Vec::new();
         while !cursor.is_done() && found.len() < limit {
-            cursor.step(self.store, limit - found.len(), |_, state| {
+            cursor.step(self.store, limit - found.len(), |key, state| {
                 let rank = match query.sort_target {
                     SortTarget::Key => found.len() as i64,
                     SortTarget::Version => state.version,
@@ -126,7 +190,7 @@ impl Reader<'_> {
                     SortTarget::Value => 0,
                 };
                 if query.admits(state.revision.main, state.create_revision) {
-                    found.push((sign * rank, RecordRef::of(&state)));
+                    found.push((sign * rank, record_ref(query, key, &state)));
                 }
             })?;
         }

@@ -2,35 +2,32 @@
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use etcd_storage::FrozenRevisions;
-use prost::encoding::{WireType, encode_key, encode_varint};
 
-use crate::fields::{Fields, KVS};
-use crate::frozen_fetch::visit;
+use crate::fields::{Fields, KVS, put_header};
+use crate::frozen_fetch::{PART_RECORDS, visit_in_parts};
 use crate::indexed_keys::IndexedKeys;
 use crate::query::{Content, RangeQuery};
 use crate::reader::parse;
 use crate::record::{Record, strip_value};
-use crate::record_list::{RecordList, RecordRef};
+use crate::record_list::RecordList;
 use crate::{Error, Revision, field_bytes};
 
-/// Records are read in this many parts to measure them without their values. Parts may share blocks
-/// of storage, so fewer parts read less, but each takes more memory.
-const MEASURED_PARTS: usize = 5;
-/// The least and the most records of such a part.
-const MIN_MEASURED_KEYS: usize = 16 << 10;
-const MAX_MEASURED_KEYS: usize = 1 << 20;
 /// The memory that a record takes while its page is filled, in lists and their sort.
-const FILLED_KEY_BYTES: usize = 64;
+const FILLED_KEY_BYTES: usize = 80;
 /// A page may have this many key-values, however long the average one is.
 const MIN_PAGE_KEYS: usize = 4096;
 /// Several records of up to this length share a block of storage.
 const SMALL_RECORD_BYTES: usize = 2 << 10;
+/// Each scattered record takes a read of its own, so threads share even a small page, in this many parts.
+const SCATTERED_PARTS: usize = 8;
+/// Fewer records are read in less time than a thread takes to start.
+const MIN_SCATTERED_PART_RECORDS: usize = 32;
 
 /// The number of the field `prev_kvs` of `DeleteRangeResponse`.
 const PREV_KVS: u32 = 3;
 
-/// The key-values of a result, which are read page by page as fields of a `RangeResponse`. It takes
-/// about five bytes for each key, and no compaction can make it fail.
+/// The key-values of a result, which are read page by page as fields of a `RangeResponse`. No compaction
+/// can make it fail. It keeps about five bytes for each key, and all but 64 KiB of them on disk if it can.
 #[derive(Debug)]
 pub struct FrozenRange {
     rows: FrozenRevisions,
@@ -44,51 +41,13 @@ pub struct FrozenRange {
     pub keys: usize,
     /// The length of all their fields.
     pub bytes: usize,
-    /// The length of the longest record that is read.
+    /// The length of the longest key-value.
     pub longest_bytes: usize,
 }
 
 impl FrozenRange {
-    /// Reads the records only if the query wants them without values, as the index has no such length.
-    pub(crate) fn measure(
-        rows: FrozenRevisions,
-        query: &RangeQuery,
-        mut records: RecordList,
-    ) -> Result<FrozenRange, Error> {
-        if query.content == Content::Full {
-            return Ok(FrozenRange::new(rows, query, None, records));
-        }
-        let part_keys =
-            records.keys.div_ceil(MEASURED_PARTS).clamp(MIN_MEASURED_KEYS, MAX_MEASURED_KEYS);
-        let mut measured = RecordList::default();
-        while !records.is_empty() {
-            let mut part = records.take(part_keys);
-            let wanted = part.iter_mut().map(|record| (record.revision(), record)).collect();
-            visit(&rows, wanted, |revision, stored, record| {
-                let stripped = stripped(query, revision, stored)?;
-                **record = record.with_len(stripped.as_deref().unwrap_or(stored).len());
-                Ok(())
-            })?;
-            part.into_iter().for_each(|record| measured.push(record));
-        }
-        let range = FrozenRange::new(rows, query, None, measured);
-        Ok(FrozenRange { longest_bytes: records.longest_bytes, ..range })
-    }
-
-    /// Measures a plain query without values, and reads only the index.
-    pub(crate) fn measure_keys(
-        rows: FrozenRevisions,
-        query: &RangeQuery,
-        index: IndexedKeys,
-    ) -> Result<FrozenRange, Error> {
-        let mut records = RecordList::default();
-        index.clone().read(query.limit(), |state, record| {
-            records.push(RecordRef::of(state).with_len(record.len()));
-        })?;
-        Ok(FrozenRange::new(rows, query, Some(index), records))
-    }
-
-    fn new(
+    /// The lengths in `unread` must be those of the key-values that `query` returns.
+    pub(crate) fn new(
         rows: FrozenRevisions,
         query: &RangeQuery,
         index: Option<IndexedKeys>,
@@ -142,16 +101,16 @@ impl FrozenRange {
         self.unread.is_empty()
     }
 
-    /// Appends the next fields, until `page` has at least `bytes` or none is left. A page also
+    /// Appends the next field, and more as long as `page` stays within `bytes`. A page also
     /// ends at a maximum number of key-values, which bounds the memory of the read.
     ///
     /// # Errors
     /// `Storage`, `Damaged` or `Missing`.
     pub fn fill(&mut self, page: &mut BytesMut, bytes: usize) -> Result<(), Error> {
-        let mut fields = self.next_fields(page, bytes);
+        let mut fields = self.next_fields(page, bytes)?;
         if let Some(mut index) = self.index.take() {
             let mut read = 0;
-            let result = index.read(fields.len(), |_, record| {
+            let result = index.read(fields.len(), |record| {
                 read += usize::from(self.put(record, fields[read].1));
             });
             if result.is_ok() && read == fields.len() {
@@ -159,7 +118,14 @@ impl FrozenRange {
                 return Ok(());
             }
         }
-        visit(&self.rows, fields, |revision, record, field| {
+        let part_records = match self.is_scattered {
+            true => fields
+                .len()
+                .div_ceil(SCATTERED_PARTS)
+                .clamp(MIN_SCATTERED_PART_RECORDS, PART_RECORDS),
+            false => PART_RECORDS,
+        };
+        visit_in_parts(&self.rows, fields, part_records, |revision, record, field| {
             match self
                 .put(stripped(&self.query, revision, record)?.as_deref().unwrap_or(record), field)
             {
@@ -186,8 +152,7 @@ impl FrozenRange {
     fn put(&self, record: &[u8], mut field: &mut [u8]) -> bool {
         let fits = field.len() == field_bytes(record.len());
         if fits {
-            encode_key(self.field_number, WireType::LengthDelimited, &mut field);
-            encode_varint(record.len() as u64, &mut field);
+            put_header(self.field_number, record.len(), &mut field);
             field.put_slice(record);
         }
         fits
@@ -198,25 +163,30 @@ impl FrozenRange {
         &mut self,
         page: &'p mut BytesMut,
         bytes: usize,
-    ) -> Vec<(Revision, &'p mut [u8])> {
-        let (start, mut end, max_keys) = (page.len(), page.len(), self.page_keys(bytes));
-        let mut lengths = Vec::with_capacity(max_keys);
-        while end < bytes
-            && lengths.len() < max_keys
-            && let Some(record) = self.unread.pop()
-        {
-            lengths.push((record.revision(), field_bytes(record.len())));
-            end += field_bytes(record.len());
-        }
+    ) -> Result<Vec<(Revision, &'p mut [u8])>, Error> {
+        let (start, mut end, mut keys_left) = (page.len(), page.len(), self.page_keys(bytes));
+        let records = self.unread.take_while(|record| {
+            let next_end = end + field_bytes(record.len());
+            let fits = end == start || (next_end <= bytes && keys_left > 0);
+            if fits {
+                (end, keys_left) = (next_end, keys_left - 1);
+            }
+            fits
+        })?;
         page.resize(end, 0);
         let mut rest = &mut page[start..];
-        let mut field = |len| rest.split_off_mut(..len).expect("the page has room for all");
-        lengths.into_iter().map(|(revision, len)| (revision, field(len))).collect()
+        let mut field =
+            |len| rest.split_off_mut(..field_bytes(len)).expect("the page has room for all");
+        Ok(records.into_iter().map(|record| (record.revision(), field(record.len()))).collect())
     }
 }
 
 /// The record without its value, if the query wants only keys.
-fn stripped(query: &RangeQuery, revision: Revision, record: &[u8]) -> Result<Option<Bytes>, Error> {
+pub(crate) fn stripped(
+    query: &RangeQuery,
+    revision: Revision,
+    record: &[u8],
+) -> Result<Option<Bytes>, Error> {
     if query.content == Content::Full {
         return Ok(None);
     }

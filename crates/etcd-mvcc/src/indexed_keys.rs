@@ -19,11 +19,7 @@ impl IndexedKeys {
     ///
     /// # Errors
     /// `Compacted` if the revision of the cursor was compacted meanwhile.
-    pub(crate) fn read(
-        &mut self,
-        limit: usize,
-        mut take: impl FnMut(&KeyState, &[u8]),
-    ) -> Result<(), Error> {
+    pub(crate) fn read(&mut self, limit: usize, mut take: impl FnMut(&[u8])) -> Result<(), Error> {
         let (mut read, mut encoded) = (0, Vec::new());
         while !self.cursor.is_done() && read < limit {
             self.cursor.step(&self.store, limit - read, |key, state| {
@@ -31,7 +27,7 @@ impl IndexedKeys {
                 encoded.clear();
                 let main = revision.main;
                 record::encode_without_value(key, create_revision, main, version, &mut encoded);
-                take(&state, &encoded);
+                take(&encoded);
                 read += 1;
             })?;
         }

@@ -1,5 +1,6 @@
 //! Runs long reads, of storage or of sorted runs, on several threads.
 
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::{Builder, available_parallelism, scope};
 
@@ -7,6 +8,9 @@ use crate::Error;
 
 /// The number of helper threads in the whole process.
 static HELPERS: AtomicUsize = AtomicUsize::new(0);
+/// Their greatest number. It is computed once, since that reads the files of the cgroup.
+static MAX_HELPERS: LazyLock<usize> =
+    LazyLock::new(|| available_parallelism().map_or(0, |all| all.get() - 1));
 
 /// Reads all parts, and returns the results in any order. The calling thread starts helper threads,
 /// of which the process has at most one per additional processor. So the number of threads stays
@@ -55,8 +59,7 @@ struct HelperPermit;
 impl HelperPermit {
     /// Returns `None` if all permits are taken. There is one per additional processor.
     fn acquire() -> Option<HelperPermit> {
-        let limit = available_parallelism().map_or(0, |all| all.get() - 1);
-        let more = |helpers: usize| (helpers < limit).then_some(helpers + 1);
+        let more = |helpers: usize| (helpers < *MAX_HELPERS).then_some(helpers + 1);
         HELPERS.fetch_update(Ordering::Relaxed, Ordering::Relaxed, more).ok().map(|_| HelperPermit)
     }
 }

@@ -8,6 +8,7 @@ use crate::fields::Fields;
 use crate::frozen_range::FrozenRange;
 use crate::query::{Content, RangeQuery};
 use crate::reader::Reader;
+use crate::record_list::RecordList;
 use crate::store::Store;
 
 /// The least memory that a key-value takes while its page is read.
@@ -111,8 +112,13 @@ impl RangePages {
     pub fn next_frozen(&mut self, limit: usize) -> Result<FrozenRange, Error> {
         let reader = Reader::new(&self.store);
         let rows = self.store.freeze();
-        let records = reader.record_list(&mut self.cursor, limit.max(1).min(self.left))?;
+        let records = reader.record_list(
+            RecordList::spilling(rows.spill()),
+            &mut self.cursor,
+            limit.max(1).min(self.left),
+            &self.query,
+        )?;
         self.left -= records.keys;
-        FrozenRange::measure(rows, &self.query, records)
+        Ok(FrozenRange::new(rows, &self.query, None, records))
     }
 }

@@ -1,11 +1,11 @@
 //! The table of revisions at one moment, for reads that last as long as a client takes.
 
-use std::ops::Range;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use crate::generation::Generation;
 use crate::revisions::Contents;
-use crate::{Error, Seek};
+use crate::{Error, Spill};
 
 /// [`Table::Key`](crate::Table::Key) as it was. Its rows stay on disk until this is dropped.
 #[derive(Clone)]
@@ -25,12 +25,18 @@ impl FrozenRevisions {
         FrozenRevisions { contents: generation.revisions.contents(), generation }
     }
 
-    /// Scans like [`Storage::scan_with_seeks`](crate::Storage::scan_with_seeks).
-    pub fn scan(
+    /// Temporary space on the same disk.
+    pub fn spill(&self) -> Spill {
+        self.generation.spill.clone()
+    }
+
+    /// Passes the index and the value of each key to `visit`, until that breaks or a row is missing. Returns the
+    /// number of calls. The keys must be distinct and ascending.
+    pub fn look_up<const N: usize>(
         &self,
-        range: Range<&[u8]>,
-        visit: impl FnMut(&[u8], &[u8]) -> Seek,
-    ) -> Result<(), Error> {
-        self.generation.record_damage(self.contents.scan(range, visit))
+        keys: &[[u8; N]],
+        visit: impl FnMut(usize, &[u8]) -> ControlFlow<()>,
+    ) -> Result<usize, Error> {
+        self.generation.record_damage(self.contents.look_up_sorted(keys, visit))
     }
 }

@@ -20,6 +20,7 @@ use crate::revisions::{
     Appender, Contents, IndexedFile, ReclaimPolicy, Replacement, Revisions, RowLocation,
 };
 use crate::sizes::InUse;
+use crate::spill::Spill;
 use crate::{Batch, Error, Sizes, StateMetrics, StorageOptions};
 
 /// A flush is due when the memtable holds `write_buffer_bytes`. At this multiple of that size,
@@ -53,6 +54,7 @@ pub(crate) struct Generation {
     pub(crate) db: DB,
     pub(crate) revisions: Arc<Revisions>,
     pub(crate) pauses: Arc<Mutex<Pauses>>,
+    pub(crate) spill: Spill,
     removal: RemovalOnDrop,
     in_use: InUse,
     /// Held during a sync or a flush.
@@ -184,6 +186,7 @@ impl Generation {
             db,
             revisions,
             pauses: Arc::default(),
+            spill: Spill::new(path),
             removal,
             flushing: Mutex::default(),
             failure: OnceLock::new(),

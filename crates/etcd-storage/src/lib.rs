@@ -12,6 +12,7 @@
 
 mod error;
 mod free_space;
+mod spill;
 mod conversion_pause;
 mod metrics;
 mod engine_stats;
@@ -46,6 +47,7 @@ pub use options::StorageOptions;
 pub use revisions::{RowSummary, Summarizer};
 pub use scan::Seek;
 pub use sizes::Sizes;
+pub use spill::{Spill, SpilledChunk};
 pub use state::Storage;
 pub use summaries::Summaries;
 pub use table::{Table, TableId};

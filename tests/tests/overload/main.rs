@@ -7,4 +7,5 @@ mod raw_floods;
 mod tenants;
 mod floods;
 mod paging;
+mod response_memory;
 mod limits;

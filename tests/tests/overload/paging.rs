@@ -99,28 +99,25 @@ fn a_slow_list_takes_little_memory_and_outlives_a_compaction() {
     let revision = client.put("other", "").expect("a put");
     client.compact(pb::CompactionRequest { revision, physical: true }).expect("a compaction");
     client.defragment().expect("a defragmentation");
-    assert!((1.0..3e6).contains(&used(&member, "lists")));
+    assert!((1.0..1e6).contains(&used(&member, "lists")));
     let body = runtime.block_on(list.into_body().collect()).expect("a body").to_bytes();
     assert!(pb::RangeResponse::decode(body.slice(5..)).expect("a response") == expected);
 }
 
 #[test]
-fn a_list_needs_less_than_a_megabyte() {
+fn values_that_are_longer_than_a_page_arrive_whole() {
     if !server_is_ours() {
         return;
     }
     let fixture = Fixture::new();
-    let member = fixture.start(&["--memory-limit=700MiB", "--stalled-client-timeout=0"]);
-    let runtime = Runtime::new().expect("threads");
-    fill(&member.client(), KEYS, VALUE_BYTES);
-    let list = Call::grpc(&member.client_url, "KV/Range", &everything());
-    let open = || runtime.block_on(list.clone().open());
-    // The first ones take the memory that is spare.
-    let _first: Vec<_> = (0..40).map(|_| open()).collect();
-    let before = used(&member, "lists");
-    let _last = open();
-    let needed = used(&member, "lists") - before;
-    assert!((1.0..1e6).contains(&needed), "{needed} bytes");
+    let member = fixture.start(TIGHT);
+    let lengths = [1_400_000, 0, 65_500, 65_536, 3, 131_072, 300_000, 40_000, 40_000, 700_000];
+    let values = Vec::from_iter(lengths.iter().zip(0_u8..).map(|(len, byte)| vec![byte; *len]));
+    for (number, value) in values.iter().enumerate() {
+        member.client().txn(txn([put(&format!("k/{number}"), value.clone())])).expect("a put");
+    }
+    let kvs = member.client().range(everything()).expect("a range").kvs;
+    assert!(kvs.into_iter().map(|kv| kv.value).eq(values));
 }
 
 #[test]
@@ -133,7 +130,7 @@ fn a_large_list_is_paged_however_much_memory_there_is_and_logged_at_its_end() {
     let runtime = Runtime::new().expect("threads");
     fill(&member.client(), KEYS, VALUE_BYTES);
     let list = runtime.block_on(Call::grpc(&member.client_url, "KV/Range", &everything()).open());
-    assert!((1.0..8e6).contains(&used(&member, "lists")));
+    assert!((1.0..1e6).contains(&used(&member, "lists")));
     // The time of the read includes that of its pages, so it is logged at the end.
     let logged = format!("range_response_count:{KEYS} ");
     assert!(!member.process().lines().iter().any(|line| line.contains(&logged)));
@@ -170,11 +167,11 @@ fn a_list_of_scattered_small_records_has_large_pages_only_if_memory_is_spare() {
         held
     };
     let spare = list(&member);
-    assert!((6e6..12e6).contains(&spare), "{spare} bytes");
+    assert!((5e6..7e6).contains(&spare), "{spare} bytes");
     member.stop(Signal::TERM);
     member.set_flag("--memory-limit", "128MiB");
     member.start_serving();
-    assert!((1.0..3e6).contains(&list(&member)));
+    assert!((1.0..1e6).contains(&list(&member)));
 }
 
 fn delete_returning(key: &'static str, range_end: &'static str) -> pb::DeleteRangeRequest {
@@ -245,7 +242,7 @@ fn a_slow_reader_of_deleted_values_takes_little_memory_and_outlives_a_compaction
         let revision = client.put("other", "").expect("a put");
         client.compact(pb::CompactionRequest { revision, physical: true }).expect("a compaction");
         client.defragment().expect("a defragmentation");
-        assert!((1.0..3e6).contains(&used(&member, "lists")));
+        assert!((1.0..1e6).contains(&used(&member, "lists")));
         let body = runtime.block_on(call.into_body().collect()).expect("a body").to_bytes();
         let deleted = if is_txn {
             let mut response = pb::TxnResponse::decode(body.slice(5..)).expect("a response");

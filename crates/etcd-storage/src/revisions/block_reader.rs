@@ -7,7 +7,7 @@ use super::indexed_file::IndexedFile;
 use crate::Error;
 
 /// The longest read, unless a single block is longer.
-const READ_BYTES: u32 = 64 << 10;
+pub(super) const READ_BYTES: u32 = 64 << 10;
 
 /// Capacity that is kept for the thread's next read.
 const KEPT_CAPACITY: usize = 256 << 10;
@@ -68,7 +68,9 @@ impl BlockReader {
             } else {
                 end - start
             };
-            self.load(file, block)?;
+            let fits = |last: &usize| file.block_end(*last) - start <= self.readahead;
+            let last = (block + 1..file.blocks.len()).take_while(fits).last().unwrap_or(block);
+            self.load(file, block, last)?;
         }
         self.block = block;
         let at = (start - self.offset) as usize;
@@ -76,11 +78,14 @@ impl BlockReader {
         file.file.verify_block(bytes, start).map(|_| bytes)
     }
 
-    /// Reads a block, and as many of those after it as fit into `readahead`.
-    fn load(&mut self, file: &IndexedFile, block: usize) -> Result<(), Error> {
-        let start = file.blocks[block].offset;
-        let fits = |last: &usize| file.block_end(*last) - start <= self.readahead;
-        let last = (block + 1..file.blocks.len()).take_while(fits).last().unwrap_or(block);
+    /// Reads the blocks from `first` to `last` into the buffer.
+    pub(super) fn load(
+        &mut self,
+        file: &IndexedFile,
+        first: usize,
+        last: usize,
+    ) -> Result<(), Error> {
+        let start = file.blocks[first].offset;
         let len = (file.block_end(last) - start) as usize;
         if self.bytes.len() < len {
             self.bytes.resize(len, 0);

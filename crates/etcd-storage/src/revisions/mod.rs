@@ -24,6 +24,7 @@ mod block_reader;
 mod block_cache;
 mod contents;
 mod scan;
+mod sorted_lookup;
 mod crc_combine;
 mod summary;
 mod conversion;
