@@ -20,10 +20,18 @@ fn command(number: usize) -> Bytes {
     Bytes::from(format!("command {number}"))
 }
 
+/// An election leaves the outcome of a forwarded proposal unknown, so a busy machine must not cause one.
+async fn start_with_stable_leader() -> (Cluster, Vec<Member>) {
+    let mut cluster = Cluster::of(3).await;
+    cluster.election_timeout = Duration::from_secs(5);
+    let members = cluster.start_all().await;
+    leader(&members).await;
+    (cluster, members)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_proposed_anywhere_is_applied_everywhere_in_one_order() {
-    let cluster = Cluster::of(3).await;
-    let members = cluster.start_all().await;
+    let (_cluster, members) = start_with_stable_leader().await;
     let mut replies = Vec::new();
     for number in 0..30 {
         let member = &members[number % 3];
@@ -42,8 +50,7 @@ async fn a_command_proposed_anywhere_is_applied_everywhere_in_one_order() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_callers_at_once_each_get_the_reply_to_their_own_command() {
-    let cluster = Cluster::of(3).await;
-    let members = cluster.start_all().await;
+    let (_cluster, members) = start_with_stable_leader().await;
     let mut callers = tokio::task::JoinSet::new();
     for number in 0..2000 {
         let raft = members[number % 3].raft.clone();
@@ -66,8 +73,7 @@ async fn many_callers_at_once_each_get_the_reply_to_their_own_command() {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_command_comes_between_a_state_and_the_commands_built_from_it() {
     const OTHERS: usize = 600;
-    let cluster = Cluster::of(3).await;
-    let members = cluster.start_all().await;
+    let (_cluster, members) = start_with_stable_leader().await;
     let at = leader(&members).await;
     let mut callers = tokio::task::JoinSet::new();
     for number in 0..OTHERS {
