@@ -432,6 +432,10 @@ impl StateMachine for Applier {
         command.is_ok_and(|(_, command)| command.cost() > 0)
     }
 
+    fn may_overtake(command: &[u8]) -> bool {
+        crate::overtaking::may_overtake(command)
+    }
+
     fn members(&self) -> Members {
         self.cluster.members.clone()
     }

@@ -22,6 +22,7 @@ mod version;
 mod metrics;
 mod cost;
 mod brief;
+mod overtaking;
 mod alarms;
 mod downgrade;
 mod cluster;

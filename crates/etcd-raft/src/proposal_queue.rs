@@ -8,6 +8,12 @@ use etcd_proto::raftpb::Proposal;
 const PROPOSALS_MAX: usize = 16 << 10;
 /// The most bytes of their commands.
 const BYTES_MAX: usize = 256 << 20;
+/// A queue with more bytes is long: it takes several round trips to commit.
+const LONG_QUEUE_BYTES: usize = 2 << 20;
+/// A command below this size may overtake larger ones in a long queue.
+const SMALL_COMMAND_BYTES: usize = 4 << 10;
+/// Small commands add about this many bytes to a batch.
+const OVERTAKING_BYTES: usize = 64 << 10;
 
 /// Proposals in the order of their arrival.
 #[derive(Default)]
@@ -29,6 +35,11 @@ impl ProposalQueue {
     /// Whether no more proposals may wait for a leader.
     pub(crate) fn is_full(&self) -> bool {
         self.proposals.len() >= PROPOSALS_MAX || self.bytes >= BYTES_MAX
+    }
+
+    /// Whether small commands overtake larger ones.
+    pub(crate) fn is_long(&self) -> bool {
+        self.bytes > LONG_QUEUE_BYTES
     }
 
     pub(crate) fn push(&mut self, proposal: Proposal) {
@@ -54,6 +65,29 @@ impl ProposalQueue {
         {
             taken_bytes += next.command.len();
             taken.extend(self.proposals.pop_front());
+        }
+        self.bytes -= taken_bytes;
+        taken
+    }
+
+    /// Takes up to `count` small commands that may overtake others, if the queue is long.
+    pub(crate) fn take_small(
+        &mut self,
+        count: usize,
+        may_overtake: impl Fn(&[u8]) -> bool,
+    ) -> Vec<Proposal> {
+        let (mut taken, mut taken_bytes, mut at) = (Vec::new(), 0, 0);
+        while self.is_long()
+            && taken.len() < count
+            && taken_bytes < OVERTAKING_BYTES
+            && let Some(next) = self.proposals.get(at)
+        {
+            if next.command.len() < SMALL_COMMAND_BYTES && may_overtake(&next.command) {
+                taken_bytes += next.command.len();
+                taken.extend(self.proposals.remove(at));
+            } else {
+                at += 1;
+            }
         }
         self.bytes -= taken_bytes;
         taken
@@ -95,6 +129,20 @@ mod tests {
         assert_eq!(ids(&queue.extract(|proposal| proposal.id == 3)), [3]);
         assert_eq!(ids(&queue.take(2, 9)), [1, 4]);
         assert_eq!((queue.len(), queue.bytes), (1, 0));
+    }
+
+    #[test]
+    fn some_small_commands_overtake_a_long_queue_in_their_order() {
+        let mut queue = ProposalQueue::default();
+        (0..4).for_each(|id| queue.push(proposal(id, 1 << 20)));
+        (100..200).for_each(|id| queue.push(proposal(id, 2 << 10)));
+        assert!(queue.take_small(99, |_| false).is_empty());
+        assert_eq!(ids(&queue.take_small(2, |_| true)), [100, 101]);
+        assert_eq!(ids(&queue.take_small(99, |_| true)), Vec::from_iter(102..134));
+        assert_eq!(ids(&queue.take(99, 3 << 20)), [0, 1, 2]);
+        assert!(queue.take_small(99, |_| true).is_empty(), "the queue is short");
+        assert_eq!(ids(&queue.take(99, 2 << 20)), [vec![3], (134..200).collect()].concat());
+        assert_eq!(queue.bytes, 0);
     }
 
     #[test]

@@ -28,9 +28,9 @@ use crate::tasks::Tasks;
 use crate::waiters::Waiters;
 use crate::{Position, ProposeError, StateMachine};
 
-/// The most commands of a log entry.
+/// A batch with this many commands is full.
 const BATCH_COMMANDS: usize = 512;
-/// The most bytes of a log entry's commands, unless a single one is larger.
+/// So is a batch whose commands have this many bytes.
 const BATCH_BYTES: usize = 512 << 10;
 /// Submissions that wait to be batched. More callers wait for room in the queue.
 const QUEUE: usize = 16 << 10;
@@ -82,6 +82,8 @@ pub(crate) struct Proposer<M: StateMachine> {
     /// Commands of callers on this member.
     local: ProposalQueue,
     forwarded: VecDeque<(Vec<Proposal>, oneshot::Sender<ForwardResult>)>,
+    /// Alternates with each entry, so that neither local nor forwarded commands can fill all entries.
+    takes_forwarded_first: bool,
     state_proposals: VecDeque<StateProposal>,
     /// The commands of a [`StateProposal`] are in flight. No other command may follow before they are applied.
     is_state_proposal_in_flight: bool,
@@ -89,6 +91,27 @@ pub(crate) struct Proposer<M: StateMachine> {
     /// Invariant: it has the batches of `in_flight`.
     window: BatchWindow,
     retry_at: Option<Instant>,
+}
+
+/// The commands of the leader's next log entry.
+#[derive(Default)]
+struct Batch {
+    proposals: Vec<Proposal>,
+    bytes: usize,
+}
+
+impl Batch {
+    fn is_full(&self) -> bool {
+        self.proposals.len() >= BATCH_COMMANDS || self.bytes >= BATCH_BYTES
+    }
+
+    fn extend(&mut self, proposals: Vec<Proposal>) {
+        self.bytes += proposals.iter().map(|proposal| proposal.command.len()).sum::<usize>();
+        match self.proposals.is_empty() {
+            true => self.proposals = proposals,
+            false => self.proposals.extend(proposals),
+        }
+    }
 }
 
 /// A batch that is no longer in flight.
@@ -131,6 +154,7 @@ impl<M: StateMachine> Proposer<M> {
             submissions,
             local: ProposalQueue::default(),
             forwarded: VecDeque::new(),
+            takes_forwarded_first: false,
             state_proposals: VecDeque::new(),
             is_state_proposal_in_flight: false,
             in_flight: FuturesUnordered::new(),
@@ -149,9 +173,11 @@ impl<M: StateMachine> Proposer<M> {
             let retry_at = self.retry_at;
             let wants_window = waiting > 0 && self.state_proposals.is_empty();
             let wake_at = retry_at.or_else(|| wants_window.then(|| self.window.opens_at())?);
+            // A small command can overtake a long queue only after it has left the channel.
+            let max_waiting = if self.local.is_long() { QUEUE } else { BATCH_COMMANDS * 2 };
             tokio::select! {
                 count = self.submissions.recv_many(&mut received, BATCH_COMMANDS),
-                    if waiting < BATCH_COMMANDS * 2 || retry_at.is_some() => {
+                    if waiting < max_waiting || retry_at.is_some() => {
                     if count == 0 {
                         return;
                     }
@@ -230,19 +256,18 @@ impl<M: StateMachine> Proposer<M> {
         if self.disk_spaces.own() != DiskSpace::Enough {
             self.reject_for_disk_space();
         }
-        let (local, mut batch) = self.take_local();
-        let mut bytes = batch.iter().map(|proposal| proposal.command.len()).sum::<usize>();
-        let mut forwarded = Vec::new();
-        while bytes < BATCH_BYTES && batch.len() < BATCH_COMMANDS {
-            let Some((proposals, result)) = self.forwarded.pop_front() else { break };
-            bytes += proposals.iter().map(|proposal| proposal.command.len()).sum::<usize>();
-            batch.extend(proposals);
-            forwarded.push(result);
+        let (mut batch, mut forwarded) = (Batch::default(), Vec::new());
+        if self.takes_forwarded_first {
+            self.take_forwarded(&mut batch, &mut forwarded);
         }
-        if batch.is_empty() {
+        self.takes_forwarded_first = !self.takes_forwarded_first;
+        let local = if batch.is_full() { Vec::new() } else { self.take_local() };
+        batch.extend(local.clone());
+        self.take_forwarded(&mut batch, &mut forwarded);
+        if batch.proposals.is_empty() {
             return;
         }
-        let commands = encode(batch);
+        let commands = encode(batch.proposals);
         let raft = self.raft.clone();
         self.window.send();
         self.in_flight.push(Box::pin(async move {
@@ -315,14 +340,14 @@ impl<M: StateMachine> Proposer<M> {
 
     /// Forwards a batch to the leader.
     fn forward(&mut self, leader: &Leader, member: u64, urls: &[String]) {
-        let (local, batch) = self.take_local();
-        if batch.is_empty() {
+        let local = self.take_local();
+        if local.is_empty() {
             return;
         }
         let connection = self.peers.connection(member, urls, Purpose::Propose);
-        let applied = self.waiters.applied(batch[0].id);
-        let context = if batch.len() <= DEFERRABLE_COMMANDS { DEFERRABLE } else { b"" };
-        let entry = raftpb::Entry { data: encode(batch), ..raftpb::Entry::default() };
+        let applied = self.waiters.applied(local[0].id);
+        let context = if local.len() <= DEFERRABLE_COMMANDS { DEFERRABLE } else { b"" };
+        let entry = raftpb::Entry { data: encode(local.clone()), ..raftpb::Entry::default() };
         let message = Message {
             r#type: MessageType::MsgProp.into(),
             entries: vec![entry],
@@ -356,13 +381,26 @@ impl<M: StateMachine> Proposer<M> {
         }));
     }
 
-    /// Takes a batch of this member's commands: one copy to propose again if it is refused, one to send. They share
-    /// the bytes of the commands.
-    fn take_local(&mut self) -> (Vec<Proposal>, Vec<Proposal>) {
+    /// Takes a batch of this member's commands. The caller keeps them, to propose them again if they are refused.
+    fn take_local(&mut self) -> Vec<Proposal> {
         let mut local = self.local.take(BATCH_COMMANDS, BATCH_BYTES);
+        local.extend(self.local.take_small(BATCH_COMMANDS - local.len(), M::may_overtake));
         self.waiters.dispatch(&mut local, |proposal| proposal.id);
-        let batch = local.clone();
-        (local, batch)
+        local
+    }
+
+    /// Fills `batch` with batches of other members, and adds the senders of their results to `results`.
+    fn take_forwarded(
+        &mut self,
+        batch: &mut Batch,
+        results: &mut Vec<oneshot::Sender<ForwardResult>>,
+    ) {
+        while !batch.is_full()
+            && let Some((proposals, result)) = self.forwarded.pop_front()
+        {
+            batch.extend(proposals);
+            results.push(result);
+        }
     }
 
     fn finish(&mut self, finished: Finished) {

@@ -50,6 +50,15 @@ pub trait StateMachine: Send + Sync + 'static {
         true
     }
 
+    /// Whether a small command may enter the log before earlier proposals that wait in a long queue. By default none may.
+    fn may_overtake(command: &[u8]) -> bool
+    where
+        Self: Sized,
+    {
+        let _ = command;
+        false
+    }
+
     /// The members after the applied entries, with the removed ones, which other members refuse. Called at the start,
     /// and after entries that change the members. By default the members of the log, without removed ones.
     fn members(&self) -> Members {

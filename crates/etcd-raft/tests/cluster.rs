@@ -71,6 +71,35 @@ async fn many_callers_at_once_each_get_the_reply_to_their_own_command() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn full_batches_of_the_leader_do_not_starve_a_follower() {
+    // More than can be in flight, so some always wait.
+    const CALLERS: u64 = 64;
+    const ROUNDS: u64 = 8;
+    let (_cluster, members) = start_with_stable_leader().await;
+    let at = leader(&members).await;
+    let (full_batch, deadline) =
+        (Bytes::from(vec![0; (512 << 10) + 1]), Instant::now() + Duration::from_secs(600));
+    let (applied, mut first_applied) = mpsc::unbounded_channel();
+    let mut callers = tokio::task::JoinSet::new();
+    for _ in 0..CALLERS {
+        let (raft, command, applied) =
+            (members[at].raft.clone(), full_batch.clone(), applied.clone());
+        callers.spawn(async move {
+            for _ in 0..ROUNDS {
+                let _ = applied.send(raft.propose(command.clone(), deadline).await);
+            }
+        });
+    }
+    first_applied.recv().await.expect("a reply").expect("applied");
+    let earlier = members[(at + 1) % 3].raft.propose(command(0), deadline).await.expect("applied");
+    assert!(earlier < CALLERS * (ROUNDS - 1), "it followed {earlier} commands of the leader");
+    callers.shutdown().await;
+    for member in members {
+        member.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn no_command_comes_between_a_state_and_the_commands_built_from_it() {
     const OTHERS: usize = 600;
     let (_cluster, members) = start_with_stable_leader().await;

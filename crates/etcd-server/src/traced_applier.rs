@@ -55,6 +55,10 @@ impl StateMachine for TracedApplier {
         Applier::needs_disk_space(command)
     }
 
+    fn may_overtake(command: &[u8]) -> bool {
+        Applier::may_overtake(command)
+    }
+
     fn members(&self) -> Members {
         self.applier.members()
     }

@@ -1,0 +1,40 @@
+//! Tells from an encoded command whether it may enter the log before earlier proposals.
+
+use prost::encoding::decode_key;
+
+use crate::kind::Kind;
+
+/// Requests that wait together are concurrent, so any order of them is linearizable. But a member relies on the order
+/// of its commands for leases and roles: a renewal must reset a lease's checkpoint after that is applied.
+pub(crate) fn may_overtake(mut command: &[u8]) -> bool {
+    decode_key(&mut command).is_ok_and(|(field, _)| {
+        matches!(
+            Kind::of_field(field.into()),
+            Kind::Put | Kind::DeleteRange | Kind::Txn | Kind::Compaction | Kind::Alarm
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_proto::etcdserverpb::{InternalRaftRequest, RequestHeader};
+    use prost::Message as _;
+
+    use super::*;
+
+    #[test]
+    fn writes_overtake_but_commands_for_leases_and_roles_do_not() {
+        let check = |fill: fn(&mut InternalRaftRequest)| {
+            let header = Some(RequestHeader::default());
+            let mut command = InternalRaftRequest { header, ..InternalRaftRequest::default() };
+            fill(&mut command);
+            may_overtake(&command.encode_to_vec())
+        };
+        assert!(check(|command| _ = command.put.get_or_insert_default()));
+        assert!(check(|command| _ = command.txn.get_or_insert_default()));
+        assert!(!check(|command| _ = command.lease_checkpoint.get_or_insert_default()));
+        assert!(!check(|command| _ = command.lease_grant.get_or_insert_default()));
+        assert!(!check(|command| _ = command.auth_role_revoke_permission.get_or_insert_default()));
+        assert!(!may_overtake(b""));
+    }
+}
