@@ -14,7 +14,7 @@ use crate::long_response::{Contents, LongResponse};
 use crate::reads::{is_key_order, is_plain, max_keys, operations, timed};
 use crate::{Api, Error};
 
-/// What a read reserves before it knows its size. It covers the pages of most responses, which so queue only once.
+/// What a read reserves before it knows its size. That is enough for the pages of most responses, so they queue only once.
 pub(crate) const FIRST_BYTES: usize = 768 << 10;
 /// A result up to this length is read whole even while memory is tight.
 const SHORT_RESULT_BYTES: usize = 128 << 10;
@@ -22,9 +22,9 @@ const SHORT_RESULT_BYTES: usize = 128 << 10;
 pub(crate) const CLIENT_PAGE_BYTES: usize = 8 << 20;
 /// The most keys of such a result. Kubernetes asks for no larger pages.
 const CLIENT_PAGE_KEYS: usize = 10_000;
-/// The memory for each key while a range is selected and measured: in key order if the list cannot spill to
-/// disk, and sorted.
+/// The memory for each key while a range in key order is measured, in case its list cannot spill to disk.
 const PLAIN_KEY_BYTES: usize = 10;
+/// The memory for each key while a range is sorted.
 const SORTED_KEY_BYTES: usize = 80;
 /// A selection that needs more memory counts as a large read of its user.
 const LARGE_SELECTION_BYTES: usize = 4000 * SORTED_KEY_BYTES;

@@ -37,6 +37,10 @@ const INLINE_PREVIOUS: usize = 64;
 /// The maximum number of responses that are made in a row: polling for requests costs more than a
 /// response.
 const RESPONSES_AT_ONCE: usize = 16;
+/// The task yields after this many requests. A client may send a million at once, and many need no response.
+const REQUESTS_PER_YIELD: usize = 64;
+/// A progress request visits all watchers of its stream, and this many count as a further request.
+const WATCHERS_PER_REQUEST: usize = 256;
 /// The memory of a watcher, beside its keys.
 const WATCHER_BYTES: usize = 768;
 /// A stream may have this many watchers with short keys even if others have used up their pool.
@@ -58,6 +62,7 @@ pub(crate) struct WatchCall {
     stream: WatchStream,
     /// `None` when the client has closed its side. Its watchers go on.
     requests: Option<Streaming<WatchRequest>>,
+    requests_since_yield: usize,
     watchers: BTreeMap<i64, WatchOptions>,
     watcher_memory: Reservation,
     /// The length of the events since the last portion that was recorded.
@@ -117,6 +122,7 @@ impl WatchCall {
             client,
             stream,
             requests: Some(requests),
+            requests_since_yield: 0,
             watchers: BTreeMap::new(),
             steps: HashMap::new(),
             responses: VecDeque::new(),
@@ -164,11 +170,28 @@ impl WatchCall {
     }
 
     async fn execute(&mut self, request: WatchRequest) {
+        self.yield_in_burst(&request).await;
         let (started, before) = (Stopwatch::start(), self.responses.len());
         self.execute_request(request).await;
         if self.responses.len() > before {
             let metrics = self.api.metrics.requests();
             metrics.watch_control.record_duration(started.elapsed());
+        }
+    }
+
+    /// Lets other clients run between the requests of a burst.
+    async fn yield_in_burst(&mut self, request: &WatchRequest) {
+        self.requests_since_yield += match request.request_union {
+            Some(RequestUnion::ProgressRequest(_)) => {
+                1 + self.watchers.len() / WATCHERS_PER_REQUEST
+            }
+            _ => 1,
+        };
+        if self.requests_since_yield >= REQUESTS_PER_YIELD {
+            self.requests_since_yield = 0;
+            // The first yield may only end a frame of responses, after which hyper polls again at once.
+            tokio::task::yield_now().await;
+            tokio::task::yield_now().await;
         }
     }
 

@@ -329,3 +329,16 @@ async fn streams_end_when_the_member_stops() {
         (Code::Unavailable, "etcdserver: server stopped")
     );
 }
+
+#[tokio::test]
+async fn a_burst_of_requests_takes_more_than_one_poll() {
+    let harness = Harness::alone().await;
+    let mut client = Client::open(&harness).await;
+    client.create(on("a"));
+    // These have no responses, so flow control does not interrupt them.
+    (1..100).for_each(|unknown_id| client.cancel(unknown_id));
+    client.create(on("b"));
+    assert_eq!(client.text().await, "0 @1 created");
+    client.assert_no_response();
+    assert_eq!(client.text().await, "1 @1 created");
+}

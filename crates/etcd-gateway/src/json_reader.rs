@@ -20,6 +20,8 @@ const SMALL_BYTES: usize = 48 << 10;
 const INLINE_BYTES: usize = 32 << 10;
 /// How often a value is in memory, as JSON and as protobuf.
 const COPIES: usize = 2;
+/// The task yields after this many values, since one read may bring thousands.
+const VALUES_PER_YIELD: usize = 16;
 
 /// Reads JSON values from a body.
 pub(crate) struct JsonReader {
@@ -27,6 +29,7 @@ pub(crate) struct JsonReader {
     /// The maximum size of a value, in bytes.
     limit: usize,
     buffer: BytesMut,
+    values: usize,
     has_ended: bool,
     drops_body: bool,
     client: Client,
@@ -52,7 +55,16 @@ impl JsonReader {
     pub(crate) fn new(body: Body, limit: usize, budget: Budget, client: Client) -> JsonReader {
         let memory = budget.reservation(Pool::Requests, client.clone());
         let buffer = BytesMut::new();
-        JsonReader { body, limit, buffer, has_ended: false, drops_body: false, client, memory }
+        JsonReader {
+            body,
+            limit,
+            buffer,
+            values: 0,
+            has_ended: false,
+            drops_body: false,
+            client,
+            memory,
+        }
     }
 
     /// Discards what follows the first value. HTTP/2 would otherwise buffer it until the call ends.
@@ -62,6 +74,10 @@ impl JsonReader {
 
     /// Returns the next value, or `None` at the end of the body. Syntax errors have Go's messages.
     pub(crate) async fn next(&mut self) -> Result<Option<Value>, GatewayError> {
+        self.values += 1;
+        if self.values.is_multiple_of(VALUES_PER_YIELD) {
+            tokio::task::yield_now().await;
+        }
         let mut scanner = Scanner::new();
         let mut scanned = 0;
         if self.memory.bytes() > 0 {
@@ -261,6 +277,14 @@ mod tests {
         check("{}{\"a\":", &["{}"], Err("unexpected EOF")).await;
         let error = "invalid character 'x' looking for beginning of value";
         check("{} x", &["{}"], Err(error)).await;
+    }
+
+    #[tokio::test]
+    async fn a_burst_of_values_takes_more_than_one_poll() {
+        use futures_util::FutureExt as _;
+        let mut reading = pin!(read("{}".repeat(100).leak(), 200));
+        assert_eq!((&mut reading).now_or_never(), None);
+        assert_eq!(reading.await, (vec!["{}".to_owned(); 100], Ok(())));
     }
 
     #[tokio::test]

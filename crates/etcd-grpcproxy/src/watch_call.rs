@@ -27,6 +27,8 @@ const PROGRESS_TIMEOUT: Duration = Duration::from_secs(5);
 const PROGRESS_BACKOFF: Duration = Duration::from_secs(20);
 /// How much larger a fragment may be than a request, as at a member.
 const FRAGMENT_OVERHEAD_BYTES: usize = 512 << 10;
+/// The task yields after this many requests without a response, which flow control does not interrupt.
+const REQUESTS_PER_YIELD: usize = 64;
 
 struct WatchCall {
     factory: Arc<Watchers>,
@@ -72,6 +74,7 @@ pub(crate) fn serve(factory: Arc<Watchers>, caller: Caller, requests: Messages) 
 
 impl WatchCall {
     async fn next(&mut self) -> Result<WatchResponse, Status> {
+        let mut requests = 0_usize;
         loop {
             if let Some(response) = self.responses.pop_front() {
                 return Ok(response);
@@ -79,6 +82,10 @@ impl WatchCall {
             tokio::select! {
                 Some(request) = self.requests.next(), if self.creation.is_none() => {
                     self.execute(request.and_then(decode).map_err(convert_stream_status)?).await;
+                    requests += 1;
+                    if requests.is_multiple_of(REQUESTS_PER_YIELD) {
+                        tokio::task::yield_now().await;
+                    }
                 }
                 Some(creation) = OptionFuture::from(self.creation.as_mut()) => {
                     self.creation = None;
