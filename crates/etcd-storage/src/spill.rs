@@ -6,7 +6,7 @@ use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Once, Weak};
 
 use parking_lot::Mutex;
 use rustix::fs::{Mode, OFlags};
@@ -26,6 +26,7 @@ const TMPFS_MAGIC: rustix::fs::FsWord = 0x0102_1994;
 pub struct Spill {
     directory: Arc<Path>,
     file: Arc<Mutex<Weak<SpillFile>>>,
+    warning: Arc<Once>,
 }
 
 /// Bytes on disk. Dropping this frees their slot in the file.
@@ -57,30 +58,39 @@ impl Spill {
 
     /// Spills to the file system of `directory`.
     pub fn new(directory: &Path) -> Spill {
-        Spill { directory: directory.into(), file: Arc::default() }
+        Spill { directory: directory.into(), file: Arc::default(), warning: Arc::new(Once::new()) }
     }
 
     /// Writes a chunk, without a sync. Returns `None` if the caller has to keep it: the file is full, the disk
-    /// is short of space or fails, or the file system is tmpfs or lacks `O_TMPFILE`.
+    /// is short of space or fails, or the file system is tmpfs or lacks `O_TMPFILE`. The first failure is logged.
     ///
     /// # Panics
     /// If it is longer than [`Spill::CHUNK_BYTES`].
     pub fn write(&self, bytes: &[u8]) -> Option<SpilledChunk> {
         assert!(bytes.len() <= Spill::CHUNK_BYTES, "the chunk would overwrite the next one");
-        free_space::check(&self.directory, bytes.len() as u64, Reserve::Large).ok()?;
-        let file = self.file()?;
-        let slot = file.slots.lock().take()?;
-        let (len, checksum) = (bytes.len() as u32, crc32c::crc32c(bytes));
-        let chunk = SpilledChunk { file, slot, len, checksum };
-        chunk.file.file.write_all_at(bytes, chunk.offset()).ok()?;
-        Some(chunk)
+        let warn = |error: &io::Error| {
+            let path = self.directory.display();
+            tracing::warn!(%path, %error, "cannot spill to disk; long ranges take more memory");
+        };
+        self.try_write(bytes).inspect_err(|error| self.warning.call_once(|| warn(error))).ok()
     }
 
-    fn file(&self) -> Option<Arc<SpillFile>> {
+    fn try_write(&self, bytes: &[u8]) -> io::Result<SpilledChunk> {
+        free_space::check(&self.directory, bytes.len() as u64, Reserve::Large)
+            .map_err(io::Error::other)?;
+        let file = self.file()?;
+        let slot = file.slots.lock().take().ok_or(io::ErrorKind::FileTooLarge)?;
+        let (len, checksum) = (bytes.len() as u32, crc32c::crc32c(bytes));
+        let chunk = SpilledChunk { file, slot, len, checksum };
+        chunk.file.file.write_all_at(bytes, chunk.offset())?;
+        Ok(chunk)
+    }
+
+    fn file(&self) -> io::Result<Arc<SpillFile>> {
         let mut current = self.file.lock();
-        let file = current.upgrade().or_else(|| SpillFile::create(&self.directory))?;
+        let file = current.upgrade().map_or_else(|| SpillFile::create(&self.directory), Ok)?;
         *current = Arc::downgrade(&file);
-        Some(file)
+        Ok(file)
     }
 }
 
@@ -111,13 +121,13 @@ impl Drop for SpilledChunk {
 }
 
 impl SpillFile {
-    fn create(directory: &Path) -> Option<Arc<SpillFile>> {
-        if rustix::fs::statfs(directory).ok()?.f_type == TMPFS_MAGIC {
-            return None;
+    fn create(directory: &Path) -> io::Result<Arc<SpillFile>> {
+        if rustix::fs::statfs(directory)?.f_type == TMPFS_MAGIC {
+            return Err(io::Error::other("the directory is on tmpfs"));
         }
         let flags = OFlags::TMPFILE | OFlags::RDWR | OFlags::CLOEXEC | OFlags::EXCL;
-        let file = rustix::fs::open(directory, flags, Mode::RUSR | Mode::WUSR).ok()?.into();
-        Some(Arc::new(SpillFile { directory: directory.into(), file, slots: Mutex::default() }))
+        let file = rustix::fs::open(directory, flags, Mode::RUSR | Mode::WUSR)?.into();
+        Ok(Arc::new(SpillFile { directory: directory.into(), file, slots: Mutex::default() }))
     }
 }
 
@@ -182,7 +192,7 @@ mod tests {
         let mounts = std::fs::read_to_string("/proc/mounts").expect("the mounts");
         let tmpfs = mounts.contains(" /dev/shm tmpfs ").then_some("/dev/shm");
         for directory in tmpfs.into_iter().chain(["/dev/null/missing"]) {
-            assert!(SpillFile::create(Path::new(directory)).is_none(), "{directory}");
+            assert!(SpillFile::create(Path::new(directory)).is_err(), "{directory}");
         }
     }
 }
