@@ -117,9 +117,7 @@ impl Limits {
             .max_local_error_reset_streams(MAX_CANCELLED_REQUESTS);
         if !self.admission.is_for_peers() {
             let budget = &self.admission.budget;
-            // This also bounds the headers of a request.
-            http.http1()
-                .max_buf_size((budget.options().memory_bytes / 8192).clamp(64 << 10, 400 << 10));
+            http.http1().max_buf_size(http1_buffer_bytes(budget));
             http.http2().max_send_buf_size(budget.send_buffer_bytes());
         }
         http
@@ -133,6 +131,12 @@ impl Limits {
         let streams = self.admission.budget.options().memory_bytes / MEMORY_PER_STREAM;
         self.max_concurrent_streams.min(u32::try_from(streams).unwrap_or(u32::MAX))
     }
+}
+
+/// The most that an HTTP/1 connection buffers: 128 KiB for each GiB of the memory limit, up to about hyper's default. This
+/// also bounds the headers of a request.
+fn http1_buffer_bytes(budget: &Budget) -> usize {
+    (budget.options().memory_bytes / 8192).clamp(64 << 10, 400 << 10)
 }
 
 /// What the tasks of a listener share.

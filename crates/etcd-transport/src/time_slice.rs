@@ -3,7 +3,10 @@
 //! tokio runs its tasks in order, and looks for new I/O only after dozens of them. So a connection that has used up a
 //! time slice needs a permit for its next one. Only those with a permit are in the run queue.
 
+use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -20,23 +23,46 @@ const MIN_REQUESTS: usize = 32;
 const BUSY_POLLS: u8 = 4;
 /// Each worker thread has two permits: for the connection that runs, and for the next one, which waits for a poll of I/O.
 const PERMITS_PER_THREAD: usize = 2;
-/// After this time a busy connection runs without a permit, so that the others cannot starve it.
+/// After this time a busy connection runs without a permit, if other tasks have starved the busy connections.
 const MAX_WAIT: Duration = Duration::from_secs(1);
+/// They are starved if they have run for less than this on each thread meanwhile. Otherwise they only wait for each other,
+/// and without permits they would all enter the run queue.
+const MIN_RUN_TIME: Duration = Duration::from_millis(250);
 
 /// The permits of a listener's busy connections.
 #[derive(Clone)]
-pub(crate) struct Scheduler(Arc<Semaphore>);
+pub(crate) struct Scheduler {
+    permits: Arc<Semaphore>,
+    /// How long connections have run with a permit.
+    run_micros: Arc<AtomicU64>,
+    threads: u32,
+}
 
 impl Scheduler {
     pub(crate) fn new(threads: usize) -> Scheduler {
-        Scheduler(Arc::new(Semaphore::new(PERMITS_PER_THREAD * threads)))
+        let permits = Arc::new(Semaphore::new(PERMITS_PER_THREAD * threads));
+        Scheduler { permits, run_micros: Arc::default(), threads: threads as u32 }
     }
 
     async fn permit(self) -> Option<OwnedSemaphorePermit> {
-        let permit = timeout(MAX_WAIT, self.0.acquire_owned()).await;
+        let permit = self.acquire_unless_starved().await;
         // tokio polls for I/O before it resumes a task that has yielded, so connections with new requests go first.
         yield_now().await;
-        permit.ok()?.ok()
+        permit
+    }
+
+    async fn acquire_unless_starved(self) -> Option<OwnedSemaphorePermit> {
+        let mut acquire = pin!(self.permits.acquire_owned());
+        loop {
+            let before = self.run_micros.load(Relaxed);
+            if let Ok(permit) = timeout(MAX_WAIT, &mut acquire).await {
+                return permit.ok();
+            }
+            let run_time = Duration::from_micros(self.run_micros.load(Relaxed) - before);
+            if run_time < MIN_RUN_TIME * self.threads {
+                return None;
+            }
+        }
     }
 }
 
@@ -87,11 +113,13 @@ impl TimeSlice {
 
     /// Whether busy connections occupy all threads.
     pub(crate) fn is_contended(&self) -> bool {
-        self.scheduler.as_ref().is_some_and(|scheduler| scheduler.0.available_permits() == 0)
+        self.scheduler.as_ref().is_some_and(|scheduler| scheduler.permits.available_permits() == 0)
     }
 
     pub(crate) fn end(&mut self) {
-        self.permit = None;
+        if let (Some(_), Some(scheduler)) = (self.permit.take(), &self.scheduler) {
+            scheduler.run_micros.fetch_add(self.started.elapsed().as_micros() as u64, Relaxed);
+        }
         self.busy_polls =
             if self.is_used_up() { BUSY_POLLS } else { self.busy_polls.saturating_sub(1) };
         if self.busy_polls > 0 {
@@ -167,6 +195,20 @@ mod tests {
             start(slice).await;
             assert_eq!(slice.permit.is_some(), has_permit);
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_connection_keeps_waiting_while_other_busy_ones_run() {
+        let (scheduler, [mut ends, _running]) = contended().await;
+        let mut waiting = [busy(&scheduler).await, busy(&scheduler).await];
+        let before = Instant::now();
+        for slice in &mut waiting {
+            assert!(start(slice).now_or_never().is_none());
+        }
+        advance(MIN_RUN_TIME).await;
+        ends.end();
+        start(&mut waiting[1]).await;
+        assert_eq!(before.elapsed().as_secs(), 2, "it runs after a second without progress");
     }
 
     #[tokio::test(start_paused = true)]
