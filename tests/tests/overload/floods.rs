@@ -6,11 +6,11 @@ use crate::calls::{
     Call, EVERYTHING_JSON, REFUSAL, TIMEOUT, connect, everything, fill, put, txn, used,
 };
 use crate::raw_floods::RawFlood;
+use crate::small_requests::SmallRequests;
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::leasepb::{LeaseInternalRequest, RenewAllRequest};
 use etcd_proto::raftpb::transfer_message::Step;
 use etcd_proto::raftpb::{FileData, TransferMessage};
-use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::stalled_clients::watch_from;
@@ -20,7 +20,6 @@ use futures_util::future::join_all;
 use hyper::body::Incoming;
 use pb::request_op::Request as Op;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::runtime::Runtime;
@@ -114,6 +113,12 @@ impl Floods {
     fn follower(&self) -> Option<&Member> {
         let members = &self.cluster.members;
         (members.len() >= 3).then(|| &members[(self.leader + 1) % members.len()])
+    }
+
+    /// A follower that is never flooded or paused.
+    fn other_follower(&self) -> Option<&Member> {
+        let members = &self.cluster.members;
+        (members.len() >= 3).then(|| &members[(self.leader + 2) % members.len()])
     }
 
     fn size<T>(&self, small: T, full: T) -> T {
@@ -302,6 +307,8 @@ impl Floods {
             call.clone().messages::<pb::WatchResponse>(STREAM_WATCHERS)
         });
         let create = r#"{"create_request":{"key":"cXVpZXQ="}}"#;
+        let ignored = Call::http(url, "/v3/watch", "{}".repeat(self.size(1000, 300_000)) + create);
+        self.flood("empty watch requests", 20, &ignored, 1, 1);
         let call = Call::http(url, "/v3/watch", create.repeat(STREAM_WATCHERS));
         let decode = |line: serde_json::Value| pb::WatchResponse {
             created: line["result"]["created"] == true,
@@ -393,8 +400,8 @@ impl Floods {
         self.beside_small_requests_at(self.member(), name, load)
     }
 
-    /// Runs a load beside small requests to `member`, and returns its time. Checks the memory of all members,
-    /// and that these succeed: in the full form each within a second.
+    /// Runs a load beside small requests to `member` and to a follower, and returns its time. Checks the memory of all
+    /// members, and that the small requests succeed: in the full form each within a second.
     #[expect(clippy::print_stdout, reason = "the figures are for a person")]
     fn beside_small_requests_at(
         &self,
@@ -402,31 +409,15 @@ impl Floods {
         name: &str,
         load: impl Future<Output = String>,
     ) -> Duration {
-        let client = member.client().with_deadline(TIMEOUT);
-        let lease = client.grant(0, 3600).expect("a lease");
-        let (running, ended) = mpsc::channel::<()>();
-        let requests = std::thread::spawn(move || {
-            let put = || client.put("small", "").map(drop);
-            let get = || client.get("small", Consistency::Linearizable).map(drop);
-            let renew = || client.keep_alive(lease).map(drop);
-            let mut slowest = Duration::ZERO;
-            while ended.recv_timeout(Duration::from_millis(20)) == Err(RecvTimeoutError::Timeout) {
-                for request in [&put as &dyn Fn() -> _, &get, &renew] {
-                    let start = Instant::now();
-                    request().expect("a small request");
-                    slowest = slowest.max(start.elapsed());
-                }
-            }
-            slowest
-        });
+        let clients: Vec<_> =
+            [member].into_iter().chain(self.other_follower()).map(SmallRequests::start).collect();
         let start = Instant::now();
         let outcome = self
             .runtime
             .block_on(async { tokio::time::timeout(5 * TIMEOUT, load).await })
             .expect(name);
         let took = start.elapsed();
-        drop(running);
-        let slowest = requests.join().expect("no small request fails");
+        let slowest = clients.into_iter().map(SmallRequests::stop).max().expect("a client");
         let peak = self.cluster.members.iter().map(take_peak_mib).max().expect("a member");
         println!("{name}: {outcome} in {took:.1?}, peak {peak} MiB, slowest request {slowest:.0?}");
         assert!(peak < self.limit_mib, "{name}: {peak} MiB");

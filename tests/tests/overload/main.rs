@@ -4,6 +4,7 @@
 mod calls;
 mod queue;
 mod raw_floods;
+mod small_requests;
 mod tenants;
 mod floods;
 mod paging;
