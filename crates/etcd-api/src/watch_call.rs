@@ -39,7 +39,7 @@ const INLINE_PREVIOUS: usize = 64;
 const RESPONSES_AT_ONCE: usize = 16;
 /// The task yields after this many requests. A client may send a million at once, and many need no response.
 const REQUESTS_PER_YIELD: usize = 64;
-/// A progress request visits all watchers of its stream, and this many count as a further request.
+/// A progress request visits all watchers of its stream. It counts as one more request per this many watchers.
 const WATCHERS_PER_REQUEST: usize = 256;
 /// The memory of a watcher, beside its keys.
 const WATCHER_BYTES: usize = 768;

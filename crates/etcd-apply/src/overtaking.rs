@@ -5,7 +5,7 @@ use prost::encoding::decode_key;
 use crate::kind::Kind;
 
 /// Requests that wait together are concurrent, so any order of them is linearizable. But a member relies on the order
-/// of its commands for leases and roles: a renewal must reset a lease's checkpoint after that is applied.
+/// of its commands for leases and roles: a renewal's reset must not overtake the checkpoint that it resets.
 pub(crate) fn may_overtake(mut command: &[u8]) -> bool {
     decode_key(&mut command).is_ok_and(|(field, _)| {
         matches!(

@@ -30,7 +30,7 @@ use crate::{Position, ProposeError, StateMachine};
 
 /// A batch with this many commands is full.
 const BATCH_COMMANDS: usize = 512;
-/// So is a batch whose commands have this many bytes.
+/// A batch whose commands have this many bytes is full.
 const BATCH_BYTES: usize = 512 << 10;
 /// Submissions that wait to be batched. More callers wait for room in the queue.
 const QUEUE: usize = 16 << 10;

@@ -25,8 +25,8 @@ const BUSY_POLLS: u8 = 4;
 const PERMITS_PER_THREAD: usize = 2;
 /// After this time a busy connection runs without a permit, if other tasks have starved the busy connections.
 const MAX_WAIT: Duration = Duration::from_secs(1);
-/// They are starved if they have run for less than this on each thread meanwhile. Otherwise they only wait for each other,
-/// and without permits they would all enter the run queue.
+/// Busy connections are starved if they ran for less than this per thread during [`MAX_WAIT`]. Otherwise they only wait
+/// for each other, and without permits they would all enter the run queue.
 const MIN_RUN_TIME: Duration = Duration::from_millis(250);
 
 /// The permits of a listener's busy connections.
