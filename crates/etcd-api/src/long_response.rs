@@ -154,8 +154,11 @@ impl LongResponse {
         self.frames().map_or_else(Status::into_http, respond_in_frames)
     }
 
-    /// Makes a `RangeStreamResponse` of a `RangeResponse`.
-    pub(crate) fn wrap_for_stream(&mut self) {
+    /// Makes a `RangeStreamResponse` of a `RangeResponse`. The stream has `later_bytes` after it.
+    pub(crate) fn wrap_for_stream(&mut self, later_bytes: usize) {
+        if let Reserved::Paged(pages) = &mut self.contents {
+            pages.later_bytes = later_bytes;
+        }
         self.wrapper = field_start(RANGE_RESPONSE, self.len);
     }
 

@@ -74,6 +74,8 @@ pub(crate) struct Pages {
     page_bytes: usize,
     /// The length of `pieces` that is not read yet.
     unread: usize,
+    /// The length of the later messages of its stream, which counts for the order of reads.
+    pub(crate) later_bytes: usize,
     /// The key for whose rates the pages count.
     charged_key: Option<Bytes>,
     /// What is left of a page that is longer than a frame.
@@ -105,7 +107,16 @@ impl Pages {
             && memory.try_spare(needed + large + filling);
         let page_bytes = if is_large { large } else { PAGE_BYTES };
         let (page, read_time) = (Bytes::new(), ReadTime::default());
-        Pages { pieces, page_bytes, unread: len, charged_key: None, page, memory, read_time }
+        Pages {
+            pieces,
+            page_bytes,
+            unread: len,
+            later_bytes: 0,
+            charged_key: None,
+            page,
+            memory,
+            read_time,
+        }
     }
 
     /// Counts each page against the rates of the client and of `key` when it is read.
@@ -145,11 +156,12 @@ impl Pages {
                 continue;
             }
             let (is_large, queue) = (self.page_bytes > PAGE_BYTES, queue.clone());
+            let unread = self.unread.saturating_add(self.later_bytes);
             // The thread owns the memory, as it goes on if the client leaves.
             let read = move || self.fill(&queue).map(|()| self);
             let read = match is_large {
                 true => budget.read_large(&client, read).await,
-                false => budget.read(read).await,
+                false => budget.read_page(unread, read).await,
             };
             self = read.ok_or(Error::Stopped)??;
         }

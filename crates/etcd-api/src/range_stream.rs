@@ -103,8 +103,13 @@ impl Call {
                 }
             };
             let read;
-            let reading = budget.read(move || (self.read((permit, memory)), self));
-            (read, self) = reading.await.ok_or(Error::Stopped)?;
+            let unread = self.parts.unread_bytes();
+            let step = move || (self.read((permit, memory)), self);
+            let stepped = match unread {
+                Some(unread) => budget.read_page(unread, step).await,
+                None => budget.read(step).await,
+            };
+            (read, self) = stepped.ok_or(Error::Stopped)?;
             let (contents, is_last, (permit, memory)) = read?;
             self.queue(LongResponse::new(contents, memory).await, permit)?;
             if is_last {
@@ -149,8 +154,8 @@ impl Call {
         permit: OwnedPermit<Part>,
     ) -> Result<(), Error> {
         self.api.check_unchanged(&self.identity)?;
-        message.wrap_for_stream();
         self.parts.bytes += message.len;
+        message.wrap_for_stream(self.parts.unread_bytes().unwrap_or(0));
         self.api.record_cost(&self.caller, "RangeStream", &self.parts.request.key, message.len);
         permit.send(Ok(message));
         Ok(())
@@ -179,6 +184,12 @@ impl Parts {
         // For a negative limit etcd sends one message.
         let max_keys = if request.limit < 0 { usize::MAX } else { FIRST_KEYS };
         Parts { request, list: None, max_keys, took: Duration::ZERO, keys: 0, bytes: 0 }
+    }
+
+    /// An estimate from the messages so far; `None` before the first.
+    fn unread_bytes(&self) -> Option<usize> {
+        let (_, keys_left) = self.list.as_ref()?;
+        Some(keys_left.saturating_mul(self.bytes / self.keys.max(1)))
     }
 
     /// The next message, and whether it is the last.

@@ -216,7 +216,17 @@ impl Budget {
         &self,
         read: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
-        self.readers().run(read).await
+        self.readers().run(None, read).await
+    }
+
+    /// As [`Budget::read`], for the next page of a response with `unread` bytes left. Most turns of
+    /// pages go to the response with the fewest.
+    pub async fn read_page<T: Send + 'static>(
+        &self,
+        unread: usize,
+        read: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        self.readers().run(Some(unread), read).await
     }
 
     /// As [`Budget::read`], for a step that may take seconds. A flood of them from one user or host

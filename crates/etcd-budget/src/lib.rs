@@ -15,6 +15,7 @@ mod fair_queue;
 mod holders;
 mod limit_log;
 mod rate_limits;
+mod read_queue;
 mod readers;
 mod usage;
 mod budget;

@@ -1,6 +1,6 @@
 //! Shares the processors between long reads.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak};
 
@@ -9,8 +9,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::client::{Client, Tenant};
+use crate::read_queue::{ReadQueue, Ticket};
 
-/// Lets as many reads run as there are processors, in the order of their arrival. A thread
+/// Lets as many reads run as there are processors, in the order of a [`ReadQueue`]. A thread
 /// takes the next read itself, since a switch of threads is costly for a small page.
 #[derive(Debug)]
 pub(crate) struct Readers {
@@ -25,9 +26,7 @@ type Read = Box<dyn FnOnce() + Send>;
 /// The reads that wait for a thread. Each has a waiting caller, which bounds their number.
 #[derive(Default)]
 struct Queue {
-    /// By the number of their arrival.
-    reads: BTreeMap<u64, Read>,
-    arrivals: u64,
+    reads: ReadQueue<Read>,
     /// Invariant: not zero while a read waits.
     threads: usize,
 }
@@ -39,11 +38,11 @@ impl std::fmt::Debug for Queue {
 }
 
 /// Removes a read from the queue when its caller goes, which frees its memory at once.
-struct Queued<'q>(&'q Mutex<Queue>, u64);
+struct Queued<'q>(&'q Mutex<Queue>, Ticket);
 
 impl Drop for Queued<'_> {
     fn drop(&mut self) {
-        let read = self.0.lock().reads.remove(&self.1);
+        let read = self.0.lock().reads.cancel(self.1);
         // Its memory is released without the lock.
         drop(read);
     }
@@ -56,7 +55,7 @@ impl ReaderThread {
     /// The next read; `None` ends the thread.
     fn next(&mut self) -> Option<Read> {
         let mut queue = self.0.as_ref()?.lock();
-        let read = queue.reads.pop_first().map(|(_, read)| read);
+        let read = queue.reads.pop();
         if read.is_none() {
             queue.threads -= 1;
             drop(queue);
@@ -92,14 +91,15 @@ impl Readers {
     }
 
     /// Runs a read on a blocking thread, unless it is cancelled before its turn. Returns `None` if it
-    /// panics, or the runtime shuts down.
+    /// panics, or the runtime shuts down. `unread` is that of [`ReadQueue::push`].
     pub(crate) async fn run<T: Send + 'static>(
         &self,
+        unread: Option<usize>,
         read: impl FnOnce() -> T + Send + 'static,
     ) -> Option<T> {
         let (sender, result) = oneshot::channel();
         // The caller may have gone by the time of the result.
-        let _queued = self.push(Box::new(move || drop(sender.send(read()))));
+        let _queued = self.push(Box::new(move || drop(sender.send(read()))), unread);
         result.await.ok()
     }
 
@@ -117,28 +117,26 @@ impl Readers {
                 let _permit = permit;
                 read()
             };
-            readers.run(admitted).await
+            readers.run(None, admitted).await
         });
         AbortOnDropHandle::new(task).await.ok()?
     }
 
     /// Whether a read waits for a thread.
     pub(crate) fn has_waiting_reads(&self) -> bool {
-        !self.queue.lock().reads.is_empty()
+        self.queue.lock().reads.len() > 0
     }
 
-    fn push(&self, read: Read) -> Queued<'_> {
+    fn push(&self, read: Read, unread: Option<usize>) -> Queued<'_> {
         let mut queue = self.queue.lock();
-        queue.arrivals += 1;
-        let number = queue.arrivals;
-        queue.reads.insert(number, read);
+        let ticket = queue.reads.push(read, unread);
         if queue.threads < self.count {
             queue.threads += 1;
             drop(queue);
             let thread = ReaderThread(Some(self.queue.clone()));
             tokio::task::spawn_blocking(move || thread.run());
         }
-        Queued(&self.queue, number)
+        Queued(&self.queue, ticket)
     }
 
     /// Waits until a large read may queue with the others. So they wait for one round of a tenant's
@@ -179,11 +177,11 @@ mod tests {
     async fn reads_run_in_their_order_unless_they_are_cancelled() {
         let (readers, done) = (Readers::new(1), Arc::new(Mutex::new(Vec::new())));
         let (release, released) = mpsc::channel::<()>();
-        let mut first = pin!(readers.run(move || released.recv()));
+        let mut first = pin!(readers.run(None, move || released.recv()));
         assert!(is_pending(first.as_mut()));
         let mut waiting = Vec::from_iter((0..4).map(|number| {
             let done = done.clone();
-            Box::pin(readers.run(move || done.lock().push(number)))
+            Box::pin(readers.run(None, move || done.lock().push(number)))
         }));
         assert!(waiting.iter_mut().all(|read| is_pending(read.as_mut())));
         assert_eq!(readers.queue.lock().threads, 1);
@@ -197,7 +195,8 @@ mod tests {
     #[tokio::test]
     async fn a_panic_fails_only_its_read() {
         let readers = Readers::new(1);
-        let reads = tokio::join!(readers.run(|| panic!("on purpose")), readers.run(|| 7));
+        let reads =
+            tokio::join!(readers.run(None, || panic!("on purpose")), readers.run(None, || 7));
         assert_eq!(reads, (None::<()>, Some(7)));
     }
 
@@ -206,7 +205,7 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
         let (handle, readers) = (runtime.handle().clone(), Readers::new(1));
         drop(runtime);
-        assert_eq!(handle.block_on(readers.run(|| ())), None);
+        assert_eq!(handle.block_on(readers.run(None, || ())), None);
         assert_eq!(readers.queue.lock().threads, 0);
     }
 
