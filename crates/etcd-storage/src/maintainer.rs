@@ -23,6 +23,8 @@ const HOT_FILES_MIN: usize = 8;
 const BUSY_BYTES: f64 = 2e6;
 /// Indexes of small rows also wait while more bytes than this are read from closed files in a second.
 const BUSY_READ_BYTES: f64 = 20e6;
+/// They also wait while the block cache serves more lookups than this in a second.
+const BUSY_CACHE_HITS: f64 = 10e3;
 /// While it is busy, conversions take one part in this many of the time.
 const BUSY_SHARE: u32 = 16;
 /// The pause when there is no work, and the period over which appended bytes are counted.
@@ -198,7 +200,9 @@ impl Maintainer {
             let bytes = generation.revisions.appender().appended_bytes;
             let seconds = (now - since).as_secs_f64();
             self.is_busy = bytes.saturating_sub(before) as f64 > BUSY_BYTES * seconds;
-            self.is_busy_reading = self.count_reads(files) as f64 > BUSY_READ_BYTES * seconds;
+            let (read, hits) = (self.count_reads(files), generation.revisions.take_cache_hits());
+            self.is_busy_reading =
+                read as f64 > BUSY_READ_BYTES * seconds || hits as f64 > BUSY_CACHE_HITS * seconds;
             self.appended = (now, bytes);
         }
         if now < self.heat_counted + HEAT_WINDOW {

@@ -256,6 +256,23 @@ fn a_file_is_plain_while_it_is_read_often() {
 
 #[test]
 fn the_index_of_small_rows_waits_while_much_is_read() {
+    check_that_small_index_waits_for(|storage| {
+        for _ in 0..50 {
+            storage.scan(Table::Key, &[]..&[], |_, _| ControlFlow::Continue(())).unwrap();
+        }
+    });
+}
+
+#[test]
+fn the_index_of_small_rows_waits_while_the_cache_serves_many_lookups() {
+    check_that_small_index_waits_for(|storage| {
+        for _ in 0..50_000 {
+            storage.get(Table::Key, &7_u32.to_be_bytes()).unwrap().unwrap();
+        }
+    });
+}
+
+fn check_that_small_index_waits_for(read: fn(&Storage)) {
     let root = tempfile::tempdir().unwrap();
     let (storage, mut batch) = (open(root.path()).unwrap(), Batch::new());
     (0..5000_u32).for_each(|row| batch.put(Table::Key, &row.to_be_bytes(), &[7; 400]));
@@ -264,9 +281,7 @@ fn the_index_of_small_rows_waits_while_much_is_read() {
     drop(storage);
     let storage = open(root.path()).unwrap();
     let (mut maintainer, begin) = (Maintainer::new(storage.clone()), Instant::now());
-    for _ in 0..50 {
-        storage.scan(Table::Key, &[]..&[], |_, _| ControlFlow::Continue(())).unwrap();
-    }
+    read(&storage);
     maintainer.step(begin + Duration::from_secs(1), Compression::Allowed);
     assert!(!path(root.path(), FIRST_INDEX).exists());
     work(&mut maintainer, begin + Duration::from_secs(1), Compression::Allowed);

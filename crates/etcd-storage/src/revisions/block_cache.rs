@@ -1,6 +1,8 @@
 //! A cache of blocks for lookups. The kernel caches the files too, but a system call costs more
 //! than all the rest of a lookup.
 
+use std::sync::atomic::{AtomicU32, Ordering};
+
 use parking_lot::RwLock;
 
 use super::block::BLOCK_BYTES;
@@ -27,6 +29,8 @@ struct Slot {
     /// The block that was last missed here. It replaces the cached one when it is missed again, so
     /// that a block that is looked up only once evicts nothing.
     missed: BlockId,
+    /// One counter for all slots would be contended.
+    hits: AtomicU32,
 }
 
 impl BlockCache {
@@ -46,7 +50,15 @@ impl BlockCache {
     /// Calls `read` with the rows of a block if it is cached.
     pub(super) fn with_rows<T>(&self, id: BlockId, read: impl FnOnce(&[u8]) -> T) -> Option<T> {
         let slot = self.slot(id).read();
-        (slot.id == id && !slot.rows.is_empty()).then(|| read(&slot.rows))
+        (slot.id == id && !slot.rows.is_empty()).then(|| {
+            slot.hits.fetch_add(1, Ordering::Relaxed);
+            read(&slot.rows)
+        })
+    }
+
+    /// The number of hits since the last call.
+    pub(super) fn take_hits(&self) -> u64 {
+        self.slots.iter().map(|slot| u64::from(slot.read().hits.swap(0, Ordering::Relaxed))).sum()
     }
 
     /// Frees all blocks.

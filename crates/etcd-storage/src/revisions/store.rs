@@ -160,6 +160,11 @@ impl Revisions {
         self.cache.clear();
     }
 
+    /// How many lookups the block cache has served since the last call.
+    pub(crate) fn take_cache_hits(&self) -> u64 {
+        self.cache.take_hits()
+    }
+
     /// Locks the table for changes.
     pub(crate) fn appender(&self) -> MutexGuard<'_, Appender> {
         self.appender.lock()
