@@ -53,13 +53,13 @@ impl Encoder<Result<MessageBatch, Status>> for FrameCodec {
         };
         check_length(length)?;
         let start = buffer.len();
-        // A slice takes single bytes much faster than the buffer does.
-        buffer.resize(start + HEADER_BYTES + length, 0);
-        let (header, payload) = buffer[start..].split_at_mut(HEADER_BYTES);
+        buffer.reserve(HEADER_BYTES + length);
+        buffer.extend_from_slice(&[0; HEADER_BYTES]);
         match item {
-            Ok(batch) => batch.encode(&mut &mut *payload).expect("the payload has its length"),
-            Err(status) => payload.copy_from_slice(status.message().as_bytes()),
+            Ok(batch) => batch.encode_raw(buffer),
+            Err(status) => buffer.extend_from_slice(status.message().as_bytes()),
         }
+        let (header, payload) = buffer[start..].split_at_mut(HEADER_BYTES);
         let fields = [length as u32, code as u32, crc32c(payload)].map(u32::to_le_bytes);
         header[..FIELD_BYTES].copy_from_slice(fields.as_flattened());
         header[FIELD_BYTES..].copy_from_slice(&crc32c(fields.as_flattened()).to_le_bytes());

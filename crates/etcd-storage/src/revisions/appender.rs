@@ -16,6 +16,9 @@ use super::row_file::{FILE_BYTES, RowFile};
 use super::row_key::RowKey;
 use crate::Error;
 
+/// Blocks are written once they have this many bytes, while they are still in the processor's cache.
+const WRITE_BYTES: usize = 256 << 10;
+
 /// The only writer of the contents, which it shares with readers.
 #[derive(Debug)]
 pub(crate) struct Appender {
@@ -122,8 +125,8 @@ impl Appender {
         Ok(())
     }
 
-    /// Appends as many rows as the active file has room for, and returns the others. Rows that do
-    /// not fill a block stay in the buffer.
+    /// Appends as many rows as one write to the active file takes, and returns the others. Rows that
+    /// do not fill a block stay in the buffer.
     fn append_to_file<'r>(&mut self, rows: &'r [u8]) -> Result<&'r [u8], Error> {
         let contents = self.contents.clone();
         let (active, buffer) = {
@@ -147,6 +150,7 @@ impl Appender {
         Rows::new(&buffer).for_each(|row| self.builder.add(row));
         let mut left = Rows::new(rows);
         while self.builder.end_offset() < FILE_BYTES
+            && self.builder.finished().len() < WRITE_BYTES
             && let Some(row) = left.next()
         {
             self.builder.add(row);

@@ -9,7 +9,7 @@
 //! A row is the length of its key (1 byte), the length of its value (4 bytes), the key and the
 //! value. All numbers are little-endian.
 
-use super::row_key::RowKey;
+use super::row_key::{RowKey, compare_keys};
 
 /// The target size of a block: a block is finished once it reaches this size. A lookup reads a
 /// whole block.
@@ -88,7 +88,7 @@ impl<'b> Iterator for Rows<'b> {
 
 /// The row with this key, and its index among `rows`.
 pub(super) fn find_row<'r>(rows: &'r [u8], key: &[u8]) -> Option<(Row<'r>, u32)> {
-    let row = Rows::new(rows).zip(0..).find(|(row, _)| row.key >= key)?;
+    let row = Rows::new(rows).zip(0..).find(|(row, _)| compare_keys(row.key, key).is_ge())?;
     (row.0.key == key).then_some(row)
 }
 

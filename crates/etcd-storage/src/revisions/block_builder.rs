@@ -3,8 +3,8 @@
 use super::block::{BLOCK_BYTES, BlockHandle, HEADER_LEN, Row, push_row, write_header};
 use super::row_key::RowKey;
 
-/// Capacity that is kept between two uses of the builder.
-const KEPT_CAPACITY: usize = 1 << 20;
+/// Capacity that is kept between two uses of the builder. A value of the default maximum size fits.
+const KEPT_CAPACITY: usize = 2 << 20;
 
 /// Packs rows into blocks, which are then written at the end of one file in one piece.
 #[derive(Debug, Default)]

@@ -7,7 +7,7 @@ use super::block::{BlockHandle, BlockHeader, HEADER_LEN, ROW_HEADER_LEN, Rows, f
 use super::deletion_bitmap::DeletionBitmap;
 use super::index_file::IndexFile;
 use super::row_file::RowFile;
-use super::row_key::RowKey;
+use super::row_key::{RowKey, compare_keys};
 use crate::Error;
 
 /// Smaller files are neither indexed nor compressed.
@@ -110,7 +110,9 @@ impl IndexedFile {
 
     /// The only block that may hold `key`: the last one that starts at or before it.
     pub(super) fn find_block(&self, key: &[u8]) -> Option<usize> {
-        self.blocks.partition_point(|block| block.first_key.as_bytes() <= key).checked_sub(1)
+        let starts_before =
+            |block: &BlockHandle| compare_keys(block.first_key.as_bytes(), key).is_le();
+        self.blocks.partition_point(starts_before).checked_sub(1)
     }
 
     /// The value of `key` among the `rows` of a block, unless the row is deleted.

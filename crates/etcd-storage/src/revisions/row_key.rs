@@ -1,5 +1,7 @@
 //! The key of a row in a revision file.
 
+use std::cmp::Ordering;
+
 /// A short key that is stored inline, without an allocation. Keys compare as their bytes do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RowKey {
@@ -25,9 +27,27 @@ impl RowKey {
     }
 }
 
+/// Compares keys as bytes. Most differ in their revision, the first eight, which takes no `memcmp`.
+#[inline]
+pub(super) fn compare_keys(one: &[u8], other: &[u8]) -> Ordering {
+    let revision = |key: &[u8]| key.first_chunk().copied().map(u64::from_be_bytes);
+    match (revision(one), revision(other)) {
+        (Some(one), Some(other)) if one != other => one.cmp(&other),
+        _ => one.cmp(other),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn short_and_long_keys_compare_as_their_bytes_do() {
+        let keys = ["", "1", "00000009", "00000010", "00000010_0", "00000010_1"].map(str::as_bytes);
+        for (one, other) in keys.into_iter().flat_map(|one| keys.map(|other| (one, other))) {
+            assert_eq!(compare_keys(one, other), one.cmp(other), "{one:?} and {other:?}");
+        }
+    }
 
     #[test]
     fn keys_sort_as_their_bytes_do() {
