@@ -2,7 +2,7 @@
 #
 # The image of one member. From the checkout's root:
 #     docker build --file deploy/Dockerfile --tag etcd-rust:3.7.4-0.1.1 .
-# It needs about 4 GB of memory, and takes minutes: RocksDB is compiled too.
+# It takes minutes: RocksDB is compiled too. Give it 8 GB of memory: the server's link alone takes 4.
 
 # Both base images are Debian 12, so the binary runs with the libraries it was linked against.
 FROM rust:1.95-bookworm AS build

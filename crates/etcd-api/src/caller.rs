@@ -8,6 +8,8 @@ use etcd_transport::{Connection, Remote};
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::{Extensions, Request};
 
+use crate::header_lookup::find_header;
+
 /// The metadata with the token of gRPC clients.
 const TOKEN: &str = "token";
 /// The metadata with the token of HTTP clients, and of requests that members forward.
@@ -85,7 +87,8 @@ impl Caller {
     /// The first token, valid or not. A token that is not text is returned as an empty string,
     /// which is invalid.
     pub(crate) fn token(&self) -> Option<&str> {
-        let value = self.metadata.get(TOKEN).or_else(|| self.metadata.get(AUTHORIZATION))?;
+        let find = |name| find_header(self.metadata.as_ref(), name);
+        let value = find(TOKEN).or_else(|| find(AUTHORIZATION))?;
         let token = value.to_str().unwrap_or_default();
         Some(token.strip_prefix(BEARER).unwrap_or(token))
     }
@@ -93,7 +96,7 @@ impl Caller {
     /// The common name of the client's certificate, or an empty string if the certificate has none.
     /// `None` for requests from a JSON gateway, whose certificate is not the client's.
     pub(crate) fn certificate_name(&self) -> Option<&str> {
-        if self.metadata.contains_key(GATEWAY_ACCEPT) {
+        if find_header(self.metadata.as_ref(), GATEWAY_ACCEPT).is_some() {
             return None;
         }
         let tls = self.connection()?.tls.as_ref()?;

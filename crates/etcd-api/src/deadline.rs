@@ -6,6 +6,8 @@ use etcd_proto::grpc_timeout::{self, GRPC_TIMEOUT};
 use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 
+use crate::header_lookup::find_header;
+
 /// When a request began, and when it ends: at the client's or the member's limit, whichever is
 /// earlier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,7 +43,8 @@ impl Deadline {
     }
 
     fn after(now: Instant, metadata: &MetadataMap, limit: Duration) -> Deadline {
-        let timeout = metadata.get(GRPC_TIMEOUT).and_then(|value| value.to_str().ok());
+        let timeout =
+            find_header(metadata.as_ref(), GRPC_TIMEOUT).and_then(|value| value.to_str().ok());
         match timeout.and_then(|text| grpc_timeout::parse(text).ok()) {
             Some(timeout) if timeout < limit => {
                 Deadline { started: now, at: now + timeout, set_by: SetBy::Client }

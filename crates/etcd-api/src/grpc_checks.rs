@@ -5,6 +5,7 @@ use etcd_proto::grpc_timeout::{self, GRPC_TIMEOUT};
 use tonic::Status;
 
 use crate::Error;
+use crate::header_lookup::find_header;
 
 /// Rejects a call that is not a POST, whose content type is not gRPC's, or whose timeout is
 /// malformed or zero.
@@ -33,7 +34,7 @@ fn check_content_type(headers: &HeaderMap) -> Result<(), Status> {
 }
 
 fn check_timeout(headers: &HeaderMap) -> Result<(), Status> {
-    let Some(value) = headers.get(GRPC_TIMEOUT) else { return Ok(()) };
+    let Some(value) = find_header(headers, GRPC_TIMEOUT) else { return Ok(()) };
     match grpc_timeout::parse(&String::from_utf8_lossy(value.as_bytes())) {
         Ok(timeout) if timeout.is_zero() => Err(Error::DeadlineExceeded.into()),
         Ok(_) => Ok(()),

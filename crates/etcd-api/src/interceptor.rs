@@ -3,6 +3,7 @@
 use axum::http::{HeaderMap, Request};
 use tonic::Status;
 
+use crate::header_lookup::find_header;
 use crate::methods::{self, RpcType};
 use crate::require_leader::requires_leader;
 use crate::{Api, Error, grpc_checks};
@@ -31,7 +32,7 @@ fn check_member(
     if !methods::LEARNER_METHODS.contains(&path) && api.is_learner() {
         return Err(Error::NotSupportedForLearner);
     }
-    let version = headers.get("client-api-version").map(|version| version.as_bytes());
+    let version = find_header(headers, "client-api-version").map(|version| version.as_bytes());
     let version = version.map(std::str::from_utf8).transpose();
     let version = version.map_err(|_| Error::InvalidClientApiVersion)?;
     if let Some(rpc_type) = rpc_type {

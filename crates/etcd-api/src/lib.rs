@@ -24,6 +24,7 @@ mod grpc_options;
 mod request_checks;
 mod txn_duplicate_keys;
 mod command_check;
+mod header_lookup;
 mod deadline;
 mod alarm_lock;
 mod stopping;

@@ -16,6 +16,9 @@ pub(crate) use requests::{ClientStream, RequestMetrics, RequestType};
 use crate::methods::{ALL, Methods};
 use crate::metrics::families::{Families, Labels};
 
+/// Clients cannot add keys, so the hash need not resist collisions.
+type MethodsByPath = HashMap<String, Arc<MethodMetrics>, foldhash::fast::FixedState>;
+
 /// The values of the label `grpc_code`, by the number of the code.
 const CODES: [&str; method::CODES] = [
     "OK",
@@ -49,7 +52,7 @@ pub enum Detail {
 /// The metrics of all calls. Clones share them.
 #[derive(Clone)]
 pub struct Metrics {
-    methods: Arc<HashMap<String, Arc<MethodMetrics>>>,
+    methods: Arc<MethodsByPath>,
     requests: Arc<RequestMetrics>,
 }
 
@@ -71,7 +74,7 @@ impl Metrics {
                 (method.path.clone(), Arc::new(method))
             })
         });
-        let methods: Arc<HashMap<_, _>> = Arc::new(methods.collect());
+        let methods: Arc<MethodsByPath> = Arc::new(methods.collect());
         let collected = methods.clone();
         families::register(registry, "grpc", move |families| collect_grpc(&collected, families));
         Metrics { methods, requests: Arc::default() }
@@ -119,7 +122,7 @@ fn register_latency(registry: &Registry) -> HistogramVec {
 }
 
 /// Adds the counters of etcd's gRPC library.
-fn collect_grpc(methods: &HashMap<String, Arc<MethodMetrics>>, families: &mut Families) {
+fn collect_grpc(methods: &MethodsByPath, families: &mut Families) {
     type ReadCount = fn(&MethodMetrics) -> u64;
     let counters: [(&str, &str, ReadCount); 3] = [
         ("started", "Total number of RPCs started on the server.", MethodMetrics::started),

@@ -7,6 +7,7 @@ use axum::http::HeaderMap;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
+use crate::header_lookup::find_header;
 use crate::{Api, Error};
 
 /// The metadata with which a client requires a leader.
@@ -51,5 +52,5 @@ impl Api {
 
 /// Whether the client wants its calls rejected, and its streams ended, while there is no leader.
 pub(crate) fn requires_leader(headers: &HeaderMap) -> bool {
-    headers.get(REQUIRE_LEADER).is_some_and(|value| value == "true")
+    find_header(headers, REQUIRE_LEADER).is_some_and(|value| value == "true")
 }

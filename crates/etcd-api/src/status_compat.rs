@@ -121,8 +121,8 @@ fn undecodable(status: &Status, context: &str) -> Option<Status> {
 /// that are `Unimplemented`.
 fn is_unknown_method(response: &Response<Body>) -> bool {
     let code = response.headers().get(Status::GRPC_STATUS);
-    let has_no_text = response.headers().get(Status::GRPC_MESSAGE).is_none();
-    has_no_text && code.is_some_and(|code| Code::from_bytes(code.as_bytes()) == Code::Unimplemented)
+    code.is_some_and(|code| Code::from_bytes(code.as_bytes()) == Code::Unimplemented)
+        && !response.headers().contains_key(Status::GRPC_MESSAGE)
 }
 
 fn too_large(status: &Status) -> Option<Status> {

@@ -19,6 +19,7 @@ use tonic::body::Body;
 use tonic::metadata::GRPC_CONTENT_TYPE;
 
 use crate::admission::Held;
+use crate::header_lookup::find_header;
 use crate::limits::MAX_SENT_BYTES;
 
 /// The header that names the compression of messages.
@@ -41,7 +42,7 @@ where
     B: HttpBody<Data = Bytes> + Unpin,
 {
     let mut frames = [None, None];
-    if !request.headers().contains_key(ENCODING) {
+    if find_header(request.headers(), ENCODING).is_none() {
         let body = request.body_mut();
         frames[0] = body.frame().await;
         // The stream of a request that tonic refuses may never end: no second frame is awaited for it.

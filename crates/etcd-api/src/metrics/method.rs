@@ -7,6 +7,7 @@ use etcd_figures::{Counter, Stopwatch};
 use prometheus::{Histogram, HistogramVec};
 use tonic::Code;
 
+use crate::header_lookup::find_header;
 use crate::methods::{Exported, GrpcService, RpcType};
 
 /// The number of gRPC's status codes.
@@ -182,5 +183,5 @@ impl Drop for Call {
 
 /// The status code in headers or trailers.
 pub(crate) fn grpc_status(headers: &HeaderMap) -> Option<Code> {
-    headers.get("grpc-status").map(|code| Code::from_bytes(code.as_bytes()))
+    find_header(headers, "grpc-status").map(|code| Code::from_bytes(code.as_bytes()))
 }
