@@ -273,13 +273,13 @@ fn the_index_of_small_rows_waits_while_the_cache_serves_many_lookups() {
 }
 
 fn check_that_small_index_waits_for(read: fn(&Storage)) {
-    let root = tempfile::tempdir().unwrap();
-    let (storage, mut batch) = (open(root.path()).unwrap(), Batch::new());
+    let root = tempfile::tempdir().expect("a directory");
+    let (storage, mut batch) = (open(root.path()).expect("it opens"), Batch::new());
     (0..5000_u32).for_each(|row| batch.put(Table::Key, &row.to_be_bytes(), &[7; 400]));
-    storage.commit(batch).unwrap();
-    storage.flush().unwrap();
+    storage.commit(batch).expect("committed");
+    storage.flush().expect("flushed");
     drop(storage);
-    let storage = open(root.path()).unwrap();
+    let storage = open(root.path()).expect("it opens again");
     let (mut maintainer, begin) = (Maintainer::new(storage.clone()), Instant::now());
     read(&storage);
     maintainer.step(begin + Duration::from_secs(1), Compression::Allowed);
