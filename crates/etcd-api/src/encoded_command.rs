@@ -5,9 +5,7 @@ use etcd_apply::{Kind, PagedResults};
 use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::{InternalRaftRequest, PutRequest, RequestHeader};
 use prost::Message as _;
-use prost::encoding::{
-    WireType, decode_varint, encode_key, encode_varint, encoded_len_varint, key_len, message,
-};
+use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len, message};
 
 /// The field of `InternalRaftRequest` that holds a put.
 const PUT: u32 = 4;
@@ -49,9 +47,7 @@ impl EncodedCommand {
 
     /// The kind of the request, which is the first field.
     pub(crate) fn kind(&self) -> Kind {
-        let key = decode_varint(&mut &self.fields[..]).unwrap_or_default();
-        // The lowest three bits are the wire type.
-        Kind::of_field(key >> 3)
+        Kind::of_encoded(&self.fields)
     }
 
     /// Appends the header with the user.

@@ -1,5 +1,7 @@
 //! The kinds of commands, with the names that etcd's metrics have for them.
 
+use prost::encoding::decode_key;
+
 /// The kind of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(missing_docs, reason = "each is named like the request that it is for")]
@@ -73,6 +75,11 @@ impl Kind {
         Kind::AuthRoleRevokePermission,
         Kind::Unknown,
     ];
+
+    /// The kind of an encoded `InternalRaftRequest`, by its first field.
+    pub fn of_encoded(mut command: &[u8]) -> Kind {
+        decode_key(&mut command).map_or(Kind::Unknown, |(field, _)| Kind::of_field(field.into()))
+    }
 
     /// The kind of a command by the number of its field in `InternalRaftRequest`.
     pub fn of_field(number: u64) -> Kind {

@@ -1,18 +1,14 @@
 //! Tells from an encoded command whether it may enter the log before earlier proposals.
 
-use prost::encoding::decode_key;
-
 use crate::kind::Kind;
 
 /// Requests that wait together are concurrent, so any order of them is linearizable. But a member relies on the order
 /// of its commands for leases and roles: a renewal's reset must not overtake the checkpoint that it resets.
-pub(crate) fn may_overtake(mut command: &[u8]) -> bool {
-    decode_key(&mut command).is_ok_and(|(field, _)| {
-        matches!(
-            Kind::of_field(field.into()),
-            Kind::Put | Kind::DeleteRange | Kind::Txn | Kind::Compaction | Kind::Alarm
-        )
-    })
+pub(crate) fn may_overtake(command: &[u8]) -> bool {
+    matches!(
+        Kind::of_encoded(command),
+        Kind::Put | Kind::DeleteRange | Kind::Txn | Kind::Compaction | Kind::Alarm
+    )
 }
 
 #[cfg(test)]
