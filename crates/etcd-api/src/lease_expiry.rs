@@ -142,27 +142,45 @@ impl Api {
         Due { term, ids: lessor.expired(due) }
     }
 
+    /// Makes the checkpoints that are due, in batches. It pauses like [`Api::revoke_all_expired`].
     async fn checkpoint_due_leases(&self) {
         for _ in 0..CHECKPOINT_BATCHES_IN_ROUND {
-            let due = self.views.lessor.due_checkpoints(CHECKPOINT_BATCH);
-            if due.is_empty() {
+            let started = Instant::now();
+            let due = self.views.lessor.count_due_checkpoints(CHECKPOINT_BATCH);
+            if due == 0 || !self.checkpoint_batch().await || due < CHECKPOINT_BATCH {
                 return;
             }
-            if let Err(error) = self.checkpoint_leases(due).await {
-                tracing::warn!(%error, "failed to checkpoint leases");
-                return;
-            }
+            tokio::time::sleep(started.elapsed()).await;
         }
+    }
+
+    /// Replicates one batch of due checkpoints. Returns whether that succeeded.
+    ///
+    /// They are taken when they enter the log, with no other command in between. So a renewal's reset
+    /// follows the checkpoint that it resets, and no checkpoint hits a new lease with the same id.
+    async fn checkpoint_batch(&self) -> bool {
+        let (lessor, deadline) = (self.views.lessor.clone(), self.own_deadline());
+        let build = move || match lessor.due_checkpoints(CHECKPOINT_BATCH) {
+            due if due.is_empty() => Vec::new(),
+            due => vec![EncodedCommand::of(&checkpoint(due)).into_bytes()],
+        };
+        let proposed = self.raft.propose_from_state(build, deadline.at).await;
+        let outcome = match &proposed {
+            Ok(0) => return true,
+            Ok(_) => Outcome::Done,
+            Err(error) => {
+                tracing::warn!(%error, "failed to checkpoint leases");
+                Outcome::Refused
+            }
+        };
+        let request = RequestType::Command(Kind::LeaseCheckpoint);
+        self.metrics.requests().observe(request, outcome, deadline.started.elapsed());
+        proposed.is_ok()
     }
 
     /// Replicates the remaining seconds of leases, by id. Zero stands for the whole time to live.
     pub(crate) async fn checkpoint_leases(&self, remaining: Vec<(i64, i64)>) -> Result<(), Error> {
-        let remaining = remaining.into_iter();
-        let checkpoints =
-            remaining.map(|(id, remaining_ttl)| LeaseCheckpoint { id, remaining_ttl });
-        let lease_checkpoint = Some(LeaseCheckpointRequest { checkpoints: checkpoints.collect() });
-        let command = InternalRaftRequest { lease_checkpoint, ..Default::default() };
-        self.propose(&command, self.own_deadline()).await.map(drop)
+        self.propose(&checkpoint(remaining), self.own_deadline()).await.map(drop)
     }
 
     /// The deadline of a request that this member makes itself.
@@ -170,6 +188,14 @@ impl Api {
         let started = Instant::now();
         Deadline { started, at: started + self.limits.request_timeout, set_by: SetBy::Member }
     }
+}
+
+/// The command that stores the remaining seconds of leases, by id.
+fn checkpoint(remaining: Vec<(i64, i64)>) -> InternalRaftRequest {
+    let checkpoints =
+        remaining.into_iter().map(|(id, remaining_ttl)| LeaseCheckpoint { id, remaining_ttl });
+    let lease_checkpoint = Some(LeaseCheckpointRequest { checkpoints: checkpoints.collect() });
+    InternalRaftRequest { lease_checkpoint, ..Default::default() }
 }
 
 /// The command that revokes a lease which has expired in this term.

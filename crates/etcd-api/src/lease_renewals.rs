@@ -62,12 +62,13 @@ impl Api {
             if needs_all && !self.is_up_to_date(term).await? {
                 return Ok(LeaseReply::NotPrimary);
             }
-            let has_checkpoint = lessor.remaining_at_checkpoint(id) > 0;
-            if self.leases.checkpoint_interval().is_some() && has_checkpoint {
+            if lessor.has_checkpoint(id) {
                 // The next leader would start from the remaining time of the checkpoint.
                 self.checkpoint_leases(vec![(id, 0)]).await?;
             }
             match lessor.renew(id) {
+                // The leader took a checkpoint after the check above. The next iteration resets it.
+                Ok(Renewal::Renewed { .. }) if lessor.has_checkpoint(id) => {}
                 Ok(Renewal::Renewed { ttl_seconds }) => {
                     // A later leader is elected after this confirmation, and so after the renewal. It gives
                     // the lease its whole time to live from then on.
@@ -110,8 +111,10 @@ impl Api {
     pub(crate) async fn renew_leases_locally(&self, ids: &[i64]) -> LeaseReply<Vec<i64>> {
         let Some(term) = self.primary_term() else { return LeaseReply::NotPrimary };
         let lessor = &self.views.lessor;
-        let sets_clock_only = self.leases.is_fast() && self.leases.checkpoint_interval().is_none();
-        let renew = |id: &i64| match sets_clock_only.then(|| lessor.renew(*id)) {
+        let is_fast = self.leases.is_fast() && self.leases.checkpoint_interval().is_none();
+        // An earlier leader may have made checkpoints.
+        let sets_clock_only = |id| is_fast && !lessor.has_checkpoint(id);
+        let renew = |id: &i64| match sets_clock_only(*id).then(|| lessor.renew(*id)) {
             Some(Ok(Renewal::Renewed { ttl_seconds })) => ttl_seconds,
             _ => 0,
         };

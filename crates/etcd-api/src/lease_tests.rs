@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use etcd_lease::Leadership;
 use etcd_proto::etcdserverpb::{
     LeaseGrantRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
     LeaseRevokeRequest, LeaseTimeToLiveRequest, PutRequest,
@@ -353,4 +354,42 @@ async fn a_renewal_replaces_the_checkpoint_of_the_remaining_time() {
     assert_eq!(api.renew_lease(7).await, Ok(1000));
     assert_eq!(lessor.remaining_at_checkpoint(7), 0);
     assert_eq!(api.renew_lease(8).await, Ok(0));
+}
+
+#[tokio::test]
+async fn a_leader_that_makes_no_checkpoints_resets_that_of_an_earlier_leader() {
+    let harness = Harness::alone().await;
+    grant(&harness, 7, 1000).await.expect("a lease");
+    harness.api.checkpoint_leases(vec![(7, 400)]).await.expect("checkpointed");
+    assert_eq!(harness.api.renew_lease(7).await, Ok(1000));
+    assert_eq!(harness.views.lessor.remaining_at_checkpoint(7), 0);
+}
+
+/// One thread runs the member, so the renewal comes at a different step of the checkpoint in each round.
+#[tokio::test]
+async fn a_checkpoint_in_flight_does_not_undo_a_renewal() {
+    let harness = Harness::alone().await;
+    grant(&harness, 7, 1000).await.expect("a lease");
+    let options = LeaseOptions { checkpoint: true, ..options() };
+    let api = Api { leases: Leases::new(MEMBER, options), ..harness.api.clone() };
+    let (lessor, term) = (&harness.views.lessor, api.primary_term().expect("it leads"));
+    for steps in 0..20 {
+        // This leaves the lease with 400 s and no checkpoint, and makes one due.
+        api.checkpoint_leases(vec![(7, 400)]).await.expect("checkpointed");
+        lessor.demote();
+        let checkpoint_interval = Some(Duration::from_nanos(1));
+        lessor.promote(Leadership { term, extension: Duration::ZERO, checkpoint_interval });
+        assert!(api.expired_leases().await.ids.is_empty());
+        api.checkpoint_leases(vec![(7, 0)]).await.expect("reset");
+
+        let renewal = async {
+            for _ in 0..steps {
+                tokio::task::yield_now().await;
+            }
+            api.renew_lease(7).await
+        };
+        assert_eq!(tokio::join!(api.lease_round(), renewal).1, Ok(1000));
+        let remaining = lessor.remaining_at_checkpoint(7);
+        assert!(!(1..=400).contains(&remaining), "{remaining} s remain, at step {steps}");
+    }
 }

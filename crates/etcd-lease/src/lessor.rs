@@ -160,6 +160,14 @@ impl Lessor {
         state.leases.get(&id).map_or(0, |lease| lease.remaining_seconds)
     }
 
+    /// Whether the next leader may start from less than the lease's whole time to live. That includes a
+    /// checkpoint from [`Lessor::due_checkpoints`] that is not applied yet.
+    pub fn has_checkpoint(&self, id: i64) -> bool {
+        let state = self.shared.state.lock();
+        let lease = state.leases.get(&id);
+        lease.is_some_and(|lease| lease.remaining_seconds > 0 || lease.has_pending_checkpoint)
+    }
+
     /// Renews a lease for its whole time to live.
     ///
     /// # Errors
@@ -276,6 +284,12 @@ impl Lessor {
     pub fn put_back(&self, ids: &[i64]) {
         let mut state = self.shared.state.lock();
         ids.iter().for_each(|id| state.retry_now(*id));
+    }
+
+    /// How many checkpoints are due, up to `limit`.
+    pub fn count_due_checkpoints(&self, limit: usize) -> usize {
+        let now = self.shared.clock.now();
+        self.shared.state.lock().due_checkpoints(now).take(limit).count()
     }
 
     /// Returns up to `limit` leases whose checkpoint is due, with their remaining seconds.

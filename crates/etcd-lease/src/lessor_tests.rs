@@ -422,7 +422,11 @@ fn the_remaining_time_of_long_leases_is_checkpointed() {
     });
     assert_eq!((harness.remaining(7), harness.lessor.remaining_at_checkpoint(7)), (701, 701));
     harness.wait(300.0);
-    assert_eq!(harness.lessor.due_checkpoints(10), [(7, 401)]);
+    assert_eq!(
+        harness.lessor.due_checkpoints(10),
+        [(7, 401), (9, 1400)],
+        "that of 9 was never applied"
+    );
     harness.change(|writer, batch| writer.checkpoint(7, 401, batch));
     harness.reopen(&[]);
     promote(&harness, 2);

@@ -23,6 +23,8 @@ pub(crate) struct Lease {
     queued: Timestamp,
     /// The epoch in which `expiry` and `queued` were set.
     epoch: u32,
+    /// Whether this member has taken a checkpoint that is not applied yet.
+    pub(crate) has_pending_checkpoint: bool,
 }
 
 impl Lease {
@@ -35,6 +37,7 @@ impl Lease {
             expiry: Timestamp::NEVER,
             queued: Timestamp::NEVER,
             epoch: 0,
+            has_pending_checkpoint: false,
         }
     }
 
@@ -295,11 +298,16 @@ impl State {
         }
     }
 
+    /// The times and the leases of the checkpoints that are due.
+    pub(crate) fn due_checkpoints(&self, now: Timestamp) -> impl Iterator<Item = (Timestamp, i64)> {
+        let is_leader = self.leader().is_some();
+        self.checkpoints.iter().copied().take_while(move |(at, _)| is_leader && *at <= now)
+    }
+
     /// Takes the next lease whose checkpoint is due, with its remaining seconds.
     pub(crate) fn take_checkpoint(&mut self, now: Timestamp) -> Option<(i64, i64)> {
-        self.leader()?;
         loop {
-            let &(at, id) = self.checkpoints.first().filter(|(at, _)| *at <= now)?;
+            let (at, id) = self.due_checkpoints(now).next()?;
             self.checkpoints.remove(&(at, id));
             self.checkpoint_times.remove(&id);
             let lease =
@@ -308,7 +316,12 @@ impl State {
             let left = expiry.seconds_from_rounded_up(now);
             match left {
                 0 => {}
-                left if left < lease.ttl_seconds => return Some((id, left)),
+                left if left < lease.ttl_seconds => {
+                    self.leases.get_mut(&id)?.has_pending_checkpoint = true;
+                    // The next one must come even if this one never enters the log.
+                    self.schedule_checkpoint(id, now);
+                    return Some((id, left));
+                }
                 // It was renewed just before.
                 _ => self.schedule_checkpoint(id, now),
             }

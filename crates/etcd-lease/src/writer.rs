@@ -77,6 +77,7 @@ impl Writer {
         let mut state = self.shared.state.lock();
         let Some(lease) = state.leases.get_mut(&id) else { return };
         lease.remaining_seconds = remaining_seconds;
+        lease.has_pending_checkpoint = false;
         row::put(batch, id, lease);
         state.schedule_checkpoint(id, self.shared.clock.now());
     }
