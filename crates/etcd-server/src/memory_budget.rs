@@ -8,7 +8,7 @@ use etcd_config::ResourceLimits;
 use etcd_storage::StorageOptions;
 
 use crate::settings::to_usize;
-use crate::system_memory;
+use crate::system_memory::{self, CgroupLimit};
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// What a busy member needs without data: its code, the end of the log, and buffers.
@@ -43,18 +43,21 @@ pub(crate) fn storage_options(budget: &Options) -> StorageOptions {
     }
 }
 
-/// Takes resident memory that no pool accounts for away from the pools. Runs until it is dropped.
+/// Takes resident memory and socket buffers that no pool accounts for away from the pools. Runs until it is dropped.
 pub(crate) async fn monitor(views: Views) {
     let (budget, mut has_warned) = (views.budget(), false);
     let limit = budget.options().memory_bytes;
+    let cgroup = CgroupLimit::find().filter(|cgroup| cgroup.excess_socket_bytes(limit).is_some());
     loop {
         let resident = system_memory::resident_bytes().unwrap_or(0);
-        if resident > limit / 4 * 3 {
+        let sockets = cgroup.as_ref().and_then(|cgroup| cgroup.excess_socket_bytes(limit));
+        let used = resident + sockets.unwrap_or(0);
+        if used > limit / 4 * 3 {
             views.storage.clear_cache();
         }
         let counted = Pool::ALL.iter().map(|pool| budget.used(*pool)).sum();
         let expected = FIXED_BYTES + KEY_BYTES * views.mvcc.indexed_keys();
-        budget.update(expected.max(resident.saturating_sub(counted)));
+        budget.update(expected.max(used.saturating_sub(counted)));
         if resident > limit && !has_warned {
             tracing::warn!(resident, limit, counted, "resident memory exceeds the memory limit");
         }

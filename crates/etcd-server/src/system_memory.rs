@@ -3,12 +3,41 @@
 use std::fs::read_to_string;
 use std::path::{Path, PathBuf};
 
+/// The lowest memory limit of this process's cgroup and of its ancestors.
+pub(crate) struct CgroupLimit {
+    pub(crate) bytes: usize,
+    /// The `memory.stat` of the cgroup that has the limit.
+    stat: PathBuf,
+}
+
+impl CgroupLimit {
+    pub(crate) fn find() -> Option<CgroupLimit> {
+        let read = |path| read_to_string(path).unwrap_or_default();
+        CgroupLimit::lowest(&limit_files(&read("/proc/self/cgroup"), &read("/proc/self/mountinfo")))
+    }
+
+    fn lowest(files: &[PathBuf]) -> Option<CgroupLimit> {
+        let limits = files.iter().filter_map(|file| {
+            let bytes = read_to_string(file).ok()?.trim().parse().ok()?;
+            Some(CgroupLimit { bytes, stat: file.with_file_name("memory.stat") })
+        });
+        limits.min_by_key(|limit| limit.bytes)
+    }
+
+    /// By how much socket buffers exceed half of the margin between `memory_limit` and this limit. The other half is for
+    /// the file cache. `None` with cgroup v1, whose limit does not include them.
+    pub(crate) fn excess_socket_bytes(&self, memory_limit: usize) -> Option<usize> {
+        let stat = read_to_string(&self.stat).ok()?;
+        let bytes: usize =
+            stat.lines().find_map(|line| line.strip_prefix("sock "))?.parse().ok()?;
+        Some(bytes.saturating_sub(self.bytes.saturating_sub(memory_limit) / 2))
+    }
+}
+
 /// The least of the machine's memory and the limits of this process's cgroups, in bytes.
 pub(crate) fn allowed_bytes() -> Option<usize> {
-    let read = |path| read_to_string(path).unwrap_or_default();
-    let files = limit_files(&read("/proc/self/cgroup"), &read("/proc/self/mountinfo"));
-    let limits = files.iter().filter_map(|file| read_to_string(file).ok()?.trim().parse().ok());
-    limits.chain(field_bytes("/proc/meminfo", "MemTotal:")).min()
+    let cgroup = CgroupLimit::find().map(|limit| limit.bytes);
+    cgroup.into_iter().chain(field_bytes("/proc/meminfo", "MemTotal:")).min()
 }
 
 pub(crate) fn resident_bytes() -> Option<usize> {
@@ -51,6 +80,26 @@ fn limit_files(cgroups: &str, mounts: &str) -> Vec<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn sockets_of_the_limiting_cgroup_count_beyond_half_of_the_margin() {
+        let root = tempfile::tempdir().expect("a directory");
+        let groups = [("max", "sock 1"), ("1000", "sock_throttled 7\nsock 300"), ("2000", "rss 9")];
+        let files = groups.map(|(limit, stat)| {
+            let group = root.path().join(limit);
+            std::fs::create_dir(&group).expect("a directory");
+            std::fs::write(group.join("memory.stat"), stat).expect("a file");
+            std::fs::write(group.join("memory.max"), limit).expect("a file");
+            group.join("memory.max")
+        });
+        let excess =
+            |files, limit| CgroupLimit::lowest(files).expect("a limit").excess_socket_bytes(limit);
+        assert_eq!(
+            [100, 900, 5000].map(|limit| excess(&files[..], limit)),
+            [0, 250, 300].map(Some)
+        );
+        assert_eq!(excess(&files[2..], 900), None);
+    }
 
     #[test]
     fn limits_are_read_from_the_own_cgroup_upwards() {

@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use crate::coalescing_writer::MAX_COPIED;
 use crate::read_batch::ReadBatch;
+use crate::socket::MAX_PACKET_BYTES;
 use crate::{Connection, Remote};
 
 /// The buffers and the task of a connection.
@@ -94,6 +95,7 @@ impl Admission {
             earlier_streams: AtomicUsize::new(0),
             read_batch: ReadBatch::default(),
             unsent: AtomicUsize::new(0),
+            stalled: AtomicUsize::new(0),
             was_used: AtomicBool::new(false),
             is_http1: AtomicBool::new(false),
             had_large_headers: AtomicBool::new(false),
@@ -137,6 +139,8 @@ pub(crate) struct Account {
     pub(crate) read_batch: ReadBatch,
     /// The memory of all [`Unsent`] data.
     unsent: AtomicUsize,
+    /// The memory of all [`Stalled`] buffers.
+    stalled: AtomicUsize,
     was_used: AtomicBool,
     is_http1: AtomicBool,
     had_large_headers: AtomicBool,
@@ -285,6 +289,12 @@ impl Account {
             .clamp(MAX_COPIED, MAX_WRITE_BUFFER_BYTES)
     }
 
+    /// What the connection holds while its socket is full: its write buffer, and the kernel's unsent data, which have the
+    /// same limit.
+    pub(crate) fn blocked_write_bytes(&self) -> usize {
+        2 * self.write_buffer_bytes() + MAX_PACKET_BYTES
+    }
+
     /// Counts a read buffer that has grown to `bytes`.
     pub(crate) fn charge_read_buffer(&self, bytes: usize) -> Option<Charge> {
         (bytes > READ_BUFFER_BYTES && !self.admission.is_for_peers())
@@ -297,7 +307,8 @@ impl Account {
             return std::future::pending().await;
         }
         let budget = &self.admission.budget;
-        let _unsent = budget.charge(Pool::Streams, unsent);
+        self.stalled.fetch_add(unsent, Relaxed);
+        let _stalled = Stalled { account: &self, memory: budget.charge(Pool::Streams, unsent) };
         budget.clone().stall_timeout().await;
         self.report("stalled-client");
     }
@@ -310,7 +321,11 @@ impl Holder for Account {
 
     fn bytes(&self, pool: Pool) -> usize {
         match pool {
-            Pool::Streams => self.streams.load(Relaxed) * STREAM_BYTES + self.unsent.load(Relaxed),
+            Pool::Streams => {
+                self.streams.load(Relaxed) * STREAM_BYTES
+                    + self.unsent.load(Relaxed)
+                    + self.stalled.load(Relaxed)
+            }
             _ if pool == self.admission.pool => CONNECTION_BYTES,
             _ => 0,
         }
@@ -333,6 +348,18 @@ impl AsRef<[u8]> for Unsent {
 impl Drop for Unsent {
     fn drop(&mut self) {
         self.account.unsent.fetch_sub(UNSENT_STREAM_BYTES + self.data.len(), Relaxed);
+    }
+}
+
+/// Counts buffers while they wait for the client.
+struct Stalled<'a> {
+    account: &'a Account,
+    memory: Charge,
+}
+
+impl Drop for Stalled<'_> {
+    fn drop(&mut self) {
+        self.account.stalled.fetch_sub(self.memory.bytes(), Relaxed);
     }
 }
 
@@ -373,6 +400,17 @@ mod tests {
         assert_eq!(open(9).len(), GUARANTEED_STREAMS, "the earlier ones have ended");
         drop(watches);
         assert_eq!(open(9).len(), GUARANTEED_STREAMS);
+    }
+
+    #[tokio::test]
+    async fn a_client_holds_the_buffers_that_wait_for_it() {
+        let budget = Budget::default();
+        let account = Admission::new(budget.clone(), Pool::Connections).admit(Remote::Unix).await;
+        let mut stalled = Box::pin(account.clone().stall_timeout(1000));
+        assert!(stalled.as_mut().now_or_never().is_none());
+        assert_eq!(budget.holders(Pool::Streams, 9), [(Client::at(None), 1000)]);
+        drop(stalled);
+        assert_eq!(budget.holders(Pool::Streams, 9), []);
     }
 
     #[tokio::test(start_paused = true)]

@@ -232,6 +232,9 @@ async fn accept_all(listener: Listener, shared: Arc<Shared>) {
                 let Some(account) = shared.shutdown.run_until_cancelled(admitted).await else {
                     return;
                 };
+                if !account.admission.is_for_peers() {
+                    socket.limit_unsent(account.write_buffer_bytes());
+                }
                 let (shared, policy) = (Arc::clone(&shared), Arc::clone(&policy));
                 let handshakes = Arc::clone(&handshakes);
                 shared.tasks.clone().spawn(async move {

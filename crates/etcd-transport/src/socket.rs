@@ -7,6 +7,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use rustix::net::{RecvFlags, sockopt};
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::{TcpSocket, TcpStream, UnixStream};
 
@@ -19,6 +20,9 @@ const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
 /// How long the kernel keeps the unsent data of a closed connection whose peer does not read. By
 /// default it would keep them for minutes.
 const CLOSED_USER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The kernel checks `TCP_NOTSENT_LOWAT` only before it starts a packet, so unsent data exceed it by up to this much.
+pub(crate) const MAX_PACKET_BYTES: usize = 64 << 10;
 
 /// A connected stream.
 #[derive(Debug)]
@@ -45,6 +49,16 @@ impl Socket {
             let limit = u32::try_from(limit.as_millis()).unwrap_or(u32::MAX);
             // The other side may have ended the connection.
             let _ = sockopt::set_tcp_user_timeout(stream, limit);
+        }
+    }
+
+    /// Sets `TCP_NOTSENT_LOWAT`: writes wait while the kernel holds this many unsent bytes. By default it holds
+    /// megabytes for a slow reader. Unlike `SO_SNDBUF`, this does not limit the bytes in flight to a distant one.
+    pub(crate) fn limit_unsent(&self, bytes: usize) {
+        if let Socket::Tcp(stream) = self {
+            // Some sandboxes lack the option.
+            let _ =
+                SockRef::from(stream).set_tcp_notsent_lowat(bytes.try_into().unwrap_or(u32::MAX));
         }
     }
 

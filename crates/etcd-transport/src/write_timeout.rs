@@ -35,7 +35,7 @@ impl<S: Unpin> WriteTimeout<S> {
         }
         if !self.has_expired {
             let timeout = self.timeout.get_or_insert_with(|| {
-                Box::pin(self.account.clone().stall_timeout(self.account.write_buffer_bytes()))
+                Box::pin(self.account.clone().stall_timeout(self.account.blocked_write_bytes()))
             });
             ready!(timeout.as_mut().poll(cx));
             self.has_expired = true;

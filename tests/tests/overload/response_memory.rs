@@ -4,7 +4,7 @@ use crate::calls::{Call, EVERYTHING_JSON, TIMEOUT, everything, fill, put, txn, u
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Fixture, Member, Resources, Signal};
+use etcd_tests::{Fixture, Member, Resources, Signal, send_queues};
 use http_body_util::BodyExt as _;
 use pb::request_op::Request as Op;
 use prost::Message as _;
@@ -52,6 +52,32 @@ fn each_kind_of_response_reserves_and_takes_less_than_a_megabyte() {
             (resident_bytes(&member) - resident < CLIENTS as f64 * MEGABYTE).then_some(())
         });
     }
+}
+
+/// cgroup v2 counts socket buffers against the limit of a container.
+#[test]
+fn the_kernel_holds_little_of_an_unread_response_and_the_budget_counts_it() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(FLAGS);
+    fill(&member.client(), 1000, 10_000);
+    let (url, runtime) = (&member.client_url, Runtime::new().expect("threads"));
+    // HTTP/1 has no flow control of its own, so the member writes until the socket is full.
+    let unread = runtime.block_on(Call::http(url, "/v3/kv/range", EVERYTHING_JSON).open());
+    let counted = eventually(TIMEOUT, "a blocked write", || {
+        Some(used(&member, "streams")).filter(|bytes| *bytes > 100e3)
+    });
+    assert!(counted < MEGABYTE / 2.0, "{counted} bytes");
+    // A send queue also has the bytes in flight, until the client's kernel acknowledges them.
+    eventually(TIMEOUT, "a send queue within the counted bytes", || {
+        let queued: usize = send_queues(url).values().sum();
+        (50e3..counted).contains(&(queued as f64)).then_some(())
+    });
+    let body = runtime.block_on(unread.into_body().collect()).expect("a body").to_bytes();
+    assert!(body.ends_with(br#""count":"1000"}"#));
+    eventually(TIMEOUT, "no blocked write", || (used(&member, "streams") < 100e3).then_some(()));
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::cluster::eventually;
 use etcd_tests::raw_client::{Call, RawClient};
-use etcd_tests::{Client, Fixture, Scrape, http_client, wire};
+use etcd_tests::{Client, Fixture, Scrape, http_client, send_queues, wire};
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;
 use std::io::Write as _;
@@ -19,8 +19,8 @@ const STREAMS: usize = 100;
 /// Together they exceed the flow control window of a connection.
 const VALUES: usize = 40;
 const VALUE_BYTES: usize = 200 << 10;
-/// A send queue has this many bytes only if its client reads nothing.
-const STALLED_QUEUE_BYTES: usize = 1 << 20;
+/// Only the send queue of a large response has this many bytes.
+const STALLED_QUEUE_BYTES: usize = 16 << 10;
 /// Long enough for a busy machine. A blocked request would wait as long as the streams are open.
 const LIMIT: Duration = Duration::from_secs(30);
 
@@ -70,11 +70,13 @@ fn nothing_is_kept_for_a_stopped_client_after_the_keepalive_timeout() {
     // When this call returns, the member has begun to send them.
     stopped.call("Maintenance/Status", &[]);
     let _frozen = stopped.freeze();
-    let port = member.client_url.rsplit(':').next().and_then(|port| port.parse().ok());
-    let port = port.expect("a URL with a port");
-    eventually(LIMIT, "a full send queue", || (unsent(port) > STALLED_QUEUE_BYTES).then_some(()));
-    // The client reads nothing, so only the end of the connection empties the queue.
-    eventually(LIMIT, "the end of the connection", || (unsent(port) == 0).then_some(()));
+    let queues = || send_queues(&member.client_url);
+    let (port, _) = eventually(LIMIT, "a full send queue", || {
+        queues().into_iter().find(|(_, bytes)| *bytes > STALLED_QUEUE_BYTES)
+    });
+    eventually(LIMIT, "the end of the connection", || {
+        (!queues().contains_key(&port)).then_some(())
+    });
     drop(calls);
 }
 
@@ -94,15 +96,6 @@ fn scrapers_that_disconnect_are_not_counted_as_in_flight() {
         let scrape = Scrape::of(&member.client_url);
         (scrape.value("promhttp_metric_handler_requests_in_flight") == 1.0).then_some(())
     });
-}
-
-/// The bytes in the send queues of all sockets with this local port.
-fn unsent(port: u16) -> usize {
-    let sockets = std::fs::read_to_string("/proc/net/tcp").expect("the table of sockets");
-    let from_port = |fields: &Vec<&str>| fields[1].ends_with(&format!(":{port:04X}"));
-    let sockets = sockets.lines().skip(1).map(|line| line.split_whitespace().collect::<Vec<_>>());
-    let queued = sockets.filter(from_port).filter_map(|fields| fields[4].split(':').next());
-    queued.map(|bytes| usize::from_str_radix(bytes, 16).expect("a number")).sum()
 }
 
 /// Opens the streams, and waits for their response headers.
