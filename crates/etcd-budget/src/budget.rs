@@ -128,6 +128,13 @@ impl Budget {
         used >= Pool::MIN_BYTES && used >= self.capacity(pool)
     }
 
+    /// Whether the baseline and all pools together exceed the limit, with over an eighth of it in `pool`.
+    pub fn is_overdrawn_by(&self, pool: Pool) -> bool {
+        let limit = self.options().memory_bytes;
+        let counted = || Pool::ALL.iter().map(|pool| self.used(*pool)).sum::<usize>();
+        self.used(pool) > (limit / 8).max(Pool::MIN_BYTES) && self.baseline() + counted() > limit
+    }
+
     /// How many reservations wait for a pool.
     pub fn waiting(&self, pool: Pool) -> usize {
         self.queue(pool).len()

@@ -295,6 +295,19 @@ impl Account {
         2 * self.write_buffer_bytes() + MAX_PACKET_BYTES
     }
 
+    /// Whether a write may wait for a full socket. Thousands of connections can fill theirs at once, long before
+    /// any has timed out.
+    pub(crate) fn admit_blocked_write(&self) -> bool {
+        let budget = &self.admission.budget;
+        let may_wait = self.admission.is_for_peers()
+            || budget.options().stall_timeout.is_zero()
+            || !budget.is_overdrawn_by(Pool::Streams);
+        if !may_wait {
+            self.report("blocked-writes");
+        }
+        may_wait
+    }
+
     /// Counts a read buffer that has grown to `bytes`.
     pub(crate) fn charge_read_buffer(&self, bytes: usize) -> Option<Charge> {
         (bytes > READ_BUFFER_BYTES && !self.admission.is_for_peers())

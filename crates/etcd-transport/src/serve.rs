@@ -291,10 +291,10 @@ async fn serve_connection(
     };
     match established {
         Ok(Established::Plain(stream, connection)) => {
-            serve_http(stream, connection, shared, permit, account).await;
+            serve_http(stream, |socket| socket, connection, shared, permit, account).await;
         }
         Ok(Established::Tls(stream, connection)) => {
-            serve_http(stream, connection, shared, permit, account).await;
+            serve_http(stream, |tls| tls.get_ref().0, connection, shared, permit, account).await;
         }
         Ok(Established::Closed) => {}
         Err(rejection) => {
@@ -310,6 +310,7 @@ async fn serve_connection(
 /// permit.
 async fn serve_http<S>(
     stream: S,
+    socket_of: fn(&S) -> &Socket,
     connection: Connection,
     shared: &Shared,
     permit: OwnedSemaphorePermit,
@@ -319,7 +320,7 @@ async fn serve_http<S>(
 {
     let remote = connection.remote;
     account.set_connection(connection.clone(), shared.limits.max_streams());
-    let stream = WriteTimeout::new(stream, Arc::clone(&account));
+    let stream = WriteTimeout::new(stream, socket_of, Arc::clone(&account));
     let stream = PrefaceTimeout::new(stream, shared.limits.header_read_timeout, permit);
     let (io, flusher) =
         coalesce(h2_compat(stream, Arc::clone(&account)), account.write_buffer_bytes());

@@ -62,6 +62,14 @@ impl Socket {
         }
     }
 
+    /// Sets `SO_LINGER` to zero: closing the socket resets the connection, and frees its unsent data at once.
+    pub(crate) fn reset_on_close(&self) {
+        if let Socket::Tcp(stream) = self {
+            // The other side may have ended the connection.
+            let _ = sockopt::set_socket_linger(stream, Some(Duration::ZERO));
+        }
+    }
+
     /// Connects to an endpoint, from the source address `from` if it is given.
     pub(crate) async fn connect(endpoint: &Endpoint, from: Option<IpAddr>) -> io::Result<Socket> {
         match endpoint {

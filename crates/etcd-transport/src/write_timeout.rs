@@ -9,10 +9,12 @@ use futures_util::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use crate::admission::Account;
+use crate::socket::Socket;
 
-/// Fails a write that makes no progress in time. It has a timer only while a write waits.
+/// Fails a write that makes no progress in time, or has no memory to wait with. It has a timer only while a write waits.
 pub(crate) struct WriteTimeout<S> {
     stream: S,
+    socket_of: fn(&S) -> &Socket,
     account: Arc<Account>,
     timeout: Option<BoxFuture<'static, ()>>,
     has_expired: bool,
@@ -21,8 +23,19 @@ pub(crate) struct WriteTimeout<S> {
 }
 
 impl<S: Unpin> WriteTimeout<S> {
-    pub(crate) fn new(stream: S, account: Arc<Account>) -> WriteTimeout<S> {
-        WriteTimeout { stream, account, timeout: None, has_expired: false, is_flushing: false }
+    pub(crate) fn new(
+        stream: S,
+        socket_of: fn(&S) -> &Socket,
+        account: Arc<Account>,
+    ) -> WriteTimeout<S> {
+        WriteTimeout {
+            stream,
+            socket_of,
+            account,
+            timeout: None,
+            has_expired: false,
+            is_flushing: false,
+        }
     }
 
     fn poll_timed<T>(
@@ -32,6 +45,10 @@ impl<S: Unpin> WriteTimeout<S> {
     ) -> Poll<io::Result<T>> {
         if let Poll::Ready(result) = write(Pin::new(&mut self.stream), cx) {
             return Poll::Ready(result);
+        }
+        if !self.has_expired && self.timeout.is_none() && !self.account.admit_blocked_write() {
+            (self.socket_of)(&self.stream).reset_on_close();
+            self.has_expired = true;
         }
         if !self.has_expired {
             let timeout = self.timeout.get_or_insert_with(|| {
@@ -91,5 +108,52 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for WriteTimeout<S> {
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.poll_timed(cx, S::poll_shutdown)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use etcd_budget::{Budget, Options, Pool};
+    use futures_util::FutureExt as _;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::{TcpListener, TcpStream};
+
+    use super::*;
+    use crate::Remote;
+    use crate::admission::Admission;
+
+    #[tokio::test]
+    async fn a_full_socket_is_reset_only_while_streams_overdraw_the_budget() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let address = listener.local_addr().expect("an address");
+        for (pool, baseline_mib, streams_mib, is_reset) in [
+            (Pool::Connections, 100, 200, true),
+            (Pool::Connections, 100, 100, false),
+            (Pool::Connections, 300, 10, false),
+            (Pool::Peers, 100, 200, false),
+        ] {
+            let (budget, stall_timeout) = (Budget::default(), Duration::from_secs(3600));
+            budget.configure(Options {
+                memory_bytes: 256 << 20,
+                stall_timeout,
+                ..Options::UNLIMITED
+            });
+            budget.update(baseline_mib << 20);
+            let _others = budget.charge(Pool::Streams, streams_mib << 20);
+            let account = Admission::new(budget, pool).admit(Remote::Unix).await;
+            let mut client = TcpStream::connect(address).await.expect("a connection");
+            let (socket, _) = listener.accept().await.expect("a connection");
+            socket.writable().await.expect("an empty socket");
+            let mut stream = WriteTimeout::new(Socket::Tcp(socket), |socket| socket, account);
+
+            stream.write_all(b"small").await.expect("it need not wait");
+            let large = stream.write_all(&vec![0; 128 << 20]).now_or_never();
+            assert_eq!(large.map(|result| result.is_err()), is_reset.then_some(true));
+            drop(stream);
+            let error = client.read_to_end(&mut Vec::new()).await.err().map(|error| error.kind());
+            assert_eq!(error, is_reset.then_some(io::ErrorKind::ConnectionReset));
+        }
     }
 }
