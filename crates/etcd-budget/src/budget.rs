@@ -122,6 +122,11 @@ impl Budget {
         self.counter(pool).load(Relaxed)
     }
 
+    /// The bytes that all pools hold.
+    pub fn total_used(&self) -> usize {
+        Pool::ALL.iter().map(|pool| self.used(*pool)).sum()
+    }
+
     /// Whether a pool has reached its capacity.
     pub fn is_full(&self, pool: Pool) -> bool {
         let used = self.used(pool);
@@ -131,8 +136,8 @@ impl Budget {
     /// Whether the baseline and all pools together exceed the limit, with over an eighth of it in `pool`.
     pub fn is_overdrawn_by(&self, pool: Pool) -> bool {
         let limit = self.options().memory_bytes;
-        let counted = || Pool::ALL.iter().map(|pool| self.used(*pool)).sum::<usize>();
-        self.used(pool) > (limit / 8).max(Pool::MIN_BYTES) && self.baseline() + counted() > limit
+        self.used(pool) > (limit / 8).max(Pool::MIN_BYTES)
+            && self.baseline() + self.total_used() > limit
     }
 
     /// How many reservations wait for a pool.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use etcd_apply::Views;
-use etcd_budget::{Options, Pool};
+use etcd_budget::Options;
 use etcd_config::ResourceLimits;
 use etcd_storage::StorageOptions;
 
@@ -43,7 +43,7 @@ pub(crate) fn storage_options(budget: &Options) -> StorageOptions {
     }
 }
 
-/// Takes resident memory and socket buffers that no pool accounts for away from the pools. Runs until it is dropped.
+/// Shrinks the pools by the resident memory and socket buffers that none of them counts. Runs until it is dropped.
 pub(crate) async fn monitor(views: Views) {
     let (budget, mut has_warned) = (views.budget(), false);
     let limit = budget.options().memory_bytes;
@@ -55,7 +55,7 @@ pub(crate) async fn monitor(views: Views) {
         if used > limit / 4 * 3 {
             views.storage.clear_cache();
         }
-        let counted = Pool::ALL.iter().map(|pool| budget.used(*pool)).sum();
+        let counted = budget.total_used();
         let expected = FIXED_BYTES + KEY_BYTES * views.mvcc.indexed_keys();
         budget.update(expected.max(used.saturating_sub(counted)));
         if resident > limit && !has_warned {

@@ -233,7 +233,7 @@ async fn accept_all(listener: Listener, shared: Arc<Shared>) {
                     return;
                 };
                 if !account.admission.is_for_peers() {
-                    socket.limit_unsent(account.write_buffer_bytes());
+                    socket.set_notsent_lowat(account.write_buffer_bytes());
                 }
                 let (shared, policy) = (Arc::clone(&shared), Arc::clone(&policy));
                 let handshakes = Arc::clone(&handshakes);

@@ -54,7 +54,7 @@ impl Socket {
 
     /// Sets `TCP_NOTSENT_LOWAT`: writes wait while the kernel holds this many unsent bytes. By default it holds
     /// megabytes for a slow reader. Unlike `SO_SNDBUF`, this does not limit the bytes in flight to a distant one.
-    pub(crate) fn limit_unsent(&self, bytes: usize) {
+    pub(crate) fn set_notsent_lowat(&self, bytes: usize) {
         if let Socket::Tcp(stream) = self {
             // Some sandboxes lack the option.
             let _ =

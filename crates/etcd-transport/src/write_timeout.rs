@@ -11,7 +11,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use crate::admission::Account;
 use crate::socket::Socket;
 
-/// Fails a write that makes no progress in time, or has no memory to wait with. It has a timer only while a write waits.
+/// Fails a write that makes no progress in time, or blocks while the budget is overdrawn.
+/// It has a timer only while a write waits.
 pub(crate) struct WriteTimeout<S> {
     stream: S,
     socket_of: fn(&S) -> &Socket,
