@@ -11,7 +11,7 @@ image:
   # Names of secrets.
   pullSecrets: []
 
-# The number of members, 1 to 7. To change it later, see deploy/KUBERNETES.md.
+# The number of members, 1 to 7. To change it later, see deploy/manual/kubernetes.md.
 replicaCount: 3
 
 # How much history is kept. Set the retention to "0" for a Kubernetes API server, which compacts by
@@ -104,6 +104,8 @@ metrics:
     interval: 15s
   prometheusRule:
     enabled: false
+    # Where your team reads deploy/manual. Each alert's runbook_url starts with it.
+    manualUrl: ""
   # A ConfigMap for Grafana's sidecar.
   dashboard:
     enabled: false

@@ -32,7 +32,7 @@ kubelet-stand-in --kubeconfig kubeconfig --image $CHECK/image --directory "$PWD/
 say "Kubernetes $(kubectl get --raw /version | jq --raw-output .gitVersion) runs on this server"
 
 WAIT_SECONDS=300
-documented KUBERNETES/running-in-kubernetes-1
+documented kubernetes/running-in-kubernetes-1
 
 # Stands in for cert-manager: creates the secret of the Certificate $1.
 certify() {
@@ -81,24 +81,24 @@ lose_data() {
 check_recovery() {
   local members volume
   members=$(ctl member list) volume=$(uids pvc data-etcd-1)
-  documented KUBERNETES/a-lost-volume-1
+  documented kubernetes/a-lost-volume-1
   [ "$(uids pvc data-etcd-1)" != "$volume" ]
   intact 3
   prints "$members" ctl member list
 
   lose_data etcd-0 etcd-1
   VIA=etcd-2 refuses Error ctl put no quorum
-  documented KUBERNETES/a-lost-quorum-1
+  documented kubernetes/a-lost-quorum-1
   say "the survivor restarts without forcing another cluster"
   kubectl delete pod etcd-2
   intact 3
 
-  documented KUBERNETES/snapshots-1
+  documented kubernetes/snapshots-1
   ctl put later "than the snapshot"
   say "a wrong file name deletes nothing"
   refuses "the job failed" restore_snapshot missing.db
   prints "than the snapshot" ctl get later --print-value-only
-  documented KUBERNETES/restoring-1
+  documented kubernetes/restoring-1
   intact 3
   prints "" ctl get later
   refuses compacted ctl get later --rev 1000000000

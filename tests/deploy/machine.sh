@@ -1,4 +1,4 @@
-# Runs one scenario on a disposable machine: `cargo xtask deploy-check --control-plane` starts this
+# Runs one scenario on a disposable machine: xtask (`manual-check`, `deploy-check`, `dist-check`) starts this
 # script in new PID, mount and network namespaces. Nothing outside is reachable, the system
 # directories that the documented commands change are private, and all processes end with the script.
 #

@@ -10,6 +10,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is down'
           description: 'Prometheus has not reached this member for 3 minutes. A three-member cluster loses its quorum if another member fails.'
+          runbook_url: 'deploy/manual/troubleshoot.md#a-member-is-down'
       - alert: EtcdQuorumLost
         expr: >-
           sum by (job) (up{job="etcd"} == bool 1) < (count by (job) (up{job="etcd"}) + 1) / 2
@@ -19,6 +20,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }} has no quorum'
           description: 'Only {{ $value }} members answer. Nothing can be written until more of them are back.'
+          runbook_url: 'deploy/manual/troubleshoot.md#no-leader'
       - alert: EtcdNoLeader
         expr: 'etcd_server_has_leader == 0'
         for: 1m
@@ -27,6 +29,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} knows no leader'
           description: 'The member is cut off from the others, or they cannot agree.'
+          runbook_url: 'deploy/manual/troubleshoot.md#no-leader'
       - alert: EtcdLeaderChangesOften
         expr: 'max by (job) (increase(etcd_server_leader_changes_seen_total[15m])) >= 4'
         for: 5m
@@ -35,6 +38,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }} has changed leaders {{ $value }} times in 15 minutes'
           description: 'Heartbeats are late: check the disks, network and CPU usage of the members.'
+          runbook_url: 'deploy/manual/troubleshoot.md#the-leader-changes-often'
       - alert: EtcdHeartbeatsLate
         expr: 'rate(etcd_server_heartbeat_send_failures_total[5m]) > 0.1'
         for: 10m
@@ -43,6 +47,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} sends heartbeats late'
           description: 'The leader is overloaded, or waits for its disk. An election may follow.'
+          runbook_url: 'deploy/manual/troubleshoot.md#the-leader-changes-often'
       - alert: EtcdCorrupt
         expr: 'etcd_server_healthcheck{name="data_corruption"} == 0'
         labels:
@@ -50,6 +55,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} reports damaged data'
           description: 'The CORRUPT alarm is raised. Find the member that differs before anything else.'
+          runbook_url: 'deploy/manual/troubleshoot.md#members-have-different-data'
   - name: etcd speed
     rules:
       - alert: EtcdLogSyncSlow
@@ -62,6 +68,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} waits {{ $value | humanizeDuration }} for its disk'
           description: 'This is the p99 latency of Raft log syncs. A healthy value is 10 ms.'
+          runbook_url: 'deploy/manual/troubleshoot.md#a-slow-disk'
       - alert: EtcdCommitSlow
         expr: >-
           histogram_quantile(0.99, sum by (job, instance, le)
@@ -72,6 +79,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} commits in {{ $value | humanizeDuration }}'
           description: 'This is the p99 latency of backend commits. A healthy value is 25 ms.'
+          runbook_url: 'deploy/manual/troubleshoot.md#a-slow-disk'
       - alert: EtcdPeerSlow
         expr: >-
           histogram_quantile(0.99, sum by (job, instance, To, le)
@@ -82,6 +90,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} and {{ $labels.To }} are {{ $value | humanizeDuration }} apart'
           description: 'The default election timeout is meant for round trips far below 100 ms.'
+          runbook_url: 'deploy/manual/troubleshoot.md#the-leader-changes-often'
       - alert: EtcdProposalsFail
         expr: 'increase(etcd_server_proposals_failed_total[15m]) > 5'
         labels:
@@ -89,6 +98,7 @@ groups:
         annotations:
           summary: '{{ $value }} writes failed on {{ $labels.instance }} in 15 minutes'
           description: 'They were proposed while there was no leader, or timed out.'
+          runbook_url: 'deploy/manual/troubleshoot.md#requests-are-slow-or-fail'
       - alert: EtcdProposalsPile
         expr: 'etcd_server_proposals_pending > 100'
         for: 5m
@@ -97,6 +107,7 @@ groups:
         annotations:
           summary: '{{ $value }} writes wait on {{ $labels.instance }}'
           description: 'The cluster takes writes more slowly than clients send them.'
+          runbook_url: 'deploy/manual/troubleshoot.md#requests-are-slow-or-fail'
       - alert: EtcdApplyBehind
         expr: 'etcd_server_proposals_committed_total - etcd_server_proposals_applied_total > 5000'
         for: 5m
@@ -105,6 +116,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is {{ $value }} entries behind'
           description: 'The member applies entries more slowly than the cluster commits them.'
+          runbook_url: 'deploy/manual/troubleshoot.md#requests-are-slow-or-fail'
       - alert: EtcdCallsFail
         expr: >-
           sum by (job, instance, grpc_service, grpc_method)
@@ -119,6 +131,7 @@ groups:
         annotations:
           summary: '{{ $value | humanizePercentage }} of {{ $labels.grpc_method }} fail on {{ $labels.instance }}'
           description: 'Only server-side errors are counted.'
+          runbook_url: 'deploy/manual/troubleshoot.md#requests-are-slow-or-fail'
   - name: etcd room
     rules:
       - alert: EtcdDatabaseNearlyFull
@@ -129,6 +142,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has used {{ $value | humanizePercentage }} of its quota'
           description: 'At the quota every write is refused and the NOSPACE alarm is raised. Compact, or raise --quota-backend-bytes.'
+          runbook_url: 'deploy/manual/troubleshoot.md#the-database-is-full'
       - alert: EtcdDatabaseFillsSoon
         expr: >-
           predict_linear(etcd_mvcc_db_total_size_in_bytes[4h], 4 * 3600) >
@@ -139,6 +153,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} will be full in four hours'
           description: 'Find the clients that write the most, and check that the history is compacted.'
+          runbook_url: 'deploy/manual/troubleshoot.md#the-database-is-full'
       - alert: EtcdDescriptorsNearlyGone
         expr: 'process_open_fds{job="etcd"} / process_max_fds{job="etcd"} > 0.8'
         for: 10m
@@ -147,3 +162,4 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has {{ $value | humanizePercentage }} of its files open'
           description: 'At the limit new connections are rejected (LimitNOFILE= in the unit).'
+          runbook_url: 'deploy/manual/troubleshoot.md#too-many-open-files'

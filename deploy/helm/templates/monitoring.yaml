@@ -18,12 +18,13 @@ spec:
       interval: {{ .Values.metrics.serviceMonitor.interval }}
 {{- end }}
 {{- if .Values.metrics.prometheusRule.enabled }}
+{{- $manual := .Values.metrics.prometheusRule.manualUrl | default "deploy/manual" | trimSuffix "/" }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 {{ include "etcd.metadata" (list . "") }}
     {{- with .Values.metrics.labels }}{{ toYaml . | nindent 4 }}{{ end }}
-spec: {{- .Files.Get "monitoring/etcd-rules.yaml" | replace "job=\"etcd\"" (printf "job=%q" $name) | fromYaml | toYaml | nindent 2 }}
+spec: {{- .Files.Get "monitoring/etcd-rules.yaml" | replace "job=\"etcd\"" (printf "job=%q" $name) | replace "deploy/manual" $manual | fromYaml | toYaml | nindent 2 }}
 {{- end }}
 {{- if .Values.metrics.dashboard.enabled }}
 ---

@@ -2,7 +2,7 @@
 {{- $scheme := include "etcd.scheme" . -}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
 {{- if ne (int .spec.replicas) (int $.Values.replicaCount) -}}
-{{- fail (printf "replicaCount is %v, but the StatefulSet has %v: add or remove members first, as deploy/KUBERNETES.md describes" $.Values.replicaCount .spec.replicas) -}}
+{{- fail (printf "replicaCount is %v, but the StatefulSet has %v: add or remove members first, as deploy/manual/kubernetes.md describes" $.Values.replicaCount .spec.replicas) -}}
 {{- end -}}
 {{- if ne (toJson .spec | contains "ETCD_PEER_CERT_FILE") $.Values.tls.enabled -}}
 {{- fail "tls.enabled cannot change: the members' URLs are part of their data" -}}

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: bfb6166f3d6af4ad
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 94f3ba9f9f8b7ab3
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

@@ -9,8 +9,8 @@ refuses auth.rootPassword helm template etcd deploy/helm --set auth.enabled=true
 refuses "needs tls.enabled" helm template etcd deploy/helm --set tls.certManager.enabled=true
 
 for role in server peer client; do certify etcd-$role; done &> cert-manager.log &
-documented KUBERNETES/installing-with-helm-1
-documented KUBERNETES/after-the-first-start-1
+documented kubernetes/installing-with-helm-1
+documented kubernetes/after-the-first-start-1
 intact 3
 prints "Authentication Status: true" eval 'ctl auth status | sed -n 1p'
 refuses "add or remove members first" helm upgrade etcd deploy/helm --reuse-values --set replicaCount=5
@@ -23,21 +23,21 @@ eventually prints 0 updated
 WAIT_SECONDS=10 refuses "gave up" restart_members
 eventually grep ETCD_MAX_TXN_OPS nodes/etcd-2.log
 helm upgrade etcd deploy/helm --reuse-values --set-json 'extraEnvVars=[]'
-documented KUBERNETES/updating-1
+documented kubernetes/updating-1
 eventually prints 0 updated
 WAIT_SECONDS=5 refuses "gave up" restart_members
 prints "$others" uids pod etcd-0 etcd-1
 kubectl delete pod etcd-2
-documented KUBERNETES/updating-2
+documented kubernetes/updating-2
 eventually prints 3 updated
 intact 3
 
-documented KUBERNETES/scaling-1
-documented KUBERNETES/scaling-2
+documented kubernetes/scaling-1
+documented kubernetes/scaling-2
 intact 5
 eventually prints 5 updated
 scale_members 3
-documented KUBERNETES/scaling-2
+documented kubernetes/scaling-2
 intact 3
 
 check_recovery
@@ -48,5 +48,5 @@ helm uninstall etcd
 eventually prints "" kubectl get statefulset,pod --selector app.kubernetes.io/name=etcd --output name
 helm install etcd deploy/helm --values values.yaml --set auth.setupJob=false
 intact 3
-documented KUBERNETES/uninstalling-1
+documented kubernetes/uninstalling-1
 prints persistentvolumeclaim/etcd-snapshots kubectl get pvc --output name

@@ -1,4 +1,4 @@
-# The commands of the pages other than KUBERNETES.md. This machine has all addresses that they name.
+# The commands for kubeadm, systemd and moving from etcd. This machine has all addresses that they name.
 for address in 10.0.0.{1,2,3} 10.0.52.{13,14,6} 192.0.2.10; do ip address add $address/32 dev lo; done
 mkdir target
 ln --symbolic $CHECK/image/usr/local/bin target/release
@@ -13,10 +13,10 @@ set_flags() {
     --{listen,advertise}-client-urls="$3")
 }
 
-skipped README/the-image-1 "the usual check builds the image, or lays out its files"
-skipped UPGRADE/the-test-1 "it is a check of its own"
-for block in packages-1 cargo-{1,2}; do skipped PACKAGES/$block "it builds a release"; done
-for block in debian-1 the-image-1; do skipped PACKAGES/$block "dist-check runs it"; done
+for block in cargo-{1,2}; do skipped install/$block "it builds a release"; done
+for block in install-the-package-1 the-image-1; do skipped install/$block "dist-check runs it"; done
+for block in requests-1 failover-1; do skipped performance/$block "it is a measurement"; done
+for block in the-gateway-1 the-grpc-proxy-1; do skipped proxies/$block "the proxies have their own tests"; done
 
 # kubeadm
 
@@ -48,7 +48,7 @@ static_pod() {
 pki=/etc/kubernetes/pki
 client=(--endpoints https://127.0.0.1:2379 --cacert $pki/etcd/ca.crt
   --cert $pki/apiserver-etcd-client.crt --key $pki/apiserver-etcd-client.key)
-documented README/kubeadm-1
+documented kubernetes/kubeadm-1
 static_pod &
 put new "${client[@]}"
 mv /etc/kubernetes/manifests/etcd.yaml .
@@ -57,7 +57,7 @@ rm --recursive /var/lib/etcd
 mv etcd.yaml /etc/kubernetes/manifests
 static_pod go-etcd &
 put "from etcd" "${client[@]}"
-documented README/kubeadm-2
+documented migrate/kubeadm-1
 static_pod &
 has "from etcd" "${client[@]}"
 [ -d /var/lib/etcd/member/wal.etcd ]
@@ -65,7 +65,7 @@ put "for etcd" "${client[@]}"
 rm /etc/kubernetes/manifests/etcd.yaml
 wait
 
-documented README/back-to-etcd-1
+documented migrate/back-to-etcd-1
 go-etcd --data-dir /var/lib/etcd.back &> back.log &
 has "for etcd"
 stop_servers
@@ -82,7 +82,7 @@ mkdir --parents /opt/etcd/ssl
 cp ca.crt /opt/etcd/ssl/ca.pem
 cp tls/tls.crt /opt/etcd/ssl/server.pem
 cp tls/tls.key /opt/etcd/ssl/server-key.pem
-documented README/systemd-1
+documented install/systemd-1
 cluster=$(source deploy/systemd/etcd.conf && echo "$ETCD_INITIAL_CLUSTER")
 set_flags etcd02 https://10.0.52.14:{2380,2379}
 etcd "${usual_flags[@]}" "${tls[@]}" &> etcd02.log &
@@ -97,9 +97,10 @@ cp tls/tls.crt client.crt
 cp tls/tls.key client.key
 client=(--endpoints https://10.0.0.1:2379 --cacert ca.crt --cert client.crt --key client.key)
 cluster=m1=https://10.0.0.1:2380,m2=https://10.0.0.2:2380,m3=https://10.0.0.3:2380
-documented README/disaster-recovery-1
-source <(sed 's|etcd --name m1|etcd2 --name m2|; s|urls https://10.0.0.1|urls https://10.0.0.2|' \
-  $CHECK/blocks/README/disaster-recovery-1)
+for n in 1 2; do
+  etcdutl snapshot restore backup.db --data-dir /var/lib/etcd${n#1} --name m$n --initial-cluster $cluster \
+    --initial-advertise-peer-urls https://10.0.0.$n:2380 --bump-revision 1000000000 --mark-compacted
+done
 for program in etcd go-etcd; do
   for n in 1 2; do
     cp --archive /var/lib/etcd${n#1} restored-$program-$n
@@ -109,7 +110,7 @@ for program in etcd go-etcd; do
   has service "${client[@]}"
   [ $program = go-etcd ] || stop_servers
 done
-documented README/moving-from-etcd-1 &> follow.log &
+documented migrate/from-a-running-etcd-1 &> follow.log &
 eventually grep --ignore-case "caught up" follow.log
 put followed "${client[@]}"
 kill "$(pidof etcdutl)"
@@ -126,28 +127,14 @@ for n in 1 2 3; do
   etcd "${usual_flags[@]}" &> m$n.log &
 done
 put hello --endpoints 127.0.0.1:2399
-kill $!
-wait $! || [ $? = 143 ]
-rm --recursive m3.etcd
-# exec makes the job the server itself.
-(etcd-server() { exec etcd-server "$@"; } && documented README/disks-1) &>> m3.log &
-has hello --endpoints 127.0.0.1:2399
-
-documented UPGRADE/upgrade-1
-etcdutl snapshot status before-upgrade.db
 
 storage_version() { etcdctl endpoint status --write-out json | jq --raw-output '.[0].Status.storageVersion'; }
 eventually prints 3.7.0 storage_version
-documented DOWNGRADE/downgrading-1
+documented migrate/back-to-etcd-3-6-1
 eventually prints 3.6.0 storage_version
-documented DOWNGRADE/downgrading-2
+documented migrate/back-to-etcd-3-6-2
 eventually prints 3.7.0 storage_version
-
-names() { etcdctl member list | awk -F ', ' '$6 == "false" {print $3}' | sort | xargs; }
-documented README/replacing-a-member-1
-eventually prints "m1 m2 m4" names
-has hello --endpoints 127.0.0.1:2409
 stop_servers
 
 mv m1.etcd DIRECTORY
-documented UPGRADE/going-back-1
+documented upgrade/back-to-0-1-0-1

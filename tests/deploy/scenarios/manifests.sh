@@ -8,9 +8,9 @@ names=$(printf 'DNS:etcd-%d.etcd-peers.etcd.svc,' {0..4})
 issue server /CN=server "${names}DNS:etcd.etcd.svc"
 issue peer /CN=peer "${names%,}"
 issue client /CN=client
-documented KUBERNETES/your-own-certificates-1
-documented KUBERNETES/installing-with-kubectl-1
-documented KUBERNETES/after-the-first-start-1
+documented kubernetes/your-own-certificates-1
+documented kubernetes/installing-with-kubectl-1
+documented kubernetes/after-the-first-start-1
 intact 3
 
 say "a changed template restarts nothing"
@@ -20,10 +20,10 @@ kubectl apply -k my-etcd
 eventually prints 0 updated
 intact 3
 prints "$pods" uids pod etcd-{0..2}
-documented KUBERNETES/updating-2
+documented kubernetes/updating-2
 eventually prints 3 updated
 
-documented KUBERNETES/scaling-1
+documented kubernetes/scaling-1
 echo 'replicas: [{name: etcd, count: 5}]' >> my-etcd/kustomization.yaml
 kubectl apply -k my-etcd
 intact 5

@@ -1,15 +1,15 @@
-# The commands of PACKAGES.md that install a release, and its completions. `cargo xtask dist-check` runs this.
+# The commands of the manual that install a release, and its completions. `cargo xtask dist-check` runs this.
 for directory in /var/cache /var/log; do mount --types tmpfs tmpfs $directory; done
 mkdir --parents target /var/{log/apt,cache/apt/archives/partial,lib/apt/lists/partial}
 cp --archive $CHECK/dpkg /var/lib
 ln --symbolic $CHECK/dist target/dist
 
-sudo() { "$@"; }
-sudoedit() { [ -f "$1" ]; }
 unit=/lib/systemd/system/etcd.service
 source $CHECK/scripts/systemctl.sh
 
-documented PACKAGES/debian-1 <<< y
+cp target/dist/etcd-rust_*_"$(dpkg --print-architecture)".deb .
+documented install/install-the-package-1 <<< y
+systemctl enable --now etcd
 prints "etcd-rust: /usr/bin/etcdctl" dpkg --search "$(command -v etcdctl)"
 eventually etcdctl put greeting hello
 
@@ -19,7 +19,7 @@ skopeo() {
   set -- "${@//VERSION/$version}"
   command skopeo "${@/#docker:\/\//docker-archive:image.tar:}"
 }
-documented PACKAGES/the-image-1
+documented install/the-image-1
 prints linux command skopeo inspect --format '{{.Os}}' docker-archive:image.tar
 
 # in_SHELL LINE: prints the last word of the line after a Tab.

@@ -4,7 +4,7 @@ STATEFULSET=store-etcd
 source $CHECK/scripts/control_plane.sh
 
 helm install store deploy/helm --set replicaCount=1
-documented KUBERNETES/after-the-first-start-1
+documented kubernetes/after-the-first-start-1
 intact 1
 refuses "only an installation" helm upgrade store deploy/helm --reuse-values --set auth.enabled=true,auth.rootPassword=a
 refuses "1 to 7" scale_members 0
@@ -17,7 +17,7 @@ eventually prints persistentvolumeclaim/data-store-etcd-0 kubectl get pvc --outp
 helm uninstall store
 
 STATEFULSET=cache keys=()
-documented KUBERNETES/running-in-kubernetes-1
+documented kubernetes/running-in-kubernetes-1
 helm install cache deploy/helm --values - <<END
 fullnameOverride: cache
 persistence: {enabled: false}
@@ -33,12 +33,12 @@ autoCompactionRetention: 10000000
 metrics: {serviceMonitor: {enabled: true}, prometheusRule: {enabled: true}, dashboard: {enabled: true}}
 auth: {enabled: true, rootPassword: "a: b"}
 END
-documented KUBERNETES/after-the-first-start-1
+documented kubernetes/after-the-first-start-1
 intact 3
 address=$(kubectl get pod cache-0 --output jsonpath='{.status.podIP}')
 refuses "user name is empty" etcdctl --endpoints "$address:2379" get key
 etcdctl --endpoints "$address:2379" --user root --password "a: b" get key
 prints "cache cache" kubectl get servicemonitor,prometheusrule --selector release=kube-prometheus-stack \
   --output jsonpath='{..metadata.name}'
-documented KUBERNETES/updating-2
+documented kubernetes/updating-2
 intact 3

@@ -1,4 +1,4 @@
-//! Every listener and RPC enforces the access rules that `deploy/SECURITY.md` documents.
+//! Every listener and RPC enforces the access rules that `deploy/manual/security.md` documents.
 
 use etcd_proto::healthpb::HealthCheckRequest;
 use etcd_proto::healthpb::health_client::HealthClient;
@@ -97,7 +97,7 @@ fn set_up(member: &mut Member, urls: &[(&str, String); 3], trusted: &Authority) 
     }
 }
 
-/// Returns who may make a call according to `SECURITY.md`. Skips the health service, whose method
+/// Returns who may make a call according to `security.md`. Skips the health service, whose method
 /// names collide with those of other services.
 fn allowed_callers(routes: &[Route], name: &str) -> Option<&'static str> {
     let matches_name = |route: &&Route| {
@@ -121,7 +121,7 @@ fn open_to(
     let names = results.iter().map(|(name, _)| *name);
     let is_open = |name: &&str| {
         let allowed =
-            allowed_callers(routes, name).unwrap_or_else(|| panic!("{name} is not in SECURITY.md"));
+            allowed_callers(routes, name).unwrap_or_else(|| panic!("{name} is not in security.md"));
         callers.contains(&allowed.split([';', ',']).next().unwrap_or_default())
             || harmless.contains(name)
     };

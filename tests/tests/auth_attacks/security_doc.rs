@@ -1,11 +1,11 @@
-//! Parses the route tables of `deploy/SECURITY.md` and checks that they match the served routes.
+//! Parses the route tables of `deploy/manual/security.md` and checks that they match the served routes.
 
 use prost_reflect::DescriptorPool;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-const SECURITY_DOC: &str = include_str!("../../../deploy/SECURITY.md");
+const SECURITY_DOC: &str = include_str!("../../../deploy/manual/security.md");
 
 /// Each listener is identified by its heading in the document.
 pub(crate) const CLIENTS: &str = "## The client listeners";
@@ -82,7 +82,7 @@ fn the_security_doc_lists_every_route() {
     assert!(declared.len() > 80, "the sources are read: {declared:?}");
     let named: BTreeSet<String> = routes().into_iter().map(|route| route.path).collect();
     let missing: Vec<_> = declared.difference(&named).collect();
-    assert!(missing.is_empty(), "deploy/SECURITY.md does not say who may call {missing:?}");
+    assert!(missing.is_empty(), "security.md does not say who may call {missing:?}");
     let stale: Vec<_> = named.difference(&declared).collect();
-    assert!(stale.is_empty(), "deploy/SECURITY.md lists routes that are not served: {stale:?}");
+    assert!(stale.is_empty(), "security.md lists routes that are not served: {stale:?}");
 }

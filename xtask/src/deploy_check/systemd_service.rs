@@ -123,7 +123,7 @@ fn check(unit: &Unit) -> Result<()> {
     let files: u64 = unit.only("LimitNOFILE")?.parse().context("LimitNOFILE")?;
     ensure!(files >= MIN_OPEN_FILES, "LimitNOFILE={files} is too low");
     let file = unit.only("EnvironmentFile")?;
-    ensure!(file == "/etc/etcd/etcd.conf", "{file} is not where deploy/README.md puts the file");
+    ensure!(file == "/etc/etcd/etcd.conf", "{file} is not where the manual puts the file");
     Ok(())
 }
 

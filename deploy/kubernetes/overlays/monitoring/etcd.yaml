@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: c1b127de12be070a
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: e26cc95d37754717
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1
@@ -30,6 +30,7 @@ spec:
       annotations:
         description: Prometheus has not reached this member for 3 minutes. A three-member
           cluster loses its quorum if another member fails.
+        runbook_url: deploy/manual/troubleshoot.md#a-member-is-down
         summary: '{{ $labels.instance }} is down'
       expr: up{job="etcd"} == 0
       for: 3m
@@ -39,6 +40,7 @@ spec:
       annotations:
         description: Only {{ $value }} members answer. Nothing can be written until
           more of them are back.
+        runbook_url: deploy/manual/troubleshoot.md#no-leader
         summary: '{{ $labels.job }} has no quorum'
       expr: sum by (job) (up{job="etcd"} == bool 1) < (count by (job) (up{job="etcd"})
         + 1) / 2
@@ -48,6 +50,7 @@ spec:
     - alert: EtcdNoLeader
       annotations:
         description: The member is cut off from the others, or they cannot agree.
+        runbook_url: deploy/manual/troubleshoot.md#no-leader
         summary: '{{ $labels.instance }} knows no leader'
       expr: etcd_server_has_leader == 0
       for: 1m
@@ -57,6 +60,7 @@ spec:
       annotations:
         description: 'Heartbeats are late: check the disks, network and CPU usage of
           the members.'
+        runbook_url: deploy/manual/troubleshoot.md#the-leader-changes-often
         summary: '{{ $labels.job }} has changed leaders {{ $value }} times in 15 minutes'
       expr: max by (job) (increase(etcd_server_leader_changes_seen_total[15m])) >= 4
       for: 5m
@@ -66,6 +70,7 @@ spec:
       annotations:
         description: The leader is overloaded, or waits for its disk. An election may
           follow.
+        runbook_url: deploy/manual/troubleshoot.md#the-leader-changes-often
         summary: '{{ $labels.instance }} sends heartbeats late'
       expr: rate(etcd_server_heartbeat_send_failures_total[5m]) > 0.1
       for: 10m
@@ -75,6 +80,7 @@ spec:
       annotations:
         description: The CORRUPT alarm is raised. Find the member that differs before
           anything else.
+        runbook_url: deploy/manual/troubleshoot.md#members-have-different-data
         summary: '{{ $labels.instance }} reports damaged data'
       expr: etcd_server_healthcheck{name="data_corruption"} == 0
       labels:
@@ -85,6 +91,7 @@ spec:
       annotations:
         description: This is the p99 latency of Raft log syncs. A healthy value is 10
           ms.
+        runbook_url: deploy/manual/troubleshoot.md#a-slow-disk
         summary: '{{ $labels.instance }} waits {{ $value | humanizeDuration }} for its
           disk'
       expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m])))
@@ -96,6 +103,7 @@ spec:
       annotations:
         description: This is the p99 latency of backend commits. A healthy value is
           25 ms.
+        runbook_url: deploy/manual/troubleshoot.md#a-slow-disk
         summary: '{{ $labels.instance }} commits in {{ $value | humanizeDuration }}'
       expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(etcd_disk_backend_commit_duration_seconds_bucket[5m])))
         > 0.25
@@ -106,6 +114,7 @@ spec:
       annotations:
         description: The default election timeout is meant for round trips far below
           100 ms.
+        runbook_url: deploy/manual/troubleshoot.md#the-leader-changes-often
         summary: '{{ $labels.instance }} and {{ $labels.To }} are {{ $value | humanizeDuration
           }} apart'
       expr: histogram_quantile(0.99, sum by (job, instance, To, le) (rate(etcd_network_peer_round_trip_time_seconds_bucket[5m])))
@@ -116,6 +125,7 @@ spec:
     - alert: EtcdProposalsFail
       annotations:
         description: They were proposed while there was no leader, or timed out.
+        runbook_url: deploy/manual/troubleshoot.md#requests-are-slow-or-fail
         summary: '{{ $value }} writes failed on {{ $labels.instance }} in 15 minutes'
       expr: increase(etcd_server_proposals_failed_total[15m]) > 5
       labels:
@@ -123,6 +133,7 @@ spec:
     - alert: EtcdProposalsPile
       annotations:
         description: The cluster takes writes more slowly than clients send them.
+        runbook_url: deploy/manual/troubleshoot.md#requests-are-slow-or-fail
         summary: '{{ $value }} writes wait on {{ $labels.instance }}'
       expr: etcd_server_proposals_pending > 100
       for: 5m
@@ -132,6 +143,7 @@ spec:
       annotations:
         description: The member applies entries more slowly than the cluster commits
           them.
+        runbook_url: deploy/manual/troubleshoot.md#requests-are-slow-or-fail
         summary: '{{ $labels.instance }} is {{ $value }} entries behind'
       expr: etcd_server_proposals_committed_total - etcd_server_proposals_applied_total
         > 5000
@@ -141,6 +153,7 @@ spec:
     - alert: EtcdCallsFail
       annotations:
         description: Only server-side errors are counted.
+        runbook_url: deploy/manual/troubleshoot.md#requests-are-slow-or-fail
         summary: '{{ $value | humanizePercentage }} of {{ $labels.grpc_method }} fail
           on {{ $labels.instance }}'
       expr: sum by (job, instance, grpc_service, grpc_method) (rate(grpc_server_handled_total{grpc_service=~"etcdserverpb.*",
@@ -156,6 +169,7 @@ spec:
       annotations:
         description: At the quota every write is refused and the NOSPACE alarm is raised.
           Compact, or raise --quota-backend-bytes.
+        runbook_url: deploy/manual/troubleshoot.md#the-database-is-full
         summary: '{{ $labels.instance }} has used {{ $value | humanizePercentage }}
           of its quota'
       expr: etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes > 0.85
@@ -166,6 +180,7 @@ spec:
       annotations:
         description: Find the clients that write the most, and check that the history
           is compacted.
+        runbook_url: deploy/manual/troubleshoot.md#the-database-is-full
         summary: '{{ $labels.instance }} will be full in four hours'
       expr: predict_linear(etcd_mvcc_db_total_size_in_bytes[4h], 4 * 3600) > etcd_server_quota_backend_bytes
       for: 30m
@@ -175,6 +190,7 @@ spec:
       annotations:
         description: At the limit new connections are rejected (LimitNOFILE= in the
           unit).
+        runbook_url: deploy/manual/troubleshoot.md#too-many-open-files
         summary: '{{ $labels.instance }} has {{ $value | humanizePercentage }} of its
           files open'
       expr: process_open_fds{job="etcd"} / process_max_fds{job="etcd"} > 0.8

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: e50428d6e76ad248
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 2b25b4445690f762
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

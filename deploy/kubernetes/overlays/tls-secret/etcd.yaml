@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 951d7e005584cb44
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 29b2c10a78b5affe
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
