@@ -3,6 +3,7 @@
 mod file_tree;
 mod layout;
 mod source_text;
+mod links;
 mod manifests;
 mod confined_libraries;
 mod crate_layering;
@@ -22,6 +23,7 @@ pub(crate) fn run(checkout: &Checkout) -> Result<()> {
     let mut problems = layout::check(&tree);
     problems.extend(source_text::check(&tree));
     problems.extend(source_text::check_machine(&tree, &checkout.root));
+    problems.extend(links::check(&tree));
     problems.extend(manifests::check(&tree));
     problems.extend(confined_libraries::check(&tree));
     problems.extend(module_cycles::check(&tree));

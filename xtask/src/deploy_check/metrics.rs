@@ -77,7 +77,10 @@ fn check_rules(rules: &Rules, required: &mut RequiredMetrics) -> Result<()> {
         if !names.insert(&alert.alert) {
             bail!("{user} is defined twice");
         }
-        for (map, name) in [(&alert.labels, "severity"), (&alert.annotations, "summary")] {
+        let Alert { labels, annotations, .. } = alert;
+        for (map, name) in
+            [(labels, "severity"), (annotations, "summary"), (annotations, "runbook_url")]
+        {
             if !map.contains_key(name) {
                 bail!("{user} has no {name}");
             }
@@ -220,7 +223,8 @@ mod tests {
 
     #[test]
     fn a_duplicate_alert_is_reported() {
-        let alert = "{alert: A, expr: a, labels: {severity: x}, annotations: {summary: x}}";
+        let alert = "{alert: A, expr: a, labels: {severity: x}, \
+                     annotations: {summary: x, runbook_url: x}}";
         let rules = format!("groups: [{{name: g, rules: [{alert}, {alert}]}}]");
         let rules: Rules = yaml_serde::from_str(&rules).unwrap();
         let error = check_rules(&rules, &mut RequiredMetrics::new()).unwrap_err();
