@@ -56,7 +56,7 @@ pub(crate) struct Options {
     /// Render with a kustomize built from source, even if kubectl is available.
     #[arg(long)]
     pub(crate) without_kubectl: bool,
-    /// Instead of the usual checks, run the commands of deploy/*.md, with a real Kubernetes control
+    /// Instead of the usual checks, run the commands of the manual, with a real Kubernetes control
     /// plane.
     #[arg(long)]
     pub(crate) control_plane: bool,
@@ -100,10 +100,26 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     Timings::run_and_report(|timings| parts(checkout, options, timings))
 }
 
-fn parts(checkout: &Checkout, options: &Options, timings: &mut Timings) -> Result<()> {
+/// `cargo xtask manual-check`: runs the scenarios that need only this project's programs.
+pub(crate) fn run_manual(checkout: &Checkout, server: Option<PathBuf>) -> Result<()> {
+    require_root()?;
+    host::provide(host::MANUAL)?;
+    let server = self::server(checkout, &Options { server, ..Options::default() })?;
+    let scratch = checkout.target.join("manual-check");
+    clear(&scratch)?;
+    scenarios::run_manual(checkout, &server, &scratch)?;
+    clear(&scratch)
+}
+
+fn require_root() -> Result<()> {
     if !rustix::process::geteuid().is_root() {
         bail!("members run in namespaces here, which only root may make: run it with sudo");
     }
+    Ok(())
+}
+
+fn parts(checkout: &Checkout, options: &Options, timings: &mut Timings) -> Result<()> {
+    require_root()?;
     let work_directory = checkout.target.join("deploy-check");
     let scratch = work_directory.join("scratch");
     clear(&scratch)?;

@@ -113,6 +113,20 @@ pub(crate) const DEPLOY: &[Prerequisite] = &[
     },
 ];
 
+/// Needed by `codegen`.
+pub(crate) const CODEGEN: &[Prerequisite] = &[Prerequisite {
+    kind: Kind::Program("curl"),
+    package: "curl",
+    purpose: "to read the metrics",
+}];
+
+/// Needed by `manual-check`.
+pub(crate) const MANUAL: &[Prerequisite] = &[
+    Prerequisite { kind: Kind::Program("ip"), package: "iproute2", purpose: "for the hosts" },
+    Prerequisite { kind: Kind::Program("curl"), package: "curl", purpose: "to run HTTP probes" },
+    Prerequisite { kind: Kind::Program("openssl"), package: "openssl", purpose: "for TLS" },
+];
+
 /// Also needed by `deploy-check --control-plane`.
 pub(crate) const CONTROL_PLANE: &[Prerequisite] = &[
     Prerequisite { kind: Kind::Program("jq"), package: "jq", purpose: "to read resources" },

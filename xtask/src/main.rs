@@ -69,12 +69,8 @@ enum Command {
     Test(test_all::Options),
     /// Check the workspace's layout and the style rules that the compiler does not enforce.
     Tidy,
-    /// Generate etcd-proto's Rust code from the .proto files.
-    Codegen {
-        /// Only check that the committed code is up to date.
-        #[arg(long)]
-        check: bool,
-    },
+    /// Generate etcd-proto's Rust code, and the manual's plots and lists of flags and metrics.
+    Codegen(codegen::Options),
     /// Benchmark this server, optionally against another etcd (`--help` for more).
     #[command(disable_help_flag = true)]
     Bench {
@@ -101,7 +97,7 @@ enum Command {
     },
     /// Fuzz members with generated requests.
     Fuzz(fuzz::Options),
-    /// Check that programs written against the first release still compile: before each release.
+    /// Check that programs written against 0.1.0 still compile: before each release.
     Compatibility(compatibility::Options),
     /// Upgrade a cluster under load from an earlier release, and roll it back: before each release.
     Upgrade(upgrade::Options),
@@ -110,6 +106,13 @@ enum Command {
     /// Test the contents of `deploy/`: manifests, image, unit, alerts, dashboard.
     #[cfg(feature = "full")]
     DeployCheck(deploy_check::Options),
+    /// Run the README's tour and the manual's procedures as they are written; needs root.
+    #[cfg(feature = "full")]
+    ManualCheck {
+        /// A prebuilt server, with etcdctl and etcdutl in the same directory.
+        #[arg(long)]
+        server: Option<std::path::PathBuf>,
+    },
     /// Make a release: an archive, a Debian package, an OCI image and a bill of materials.
     #[cfg(feature = "full")]
     Dist(dist::Options),
@@ -141,8 +144,7 @@ fn run(command: Command) -> Result<()> {
         #[cfg(feature = "full")]
         Command::Test(options) => test_all::run(&checkout, &options),
         Command::Tidy => tidy::run(&checkout),
-        Command::Codegen { check: false } => codegen::generate(&checkout),
-        Command::Codegen { check: true } => codegen::check(&checkout),
+        Command::Codegen(options) => codegen::run(&checkout, &options),
         Command::Bench { arguments } => bench::run(&checkout, &arguments),
         Command::Profile(options) => profile::run(&checkout, &options),
         Command::Parity { arguments } => test_program::run(&checkout, "parity", &arguments),
@@ -153,6 +155,8 @@ fn run(command: Command) -> Result<()> {
         Command::Suites(options) => suites::run(&checkout, &options),
         #[cfg(feature = "full")]
         Command::DeployCheck(options) => deploy_check::run(&checkout, &options),
+        #[cfg(feature = "full")]
+        Command::ManualCheck { server } => deploy_check::run_manual(&checkout, server),
         #[cfg(feature = "full")]
         Command::Dist(options) => dist::run(&checkout, &options),
         #[cfg(feature = "full")]

@@ -37,7 +37,9 @@ fn parts(checkout: &Checkout, options: &Options, timings: &mut Timings) -> Resul
     timings.part("lock file", || cargo::check_lock(&checkout.root))?;
     timings.part("licences and sources", || deny(checkout))?;
     timings.part("rocksdb", || rocksdb::provide(checkout))?;
-    timings.part("generated code", || codegen::check(checkout))?;
+    timings.part("generated code", || {
+        codegen::proto(checkout, &codegen::Options { check: true, server: None })
+    })?;
     timings.part("clippy", || {
         cargo::run(
             &checkout.root,
@@ -57,7 +59,11 @@ fn parts(checkout: &Checkout, options: &Options, timings: &mut Timings) -> Resul
         cargo::run(&checkout.root, &["build", "--workspace", "--bins", "--tests", "--examples"])?;
         Ok(cargo::target_directory(&checkout.root)?.join("debug/etcd-server"))
     })?;
+    timings.part("generated pages", || {
+        codegen::run(checkout, &codegen::Options { check: true, server: Some(server.clone()) })
+    })?;
     timings.part("tests", || test(checkout, server.clone()))?;
+    timings.part("manual", || deploy_check::run_manual(checkout, Some(server.clone())))?;
     timings.part("deploy", || {
         // Building an image would compile everything again.
         let server = Some(server);

@@ -1,4 +1,4 @@
-//! Runs the scenarios of `tests/deploy`, which execute the commands of `deploy/*.md` as they are
+//! Runs the scenarios of `tests/deploy`, which execute the commands of the manual as they are
 //! written. They are shell scripts because those commands share one shell's variables and jobs.
 
 use std::collections::BTreeSet;
@@ -14,8 +14,8 @@ use crate::checkout::Checkout;
 use crate::host;
 use crate::timings::Timings;
 
-/// The files of `tests/deploy/scenarios`, except the one that needs a release.
-pub(crate) const NAMES: [&str; 4] = ["hosts", "helm", "manifests", "scaling"];
+/// The files of `tests/deploy/scenarios`, except the tour and the one that needs a release.
+pub(crate) const NAMES: [&str; 5] = ["procedures", "hosts", "helm", "manifests", "scaling"];
 /// Ends a scenario in which a documented loop never does.
 const TIMEOUT: &str = "30m";
 
@@ -46,6 +46,29 @@ pub(crate) fn run(
         ensure!(blocks.is_empty(), "no scenario in tests/deploy covers the commands {blocks:?}");
     }
     Ok(())
+}
+
+/// Runs the README's tour and the procedures for hosts, with `server` and the programs beside it.
+pub(super) fn run_manual(checkout: &Checkout, server: &Path, directory: &Path) -> Result<()> {
+    let bin = directory.join("bin");
+    fs::create_dir(&bin)?;
+    fs::copy(server, bin.join("etcd-server")).context("copying the server")?;
+    std::os::unix::fs::symlink("etcd-server", bin.join("etcd"))?;
+    for name in ["etcdctl", "etcdutl"] {
+        fs::copy(server.with_file_name(name), bin.join(name)).context(name)?;
+    }
+    // A build may have replaced the file of this program.
+    fs::copy("/proc/self/exe", bin.join("xtask"))?;
+    for (from, to) in
+        [("deploy", "deploy"), ("tests/deploy", "scripts"), ("README.md", "README.md")]
+    {
+        let paths = [checkout.root.join(from), directory.join(to)];
+        run_checked(Command::new("cp").arg("--archive").args(paths))?;
+    }
+    // The members run as their own user, whatever the umask was.
+    run_checked(Command::new("chmod").args(["--recursive", "a+rX"]).arg(directory))?;
+    write_blocks(&checkout.root.join("deploy"), &directory.join("blocks"))?;
+    ["tour", "procedures"].iter().try_for_each(|name| run_scenario(directory, name))
 }
 
 /// Runs the scenario that installs the release in `dist` on a private copy of this machine.
@@ -83,11 +106,12 @@ fn lay_out(
 /// Writes each block to a file `PAGE/HEADING-N`, and returns these names.
 fn write_blocks(deploy: &Path, directory: &Path) -> Result<BTreeSet<String>> {
     let mut names = BTreeSet::new();
-    for entry in fs::read_dir(deploy)? {
+    let manual = deploy.join("manual");
+    for entry in fs::read_dir(&manual)? {
         let file = entry?.file_name();
         let Some(page) = file.to_str().and_then(|name| name.strip_suffix(".md")) else { continue };
         fs::create_dir_all(directory.join(page))?;
-        for (block, commands) in command_blocks::extract(&fs::read_to_string(deploy.join(&file))?) {
+        for (block, commands) in command_blocks::extract(&fs::read_to_string(manual.join(&file))?) {
             let name = format!("{page}/{block}");
             fs::write(directory.join(&name), commands)?;
             names.insert(name);

@@ -37,7 +37,7 @@ pub(super) fn collect(api: &Api, families: &mut Families) {
         families.gauges(name, help, values);
     };
     by_prefix("etcd_budget_prefix_keys", "Live keys of a prefix.", |usage| usage.keys);
-    by_prefix("etcd_budget_prefix_bytes", "Their bytes.", |usage| usage.bytes);
+    by_prefix("etcd_budget_prefix_bytes", "Live bytes of a prefix.", |usage| usage.bytes);
     by_prefix("etcd_budget_prefix_max_keys", "The quota of keys.", |usage| usage.quota.max_keys);
     by_prefix("etcd_budget_prefix_max_bytes", "The quota of bytes.", |usage| usage.quota.max_bytes);
 }

@@ -87,6 +87,14 @@ impl Families {
         });
     }
 
+    /// Names the families that a scrape would leave out. The manual's list of metrics needs them.
+    fn log_empty(&self) {
+        for family in self.families.iter().filter(|family| family.get_metric().is_empty()) {
+            let (metric, kind, help) = (family.name(), family.get_field_type(), family.help());
+            tracing::debug!(metric, ?kind, help, "a metric has no series yet");
+        }
+    }
+
     fn add<'l, T>(
         &mut self,
         name: &str,
@@ -149,6 +157,11 @@ pub(crate) fn register(
     name: &str,
     collect: impl Fn(&mut Families) + Send + Sync + 'static,
 ) {
+    if tracing::enabled!(tracing::Level::DEBUG) {
+        let mut families = Families::default();
+        collect(&mut families);
+        families.log_empty();
+    }
     let desc = Desc::new(name.to_owned(), "A collector.".to_owned(), vec![], Default::default());
     let desc = desc.expect("the name is valid for a metric");
     let registered = registry.register(Box::new(FamilyCollector { desc, collect }));
