@@ -5,6 +5,8 @@
 //!   several.
 //!
 //! Never in this crate: precomputed tables, which are the reason for replacing the original crate.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod bucket;
 mod percentile_stats;

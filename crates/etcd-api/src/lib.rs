@@ -15,6 +15,8 @@
 //! the response.
 //!
 //! Never in this crate: replicated state, storage writes, listeners.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod error;
 mod error_conversion;
@@ -160,8 +162,3 @@ pub use quota::raise_alarms;
 pub use reconfiguration::{Reconfiguration, Strictness};
 pub use routes::{ResponseFuture, Services, routes};
 pub use stopping::Stopping;
-
-/// The README's example, kept true.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

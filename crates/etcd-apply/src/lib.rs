@@ -14,6 +14,8 @@
 //!
 //! Never in this crate: a clock, randomness, tasks, the order of a hash map, the network. The result
 //! of a command must be the same on every member and on every replay.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod refusal;
 mod error;
@@ -80,8 +82,3 @@ pub use refusal::Refusal;
 pub use reply::{CommandResponse, Reply};
 pub use version::Version;
 pub use views::{FrozenTxn, Views};
-
-/// Compiles and runs the README's example.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

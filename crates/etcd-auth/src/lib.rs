@@ -12,6 +12,8 @@
 //!
 //! Never in this crate: gRPC and its metadata, hashing while a command is applied, a secret in any debug
 //! output.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod refusal;
 mod error;
@@ -45,8 +47,3 @@ pub use simple_tokens::SimpleTokens;
 pub use store::Store;
 pub use token::Token;
 pub use token_kind::TokenKind;
-
-/// Compiles and runs the README's example.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

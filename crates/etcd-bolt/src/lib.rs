@@ -11,6 +11,8 @@
 //! which the values of the root's keys are buckets with trees of their own.
 //!
 //! Never in this crate: what etcd stores in its buckets, other storages, changes of existing files.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod error;
 mod page;
@@ -30,8 +32,3 @@ pub use leaf_run::{LeafRun, RunLayout};
 pub use page::PAGE_SIZE;
 pub use reader::{BoltReader, Bucket};
 pub use writer::BoltWriter;
-
-/// Runs the README's example as a doctest.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

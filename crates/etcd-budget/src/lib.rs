@@ -7,6 +7,8 @@
 //! - [`Usage`] has the most expensive clients and requests of the last minutes.
 //!
 //! Never in this crate: the meaning of a request, the network, files, replicated state.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod client;
 mod error;

@@ -4,6 +4,8 @@
 //! command line into a task with its [`ParsedArgs`], a text to print, or a [`Failure`].
 //!
 //! Never in this crate: files, the network.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod quote;
 mod flag_value;

@@ -11,6 +11,8 @@
 //!
 //! Never in this crate: opening files other than the configuration file, sockets, member ids,
 //! logging (warnings are returned as values), printing, and storing a configuration.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 pub mod number;
 pub mod duration;
@@ -68,8 +70,3 @@ pub use crate::sections::tuning::Tuning;
 pub use crate::sections::unsafe_flags::UnsafeFlags;
 pub use crate::url::{Address, Scheme, Url};
 pub use crate::warning::{Warning, WarningLevel};
-
-/// Runs the README's example as a doctest.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

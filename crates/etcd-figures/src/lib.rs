@@ -6,6 +6,8 @@
 //! - [`Stopwatch`] times consecutive steps of work.
 //!
 //! Never in this crate: a metric's name or format, a lock.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod counter;
 mod histogram;
@@ -18,8 +20,3 @@ pub use deprecated::{Count, Held, Lap, Level, Scale};
 pub use histogram::{Buckets, Distribution, Histogram};
 pub use histograms::Histograms;
 pub use stopwatch::Stopwatch;
-
-/// Runs the README's example as a doctest.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

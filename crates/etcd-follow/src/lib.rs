@@ -5,6 +5,8 @@
 //! data directories of a new cluster, whose revisions continue those of the source.
 //!
 //! Never in this crate: a listener, a change of the source.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod error;
 mod progress;
@@ -23,8 +25,3 @@ pub use cluster::NewCluster;
 pub use error::Error;
 pub use follower::{CutOver, Options, follow};
 pub use source::{Credentials, SourceOptions};
-
-/// Runs the README's example as a doctest.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

@@ -12,6 +12,8 @@
 //! [`sample_memory`] starts to sample allocations for heap profiles.
 //!
 //! Never in this crate: a second way to reach the state, or to change it.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod probe_metrics;
 mod app_state;

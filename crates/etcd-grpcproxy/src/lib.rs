@@ -4,6 +4,8 @@
 //! Whatever it shares, it shares only between calls with the same token.
 //!
 //! Never in this crate: stored state, a decision about who may do what.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod methods;
 mod codec;

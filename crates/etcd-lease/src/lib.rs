@@ -19,6 +19,8 @@
 //! locks the state for longer than about a thousand leases take.
 //!
 //! Never in this crate: deleting a key, proposing a command, a task or thread of its own.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod error;
 mod metrics;
@@ -43,8 +45,3 @@ pub use writer::Writer;
 
 /// The longest time to live, 285 years, as in etcd.
 pub const MAX_TTL_SECONDS: i64 = 9_000_000_000;
-
-/// Compiles and runs the README's example.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

@@ -10,6 +10,8 @@
 //!
 //! Never in this crate: network, storage, a clock. Names are resolved by a closure that the
 //! caller gives, and the time of an id is passed in.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod id;
 mod error;
@@ -31,8 +33,3 @@ pub use join::take_over_ids;
 pub use member::Member;
 pub use members::{Members, REMOVED_RECORD};
 pub use urls::{PeerUrls, Resolve};
-
-/// Runs the README's example as a doctest.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

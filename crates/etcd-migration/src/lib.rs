@@ -8,6 +8,8 @@
 //! - [`DataPaths`] has the paths of a member's data.
 //!
 //! Never in this crate: a running member, the network.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod error;
 mod paths;
@@ -47,8 +49,3 @@ pub use restore::{BumpedRevision, NewMember, SnapshotRestore};
 pub use snapshot_digest::SnapshotDigest;
 pub use status::SnapshotStatus;
 pub use storage_version::{VersionedStorage, storage_versions_between};
-
-/// Runs the README's example as a doctest.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

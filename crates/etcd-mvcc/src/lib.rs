@@ -13,6 +13,8 @@
 //! Reads lock the index for short steps only, and still see a single revision.
 //!
 //! Never in this crate: lease clocks, users, watchers, gRPC, a thread that outlives a call.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod metrics;
 mod revision;

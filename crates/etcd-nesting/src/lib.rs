@@ -8,6 +8,8 @@
 //! - [`encode`] encodes a message in linear time.
 //!
 //! Never in this crate: what a txn means.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod nested;
 mod stack;
@@ -25,8 +27,3 @@ pub use deprecated::{LIMIT, with_room};
 pub use encode::{Backwards, Encode, encode};
 pub use nested::Nested;
 pub use stack::with_stack;
-
-/// Runs the README's example as a doctest.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

@@ -18,7 +18,8 @@
 //! Messages with passwords or tokens are printed without them.
 //!
 //! Never in it: logic, I/O, hand-written messages.
-
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 #![allow(
     missing_docs,
     clippy::all,
@@ -92,7 +93,3 @@ pub mod snappb {
 }
 
 mod secrets;
-
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct ReadmeExamples;

@@ -4,6 +4,8 @@
 //! resolves the listen address and finds each member's [`Endpoint`].
 //!
 //! Never in this crate: a connection to a member.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod error;
 mod values;

@@ -3,6 +3,8 @@
 //!
 //! Startup runs more code than normal operation, and on each page fault the kernel also maps
 //! neighbouring pages. All of them count as resident until the process exits.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 use std::ffi::c_void;
 

@@ -6,6 +6,8 @@
 //! the gRPC proxy.
 //!
 //! Never in this crate: the handling of requests.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod error;
 mod blocking;

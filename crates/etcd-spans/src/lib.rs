@@ -7,6 +7,8 @@
 //! - [`Recent`] keeps the pending and the last requests of each service.
 //!
 //! Never in this crate: what a request means, its values, anything that may fail or delay it.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod attribute;
 mod apply_times;
@@ -30,8 +32,3 @@ pub use recent::{FamilySummary, Recent, RequestList};
 pub use request::{LongStep, Request, Step};
 pub use spans::Spans;
 pub use trace::{TraceEvent, TraceSnapshot};
-
-/// Runs the README's example as a doctest.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

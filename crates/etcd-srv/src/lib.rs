@@ -3,6 +3,8 @@
 //! [`clients`] finds client URLs. [`Service`] looks up one service, such as that of the peer URLs.
 //!
 //! Never in this crate: a connection to a member, a decision about which records to trust.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 use std::fmt::Display;
 

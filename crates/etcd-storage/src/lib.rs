@@ -9,6 +9,8 @@
 //!   synced. One writer thread combines waiting writes into one (group commit).
 //!
 //! Never in this crate: what a key means, protobuf, raft's own types. No other crate names RocksDB.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod error;
 mod free_space;
@@ -52,8 +54,3 @@ pub use state::Storage;
 pub use summaries::Summaries;
 pub use table::{Table, TableId};
 pub use view::View;
-
-/// Compiles and runs the README's example.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

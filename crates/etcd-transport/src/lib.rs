@@ -13,6 +13,8 @@
 //!
 //! Never in this crate: a service, a route, anything about raft or the key-value store, the parsing
 //! of flags.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod error;
 mod address;
@@ -89,7 +91,3 @@ pub use tls::{ClientTls, ServerTls};
 pub use tls_settings::{ServerVerification, Tls, TlsVersion};
 pub use upgrade::{PendingUpgrade, Upgrade, Upgraded, pending_upgrade};
 pub use verify::AnyServer;
-
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

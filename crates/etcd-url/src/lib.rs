@@ -3,6 +3,8 @@
 //! [`Url::parse`] accepts what etcd accepts, and an [`Error`] has etcd's text.
 //!
 //! Never in this crate: resolving names, opening sockets.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod error;
 
@@ -182,11 +184,6 @@ fn check_host(host: &str) -> Result<(), SyntaxError> {
         false => Err(SyntaxError::Port(port.to_owned())),
     }
 }
-
-/// The README's example is a test.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;
 
 #[cfg(test)]
 mod tests {

@@ -7,6 +7,8 @@
 //! - [`raise_open_file_limit`] raises the limit of open files, for tests with many connections.
 //!
 //! All errors are panics. Never in this crate: anything that a member uses outside of tests.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod der;
 mod identity;
@@ -22,8 +24,3 @@ pub use deprecated::{BEGUN_HANDSHAKE, allows_files, own_authority};
 pub use flaw::Flaw;
 pub use identity::{Identity, rename_over};
 pub use limits::{PARTIAL_HANDSHAKE, raise_open_file_limit};
-
-/// Runs the README's example as a doctest.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

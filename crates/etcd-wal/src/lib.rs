@@ -10,6 +10,8 @@
 //! file.
 //!
 //! Never in this crate: what an entry does, a log that is written to while a member runs.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod error;
 mod file_name;
@@ -34,8 +36,3 @@ pub use log::Log;
 pub use snapshot_file::SnapshotFile;
 pub use wal::{TornTail, Wal};
 pub use writer::WalWriter;
-
-/// Runs the README's example as a doctest.
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;

@@ -10,6 +10,8 @@
 //! other, and misses no event unless a compaction removes it.
 //!
 //! Never in this crate: writing, gRPC, an unbounded queue, a thread.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod error;
 mod metrics;

@@ -4,6 +4,8 @@
 //! [`verify_hostname`] that it names a host. An [`Error`] begins with Go's text.
 //!
 //! Never in this crate: TLS, files, a clock.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod error;
 mod der;
@@ -21,7 +23,3 @@ pub use certificate::Certificate;
 pub use chain::{Role, verify_chain};
 pub use error::Error;
 pub use hostname::verify_hostname;
-
-#[cfg(doctest)]
-#[doc = include_str!("../README.md")]
-struct Readme;
