@@ -33,7 +33,7 @@ impl Etcdctl {
         Etcdctl::of(program, "3.4")
     }
 
-    /// etcdctl 3.7.4, built once from Go modules.
+    /// etcdctl 3.7.5, built once from Go modules.
     ///
     /// # Panics
     ///

@@ -34,7 +34,7 @@ impl Etcdutl {
         Etcdutl { program: release.build("etcdutl") }
     }
 
-    /// Version 3.7.4.
+    /// Version 3.7.5.
     ///
     /// # Panics
     ///
@@ -79,7 +79,7 @@ impl Etcdutl {
     }
 }
 
-/// The server of etcd 3.7.4, built once from Go modules.
+/// The server of etcd 3.7.5, built once from Go modules.
 ///
 /// # Panics
 ///

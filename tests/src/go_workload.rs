@@ -18,7 +18,7 @@ impl GoWorkload {
     /// Builds the program if necessary. A test calls this before it starts members: the compiler
     /// would starve them, and it has no network in their namespaces.
     pub fn build() -> PathBuf {
-        golang::build_in("3.7", "./workload", "workload-3.7.4")
+        golang::build_in("3.7", "./workload", "workload-3.7.5")
     }
 
     /// Starts a command with its flags against the member at `url`.

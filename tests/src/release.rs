@@ -12,7 +12,7 @@ pub enum Release {
     V3_5,
     /// 3.6.17.
     V3_6,
-    /// 3.7.4.
+    /// 3.7.5.
     V3_7,
 }
 
@@ -37,7 +37,7 @@ impl Release {
             Release::V3_4 => panic!("etcd 3.4 is no Go module that could be built"),
             Release::V3_5 => ("3.5", "3.5.36"),
             Release::V3_6 => ("3.6", "3.6.17"),
-            Release::V3_7 => ("3.7", "3.7.4"),
+            Release::V3_7 => ("3.7", "3.7.5"),
         };
         let name = if command == "server" { "etcd" } else { command };
         let package = format!("go.etcd.io/etcd/{command}/v3");

@@ -46,7 +46,7 @@ pub struct Api {
 /// The versions that clients see.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Versions {
-    /// The version of the server, like "3.7.4".
+    /// The version of the server, like "3.7.5".
     pub server: &'static str,
 }
 

@@ -218,7 +218,7 @@ impl From<Error> for Status {
 mod tests {
     use super::*;
 
-    /// Code and text of every error, as etcd 3.7.4 sends them.
+    /// Code and text of every error, as etcd 3.7.5 sends them.
     const WIRE: &str = "
         InvalidArgument etcdserver: key is not provided
         InvalidArgument etcdserver: key not found

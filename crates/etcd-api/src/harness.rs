@@ -85,7 +85,7 @@ impl Harness {
             cluster_id: CLUSTER,
             member_id: MEMBER,
             limits,
-            versions: Versions { server: "3.7.4" },
+            versions: Versions { server: "3.7.5" },
             authentication: Authentication::new(authentication()),
             leases: Leases::new(MEMBER, leases()),
             reconfiguration: Reconfiguration {
@@ -213,7 +213,7 @@ fn options(log: Log, bootstrap: Option<Membership>) -> Options {
     Options {
         member: MEMBER,
         cluster: CLUSTER,
-        version: "3.7.4",
+        version: "3.7.5",
         bootstrap,
         log,
         connect: Arc::new(|_| Err("there is nobody else".to_owned())),

@@ -116,7 +116,7 @@ pub(crate) enum Exported {
     FromFirstCall,
 }
 
-/// All methods that etcd 3.7.4 counts.
+/// All methods that etcd 3.7.5 counts.
 pub(crate) const ALL: &[Methods] = &[
     from_start(GrpcService::Kv, RpcType::Unary, &["Compact", "DeleteRange", "Put", "Range", "Txn"]),
     from_start(GrpcService::Kv, RpcType::ServerStream, &["RangeStream"]),

@@ -179,7 +179,7 @@ fn estimate_txn_keys(views: &Views, request: &TxnRequest) -> i64 {
     branch(&request.success).max(branch(&request.failure))
 }
 
-/// Whether a txn only reads. One with a nested txn counts as a write, as in etcd 3.7.4.
+/// Whether a txn only reads. One with a nested txn counts as a write, as in etcd 3.7.5.
 pub(crate) fn is_read_only(request: &TxnRequest) -> bool {
     operations(request).all(|operation| matches!(operation.request, Some(Request::RequestRange(_))))
 }

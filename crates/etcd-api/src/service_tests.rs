@@ -249,7 +249,7 @@ async fn the_status_has_versions_indexes_and_alarms() {
     harness.put("a", "1").await;
     let status = harness.maintenance().status(StatusRequest {}).await.expect("a status");
     let status = status.into_inner();
-    assert_eq!((&status.version[..], &status.storage_version[..]), ("3.7.4", ""));
+    assert_eq!((&status.version[..], &status.storage_version[..]), ("3.7.5", ""));
     assert_eq!((status.leader, status.is_learner), (MEMBER.0, false));
     let applied = harness.views.applied();
     assert_eq!((status.raft_term, status.raft_applied_index), (applied.term, applied.index));

@@ -337,7 +337,7 @@ impl WatchCall {
                 watch_id: id,
                 canceled: true,
                 compact_revision,
-                // The revision is left out here, and only here (behaviour of etcd 3.7.4).
+                // The revision is left out here, and only here (behaviour of etcd 3.7.5).
                 ..self.response(0)
             }),
             Notification::Progress { id, revision } => {

@@ -46,7 +46,7 @@ impl Alarms {
         self.active.range((alarm as i32, 0)..=(alarm as i32, u64::MAX)).next().is_some()
     }
 
-    /// Executes an alarm request as etcd 3.7.4 does. Returns the alarms that it lists or changes.
+    /// Executes an alarm request as etcd 3.7.5 does. Returns the alarms that it lists or changes.
     pub(crate) fn execute(
         &mut self,
         request: &AlarmRequest,

@@ -118,7 +118,7 @@ impl AuthCommand {
         }
     }
 
-    /// Checks that the caller may execute this command, by the rules of etcd 3.7.4.
+    /// Checks that the caller may execute this command, by the rules of etcd 3.7.5.
     pub(crate) fn check(&self, store: &Store, caller: &Identity) -> Result<(), etcd_auth::Refusal> {
         match self {
             AuthCommand::Status | AuthCommand::Authenticate(_) => Ok(()),

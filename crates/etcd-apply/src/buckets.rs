@@ -72,7 +72,7 @@ impl<'v> Buckets<'v> {
         self.storage_version.as_deref()
     }
 
-    /// The CRC-32C of all names, keys and values, as etcd 3.7.4 computes it. It is the same on members with
+    /// The CRC-32C of all names, keys and values, as etcd 3.7.5 computes it. It is the same on members with
     /// the same data.
     ///
     /// # Errors
@@ -192,7 +192,7 @@ fn first_auth() -> BTreeMap<Vec<u8>, Vec<u8>> {
     [(AUTH_REVISION.as_bytes().to_vec(), FIRST_AUTH_REVISION.to_be_bytes().to_vec())].into()
 }
 
-/// The voters and learners, as the JSON that etcd 3.7.4 stores.
+/// The voters and learners, as the JSON that etcd 3.7.5 stores.
 fn conf_state(membership: &Membership) -> String {
     let list = |name: &str, learners: bool| {
         let members = membership.members.iter().filter(|(_, member)| member.is_learner == learners);

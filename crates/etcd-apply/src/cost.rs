@@ -1,4 +1,4 @@
-//! The size that a request is assumed to add to the storage, for the quota check. As in etcd 3.7.4,
+//! The size that a request is assumed to add to the storage, for the quota check. As in etcd 3.7.5,
 //! nested transactions count too.
 
 use etcd_proto::etcdserverpb::request_op::Request;

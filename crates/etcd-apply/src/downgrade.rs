@@ -41,7 +41,7 @@ impl Downgrade {
         batch.put(Table::Cluster, DOWNGRADE, self.record().as_bytes());
     }
 
-    /// The JSON text that etcd 3.7.4 stores.
+    /// The JSON text that etcd 3.7.5 stores.
     fn record(&self) -> String {
         let target = self.target.map(|target| target.to_string()).unwrap_or_default();
         let enabled = self.target.is_some();

@@ -1,4 +1,4 @@
-//! Checks that the caller of a request may access the keys in it, by the rules of etcd 3.7.4.
+//! Checks that the caller of a request may access the keys in it, by the rules of etcd 3.7.5.
 
 use bytes::Bytes;
 use etcd_auth::{Identity, Refusal, Right, Store};

@@ -134,7 +134,7 @@ pub(crate) fn check_lease(put: &PutRequest, has_lease: HasLease<'_>) -> Result<(
     if put.lease == 0 || has_lease(put.lease) { Ok(()) } else { Err(Refusal::LeaseNotFound) }
 }
 
-/// Checks the revision of a range in a transaction. As in etcd 3.7.4, a negative one counts as
+/// Checks the revision of a range in a transaction. As in etcd 3.7.5, a negative one counts as
 /// compacted there, except for -1 as long as there was no compaction.
 fn check_revision(reader: &Reader<'_>, revision: i64) -> Result<(), Refusal> {
     match revision {

@@ -11,7 +11,7 @@ use crate::suggestion::suggest;
 use crate::usage::{help, options, usage, usage_without_help};
 
 /// The version of etcd's programs that these replace.
-const VERSION: &str = "3.7.4";
+const VERSION: &str = "3.7.5";
 /// The version of etcd's API.
 pub const API_VERSION: &str = "3.7";
 

@@ -29,7 +29,7 @@ pub struct AppState {
     pub recent: Option<Recent>,
     /// Whether `/debug/pprof` is served.
     pub profiling: Profiling,
-    /// The version of etcd that this server behaves like, as "3.7.4".
+    /// The version of etcd that this server behaves like, as "3.7.5".
     pub server_version: &'static str,
 }
 

@@ -72,7 +72,7 @@ pub(crate) async fn fetch_first_cluster(
     Err(reasons.join("; "))
 }
 
-/// The server version of a member, such as "3.7.4".
+/// The server version of a member, such as "3.7.5".
 pub(crate) async fn version(dialer: &Dialer, peer: &Member, timeout: Duration) -> Option<String> {
     Some(versions(dialer, peer, timeout).await?.etcdserver)
 }

@@ -1,7 +1,7 @@
 //! The versions of this server.
 
 /// The etcd version that this server is compatible with.
-pub const ETCD_VERSION: &str = "3.7.4";
+pub const ETCD_VERSION: &str = "3.7.5";
 
 /// The version of this server itself.
 pub(crate) const BUILD_VERSION: &str = env!("CARGO_PKG_VERSION");

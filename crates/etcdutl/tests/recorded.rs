@@ -1,4 +1,4 @@
-//! Compares the output of command lines with that recorded from the `etcdutl` of etcd 3.7.4.
+//! Compares the output of command lines with that recorded from the `etcdutl` of etcd 3.7.5.
 //!
 //! If `ETCDUTL` is set to the path of that program, it runs instead of this one. `UPDATE_EXPECT=1`
 //! records its output.

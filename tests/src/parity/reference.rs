@@ -13,21 +13,21 @@ const DEBIAN: &str = "/usr/bin/etcd";
 /// A program that is a real etcd.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Program {
-    /// etcd 3.7.4 embedded in `tests/go/3.7/reference`, which starts quickly.
+    /// etcd 3.7.5 embedded in `tests/go/3.7/reference`, which starts quickly.
     Embedded(PathBuf),
     /// A regular etcd server.
     Server(PathBuf),
 }
 
 impl Program {
-    /// Builds etcd 3.7.4 if Go is installed, and otherwise uses Debian's 3.4.23.
+    /// Builds etcd 3.7.5 if Go is installed, and otherwise uses Debian's 3.4.23.
     ///
     /// # Panics
     ///
     /// When neither is installed, or the build fails.
     pub fn find() -> Program {
         if golang::is_installed() {
-            return Program::Embedded(golang::build_in("3.7", "./reference", "reference-3.7.4"));
+            return Program::Embedded(golang::build_in("3.7", "./reference", "reference-3.7.5"));
         }
         let debian = PathBuf::from(DEBIAN);
         assert!(debian.is_file(), "neither Go nor {DEBIAN}: apt-get install golang-go");

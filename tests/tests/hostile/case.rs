@@ -9,7 +9,7 @@ use tempfile::TempDir;
 pub(crate) struct Case {
     name: String,
     call: Call,
-    /// The response of etcd 3.7.4.
+    /// The response of etcd 3.7.5.
     etcd: &'static str,
     /// The response of this server, if it differs.
     ours: Option<&'static str>,

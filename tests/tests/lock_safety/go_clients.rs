@@ -34,7 +34,7 @@ impl GoClients {
         clients: usize,
         workload: &Workload,
     ) -> GoClients {
-        let program = golang::build_in("3.7", "./contender", "contender-3.7.4");
+        let program = golang::build_in("3.7", "./contender", "contender-3.7.5");
         let network = cluster.network.as_ref().expect("members have namespaces");
         let mut command = command_without_etcd_env("ip");
         command.args(["netns", "exec", network.name(member)]).arg(program);

@@ -360,7 +360,7 @@ fn a_member_exports_its_identity_and_configuration() {
     let now = fixture.scrape();
     assert_eq!(now.value(&format!("etcd_server_id{{server_id=\"{id:x}\"}}")), 1.0);
     for (series, value) in [
-        ("etcd_server_version{server_version=\"3.7.4\"}", 1.0),
+        ("etcd_server_version{server_version=\"3.7.5\"}", 1.0),
         ("etcd_cluster_version{cluster_version=\"3.7\"}", 1.0),
         ("etcd_server_quota_backend_bytes", 123_456_789.0),
         ("etcd_server_has_leader", 1.0),

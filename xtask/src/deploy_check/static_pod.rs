@@ -19,7 +19,7 @@ pub(crate) const FILE: &str = "kubeadm/etcd.yaml";
 const KEY_MODE: u32 = 0o600;
 
 /// The path, in the member's root file system, of the etcd that is being replaced.
-const ETCD: &str = "/usr/local/bin/etcd-3.7.4";
+const ETCD: &str = "/usr/local/bin/etcd-3.7.5";
 
 /// Runs the pod in a namespace that has its address, and uses it as kube-apiserver would.
 pub(crate) fn run(context: &RunContext) -> Result<()> {

@@ -52,8 +52,8 @@ impl Tools {
             kustomize: kustomize(work_directory, options)?,
             python: python(work_directory)?,
             definitions: definitions.collect::<Result<_>>()?,
-            etcdctl: etcd(checkout, "3.7", "go.etcd.io/etcd/etcdctl/v3", "etcdctl-3.7.4")?,
-            etcd: etcd(checkout, "3.7", "go.etcd.io/etcd/server/v3", "etcd-3.7.4")?,
+            etcdctl: etcd(checkout, "3.7", "go.etcd.io/etcd/etcdctl/v3", "etcdctl-3.7.5")?,
+            etcd: etcd(checkout, "3.7", "go.etcd.io/etcd/server/v3", "etcd-3.7.5")?,
         })
     }
 

@@ -42,7 +42,7 @@ pub(crate) fn run(context: &RunContext) -> Result<()> {
     }
     command
         .env("PYTHON_ETCD_HTTP_URL", "http://localhost:2379")
-        .env("TEST_ETCD_VERSION", "v3.7.4")
+        .env("TEST_ETCD_VERSION", "v3.7.5")
         .env("PROTOCOL_BUFFERS_PYTHON_IMPLEMENTATION", "python");
     run_checked(&mut command)
 }
