@@ -125,6 +125,9 @@ impl<C: Send + Sync + 'static> ReloadingConfig<C> {
             return Ok(None);
         }
         let config = (self.build)(&self.settings, &self.paths, &contents)?;
+        if contents.is_cut_off() && !before.is_cut_off() {
+            return Err(Error::TlsSettings("the last certificate of a file is cut off".to_owned()));
+        }
         Ok(Some((contents, config)))
     }
 }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use etcd_x509::Certificate;
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::sign::CertifiedKey;
+use rustls::pki_types::CertificateDer;
+use rustls::sign::{CertifiedKey, SigningKey};
 
 use crate::file_version::FileVersion;
 use crate::trust_store::TrustStore;
@@ -32,8 +32,17 @@ pub(crate) struct FileContents {
     authorities: Option<Vec<u8>>,
 }
 
-#[cfg(test)]
 impl FileContents {
+    /// Whether a file of certificates ends in a damaged block, as it may while it is written.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        let mut texts = self.certificate().into_iter().chain(self.authorities());
+        texts.any(|text| pem::blocks(text).last().is_some_and(|block| block.der.is_err()))
+    }
+
+    pub(crate) fn certificate(&self) -> Option<&[u8]> {
+        self.identity.as_ref().map(|(certificate, _)| &certificate[..])
+    }
+
     pub(crate) fn authorities(&self) -> Option<&[u8]> {
         self.authorities.as_deref()
     }
@@ -82,13 +91,7 @@ impl Paths {
             return Ok(None);
         };
         let (chain, parsed) = certificates(CERTIFICATE, certificate_file, certificate)?;
-        let key = private_key(key_file, key)?;
-        let key = provider.key_provider.load_private_key(key).map_err(|error| Error::TlsFile {
-            what: KEY,
-            file: key_file.clone(),
-            problem: format!("not a usable private key ({error})"),
-            remedy: "give an RSA (2048 bits or more), ECDSA (P-256, P-384, P-521) or Ed25519 key",
-        })?;
+        let key = private_key(key_file, key, provider)?;
         // If the public key cannot be derived, a mismatch only shows in the handshake.
         if key.public_key().is_some_and(|public| public.as_ref() != parsed[0].public_key()) {
             return Err(Error::TlsKeyMismatch {
@@ -138,19 +141,38 @@ fn certificates(
     if text.is_empty() {
         return Err(wrong("is empty".to_owned()));
     }
-    let certificates =
-        pem::certificates(text).map_err(|error| wrong(format!("not valid PEM ({error})")))?;
-    if certificates.is_empty() {
-        return Err(wrong("holds no certificate".to_owned()));
+    let (mut ders, mut parsed, mut skipped) = (Vec::new(), Vec::new(), None);
+    for pem::Block { label, der } in pem::blocks(text) {
+        // etcd trusts every certificate of a CA file, whatever its label.
+        if label != pem::CERTIFICATE && what != AUTHORITIES {
+            continue;
+        }
+        match der.map(|der| (Certificate::parse(&der), der)) {
+            Ok((Ok(certificate), der)) => {
+                ders.push(der);
+                parsed.push(certificate);
+            }
+            Ok((Err(error), _)) if label == pem::CERTIFICATE => {
+                return Err(unreadable_certificate(what, file, ders.len() + 1, &error));
+            }
+            Ok(_) => skipped = Some(format!("holds no plain certificate under {label:?}")),
+            Err(error) => skipped = Some(format!("not valid PEM ({error})")),
+        }
     }
-    let parsed = certificates.iter().zip(1..).map(|(der, number)| {
-        Certificate::parse(der).map_err(|error| unreadable_certificate(what, file, number, &error))
-    });
-    let parsed = parsed.collect::<Result<_, _>>()?;
-    Ok((certificates, parsed))
+    if ders.is_empty() {
+        return Err(wrong(skipped.unwrap_or_else(|| "holds no certificate".to_owned())));
+    }
+    if let Some(error) = skipped {
+        tracing::warn!(file = %file.display(), error, "ignored a block of a {what}");
+    }
+    Ok((ders, parsed))
 }
 
-fn private_key(file: &Path, text: &[u8]) -> Result<PrivateKeyDer<'static>, Error> {
+fn private_key(
+    file: &Path,
+    text: &[u8],
+    provider: &CryptoProvider,
+) -> Result<Arc<dyn SigningKey>, Error> {
     let wrong = |problem: String| Error::TlsFile {
         what: KEY,
         file: file.to_owned(),
@@ -160,9 +182,23 @@ fn private_key(file: &Path, text: &[u8]) -> Result<PrivateKeyDer<'static>, Error
     if text.is_empty() {
         return Err(wrong("is empty".to_owned()));
     }
-    pem::private_key(text)
+    let encrypted = || {
+        String::from_utf8_lossy(text)
+            .contains("ENCRYPTED")
+            .then(|| wrong("is encrypted".to_owned()))
+    };
+    let [pkcs8, pkcs1, sec1] = pem::private_key(text)
         .map_err(|error| wrong(format!("not valid PEM ({error})")))?
-        .ok_or_else(|| wrong("holds no private key".to_owned()))
+        .ok_or_else(|| encrypted().unwrap_or_else(|| wrong("holds no private key".to_owned())))?;
+    let load = |key| provider.key_provider.load_private_key(key);
+    load(pkcs8).or_else(|_| load(pkcs1)).or_else(|_| load(sec1)).map_err(|error| {
+        encrypted().unwrap_or_else(|| Error::TlsFile {
+            what: KEY,
+            file: file.to_owned(),
+            problem: format!("not a usable private key ({error})"),
+            remedy: "give an RSA (2048 bits or more), ECDSA (P-256, P-384, P-521) or Ed25519 key",
+        })
+    })
 }
 
 fn unreadable_certificate(

@@ -61,7 +61,7 @@ fn read_system_roots() -> Vec<Certificate> {
     let entries = env::split_paths(&directories).flat_map(fs::read_dir).flatten().flatten();
     let files = entries.map(|entry| entry.path()).filter(|path: &PathBuf| path.is_file());
     let texts = bundle.into_iter().chain(files.flat_map(fs::read));
-    let all = texts.flat_map(|text| pem::certificates(&text).unwrap_or_default());
+    let all = texts.flat_map(|text| pem::certificates(&text));
     let distinct: BTreeSet<Vec<u8>> = all.map(|der| der.to_vec()).collect();
     // A system bundle may contain obsolete certificates that cannot be parsed.
     let roots: Vec<_> = distinct.iter().flat_map(|der| Certificate::parse(der)).collect();

@@ -14,3 +14,4 @@ mod go_x509;
 mod tools;
 mod refusals;
 mod dialing;
+mod pem_forms;
