@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::TryFutureExt as _;
 use rustls::server::Acceptor;
 use tokio::time::timeout;
 use tokio_rustls::LazyConfigAcceptor;
@@ -54,6 +55,8 @@ pub(crate) struct Rejection {
     pub(crate) server_name: String,
     /// The names in the client's certificate, if it has sent one.
     certificate: Option<Box<TlsInfo>>,
+    /// The socket, if an alert was written to it.
+    pub(crate) socket: Option<Socket>,
 }
 
 impl Rejection {
@@ -116,12 +119,20 @@ async fn accept_tls(
         .await
         .map_err(|error| Rejection::new(tls_failure::reason(&error)))?;
     let server_name = start.client_hello().server_name().unwrap_or_default().to_owned();
-    let reject =
-        |reason, certificate| Rejection { reason, server_name: server_name.clone(), certificate };
+    let reject = |reason, certificate| Rejection {
+        reason,
+        server_name: server_name.clone(),
+        certificate,
+        socket: None,
+    };
     let config = tls.current().await;
-    let stream = tls_failure::explained(Box::pin(start.into_stream(config)))
-        .await
-        .map_err(|reason| reject(reason, None))?;
+    let mut socket = None;
+    let accept = Box::pin(start.into_stream(config).into_fallible()).map_err(|(error, refused)| {
+        socket = Some(refused);
+        error
+    });
+    let stream = tls_failure::explained(accept).await;
+    let stream = stream.map_err(|reason| Rejection { socket, ..reject(reason, None) })?;
     let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
     let identity = match chain.first() {
         Some(leaf) => certificate::identity(leaf).map_err(|reason| reject(reason, None))?,

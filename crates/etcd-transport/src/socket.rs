@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rustix::net::{RecvFlags, sockopt};
 use socket2::SockRef;
-use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, Interest, ReadBuf};
 use tokio::net::{TcpSocket, TcpStream, UnixStream};
 
 use crate::address::Endpoint;
@@ -20,6 +20,10 @@ const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
 /// How long the kernel keeps the unsent data of a closed connection whose peer does not read. By
 /// default it would keep them for minutes.
 const CLOSED_USER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long, and how much, a lingering close reads.
+const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
+const MAX_LINGER_BYTES: u64 = 256 << 10;
 
 /// The kernel checks `TCP_NOTSENT_LOWAT` only before it starts a packet, so unsent data exceed it by up to this much.
 pub(crate) const MAX_PACKET_BYTES: usize = 64 << 10;
@@ -68,6 +72,17 @@ impl Socket {
             // The other side may have ended the connection.
             let _ = sockopt::set_socket_linger(stream, Some(Duration::ZERO));
         }
+    }
+
+    /// Discards input until the peer closes too. Closing with unread input resets the connection,
+    /// and the peer's next write fails before it has read the reason (RFC 9112, 9.6).
+    pub(crate) async fn close_lingering(mut self) {
+        let drain = async {
+            self.shutdown().await?;
+            tokio::io::copy(&mut (&mut self).take(MAX_LINGER_BYTES), &mut tokio::io::sink()).await
+        };
+        // The connection ends either way.
+        let _ = tokio::time::timeout(LINGER_TIMEOUT, drain).await;
     }
 
     /// Connects to an endpoint, from the source address `from` if it is given.

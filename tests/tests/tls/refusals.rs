@@ -76,3 +76,21 @@ fn without_a_ca_file_only_the_system_roots_are_trusted_and_there_may_be_none() {
         assert_eq!(is_accepted, variable.is_some(), "{variable:?}");
     }
 }
+
+#[test]
+fn curl_learns_that_its_certificate_is_missing() {
+    // With etcd, the reset sometimes comes first.
+    if !server_is_ours() {
+        return;
+    }
+    let mut server = Server::prepare();
+    server.require_client_certificates();
+    server.serve();
+    let mut curl = std::process::Command::new("curl");
+    curl.args(["--noproxy", "*", "--silent", "--show-error", "--cacert"]);
+    curl.arg(server.trusted.file()).arg(&server.member.advertised_url);
+    for _ in 0..10 {
+        let error = String::from_utf8(curl.output().expect("curl runs").stderr).expect("text");
+        assert!(error.contains("certificate required"), "{error}");
+    }
+}
