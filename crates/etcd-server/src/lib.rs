@@ -16,6 +16,7 @@ pub mod logging;
 mod limits;
 mod file_permissions;
 mod tls;
+mod certificate_metrics;
 mod systemd;
 mod authentication;
 mod peer_client;

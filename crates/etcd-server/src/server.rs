@@ -25,6 +25,7 @@ use tokio_util::task::TaskTracker;
 use self::compactor_thread::CompactorThread;
 use self::data_loader::{DataLoader, LoadedData};
 use crate::blocking::blocking;
+use crate::certificate_metrics::CertificateMetrics;
 use crate::client_listeners::ClientListeners;
 use crate::corruption::CorruptionChecker;
 use crate::limits_file::TenantLimits;
@@ -98,6 +99,7 @@ impl Server {
         let profiling = start_profiling(&monitoring, &logging).await;
         let authentication = authentication::open(&auth, security.client.client_cert_auth)?;
         let tls = tls::open(&security, &member)?;
+        let certificate_metrics = CertificateMetrics::new(&tls);
         let peer_options = settings::peer_options(&member, tls.peer);
         let peer_listener = PeerListener::bind(peer_options, tls.san_check)?;
         let mut client_listeners = ClientListeners::bind(&member, &monitoring, tls.client)?;
@@ -141,6 +143,7 @@ impl Server {
         let slow_request = logging.warning_unary_request_duration;
         let api = server.api(identity, &member, &clustering, &dialer, &state, slow_request);
         Metrics::register(&state.registry, &api, settings::features(&member));
+        certificate_metrics.register(&state.registry);
         server.serve_peers(peer_listener, state.clone(), api.clone());
         server.start_background_tasks(&api, &clustering, &dialer)?;
         server.spawn_until_stop(memory_budget::monitor(server.views.clone()));

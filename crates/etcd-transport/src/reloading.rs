@@ -70,6 +70,17 @@ impl<C: Send + Sync + 'static> ReloadingConfig<C> {
         let Ok((config, outcome)) = tokio::task::spawn_blocking(move || this.reload()).await else {
             return Arc::clone(&latest.config);
         };
+        self.log(outcome);
+        config
+    }
+
+    /// The contents that the next handshake will use. It blocks to read files that have changed.
+    pub(crate) fn contents(&self) -> Arc<FileContents> {
+        self.log(self.reload().1);
+        Arc::clone(&self.latest.load().contents)
+    }
+
+    fn log(&self, outcome: Outcome) {
         match outcome {
             Outcome::Unchanged => {}
             Outcome::Reloaded => {
@@ -81,7 +92,6 @@ impl<C: Send + Sync + 'static> ReloadingConfig<C> {
                 "TLS files have changed and cannot be used; keeping their previous contents"
             ),
         }
-        config
     }
 
     /// Reads the files, unless another handshake just has.

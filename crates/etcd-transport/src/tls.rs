@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use rustls::ServerConfig;
 
+use crate::expiry::Expiry;
 use crate::reloading::ReloadingConfig;
 use crate::revocation::RevocationList;
 use crate::rustls_config::{self, ClientConfigs};
@@ -70,6 +71,11 @@ impl Tls {
 }
 
 impl ServerTls {
+    /// When the certificates in use expire. It blocks to read files that have changed.
+    pub fn expiry(&self) -> Expiry {
+        Expiry::of(&self.config.contents())
+    }
+
     /// The configuration for one handshake.
     pub(crate) async fn current(&self) -> Arc<ServerConfig> {
         self.config.current().await
@@ -81,6 +87,11 @@ impl ServerTls {
 }
 
 impl ClientTls {
+    /// When the certificates in use expire. It blocks to read files that have changed.
+    pub fn expiry(&self) -> Expiry {
+        Expiry::of(&self.0.contents())
+    }
+
     /// The configurations for one handshake.
     pub(crate) async fn current(&self) -> Arc<ClientConfigs> {
         self.0.current().await

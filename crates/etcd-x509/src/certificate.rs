@@ -90,6 +90,11 @@ impl Certificate {
         &self.subject.der
     }
 
+    /// The end of its validity, in seconds since the Unix epoch.
+    pub fn not_after(&self) -> i64 {
+        *self.validity.end()
+    }
+
     /// The subject's common name; the last one, if it has several.
     pub fn common_name(&self) -> Option<&str> {
         self.subject.common_name.as_deref()

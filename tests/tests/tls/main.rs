@@ -14,4 +14,5 @@ mod go_x509;
 mod tools;
 mod refusals;
 mod dialing;
+mod expiry;
 mod pem_forms;

@@ -25,12 +25,13 @@ These are the metrics of a member with `--metrics=extensive`. [Monitor](monitor.
 ";
 
 /// The member listens on socket files in its directory, so that it needs no free port.
-const FLAGS: [&str; 7] = [
+const FLAGS: [&str; 8] = [
     "--listen-client-urls=unix://client:0",
     "--advertise-client-urls=unix://client:0",
     "--listen-peer-urls=unix://peer:0",
     "--initial-advertise-peer-urls=unix://peer:0",
     "--initial-cluster=default=unix://peer:0",
+    "--auto-tls",
     "--metrics=extensive",
     "--log-level=debug",
 ];
