@@ -52,7 +52,7 @@ impl Api {
             (Some(token), TokenKind::Jwt(jwt)) => {
                 jwt.verify(token).ok().map(|identity| identity.user)
             }
-            _ => caller.certificate_name().map(str::to_owned),
+            _ => caller.accounted_name().map(str::to_owned),
         };
         if let (Some(user), Some(connection)) = (&user, caller.connection()) {
             connection.note_user(user);

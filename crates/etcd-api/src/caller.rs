@@ -1,10 +1,11 @@
 //! The metadata and the connection of a request, which identify its caller.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use axum::http;
 use etcd_spans::Request as TracedRequest;
-use etcd_transport::{Connection, Remote};
+use etcd_transport::{Connection, Remote, TlsInfo};
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::{Extensions, Request};
 
@@ -60,6 +61,8 @@ impl Caller {
         let mut extensions = Extensions::new();
         if let Some(connection) = request.extensions().get::<Connection>() {
             extensions.insert(connection.clone());
+        } else if let Some(tls) = request.extensions().get::<Arc<TlsInfo>>() {
+            extensions.insert(Arc::clone(tls));
         }
         Caller { metadata: MetadataMap::from_headers(headers), extensions }
     }
@@ -91,6 +94,15 @@ impl Caller {
         let value = find(TOKEN).or_else(|| find(AUTHORIZATION))?;
         let token = value.to_str().unwrap_or_default();
         Some(token.strip_prefix(BEARER).unwrap_or(token))
+    }
+
+    /// The common name that a request counts against, also over JSON. It must not grant a right.
+    pub(crate) fn accounted_name(&self) -> Option<&str> {
+        let tls = match self.connection() {
+            Some(connection) => connection.tls.as_ref(),
+            None => self.extensions.get::<Arc<TlsInfo>>(),
+        };
+        tls?.common_name.as_deref()
     }
 
     /// The common name of the client's certificate, or an empty string if the certificate has none.

@@ -49,6 +49,9 @@ pub(crate) async fn call(
     if let Some(remote) = metadata.remote {
         request.extensions_mut().insert(remote);
     }
+    if let Some(tls) = metadata.tls {
+        request.extensions_mut().insert(tls);
+    }
     let headers = request.headers_mut();
     *headers = metadata.headers;
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));

@@ -1,12 +1,13 @@
 //! Converts between HTTP headers and gRPC metadata.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::request::Parts;
 use base64::Engine;
 use base64::prelude::{BASE64_STANDARD, BASE64_STANDARD_NO_PAD};
 use etcd_proto::grpc_timeout::{self, GRPC_TIMEOUT};
-use etcd_transport::{Connection, Remote};
+use etcd_transport::{Connection, Remote, TlsInfo};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
 
 use crate::gateway_error::GatewayError;
@@ -56,6 +57,8 @@ pub(crate) struct Metadata {
     pub(crate) accepts_trailers: bool,
     /// The address of the client, for the budget.
     pub(crate) remote: Option<Remote>,
+    /// Its certificate, for the budget. It grants no right.
+    pub(crate) tls: Option<Arc<TlsInfo>>,
 }
 
 /// The timeout of a call, as a duration and as a `grpc-timeout` value.
@@ -73,6 +76,7 @@ pub(crate) fn incoming(parts: &Parts) -> Result<Metadata, GatewayError> {
         timeout: timeout(&parts.headers)?,
         accepts_trailers: String::from_utf8_lossy(accepted).to_lowercase().contains("trailers"),
         remote: remote(parts),
+        tls: parts.extensions.get::<Connection>().and_then(|connection| connection.tls.clone()),
     };
     for (name, value) in &parts.headers {
         if *name == header::AUTHORIZATION {

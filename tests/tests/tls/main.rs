@@ -14,5 +14,6 @@ mod go_x509;
 mod tools;
 mod refusals;
 mod dialing;
+mod rates;
 mod expiry;
 mod pem_forms;
