@@ -1,8 +1,8 @@
 //! Log rotation, with the file names and options of etcd.
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -37,7 +37,7 @@ impl RotatingFile {
             0 => DEFAULT_MAX_SIZE,
             given => given,
         };
-        let file = append_to(path)?;
+        let file = create_with_directory(path)?;
         let len = file.metadata()?.len();
         let backups = Backups::new(path, rotation);
         backups.start_cleanup()?;
@@ -45,8 +45,11 @@ impl RotatingFile {
     }
 
     fn rotate(&mut self) -> io::Result<()> {
-        fs::rename(&self.backups.path, self.backups.next_name())?;
-        self.file = append_to(&self.backups.path)?;
+        match fs::rename(&self.backups.path, self.backups.next_name()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            renamed => renamed?,
+        }
+        self.file = create_with_directory(&self.backups.path)?;
         self.len = 0;
         self.backups.start_cleanup()
     }
@@ -188,6 +191,14 @@ pub(super) fn append_to(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).mode(PRIVATE).open(path)
 }
 
+/// Like [`append_to`], and creates missing directories. etcd does so only for a rotated log.
+fn create_with_directory(path: &Path) -> io::Result<File> {
+    if let Some(directory) = path.parent() {
+        DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+    }
+    append_to(path)
+}
+
 /// Compresses a file and deletes the original. Overwrites the result of an interrupted attempt.
 fn compress_file(path: &Path) -> io::Result<()> {
     let mut name = path.as_os_str().to_owned();
@@ -322,5 +333,18 @@ mod tests {
         let between = Backups::new(&path, &local).now() - Backups::new(&path, &utc).now();
         let offset = i64::from(Local::now().offset().local_minus_utc());
         assert!((between.num_seconds() - offset).abs() <= 2, "{between}");
+    }
+
+    #[test]
+    fn a_missing_directory_is_created_at_the_start_and_at_a_rotation() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("log/etcd/etcd.log");
+        let mut file = RotatingFile::open(&path, &rotation(0, 0, false)).expect("it opens");
+        file.max_len = 6;
+        for line in ["one\n", "two\n"] {
+            file.write_all(line.as_bytes()).expect("a line");
+            assert_eq!(fs::read_to_string(&path).expect("text"), line);
+            fs::remove_dir_all(directory.path().join("log")).expect("removed");
+        }
     }
 }
