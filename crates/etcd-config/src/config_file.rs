@@ -44,16 +44,8 @@ impl ConfigFile {
     /// Decodes the content of a file: UTF-8, or UTF-16 with a byte order mark. The mark is dropped,
     /// and all line ends become `\n`.
     pub(crate) fn from_bytes(path: PathBuf, bytes: Vec<u8>) -> Result<ConfigFile, Diagnostic> {
-        let decoded = match bytes.as_slice() {
-            [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
-            [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes),
-            [0xef, 0xbb, 0xbf, rest @ ..] | rest => match str::from_utf8(rest) {
-                Ok(text) => Ok(text.to_owned()),
-                Err(error) => Err(String::from_utf8_lossy(&rest[..error.valid_up_to()]).into()),
-            },
-        };
         let with_newlines = |text: String| text.replace("\r\n", "\n").replace('\r', "\n");
-        match decoded {
+        match decode(&bytes) {
             Ok(text) => Ok(ConfigFile { path, text: with_newlines(text) }),
             Err(valid) => Err(Diagnostic::new(
                 Location::File { path, position: Some(position_after(&with_newlines(valid))) },
@@ -84,7 +76,18 @@ impl ConfigFile {
     }
 }
 
-/// The error is the text before the first invalid byte.
+/// Decodes UTF-8, or UTF-16 with a byte order mark. The error is the text before the first invalid byte.
+pub(crate) fn decode(bytes: &[u8]) -> Result<String, String> {
+    match bytes {
+        [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => match str::from_utf8(rest) {
+            Ok(text) => Ok(text.to_owned()),
+            Err(error) => Err(String::from_utf8_lossy(&rest[..error.valid_up_to()]).into()),
+        },
+    }
+}
+
 fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, String> {
     let (pairs, odd) = bytes.as_chunks();
     let letters = char::decode_utf16(pairs.iter().copied().map(unit));

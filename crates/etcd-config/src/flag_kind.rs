@@ -23,7 +23,7 @@ pub(crate) enum Kind {
     Int,
     /// A number of bytes, with or without a unit.
     Size,
-    /// A duration with units; in a YAML file an integer number of nanoseconds.
+    /// A duration with units; in a YAML file also an integer number of nanoseconds.
     Duration,
     /// Comma-separated URLs, also in a YAML file.
     Urls,
@@ -120,12 +120,12 @@ impl Kind {
                 Some(number) => Ok(Some(Value::from(number))),
                 None => expected("a whole number without quotes"),
             },
-            Kind::Duration => match signed_of(value) {
-                Some(number) => Ok(Some(Value::from(number))),
-                None => {
-                    Err(format!("{}, found {}", expected_nanos_message(value), describe(value)))
+            Kind::Duration => {
+                match signed_of(value).or_else(|| duration::parse(value.as_str()?).ok()) {
+                    Some(number) => Ok(Some(Value::from(number))),
+                    None => expected("a duration such as 5s, or a number of nanoseconds"),
                 }
-            },
+            }
             Kind::List | Kind::Set => match value.as_array() {
                 Some(items) => match items.iter().map(text_of).collect::<Option<Vec<String>>>() {
                     Some(items) if self == Kind::List => Ok(Some(texts(items.iter()))),
@@ -253,13 +253,6 @@ fn text_of(value: &Value) -> Option<String> {
     })
 }
 
-fn expected_nanos_message(value: &Value) -> String {
-    match text_of(value).and_then(|text| duration::parse(&text).ok()) {
-        Some(nanos) => format!("expected a number of nanoseconds, here {nanos}"),
-        None => "expected a number of nanoseconds, such as 5000000000 for 5s".to_owned(),
-    }
-}
-
 fn describe(value: &Value) -> String {
     match value {
         Value::Dict(..) => "a mapping".to_owned(),
@@ -319,11 +312,10 @@ mod tests {
     }
 
     #[test]
-    fn a_duration_with_units_in_a_file_is_refused_with_its_nanoseconds() {
+    fn a_duration_in_a_file_may_have_units() {
         assert_eq!(
-            Kind::Duration.decode(&Value::from("10m")),
-            Err("expected a number of nanoseconds, here 600000000000, found the text \"10m\""
-                .to_owned())
+            Kind::Duration.decode(&Value::from("5s")),
+            Ok(Some(Value::from(5_000_000_000_i64)))
         );
     }
 }

@@ -32,6 +32,9 @@ mod yaml;
 mod origin;
 mod env_file;
 mod config_file;
+mod yaml_merge;
+mod limits_entry;
+mod limits_file;
 mod settings;
 mod yaml_document;
 mod variables;
@@ -42,7 +45,6 @@ mod derived_values;
 mod warning_checks;
 mod help;
 mod load;
-mod limits_file;
 mod deprecated;
 
 pub use crate::command_line::without_passwords;

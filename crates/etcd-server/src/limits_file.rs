@@ -38,7 +38,7 @@ impl TenantLimits {
 
     /// Puts the rates into force. The future follows the file until it is dropped.
     pub(crate) fn enforce(self, api: Api) -> impl Future<Output = ()> {
-        api.views.budget().set_rates(self.rates());
+        self.apply(&api);
         self.follow(api)
     }
 
@@ -51,7 +51,7 @@ impl TenantLimits {
             let reloaded = blocking(move || read(&path)).await.map(|file| {
                 if file != self.file {
                     self.file = file;
-                    api.views.budget().set_rates(self.rates());
+                    self.apply(&api);
                     tracing::info!("reloaded the limits file");
                 }
             });
@@ -62,6 +62,15 @@ impl TenantLimits {
                 tracing::warn!(error, "failed to apply the limits file; the previous limits stay");
             }
             logged = failure;
+        }
+    }
+
+    fn apply(&self, api: &Api) {
+        api.views.budget().set_rates(self.rates());
+        let names = self.file.prefixes.keys().chain(self.file.users.keys());
+        let names: Vec<_> = names.filter(|name| name.contains('*')).collect();
+        if !names.is_empty() {
+            tracing::warn!(?names, "the limits file has no wildcards: * matches only itself");
         }
     }
 
@@ -102,12 +111,12 @@ impl TenantLimits {
 }
 
 fn read(path: &Path) -> Result<LimitsFile, String> {
-    let mut text = String::new();
+    let mut text = Vec::new();
     let read = std::fs::File::open(path)
-        .and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_string(&mut text));
+        .and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut text));
     let parsed = match read {
         Ok(bytes) if bytes as u64 > MAX_FILE_BYTES => Err("it is larger than 1 MiB".to_owned()),
-        Ok(_) => LimitsFile::parse(&text),
+        Ok(_) => LimitsFile::from_bytes(&text),
         Err(error) => Err(error.to_string()),
     };
     parsed.map_err(|reason| format!("--limits-file {}: {reason}", path.display()))

@@ -187,3 +187,15 @@ fn assert_announced_streams(flags: &[&str], streams: i32) {
         "{settings:?}"
     );
 }
+
+#[test]
+fn a_wildcard_in_the_limits_file_is_warned_of() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let file = fixture.home().join("limits.yaml");
+    std::fs::write(&file, "prefixes: {/a/*: {max-keys: 1}, /b/: {max-keys: 1}}").expect("written");
+    let member = fixture.start(&[&format!("--limits-file={}", file.display())]);
+    assert_eq!(wait_for(&member, &["no wildcards"])["names"], serde_json::json!(["/a/*"]));
+}

@@ -145,7 +145,7 @@ snapshot-count: \"7\"
 heartbeat-interval: -1
 max-concurrent-streams: 5000000000
 pre-vote: maybe
-corrupt-check-time: 10m
+corrupt-check-time: 10min
 listen-peer-urls:
   - http://127.0.0.1:1
 listen-client-urls: 127.0.0.1:1
@@ -162,7 +162,7 @@ feature-gates: Nope=true
             FILE:3:21: heartbeat-interval: expected a whole number from 0 without quotes, found -1
             FILE:4:25: max-concurrent-streams: expected a whole number up to 4294967295, found 5000000000
             FILE:5:11: pre-vote: expected true or false, found the text "maybe"
-            FILE:6:21: corrupt-check-time: expected a number of nanoseconds, here 600000000000, found the text "10m"
+            FILE:6:21: corrupt-check-time: expected a duration such as 5s, or a number of nanoseconds, found the text "10min"
             FILE:8:3: unexpected error setting up listen-peer-urls: expected one text with commas in it, found a list; write URLs such as http://127.0.0.1:2379, separated by commas
             FILE:9:21: unexpected error setting up listen-client-urls: parse "127.0.0.1:1": first path segment in URL cannot contain colon; write URLs such as http://127.0.0.1:2379, separated by commas
             FILE:10:16: cipher-suites: expected a list, such as [a, b], found the text "a,b"
