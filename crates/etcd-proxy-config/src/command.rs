@@ -45,9 +45,24 @@ fn flags<T: Args>(
     if arguments.is_empty() {
         arguments.push("--help".into());
     }
+    if let Some(at) = subcommand_position(&start, &arguments) {
+        arguments[..=at].rotate_right(1);
+    }
     let matches =
         command.subcommand(start).subcommand_required(true).try_get_matches_from(arguments)?;
     T::from_arg_matches(matches.subcommand_matches("start").expect("it is required"))
+}
+
+/// Finds the name of a subcommand, whose flags may stand before it.
+fn subcommand_position(subcommand: &clap::Command, arguments: &[OsString]) -> Option<usize> {
+    let mut at = 0;
+    while let Some(name) = arguments.get(at)?.as_encoded_bytes().strip_prefix(b"--") {
+        let takes_next = subcommand.get_arguments().any(|flag| {
+            flag.get_long().map(str::as_bytes) == Some(name) && !flag.is_require_equals_set()
+        });
+        at += 1 + usize::from(takes_next);
+    }
+    (arguments[at] == subcommand.get_name()).then_some(at)
 }
 
 /// Lets a boolean flag take a value after `=`, and any other value begin with `-`.
@@ -65,4 +80,26 @@ fn with_go_syntax(flag: Arg) -> Arg {
         .default_missing_value("true")
         .value_name("BOOL")
         .value_parser(values::boolean)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flags_may_stand_before_start() {
+        let parse = |line: String| {
+            let command = Command::parse(line.split(' ').map(OsString::from)).expect("a proxy");
+            format!("{:?}", command.expect(&line))
+        };
+        for (proxy, flags) in [
+            ("gateway", "--endpoints=a:1"),
+            ("grpc-proxy", "--endpoints a:1 --namespace start --debug"),
+        ] {
+            assert_eq!(
+                parse(format!("{proxy} {flags} start --endpoints=b:2")),
+                parse(format!("{proxy} start {flags} --endpoints=b:2"))
+            );
+        }
+    }
 }

@@ -164,7 +164,12 @@ pub(crate) const FLAGS: &[Flag] = &[
     ),
     Flag::new(
         "v2-deprecation",
-        Kind::QuotedChoice(&["not-yet", "write-only", "write-only-drop-data", "gone"]),
+        Kind::QuotedChoice(&[
+            "write-only",
+            "write-only-skip-check",
+            "write-only-drop-data",
+            "gone",
+        ]),
         "write-only",
         "Without effect: always 'write-only'. Deprecated.",
     ),

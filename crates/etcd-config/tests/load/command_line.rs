@@ -137,7 +137,7 @@ fn invalid_arguments_are_reported_together() {
             invalid value "big" for flag -quota-backend-bytes: parse error; write a whole number
             invalid value "10.0.0.1:2380" for flag -listen-peer-urls: parse "10.0.0.1:2380": first path segment in URL cannot contain colon; write URLs such as http://127.0.0.1:2379, separated by commas
             invalid value "old" for flag -initial-cluster-state: invalid value; write new or existing
-            invalid value "never" for flag -v2-deprecation: invalid value "never"; write not-yet or write-only or write-only-drop-data or gone
+            invalid value "never" for flag -v2-deprecation: invalid value "never"; write write-only or write-only-skip-check or write-only-drop-data or gone
             invalid value "Nope=true" for flag -feature-gates: unrecognized feature gate: Nope; write gates such as LeaseCheckpoint=true
             flag provided but not defined: -dta-dir; perhaps --data-dir is meant
             flag provided but not defined: -experimental-compact-hash-check-time; perhaps --compact-hash-check-time is meant
