@@ -66,10 +66,11 @@ pub(crate) fn start(
     tokio::spawn(async move {
         // The step ends with the stream.
         let _step = step;
+        let sorted = (request.sort_target != SortTarget::Key as i32).then(|| request.clone());
         let call =
             Call { api, parts: Parts::of(request), caller, identity, sender: sender.clone() };
         let sent = tokio::select! {
-            sent = Box::new(call).send() => sent,
+            sent = Box::new(call).send(sorted) => sent,
             () = sender.closed() => return,
         };
         if let Err(error) = sent {
@@ -93,7 +94,12 @@ type MessageSlot = (OwnedPermit<Part>, Reservation);
 
 impl Call {
     /// Each message queues for its own memory. Only the first can be refused.
-    async fn send(mut self: Box<Self>) -> Result<(), Error> {
+    async fn send(mut self: Box<Self>, sorted: Option<RangeRequest>) -> Result<(), Error> {
+        if let Some(request) = sorted
+            && self.is_one_message().await?
+        {
+            return Box::pin(self.send_sorted(&request)).await;
+        }
         let (budget, client) = (self.api.budget().clone(), self.api.client(&self.caller));
         while let Ok(permit) = self.sender.clone().reserve_owned().await {
             let memory = match self.parts.list {
@@ -113,14 +119,36 @@ impl Call {
             let (contents, is_last, (permit, memory)) = read?;
             self.queue(LongResponse::new(contents, memory).await, permit)?;
             if is_last {
-                let Call { api, parts, caller, identity, .. } = &*self;
-                if let Some(slow) = SlowRead::detect(api, parts.took, caller, identity) {
-                    slow.log_range(&parts.request, parts.keys, parts.bytes);
-                }
+                self.log_if_slow();
                 break;
             }
         }
         Ok(())
+    }
+
+    async fn is_one_message(&mut self) -> Result<bool, Error> {
+        let request = self.parts.request.clone();
+        let keys = self.api.read_admitted(&self.caller, 0, move |views, _| {
+            Ok(keys_to_send(&request, &views.list(&request)?))
+        });
+        Ok(keys.await?.0 <= self.parts.max_keys)
+    }
+
+    /// Sends what `Range` would, as the only message.
+    async fn send_sorted(&mut self, request: &RangeRequest) -> Result<(), Error> {
+        let Ok(permit) = self.sender.clone().reserve_owned().await else { return Ok(()) };
+        let (message, summary, ended) = self.api.long_range(&self.caller, request).await?;
+        (self.parts.keys, self.parts.took) = (summary.keys, ended - summary.started);
+        self.queue(message, permit)?;
+        self.log_if_slow();
+        Ok(())
+    }
+
+    fn log_if_slow(&self) {
+        let Call { api, parts, caller, identity, .. } = self;
+        if let Some(slow) = SlowRead::detect(api, parts.took, caller, identity) {
+            slow.log_range(&parts.request, parts.keys, parts.bytes);
+        }
     }
 
     /// Reads and queues messages as long as nothing has to wait, which saves two switches of threads
@@ -177,7 +205,7 @@ struct Parts {
 }
 
 impl Parts {
-    /// A sort target without an order is ignored. etcd sorts each message by it and resumes after
+    /// Several messages ignore a sort target. etcd sorts each message by it and resumes after
     /// the last key, which skips and repeats keys.
     fn of(mut request: RangeRequest) -> Parts {
         request.sort_target = SortTarget::Key as i32;
