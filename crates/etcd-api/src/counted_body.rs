@@ -169,7 +169,7 @@ impl ResponseBody {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let ResponseBody { body, counted, leader_id, .. } = self;
-        let leader = |api: &Api| api.raft.leader().map(|leader| leader.0);
+        let leader = Api::leader_id;
         if let Some((api, writer)) = leader_id
             && !writer.is_empty()
         {

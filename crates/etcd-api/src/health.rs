@@ -1,4 +1,4 @@
-//! Whether this member serves, as gRPC's health service reports it.
+//! What this member tells clients about its state: whether it serves, and who leads.
 
 use std::sync::Arc;
 
@@ -20,6 +20,8 @@ pub enum Defragmenting {
 pub struct Health {
     status: Arc<watch::Sender<ServingStatus>>,
     defragmenting: Defragmenting,
+    /// Whether all responses have a header, and headers name the leader.
+    pub(crate) extends_headers: bool,
 }
 
 /// Sets the status of a defragmentation until it is dropped.
@@ -29,7 +31,13 @@ impl Health {
     /// Starts with the status `SERVING`: listeners accept no client before the member serves.
     pub fn new(defragmenting: Defragmenting) -> Health {
         let (status, _) = watch::channel(ServingStatus::Serving);
-        Health { status: Arc::new(status), defragmenting }
+        Health { status: Arc::new(status), defragmenting, extends_headers: true }
+    }
+
+    /// Gives responses exactly the headers of etcd 3.7.
+    #[must_use]
+    pub fn without_extended_headers(self) -> Health {
+        Health { extends_headers: false, ..self }
     }
 
     pub(crate) fn begin_defragmentation(&self) -> Defragmentation<'_> {

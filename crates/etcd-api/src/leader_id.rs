@@ -31,7 +31,16 @@ pub(crate) struct Header {
 impl Api {
     /// Adds the leader that this member knows.
     pub(crate) fn with_leader(&self, fields: ResponseHeader) -> Header {
-        Header { fields, leader: self.raft.leader().map(|leader| leader.0) }
+        Header { fields, leader: self.leader_id() }
+    }
+
+    pub(crate) fn leader_id(&self) -> Option<u64> {
+        self.raft.leader().filter(|_| self.health.extends_headers).map(|leader| leader.0)
+    }
+
+    /// The header of a response that has none in etcd 3.7.
+    pub(crate) fn added_header(&self) -> Option<ResponseHeader> {
+        self.complete_header(None).filter(|_| self.health.extends_headers)
     }
 }
 

@@ -120,7 +120,7 @@ impl Maintenance for MaintenanceService {
         });
         let compacted = compacted.await;
         compacted.map_err(|_| Error::Stopped)?.map_err(Error::other)?;
-        let header = self.api.complete_header(None);
+        let header = self.api.added_header();
         Ok(Response::new(DefragmentResponse { header }))
     }
 
@@ -162,7 +162,7 @@ impl Maintenance for MaintenanceService {
             TransferError::TimedOut => Error::LeaderTransferTimeout,
             TransferError::Stopped => Error::Stopped,
         })?;
-        let header = self.api.complete_header(None);
+        let header = self.api.added_header();
         Ok(Response::new(MoveLeaderResponse { header }))
     }
 

@@ -115,7 +115,7 @@ fn send(
     sender: &mpsc::Sender<Result<SnapshotResponse, Status>>,
 ) -> Result<u64, etcd_apply::Error> {
     // The snapshot has at least the revision of this header.
-    let header = api.header(api.views.mvcc.revision());
+    let header = api.added_header();
     api.views.buckets(|buckets| {
         let layout = buckets.measure()?;
         memory.resize(SENDING_BYTES + RECORD_COPIES * buckets.longest_record_bytes());
@@ -130,7 +130,7 @@ fn send(
 /// Splits the file into messages.
 struct Chunks<'s> {
     sender: &'s mpsc::Sender<Result<SnapshotResponse, Status>>,
-    header: ResponseHeader,
+    header: Option<ResponseHeader>,
     /// Bytes of the file that are not sent yet.
     remaining: u64,
     chunk_bytes: usize,
@@ -141,7 +141,7 @@ struct Chunks<'s> {
 impl<'s> Chunks<'s> {
     fn new(
         sender: &'s mpsc::Sender<Result<SnapshotResponse, Status>>,
-        header: ResponseHeader,
+        header: Option<ResponseHeader>,
         remaining: u64,
         version: String,
     ) -> Chunks<'s> {
@@ -166,8 +166,7 @@ impl<'s> Chunks<'s> {
 
     fn send(&self, blob: Bytes) -> io::Result<()> {
         let (remaining_bytes, version) = (self.remaining, self.version.clone());
-        let message =
-            SnapshotResponse { header: Some(self.header), remaining_bytes, blob, version };
+        let message = SnapshotResponse { header: self.header, remaining_bytes, blob, version };
         let sent = self.sender.blocking_send(Ok(message));
         sent.map_err(|_| io::ErrorKind::BrokenPipe.into())
     }

@@ -12,6 +12,8 @@ use crate::number::parse_bool;
 pub struct FeatureGates {
     /// The leader compares the followers' compaction hashes with its own.
     pub compact_hash_check: bool,
+    /// Responses have the headers of etcd 3.8. etcd has no such gate.
+    pub extended_response_headers: bool,
     /// Renewing a lease does not wait for the applied index.
     pub fast_lease_keep_alive: bool,
     /// The data is compared with the peers' before the member serves.
@@ -38,6 +40,8 @@ pub struct FeatureGates {
 enum Stage {
     Alpha,
     Beta,
+    /// Only its own name switches it.
+    Stable,
 }
 
 /// One gate: its name, its stage, whether it is enabled by default, and its field.
@@ -48,6 +52,7 @@ const ALL_BETA: &str = "AllBeta";
 
 const GATES: &[Gate] = &[
     ("CompactHashCheck", Stage::Alpha, false, |gates| &mut gates.compact_hash_check),
+    ("ExtendedResponseHeaders", Stage::Stable, true, |gates| &mut gates.extended_response_headers),
     ("FastLeaseKeepAlive", Stage::Beta, true, |gates| &mut gates.fast_lease_keep_alive),
     ("InitialCorruptCheck", Stage::Alpha, false, |gates| &mut gates.initial_corrupt_check),
     ("LeaseCheckpoint", Stage::Alpha, false, |gates| &mut gates.lease_checkpoint),
@@ -75,6 +80,7 @@ impl FeatureGates {
             let stage_value = match stage {
                 Stage::Alpha => given(ALL_ALPHA),
                 Stage::Beta => given(ALL_BETA),
+                Stage::Stable => None,
             };
             *field(&mut gates) = given(name).or(stage_value).unwrap_or(*default);
         }
@@ -87,7 +93,11 @@ impl FeatureGates {
     pub fn list(&self) -> Vec<(&'static str, &'static str, bool)> {
         let mut gates = self.clone();
         let list = GATES.iter().map(|(name, stage, _, field)| {
-            let stage = if *stage == Stage::Alpha { "ALPHA" } else { "BETA" };
+            let stage = match stage {
+                Stage::Alpha => "ALPHA",
+                Stage::Beta => "BETA",
+                Stage::Stable => "",
+            };
             (*name, stage, *field(&mut gates))
         });
         let (alpha, beta) = self.stage_gates;
@@ -106,6 +116,7 @@ impl Default for FeatureGates {
     fn default() -> FeatureGates {
         let mut gates = FeatureGates {
             compact_hash_check: false,
+            extended_response_headers: false,
             fast_lease_keep_alive: false,
             initial_corrupt_check: false,
             lease_checkpoint: false,
@@ -163,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn two_gates_are_enabled_by_default() {
+    fn the_beta_gates_are_enabled_by_default() {
         let gates = FeatureGates::parse("").expect("no gates are named");
         assert_eq!(gates, FeatureGates::default());
         assert!(gates.fast_lease_keep_alive && gates.txn_mode_write_with_shared_buffer);
@@ -177,6 +188,7 @@ mod tests {
         assert!(!gates.lease_checkpoint);
         let gates = FeatureGates::parse("AllBeta=false,FastLeaseKeepAlive=T").expect("valid gates");
         assert!(gates.fast_lease_keep_alive && !gates.txn_mode_write_with_shared_buffer);
+        assert!(gates.extended_response_headers);
     }
 
     #[test]

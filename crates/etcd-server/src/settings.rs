@@ -152,10 +152,18 @@ pub(crate) fn overload(member: &Member) -> Overload {
     }
 }
 
-pub(crate) fn defragmenting(member: &Member) -> Defragmenting {
+fn defragmenting(member: &Member) -> Defragmenting {
     match member.feature_gates.stop_grpc_service_on_defrag {
         true => Defragmenting::NotServing,
         false => Defragmenting::Serving,
+    }
+}
+
+pub(crate) fn health(member: &Member) -> etcd_api::Health {
+    let health = etcd_api::Health::new(defragmenting(member));
+    match member.feature_gates.extended_response_headers {
+        true => health,
+        false => health.without_extended_headers(),
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::log_reader::TIMEOUT;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Cluster, ClusterConfig, Outcome, RawClient, wire};
+use etcd_tests::{Cluster, ClusterConfig, Fixture, Outcome, RawClient, wire};
 use prost::Message;
 
 /// Any response. In a `RangeStreamResponse` the field is another response.
@@ -45,5 +45,27 @@ fn a_follower_names_the_leader_in_its_headers() {
             let leader = Header::decode(&header[..]).expect("a header").leader_id;
             (leader != 0 && leader == follower.client().status().ok()?.leader).then_some(())
         });
+    }
+}
+
+#[test]
+fn without_the_gate_headers_are_those_of_etcd_3_7() {
+    let fixture = Fixture::new();
+    let gate = server_is_ours().then_some("--feature-gates=ExtendedResponseHeaders=false");
+    let member = fixture.start(gate.as_slice());
+    let client = RawClient::connect(&member.client_url);
+    let own = member.client().status().expect("served").leader;
+    for (method, request, has_header) in [
+        ("KV/Put", wire::bytes(1, b"key"), true),
+        ("KV/Range", wire::bytes(1, b"key"), true),
+        ("Cluster/MemberList", wire::all([]), true),
+        ("Maintenance/Defragment", wire::all([]), false),
+        ("Maintenance/Snapshot", wire::all([]), false),
+        ("Maintenance/MoveLeader", wire::number(1, own), false),
+    ] {
+        let Outcome::Ok(messages) = client.call(method, &request) else { panic!("{method} fails") };
+        let header = Response::decode(&messages[0][..]).expect("a response").header;
+        assert_eq!(!header.is_empty(), has_header, "{method}");
+        assert_eq!(Header::decode(&header[..]).expect("a header").leader_id, 0, "{method}");
     }
 }

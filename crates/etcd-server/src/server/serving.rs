@@ -41,7 +41,7 @@ impl Server {
             leases: Leases::new(identity.member, settings::leases(member, dialer)),
             reconfiguration: settings::reconfiguration(clustering, dialer),
             alarming: etcd_api::AlarmLock::default(),
-            health: etcd_api::Health::new(settings::defragmenting(member)),
+            health: settings::health(member),
             metrics: self.metrics.clone(),
             spans: self.spans.clone(),
             stopping: self.stopping.clone(),
