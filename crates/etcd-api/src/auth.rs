@@ -13,7 +13,7 @@ use tonic::{Request, Response, Status};
 use crate::caller::Caller;
 use crate::deadline::Deadline;
 use crate::encoded_command::EncodedCommand;
-use crate::{Api, Error};
+use crate::{Api, Error, auth_log};
 
 /// The maximum number of attempts to replace an earlier permission.
 const MAX_REPLACEMENTS: usize = 4;
@@ -55,14 +55,28 @@ impl AuthService {
     /// Proposes a change, whose response has only a header.
     async fn change<T>(
         &self,
+        method: &str,
         request: Request<T>,
         command: impl FnOnce(T) -> InternalRaftRequest,
     ) -> Result<Option<ResponseHeader>, Status> {
         let (caller, message) = Caller::split(request);
-        match self.propose(&caller, command(message)).await? {
+        match self.logged(method, &caller, self.propose(&caller, command(message))).await? {
             (AuthResponse::Changed, header) => Ok(header),
             _ => Err(Error::unexpected_reply().into()),
         }
+    }
+
+    /// Runs a change, and logs who has asked for it.
+    async fn logged<T>(
+        &self,
+        method: &str,
+        caller: &Caller,
+        change: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
+        let mut line = auth_log::ChangeLine::new(method, self.api.client(caller));
+        let outcome = change.await;
+        line.error = outcome.as_ref().err().map(|status| status.message().to_owned());
+        outcome
     }
 
     /// Proposes a read that returns names.
@@ -125,7 +139,7 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthEnableRequest>,
     ) -> Result<Response<AuthEnableResponse>, Status> {
-        let header = self.change(request, command!(auth_enable)).await?;
+        let header = self.change("AuthEnable", request, command!(auth_enable)).await?;
         Ok(Response::new(AuthEnableResponse { header }))
     }
 
@@ -133,7 +147,7 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthDisableRequest>,
     ) -> Result<Response<AuthDisableResponse>, Status> {
-        let header = self.change(request, command!(auth_disable)).await?;
+        let header = self.change("AuthDisable", request, command!(auth_disable)).await?;
         Ok(Response::new(AuthDisableResponse { header }))
     }
 
@@ -168,7 +182,7 @@ impl Auth for AuthService {
         if !message.options.is_some_and(|options| options.no_password) {
             message.hashed_password = self.hash(password).await?;
         }
-        let header = self.change(request, command!(auth_user_add)).await?;
+        let header = self.change("UserAdd", request, command!(auth_user_add)).await?;
         Ok(Response::new(AuthUserAddResponse { header }))
     }
 
@@ -192,7 +206,7 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthUserDeleteRequest>,
     ) -> Result<Response<AuthUserDeleteResponse>, Status> {
-        let header = self.change(request, command!(auth_user_delete)).await?;
+        let header = self.change("UserDelete", request, command!(auth_user_delete)).await?;
         Ok(Response::new(AuthUserDeleteResponse { header }))
     }
 
@@ -207,7 +221,8 @@ impl Auth for AuthService {
         if !password.is_empty() {
             message.hashed_password = self.hash(password).await?;
         }
-        let header = self.change(request, command!(auth_user_change_password)).await?;
+        let header =
+            self.change("UserChangePassword", request, command!(auth_user_change_password)).await?;
         Ok(Response::new(AuthUserChangePasswordResponse { header }))
     }
 
@@ -215,7 +230,7 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthUserGrantRoleRequest>,
     ) -> Result<Response<AuthUserGrantRoleResponse>, Status> {
-        let header = self.change(request, command!(auth_user_grant_role)).await?;
+        let header = self.change("UserGrantRole", request, command!(auth_user_grant_role)).await?;
         Ok(Response::new(AuthUserGrantRoleResponse { header }))
     }
 
@@ -223,7 +238,8 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthUserRevokeRoleRequest>,
     ) -> Result<Response<AuthUserRevokeRoleResponse>, Status> {
-        let header = self.change(request, command!(auth_user_revoke_role)).await?;
+        let header =
+            self.change("UserRevokeRole", request, command!(auth_user_revoke_role)).await?;
         Ok(Response::new(AuthUserRevokeRoleResponse { header }))
     }
 
@@ -231,7 +247,7 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthRoleAddRequest>,
     ) -> Result<Response<AuthRoleAddResponse>, Status> {
-        let header = self.change(request, command!(auth_role_add)).await?;
+        let header = self.change("RoleAdd", request, command!(auth_role_add)).await?;
         Ok(Response::new(AuthRoleAddResponse { header }))
     }
 
@@ -260,7 +276,7 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthRoleDeleteRequest>,
     ) -> Result<Response<AuthRoleDeleteResponse>, Status> {
-        let header = self.change(request, command!(auth_role_delete)).await?;
+        let header = self.change("RoleDelete", request, command!(auth_role_delete)).await?;
         Ok(Response::new(AuthRoleDeleteResponse { header }))
     }
 
@@ -269,7 +285,8 @@ impl Auth for AuthService {
         request: Request<AuthRoleGrantPermissionRequest>,
     ) -> Result<Response<AuthRoleGrantPermissionResponse>, Status> {
         let (caller, message) = Caller::split(request);
-        let header = self.grant(&caller, message).await?;
+        let header =
+            self.logged("RoleGrantPermission", &caller, self.grant(&caller, message)).await?;
         Ok(Response::new(AuthRoleGrantPermissionResponse { header }))
     }
 
@@ -277,7 +294,9 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthRoleRevokePermissionRequest>,
     ) -> Result<Response<AuthRoleRevokePermissionResponse>, Status> {
-        let header = self.change(request, command!(auth_role_revoke_permission)).await?;
+        let header = self
+            .change("RoleRevokePermission", request, command!(auth_role_revoke_permission))
+            .await?;
         Ok(Response::new(AuthRoleRevokePermissionResponse { header }))
     }
 }

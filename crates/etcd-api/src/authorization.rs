@@ -6,7 +6,7 @@ use etcd_raft::ReadError;
 
 use crate::caller::Caller;
 use crate::deadline::Deadline;
-use crate::{Api, Error};
+use crate::{Api, Error, auth_log};
 
 impl Api {
     /// The user that a caller has authenticated as. It is nobody without a token or certificate,
@@ -23,13 +23,14 @@ impl Api {
             return Ok(Identity::anonymous());
         }
         if let Some(token) = caller.token() {
-            return match self.authentication.tokens() {
+            let identity = match self.authentication.tokens() {
                 TokenKind::None => Err(Error::InvalidAuthToken),
                 // Boxed, because this future would enlarge that of every call, and most calls have
                 // no simple token.
                 TokenKind::Simple => Box::pin(self.identify_simple(token, deadline)).await,
-                TokenKind::Jwt(jwt) => Ok(jwt.verify(token)?),
+                TokenKind::Jwt(jwt) => jwt.verify(token).map_err(Error::from),
             };
+            return identity.inspect_err(|error| auth_log::refused_token(caller, token, error));
         }
         if self.authentication.by_certificate()
             && let Some(name) = caller.certificate_name()

@@ -43,6 +43,7 @@ mod api;
 mod member_metrics;
 mod require_leader;
 mod caller;
+mod auth_log;
 mod authorization;
 mod admission;
 mod admitted_body;

@@ -5,12 +5,13 @@ use etcd_auth::{Identity, SimpleTokens, Token, TokenKind};
 use etcd_proto::etcdserverpb::{
     AuthenticateRequest, AuthenticateResponse, InternalAuthenticateRequest, InternalRaftRequest,
 };
+use futures_util::TryFutureExt as _;
 use tokio::time::timeout_at;
 use tonic::Status;
 
 use crate::caller::Caller;
 use crate::deadline::{Deadline, SetBy};
-use crate::{Api, Error};
+use crate::{Api, Error, auth_log};
 
 impl Api {
     /// Checks a password and returns a token. Only the result goes through the log, not the
@@ -26,7 +27,9 @@ impl Api {
         loop {
             // Under load a check may wait for longer than the member's limit, so only the client's
             // applies.
-            let checked = self.check_password(&request);
+            let checked = self
+                .check_password(caller, &request)
+                .inspect_err(|error| auth_log::failed_login(caller, &request.name, error));
             let revision = match first.set_by {
                 SetBy::Member => checked.await?,
                 SetBy::Client => {
@@ -46,11 +49,15 @@ impl Api {
     }
 
     /// Checks the password, and returns the revision of the auth store that it was checked against.
-    async fn check_password(&self, request: &AuthenticateRequest) -> Result<u64, Error> {
+    async fn check_password(
+        &self,
+        caller: &Caller,
+        request: &AuthenticateRequest,
+    ) -> Result<u64, Error> {
         let store = self.views.auth.store();
         let hash = store.password_hash(&request.name)?;
         if !self.authentication.verify(request.password.clone(), hash).await? {
-            tracing::warn!(user = request.name.as_str(), "invalid authentication was requested");
+            auth_log::wrong_password(caller, &request.name);
             return Err(Error::AuthFailed);
         }
         Ok(store.revision())

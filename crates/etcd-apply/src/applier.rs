@@ -22,6 +22,7 @@ use etcd_storage::{Batch, Storage};
 use etcd_watch::{EventBatch, Hub};
 
 use crate::alarm_checks::check_alarms;
+use crate::auth_log::AuthLog;
 use crate::command::Command;
 use crate::execute::{self, ResponseUse};
 use crate::leased_txn::LeasedTxn;
@@ -211,7 +212,7 @@ impl Applier {
         PermissionChecks { store: &self.auth, lessor: &self.views.lessor, caller }
             .command(&command)?;
         let has_room = self.views.quota.has_room(command.cost());
-        let answer = self.execute_checked(command, response_use, batch)?;
+        let answer = self.execute_checked(caller, command, response_use, batch)?;
         if !has_room {
             // Other members may have enough space, so the changes stay. The alarm that follows refuses later
             // commands on all members.
@@ -226,6 +227,7 @@ impl Applier {
     /// Executes a command that has passed all checks.
     fn execute_checked(
         &mut self,
+        caller: &Identity,
         command: Command,
         response_use: ResponseUse,
         batch: &mut Batch,
@@ -265,7 +267,9 @@ impl Applier {
             }
             Command::Auth(command) => {
                 let (tokens, index) = (self.views.auth.tokens(), self.position.index);
+                let log = AuthLog::before(&command, &self.auth);
                 let answer = command.execute(&mut self.auth, tokens, index, response_use, batch)?;
+                log.write(&self.auth, &caller.user, index);
                 CommandResponse::Auth(answer, self.writer.revision())
             }
             Command::Alarm(request) => {

@@ -38,6 +38,7 @@ mod leases;
 mod paged_results;
 mod execute;
 mod auth;
+mod auth_log;
 mod reply;
 mod command;
 mod alarm_checks;

@@ -4,3 +4,4 @@ mod log_reader;
 mod outages;
 mod single_member;
 mod response_headers;
+mod auth_log;

@@ -12,8 +12,14 @@ pub(crate) const REMINDER_INTERVAL: Duration = Duration::from_secs(5 * 60);
 const QUIET_PERIOD: Duration = Duration::from_secs(90);
 /// The most failures that are told apart. Further ones count as one for each message.
 const MAX_FAILURES: usize = 1024;
-/// The most lines a second about slow requests. In an overload every request is slow.
-const MAX_SLOW_REQUESTS: u64 = 100;
+/// The most lines about slow requests, and of each of [`REFUSALS`]. In an overload every request is slow.
+const MAX_LINES_PER_SECOND: u64 = 100;
+/// The lines that anyone can cause. Each has its own limit, so that one cannot hide another.
+const REFUSALS: [&str; 3] = [
+    "failed to serve an auth change",
+    "invalid auth token",
+    "invalid authentication was requested",
+];
 
 /// The start of each message that is thinned out, the field that tells its failures apart, and how
 /// many lines are written when one begins.
@@ -62,23 +68,24 @@ const RECURRING: &[(&str, Option<&str>, u64)] = &[
 pub(super) struct Repeats {
     /// The recent failures, by a hash of their message and field.
     failures: HashMap<u64, Failure>,
-    slow_requests: SlowRequests,
+    slow_requests: LineRate,
+    refusals: [LineRate; REFUSALS.len()],
 }
 
-/// The lines about slow requests in the current second.
+/// The lines of one kind in the current second.
 #[derive(Default)]
-struct SlowRequests {
+struct LineRate {
     since: Option<Instant>,
     written: u64,
     suppressed: u64,
 }
 
-impl SlowRequests {
+impl LineRate {
     fn admit(&mut self, now: Instant) -> Option<u64> {
         if self.since.is_none_or(|since| now - since >= Duration::from_secs(1)) {
             (self.since, self.written) = (Some(now), 0);
         }
-        if self.written == MAX_SLOW_REQUESTS {
+        if self.written == MAX_LINES_PER_SECOND {
             self.suppressed += 1;
             return None;
         }
@@ -106,6 +113,9 @@ impl Repeats {
         let has_keys = fields.get("request content").is_some_and(|content| content != "");
         if has_keys || message == "apply request took too long" {
             return self.slow_requests.admit(now);
+        }
+        if let Some(at) = REFUSALS.iter().position(|refusal| *refusal == message) {
+            return self.refusals[at].admit(now);
         }
         let rule = RECURRING.iter().find(|(start, ..)| message.starts_with(start));
         let Some(&(_, field, burst)) = rule else { return Some(0) };
@@ -176,5 +186,15 @@ mod tests {
         assert_eq!(written.count(), MAX_FAILURES + 1);
         assert_eq!(repeats.admit("Health check error", &reason("a"), now + QUIET_PERIOD), Some(0));
         assert_eq!(repeats.failures.len(), 1);
+    }
+
+    #[test]
+    fn a_flood_of_one_refusal_is_counted_and_hides_no_other() {
+        let (mut repeats, now) = (Repeats::default(), Instant::now());
+        for message in REFUSALS {
+            let mut admit = |now| repeats.admit(message, &Map::new(), now);
+            assert_eq!((0..150).filter_map(|_| admit(now)).count(), 100);
+            assert_eq!(admit(now + Duration::from_secs(1)), Some(50));
+        }
     }
 }
