@@ -124,10 +124,19 @@ impl Client {
         let is_login = method.path == AuthenticateRequest::METHOD.path;
         let can_log_in =
             !is_login && matches!(self.config.credentials, Credentials::Password { .. });
-        let mut attempts = 0;
+        // A call without a deadline is sent in the end, so that it fails with the member's error.
+        let patience = match self.deadline {
+            _ if !method.needs_quorum(&message) => Duration::ZERO,
+            Some(_) => Duration::MAX,
+            None => self.config.command_timeout,
+        };
+        let (start, mut attempts) = (Instant::now(), 0);
         loop {
-            let channel = self.balancer.pick(method.kind).await?;
             let token = self.token.lock().clone().filter(|_| !is_login);
+            self.balancer
+                .prefer_quorum(token.as_ref(), patience.saturating_sub(start.elapsed()))
+                .await;
+            let channel = self.balancer.pick(method.kind).await?;
             let error = match Stream::open(channel, method, token, message.clone()).await {
                 Ok(stream) => return Ok(stream),
                 Err(error) => error,
@@ -149,6 +158,10 @@ impl Client {
     fn may_retry(&self, method: Method, error: &Error) -> bool {
         if error.is("rpc not supported for learner") {
             return self.config.endpoints.len() > 1;
+        }
+        // The request was refused. A certificate's user gets the current revision with each call.
+        if error.is("revision of auth store is old") {
+            return matches!(self.config.credentials, Credentials::None);
         }
         match method.kind {
             Kind::AtMostOnce => matches!(error, Error::Unreachable(_)),

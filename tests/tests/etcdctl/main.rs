@@ -4,3 +4,4 @@ mod recorded;
 mod shell;
 mod parity;
 mod scenarios;
+mod outages;

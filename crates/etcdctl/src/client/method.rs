@@ -9,12 +9,27 @@ pub(crate) struct Method {
     pub(super) kind: Kind,
 }
 
+impl Method {
+    /// Whether a member that is cut off from the others cannot serve this request.
+    pub(super) fn needs_quorum(self, request: &[u8]) -> bool {
+        if [pb::RangeRequest::METHOD.path, RANGE_STREAM.path].contains(&self.path) {
+            pb::RangeRequest::decode(request).is_ok_and(|range| !range.serializable)
+        } else if self.path == pb::MemberListRequest::METHOD.path {
+            pb::MemberListRequest::decode(request).is_ok_and(|list| list.linearizable)
+        } else {
+            self.path != pb::StatusRequest::METHOD.path
+        }
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     /// The request is sent again only if it was certainly not executed.
     AtMostOnce,
     /// Executing the request twice does no harm.
     Repeatable,
+    /// Like `Repeatable`, but a member without a leader refuses it at once.
+    RepeatableWithLeader,
     /// A repeatable stream in both directions.
     Duplex,
     /// Like `Duplex`, but a member without a leader ends it.
@@ -31,6 +46,8 @@ pub(crate) const WATCH: Method = Method { path: "/etcdserverpb.Watch/Watch", kin
 pub(crate) const WATCH_WITH_LEADER: Method = Method { kind: Kind::DuplexWithLeader, ..WATCH };
 pub(super) const HEALTH: Method =
     Method { path: "/grpc.health.v1.Health/Check", kind: Kind::Repeatable };
+pub(super) const QUORUM_PROBE: Method =
+    Method { kind: Kind::RepeatableWithLeader, ..pb::MemberListRequest::METHOD };
 
 /// The request of a method that has one response.
 pub(crate) trait Unary: Message {

@@ -41,7 +41,7 @@ impl Stream {
         let metadata = request.metadata_mut();
         metadata
             .insert("client-api-version", AsciiMetadataValue::from_static(etcd_cli::API_VERSION));
-        if method.kind == Kind::DuplexWithLeader {
+        if matches!(method.kind, Kind::DuplexWithLeader | Kind::RepeatableWithLeader) {
             metadata.insert("hasleader", AsciiMetadataValue::from_static("true"));
         }
         if let Some(token) = token {
