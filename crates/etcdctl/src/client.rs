@@ -4,6 +4,7 @@ pub(crate) mod error;
 pub(crate) mod method;
 pub(crate) mod stream;
 pub(crate) mod config;
+mod diagnosis;
 mod balancer;
 pub(crate) mod metrics;
 pub(crate) mod watcher;
@@ -62,8 +63,7 @@ impl Client {
                  bytes)"
             )));
         }
-        let max_response_bytes = config.max_response_bytes.unwrap_or(i32::MAX as usize);
-        let balancer = Arc::new(Balancer::new(&dialer, &config.urls(), max_response_bytes));
+        let balancer = Arc::new(Balancer::new(&dialer, &config));
         let client =
             Client { config: Arc::new(config), balancer, token: Arc::default(), deadline: None };
         let dialing =
@@ -109,6 +109,7 @@ impl Client {
         }
         if let Some(error) = self.balancer.last_error.lock().take() {
             log("warn", "no connection before the deadline", &[("error", &error.to_string())]);
+            self.balancer.diagnosis.log(&error);
         }
         self.balancer.rotate();
         Err(Error::DeadlineExceeded)
@@ -144,6 +145,9 @@ impl Client {
             attempts += 1;
             let needs_token = can_log_in && TOKEN_ERRORS.iter().any(|text| error.is(text));
             if attempts == MAX_ATTEMPTS || !(needs_token || self.may_retry(method, &error)) {
+                if !error.is_transport() {
+                    self.balancer.diagnosis.log(&error);
+                }
                 return Err(error);
             }
             if needs_token {

@@ -13,7 +13,12 @@ fn check(name: &str, config: &ClusterConfig) {
     let mut command = shell.command(&format!("scenario; {}", script(name)));
     for (number, member) in members.iter().enumerate() {
         command.env(format!("URL{number}"), &member.client_url);
+        command.env(format!("PEER{number}"), &member.peer_url);
         command.env(format!("PID{number}"), member.process().id().to_string());
+    }
+    if let Some(files) = &cluster.certificates {
+        command.env("TLS_URL", &members[0].advertised_url);
+        command.envs([("CA", &files.ca), ("CERT", &files.client), ("KEY", &files.client_key)]);
     }
     let output = command.output().expect("bash runs");
     let text = [output.stdout, output.stderr].concat();
@@ -54,4 +59,9 @@ fn input_that_crashes_the_go_program_works_or_is_an_error() {
 #[test]
 fn check_perf_reports_and_leaves_no_keys() {
     check("check", &ClusterConfig::loopback(1));
+}
+
+#[test]
+fn a_failed_connection_names_its_likely_cause() {
+    check("diagnosis", &ClusterConfig::loopback(1).client_tls());
 }

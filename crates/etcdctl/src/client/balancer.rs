@@ -13,6 +13,8 @@ use tonic::client::Grpc;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
 
+use super::config::Config;
+use super::diagnosis::Diagnosis;
 use super::error::Error;
 use super::method::{HEALTH, Kind, QUORUM_PROBE};
 use super::stream::Stream;
@@ -30,6 +32,7 @@ pub(super) struct Balancer {
     state: Mutex<State>,
     /// Why the latest attempt to connect failed, unless one succeeded since.
     pub(super) last_error: Mutex<Option<Error>>,
+    pub(super) diagnosis: Diagnosis,
 }
 
 #[derive(Clone, Copy)]
@@ -54,9 +57,10 @@ enum Probe<'t> {
 
 impl Balancer {
     /// Invalid URLs are skipped, as if their members were down.
-    pub(super) fn new(dialer: &Dialer, urls: &[String], max_response_bytes: usize) -> Balancer {
+    pub(super) fn new(dialer: &Dialer, config: &Config) -> Balancer {
+        let max_response_bytes = config.max_response_bytes.unwrap_or(i32::MAX as usize);
         let (mut channels, mut errors) = (Vec::new(), Vec::new());
-        for url in urls {
+        for url in config.urls() {
             match dialer.channel(&[url]) {
                 Ok(channel) => {
                     channels.push(Grpc::new(channel).max_decoding_message_size(max_response_bytes))
@@ -66,7 +70,12 @@ impl Balancer {
         }
         let channels =
             if channels.is_empty() { Err(Error::Other(errors.join("; "))) } else { Ok(channels) };
-        Balancer { channels, state: Mutex::new(State::Unused), last_error: Mutex::new(None) }
+        Balancer {
+            channels,
+            state: Mutex::new(State::Unused),
+            last_error: Mutex::new(None),
+            diagnosis: Diagnosis::new(config),
+        }
     }
 
     /// Makes [`Balancer::pick`] return a member with a quorum, if there is one within `patience`.
@@ -140,6 +149,7 @@ impl Balancer {
             // Logs once, because some commands wait without a deadline.
             if backoff < MAX_BACKOFF && backoff * 2 >= MAX_BACKOFF {
                 log("warn", "waiting for a connection", &[("error", &error.to_string())]);
+                self.diagnosis.log(&error);
             }
             sleep(backoff).await;
             backoff = MAX_BACKOFF.min(backoff * 2);

@@ -63,6 +63,10 @@ impl Config {
         self.endpoints.iter().map(url).collect()
     }
 
+    pub(super) fn has_tls_endpoint(&self) -> bool {
+        self.urls().iter().any(|url| split_scheme(url).0.ends_with('s'))
+    }
+
     /// Loads the TLS files, and returns a dialer for the endpoints.
     pub(crate) fn dialer(&self) -> Result<Dialer> {
         let tls = self.tls.clone().unwrap_or_default();
@@ -75,8 +79,7 @@ impl Config {
                 })?;
             }
         }
-        let needs_tls =
-            self.tls.is_some() || self.urls().iter().any(|url| split_scheme(url).0.ends_with('s'));
+        let needs_tls = self.tls.is_some() || self.has_tls_endpoint();
         let dialer = Dialer::new(DialOptions {
             tls: needs_tls.then(|| tls.client()).transpose().map_err(Failure::bad_arguments)?,
             connect_timeout: CONNECT_TIMEOUT,
