@@ -37,10 +37,7 @@ pub fn dispatch<T: Copy>(
     let name = program.root.name;
     let invocation = Invocation::of(program, args);
     if let Some(unknown) = invocation.unknown_command() {
-        let suggestion = suggest(invocation.command(), unknown);
-        let message = format!("unknown command {} for \"{name}\"{suggestion}", quote(unknown));
-        print_error(&format!("Error: {message}\nRun '{name} --help' for usage.\n"));
-        return Err(Failure::error(message));
+        return Err(unknown_command(&invocation, unknown));
     }
     let parsed = invocation.parse().map_err(|message| usage_error(&invocation, message))?;
     if parsed.is_true(HELP.name) {
@@ -49,13 +46,24 @@ pub fn dispatch<T: Copy>(
     check_arguments(&invocation, &parsed).map_err(|message| usage_error(&invocation, message))?;
     Ok(Dispatch::Print(match invocation.command().action {
         Action::Run(task) => return Ok(Dispatch::Run(task, parsed)),
-        Action::None => help(&invocation),
+        Action::None => match parsed.arguments.first().map(String::as_str) {
+            None | Some("" | "-" | "help") => help(&invocation),
+            // etcd's programs print the help and succeed, so a script with a typo passes.
+            Some(unknown) => return Err(unknown_command(&invocation, unknown)),
+        },
         Action::Help => help_topic(program, &parsed.arguments),
         Action::Options => options(program.root.flags),
         Action::Version => format!("{name} version: {VERSION}\nAPI version: {API_VERSION}\n"),
         Action::Completion => completion_script(&parsed.arguments[0]).replace("PROGRAM", name),
         Action::Complete => complete(&invocation, &parsed.arguments),
     }))
+}
+
+fn unknown_command<T>(invocation: &Invocation<T>, unknown: &str) -> Failure {
+    let (name, suggestion) = (invocation.full_name(), suggest(invocation.command(), unknown));
+    let message = format!("unknown command {} for \"{name}\"{suggestion}", quote(unknown));
+    print_error(&format!("Error: {message}\nRun '{name} --help' for usage.\n"));
+    Failure::error(message)
 }
 
 /// Prints an error about flags or arguments, followed by the command's usage.

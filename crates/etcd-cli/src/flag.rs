@@ -59,7 +59,7 @@ impl Flag {
     }
 
     /// Whether the flag needs no value.
-    pub(crate) fn is_switch(&self) -> bool {
+    pub fn is_switch(&self) -> bool {
         self.kind == Kind::Bool
     }
 

@@ -5,11 +5,20 @@ use std::num::{IntErrorKind, ParseIntError};
 use etcd_cli::{Failure, ParsedArgs, quote};
 
 use crate::Result;
+use crate::log::log;
 
 /// Returns exactly `N` arguments as text, or fails with `message`.
 pub(crate) fn exactly<const N: usize>(args: &ParsedArgs, message: &str) -> Result<[String; N]> {
     let arguments = args.raw_arguments.iter().map(|argument| text(argument));
     arguments.collect::<Result<Vec<_>>>()?.try_into().map_err(|_| Failure::bad_arguments(message))
+}
+
+/// Warns of arguments after the first `used`. They may be part of a secret, so only their number is logged.
+pub(crate) fn warn_of_surplus(args: &ParsedArgs, used: usize) {
+    if let surplus @ 1.. = args.arguments.len().saturating_sub(used) {
+        let message = "ignored surplus arguments: put quotes around a key or value with spaces";
+        log("warn", message, &[("key", &args.arguments[0]), ("ignored", &surplus.to_string())]);
+    }
 }
 
 /// Converts an argument that must be UTF-8, such as a name.

@@ -7,6 +7,7 @@ macro_rules! run {
     };
 }
 
+mod key_leases;
 mod get;
 mod write;
 mod txn;
@@ -16,6 +17,7 @@ mod member;
 mod alarm;
 mod endpoint;
 mod downgrade;
+mod etcdutl;
 mod snapshot;
 mod mirror;
 mod concurrency;

@@ -3,7 +3,6 @@ etcdctl put key value --lease "$lease"
 prints SUCCESS txn "lease(\"key\") = \"$lease\"" '' ''
 prints FAILURE txn 'lease("key") = "0"' '' ''
 
-fails() { "$@" 2>&1 || echo "exit $?"; }
 prints 'unknown operator >=.*exit 3' fails txn 'mod("key") >= "1"' '' ''
 prints 'invalid txn request.*exit 3' fails txn '' 'get --help' ''
 prints 'is not UTF-8.*exit 128' fails etcdctl role add $'\xff'

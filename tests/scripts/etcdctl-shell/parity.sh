@@ -18,7 +18,7 @@ etcdctl det
 etcdctl membr
 etcdctl le
 etcdctl l
-etcdctl lease nope
+etcdctl lease help
 etcdctl endpoint
 etcdctl get -h
 etcdctl put -h

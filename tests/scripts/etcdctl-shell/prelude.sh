@@ -20,6 +20,7 @@ await() {
     done
 }
 prints() { [[ $("${@:2}") =~ $1 ]]; }
+fails() { "$@" 2>&1 || echo "exit $?"; }
 
 # Makes a script stop at the first failure, and end its jobs.
 scenario() {

@@ -65,3 +65,8 @@ fn check_perf_reports_and_leaves_no_keys() {
 fn a_failed_connection_names_its_likely_cause() {
     check("diagnosis", &ClusterConfig::loopback(1).client_tls());
 }
+
+#[test]
+fn nothing_is_lost_or_overwritten_silently() {
+    check("silent_harm", &ClusterConfig::loopback(1));
+}

@@ -61,7 +61,7 @@ fn without_the_gate_headers_are_those_of_etcd_3_7() {
         ("Cluster/MemberList", wire::all([]), true),
         ("Maintenance/Defragment", wire::all([]), false),
         ("Maintenance/Snapshot", wire::all([]), false),
-        ("Maintenance/MoveLeader", wire::number(1, own), false),
+        ("Maintenance/MoveLeader", wire::number(1, own.cast_signed()), false),
     ] {
         let Outcome::Ok(messages) = client.call(method, &request) else { panic!("{method} fails") };
         let header = Response::decode(&messages[0][..]).expect("a response").header;

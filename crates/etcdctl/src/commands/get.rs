@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use etcd_cli::{Candidates, Failure, Flag, Format, Kind, ParsedArgs, quote};
 use etcd_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
-use etcd_proto::etcdserverpb::{RangeRequest, RangeStreamResponse};
+use etcd_proto::etcdserverpb::{RangeRequest, RangeResponse, RangeStreamResponse};
 
-use super::{Command, KEY_VALUE};
+use super::{Command, KEY_VALUE, key_leases};
 use crate::Result;
-use crate::arguments::exclusive;
+use crate::arguments::{exclusive, warn_of_surplus};
 use crate::client::method::RANGE_STREAM;
 use crate::key_range;
 use crate::output::Printer;
@@ -58,8 +58,15 @@ const GET_FLAGS: &[Flag] = &[
 async fn get(args: &ParsedArgs) -> Result {
     let request = request(args)?;
     let (client, printer) = connect(args).await?;
+    let complete = async |mut response: RangeResponse| {
+        if request.keys_only && printer.format != Format::Simple {
+            let revision = response.header.unwrap_or_default().revision;
+            key_leases::fill(&client, &request, revision, &mut response.kvs).await;
+        }
+        response
+    };
     if !args.is_true("stream") {
-        let response = client.timed().call(request).await?;
+        let response = complete(client.timed().call(request.clone()).await?).await;
         let printer = check_format(args, printer)?;
         return printer.print(&response, printer.pairs(&response.kvs));
     }
@@ -67,7 +74,7 @@ async fn get(args: &ParsedArgs) -> Result {
     let mut output = RangePrinter::new(check_format(args, printer)?);
     // The timeout applies to each chunk, because the reader of the output sets the pace.
     while let Some(chunk) = client.timed().limit(stream.next::<RangeStreamResponse>()).await? {
-        output.add(chunk.range_response.unwrap_or_default())?;
+        output.add(complete(chunk.range_response.unwrap_or_default()).await)?;
     }
     output.finish()
 }
@@ -99,6 +106,7 @@ pub(super) fn request(args: &ParsedArgs) -> Result<RangeRequest> {
         }
     };
     let (key, range_end) = keys(args)?;
+    warn_of_surplus(args, 2);
     let (order, target) = sorting(args)?;
     let [min_create_revision, max_create_revision] = revision_bounds(args, "Create")?;
     let [min_mod_revision, max_mod_revision] = revision_bounds(args, "Mod")?;

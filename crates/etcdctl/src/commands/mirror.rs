@@ -112,8 +112,7 @@ async fn make_mirror(args: &ParsedArgs) -> Result {
     let (prefix, revision) = (args.text("prefix"), args.int("rev"));
     let destination_prefix =
         match (args.text("dest-prefix").as_str(), args.is_true("no-dest-prefix")) {
-            // With `--rev`, etcd's program removes the prefix unless `--dest-prefix` repeats it.
-            ("", false) if revision <= 1 => prefix.clone(),
+            ("", false) => prefix.clone(),
             (given @ "", true) | (given, false) => given.to_owned(),
             (_, true) => return Err(conflict("dest-prefix", "no-dest-prefix")),
         };

@@ -1,8 +1,9 @@
 //! The command `snapshot save`.
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::io::{self, IsTerminal as _, Write as _};
+use std::os::fd::AsFd as _;
+use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
 use std::time::Instant;
 
@@ -10,7 +11,7 @@ use etcd_cli::{Failure, ParsedArgs, size};
 use etcd_config::duration;
 use etcd_proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 
-use super::{Command, MAINTENANCE};
+use super::{Command, MAINTENANCE, etcdutl};
 use crate::Result;
 use crate::arguments::exactly;
 use crate::client::Client;
@@ -28,7 +29,7 @@ pub(super) const SNAPSHOT: Command = Command {
     about: "Manages etcd node snapshots",
     examples: include_str!("help/snapshot.txt").trim_ascii_end(),
     group: MAINTENANCE,
-    subcommands: &[SAVE],
+    subcommands: &[SAVE, etcdutl::RESTORE, etcdutl::STATUS],
     ..Command::EMPTY
 };
 
@@ -55,14 +56,15 @@ async fn save(args: &ParsedArgs) -> Result {
     let interrupted = |failure: Failure| Failure::interrupted(failure.message);
     let client = Client::connect(config).await.map_err(interrupted)?;
     let client = if args.is_set("command-timeout") { client.timed() } else { client };
-    let part = format!("{path}.part");
-    let saved =
-        download(&client, &part).await.and_then(|version| publish(&part, &path).map(|()| version));
-    let version = saved.map_err(|failure| {
-        // The file may not have been created.
-        let _ = fs::remove_file(&part);
-        interrupted(failure)
-    })?;
+    let version = if let Some(stdout) = standard_output(&path) {
+        // Any message would become part of the snapshot.
+        return download(&client, stdout, &path).await.map(drop).map_err(interrupted);
+    } else if is_stream(&path) {
+        let file = create(&path).map_err(interrupted)?;
+        download(&client, file, &path).await.map_err(interrupted)?
+    } else {
+        replace_file(&client, &path).await.map_err(interrupted)?
+    };
     print(format!("Snapshot saved at {path}\n"))?;
     if !version.is_empty() {
         print(format!("Server version {version}\n"))?;
@@ -70,16 +72,51 @@ async fn save(args: &ParsedArgs) -> Result {
     Ok(())
 }
 
-/// Writes and syncs the file `part`, and returns the server's storage version.
-async fn download(client: &Client, part: &str) -> Result<String> {
-    let reason = |call, error: io::Error| Failure::io(call, Path::new(part), &error).message;
+/// The standard output, if `path` is `-` or another name of it.
+fn standard_output(path: &str) -> Option<File> {
+    let stdout = File::from(io::stdout().as_fd().try_clone_to_owned().ok()?);
+    let id = |metadata: fs::Metadata| (metadata.dev(), metadata.ino());
+    (path == "-" || id(fs::metadata(path).ok()?) == id(stdout.metadata().ok()?)).then_some(stdout)
+}
+
+/// Whether `path` is a pipe, a character device or an open file, which a rename must not replace.
+fn is_stream(path: &str) -> bool {
+    let kind = fs::metadata(path).map(|metadata| metadata.file_type());
+    path.starts_with("/dev/fd/") || kind.is_ok_and(|kind| kind.is_fifo() || kind.is_char_device())
+}
+
+/// Replaces the file only with a complete snapshot. Returns the server's storage version.
+async fn replace_file(client: &Client, path: &str) -> Result<String> {
+    if fs::metadata(path).is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir()) {
+        return Err(Failure::error(format!("{path} is a socket or a block device")));
+    }
+    let part = format!("{path}.part");
+    let file = create(&part)?;
+    log("info", "created temporary db file", &[("path", &part)]);
+    let saved = download(client, file, &part).await;
+    saved.and_then(|version| publish(&part, path).map(|()| version)).inspect_err(|_| {
+        // The first error is the one to report.
+        let _ = fs::remove_file(&part);
+    })
+}
+
+fn create(path: &str) -> Result<File> {
+    File::options().write(true).create(true).truncate(true).mode(0o600).open(path).map_err(
+        |error| {
+            let reason = Failure::io("open", Path::new(path), &error).message;
+            Failure::error(format!("could not open {path} ({reason})"))
+        },
+    )
+}
+
+/// Writes and syncs the file, and returns the server's storage version.
+async fn download(client: &Client, mut file: File, path: &str) -> Result<String> {
+    let reason = |call, error: io::Error| Failure::io(call, Path::new(path), &error).message;
     let failed =
         |verb, reason: String| Failure::error(format!("could not {verb} snapshot: {reason}"));
-    let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(part);
-    let mut file = file.map_err(|error| {
-        Failure::error(format!("could not open {part} ({})", reason("open", error)))
-    })?;
-    log("info", "created temporary db file", &[("path", part)]);
+    if file.is_terminal() {
+        return Err(failed("write", format!("{path} is a terminal, which would alter its bytes")));
+    }
     let start = Instant::now();
     let mut stream = client
         .open(method::SNAPSHOT, &SnapshotRequest {})
@@ -107,7 +144,9 @@ async fn download(client: &Client, part: &str) -> Result<String> {
     if bytes % SECTOR_BYTES != DIGEST_BYTES {
         return Err(Failure::error(format!("sha256 checksum not found [bytes: {bytes}]")));
     }
-    file.sync_all().map_err(|error| failed("fsync", reason("sync", error)))?;
+    if file.metadata()?.is_file() {
+        file.sync_all().map_err(|error| failed("fsync", reason("sync", error)))?;
+    }
     let took = duration::format(start.elapsed());
     log(
         "info",

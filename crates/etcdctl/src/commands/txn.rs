@@ -8,6 +8,7 @@ use etcd_proto::etcdserverpb::{Compare, RequestOp, TxnRequest};
 use super::{Command, KEY_VALUE, Task, get, write};
 use crate::Result;
 use crate::arguments::{exactly, parse_int};
+use crate::log::log;
 use crate::settings::connect;
 use crate::terminal::{print, read_line};
 use crate::words::{split, take_literal, take_word};
@@ -53,7 +54,13 @@ fn section<T>(args: &ParsedArgs, prompt: &str, parse: fn(&[u8]) -> Result<T>) ->
     }
     let mut items = Vec::new();
     loop {
-        match read_line().map_err(Failure::invalid_input)?.trim_ascii() {
+        // The input may have been cut off, so its end does not commit the transaction.
+        let line = read_line().inspect_err(|_| {
+            let message =
+                "nothing was sent: each of the three sections must end with an empty line";
+            log("warn", message, &[("unfinished", prompt.trim_end_matches([':', '\n']))]);
+        });
+        match line.map_err(Failure::invalid_input)?.trim_ascii() {
             [] => return Ok(items),
             line => items.push(parse(line)?),
         }
