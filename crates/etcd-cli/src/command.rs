@@ -28,7 +28,7 @@ pub struct Command<T: 'static> {
     pub examples: &'static str,
     /// The title under which it is listed: one of its parent's `groups`.
     pub group: &'static str,
-    /// Whether the help and completions leave it out.
+    /// Whether suggestions leave it out. So do the help and completions, unless it has a `group`.
     pub is_hidden: bool,
     /// What it does.
     pub action: Action<T>,
@@ -148,10 +148,13 @@ impl<T> Command<T> {
         similar.pop().filter(|_| similar.is_empty())
     }
 
-    /// The subcommands that are not hidden, in alphabetical order.
+    /// The subcommands that the help shows, in alphabetical order.
     pub(crate) fn listed(&self) -> Vec<&'static Command<T>> {
-        let mut listed: Vec<_> =
-            self.subcommands.iter().filter(|command| !command.is_hidden).collect();
+        let mut listed: Vec<_> = self
+            .subcommands
+            .iter()
+            .filter(|command| !command.is_hidden || command.group != DEFAULT_GROUP)
+            .collect();
         listed.sort_by_key(|command| command.name);
         listed
     }

@@ -24,6 +24,7 @@ etcdctl get -h
 etcdctl put -h
 etcdctl del -h
 etcdctl txn -h
+etcdctl t -h
 etcdctl compaction -h
 etcdctl watch -h
 etcdctl lease -h

@@ -21,3 +21,12 @@ grep -q 'following, 1 keys' mirror
     on_terminal cancel 'etcdctl user add bob; echo exit $?; stty -a'
 grep -q 'exit 255' cancel
 grep -q ' echo ' cancel
+
+# top fits 80 columns, and restores the terminal at q.
+etcdctl put "$(printf %0100d 7)/key" value
+{ await grep '07/"' top; printf q; await grep icanon top; } |
+    on_terminal top 'stty cols 80; etcdctl top --interval 50ms; echo exit $?; stty -a'
+grep -q 'FSYNC P99' top
+grep -q 'exit 0' top
+grep -q ' icanon .* echo ' top
+(($(sed '/exit 0/,$d; s/.*\[2J//' top | LC_ALL=C.UTF-8 wc -L) <= 80))

@@ -27,13 +27,20 @@ fn good_and_bad_commands_print_the_same_bytes_as_with_the_go_program() {
     let mut differences = String::new();
     for ((line, expected), actual) in lines.iter().zip(&expected).zip(&actual) {
         assert!(expected.status.code().is_some(), "{line} hangs");
-        let (expected, actual) = (show(expected), show(actual));
+        let (expected, actual) = (show(expected), without_top(&show(actual)));
         assert!(!expected.contains("stderr: bash:"), "{line}\n{expected}");
         if expected != actual {
             differences += &format!("\n$ {line}\n-- expected\n{expected}-- got\n{actual}");
         }
     }
     assert!(differences.is_empty(), "{differences}");
+}
+
+/// Lists of commands have one more here.
+fn without_top(text: &str) -> String {
+    text.split_inclusive('\n')
+        .filter(|line| !line.ends_with("the biggest prefixes, live\n"))
+        .collect()
 }
 
 /// Leaves out log lines, and the complaints of the `stty` that the Go program runs for a prompt.

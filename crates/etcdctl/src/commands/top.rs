@@ -1,6 +1,9 @@
 //! The command `top`: a live view of members, requests and prefixes.
 
 mod histogram;
+mod keyboard;
+mod layout;
+mod metrics_urls;
 mod members;
 mod prefixes;
 
@@ -12,7 +15,8 @@ use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs};
 use tokio::time::sleep;
 
 use self::members::Members;
-use super::Command;
+use self::metrics_urls::MetricsUrls;
+use super::{Command, UTILITY};
 use crate::Result;
 use crate::arguments::exactly;
 use crate::settings::connect;
@@ -22,17 +26,24 @@ use crate::terminal::print;
 const SCAN_INTERVAL: Duration = Duration::from_secs(30);
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 
-/// It is hidden because the list of commands must match that of etcd's program.
+/// It is hidden so that `t` still stands for `txn`.
 pub(super) const TOP: Command = Command {
     name: "top",
     synopsis: "top [flags]",
     about: "Shows members, request rates, latencies and the biggest prefixes, live",
     is_hidden: true,
+    group: UTILITY,
     action: run!(top),
     flags: &[
         Flag::new("depth", Kind::Uint, "2", "path segments of a prefix; 0 reads no keys"),
         Flag::new("interval", Kind::Duration, "2s", "time between two updates"),
         Flag::new("iterations", Kind::Uint, "0", "exit after this many updates").shorthand('n'),
+        Flag::new(
+            "metrics-urls",
+            Kind::List,
+            "",
+            "where /metrics is: http://:2381 for that port of each member, or NAME=URL",
+        ),
         Flag::new("prefix", Kind::Text, "", "count only the keys with this prefix"),
         Flag::new("rows", Kind::Uint, "5", "number of request types and of prefixes to show"),
     ],
@@ -50,6 +61,7 @@ async fn top(args: &ParsedArgs) -> Result {
     }
     let (prefix, depth, rows) =
         (args.text("prefix"), args.uint("depth") as usize, args.uint("rows") as usize);
+    let metrics_urls = MetricsUrls(args.list("metrics-urls"));
     let mut members = Members::default();
     members.update_list(&client).await?;
     let scan = || prefixes::render(&client, prefix.as_bytes(), depth, rows);
@@ -62,16 +74,18 @@ async fn top(args: &ParsedArgs) -> Result {
     };
     let draw = async {
         let clear = if std::io::stdout().is_terminal() { CLEAR_SCREEN } else { "" };
-        members.sample(&client.config).await;
+        members.sample(&client.config, &metrics_urls).await;
         for _ in 0..Some(args.uint("iterations")).filter(|&count| count > 0).unwrap_or(u64::MAX) {
             // While the list is unavailable, the known members show what is wrong.
             let _ = tokio::join!(sleep(interval), members.update_list(&client));
-            members.sample(&client.config).await;
+            members.sample(&client.config, &metrics_urls).await;
             print(format!("{clear}{}{}", members.render(rows), prefixes.borrow()))?;
         }
         Ok(())
     };
     tokio::select! {
+        biased;
+        outcome = keyboard::quit() => outcome,
         outcome = draw => outcome,
         never = rescan => never,
     }

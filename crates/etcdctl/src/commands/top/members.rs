@@ -4,11 +4,13 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use etcd_cli::{size, table};
+use etcd_cli::size;
 use etcd_proto::etcdserverpb::{MemberListRequest, StatusRequest, StatusResponse};
 use futures_util::future::join_all;
 
 use super::histogram::{Histogram, Window};
+use super::layout::table;
+use super::metrics_urls::MetricsUrls;
 use crate::Result;
 use crate::client::Client;
 use crate::client::config::Config;
@@ -54,9 +56,10 @@ impl Members {
         Ok(())
     }
 
-    pub(super) async fn sample(&mut self, config: &Config) {
+    pub(super) async fn sample(&mut self, config: &Config, metrics_urls: &MetricsUrls) {
         join_all(self.0.values_mut().map(async |member| {
-            member.error = member.sample(config).await.err().map(|failure| failure.message);
+            member.error =
+                member.sample(config, metrics_urls).await.err().map(|failure| failure.message);
         }))
         .await;
     }
@@ -94,7 +97,7 @@ impl Members {
 }
 
 impl Member {
-    async fn sample(&mut self, config: &Config) -> Result {
+    async fn sample(&mut self, config: &Config, metrics_urls: &MetricsUrls) -> Result {
         (self.status, self.previous) = (None, self.latest.take());
         let client = match &self.client {
             Some(client) => client,
@@ -103,7 +106,7 @@ impl Member {
             ),
         };
         self.status = Some(client.timed().call(StatusRequest {}).await?);
-        let metrics = Metrics::fetch(config, &self.urls[0]).await?;
+        let metrics = Metrics::fetch(config, &metrics_urls.of(&self.name, &self.urls[0])).await?;
         self.latest = Some((Instant::now(), metrics));
         Ok(())
     }
