@@ -23,6 +23,7 @@ mod mirror;
 mod concurrency;
 mod role;
 mod user;
+mod auth_setup;
 mod auth;
 mod check;
 mod top;

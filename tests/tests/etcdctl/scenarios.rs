@@ -70,3 +70,8 @@ fn a_failed_connection_names_its_likely_cause() {
 fn nothing_is_lost_or_overwritten_silently() {
     check("silent_harm", &ClusterConfig::loopback(1));
 }
+
+#[test]
+fn auth_setup_gives_an_application_exactly_its_prefixes() {
+    check("auth_setup", &ClusterConfig::loopback(1).client_tls().flag("--bcrypt-cost=4"));
+}

@@ -3,7 +3,7 @@
 use etcd_cli::ParsedArgs;
 use etcd_proto::etcdserverpb as pb;
 
-use super::{AUTHENTICATION, Command};
+use super::{AUTHENTICATION, Command, auth_setup};
 use crate::Result;
 use crate::arguments::exactly;
 use crate::settings::connect;
@@ -14,7 +14,7 @@ pub(super) const AUTH: Command = Command {
     about: "Enable or disable authentication. Use `etcdctl auth --help` to see subcommands",
     description: "Enable or disable authentication",
     group: AUTHENTICATION,
-    subcommands: &[DISABLE, ENABLE, STATUS],
+    subcommands: &[DISABLE, ENABLE, STATUS, auth_setup::SETUP],
     ..Command::EMPTY
 };
 

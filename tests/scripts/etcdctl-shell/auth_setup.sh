@@ -1,0 +1,28 @@
+root() { ETCDCTL_USER=root ETCDCTL_PASSWORD='two words' etcdctl "$@"; }
+client() { at "$TLS_URL" --cacert "$CA" --cert "$CERT" --key "$KEY" "$@"; }
+denied() { prints 'permission denied' fails client "$@"; }
+
+prints 'needs the user root' fails etcdctl auth setup --enable
+prints 'called "root"' fails root auth setup --applications '{"root": {}}'
+prints 'neither read nor' fails root auth setup --applications '{"etcd client": {"write": []}}'
+etcdctl role add other
+
+first='{"etcd client": {"read": ["a/", "b/"], "readWrite": ["b/"]}}'
+root auth setup --enable --applications "$first"
+status=$(root auth status)
+root auth setup --enable --applications "$first"
+[[ $(root auth status) = "$status" ]]
+client get a/1
+client put b/1 value
+denied put a/1 value
+denied get c
+denied user list
+
+root auth setup --applications '{"etcd client": {"read": ["b/"]}}'
+client get b/1
+denied put b/1 value
+denied get a/1
+
+root auth setup --applications '{}'
+denied get b/1
+[[ $(root role list | xargs) = 'other root' ]]
