@@ -35,7 +35,8 @@ persistence:
 tls:
   enabled: false
   # The secrets, each with tls.crt, tls.key and ca.crt. They must exist unless cert-manager creates
-  # them. By default NAME-server-tls, NAME-peer-tls and, for the jobs, NAME-client-tls.
+  # them. By default NAME-server-tls, NAME-peer-tls and NAME-client-tls.
+  # That last one is root's, for the jobs alone: give each client an entry in `applications`.
   serverSecret: ""
   peerSecret: ""
   clientSecret: ""
@@ -57,6 +58,11 @@ auth:
   rootPassword: ""
   existingSecret: ""
   existingSecretPasswordKey: password
+
+# The clients, each with the prefixes that it may use. This needs tls and auth. Each gets a user and a
+# role and, with cert-manager, a certificate in the secret NAME-app-APPLICATION-tls. For example:
+#   shop: {readWrite: [/shop/], read: [/config/]}
+applications: {}
 
 # No CPU limit: a throttled member misses heartbeats.
 resources:

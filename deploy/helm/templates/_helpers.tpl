@@ -107,3 +107,19 @@ resources:
   requests:
     storage: {{ .size }}
 {{- end -}}
+
+{{/* The applications as JSON, without those that were set to null. */}}
+{{- define "etcd.applications" -}}
+{{- $name := include "etcd.name" . -}}
+{{- $applications := dict -}}
+{{- range $application, $prefixes := .Values.applications -}}
+{{- if has $application (list "root" (print $name "-server") (print $name "-peer")) -}}
+{{- fail (printf "no application can be called %s: another certificate has that name" $application) -}}
+{{- end -}}
+{{- if kindIs "map" $prefixes }}{{ $_ := set $applications $application $prefixes }}{{ end -}}
+{{- end -}}
+{{- if and $applications (not (and .Values.tls.enabled .Values.auth.enabled)) -}}
+{{- fail "applications need tls.enabled and auth.enabled" -}}
+{{- end -}}
+{{- toJson $applications -}}
+{{- end -}}

@@ -1,3 +1,4 @@
+{{- $applications := include "etcd.applications" . }}
 {{- if .Values.auth.enabled }}
 {{- $name := include "etcd.name" . }}
 {{- if eq (empty .Values.auth.rootPassword) (empty .Values.auth.existingSecret) }}
@@ -11,13 +12,27 @@ kind: Secret
 data:
   {{ quote $.Values.auth.existingSecretPasswordKey }}: {{ b64enc . | quote }}
 {{- end }}
-{{- if .Values.auth.setupJob }}
+{{- $arguments := list }}
+{{- if and .Release.IsInstall .Values.auth.setupJob }}
+{{- $arguments = list "--enable" }}
+{{- end }}
+{{- if or (ne $applications "{}") (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-applications")) }}
+{{- $arguments = append $arguments "--applications=$(APPLICATIONS)" }}
+---
+# It stays when the last application is removed, so that the job deletes that role too.
+apiVersion: v1
+kind: ConfigMap
+{{ include "etcd.metadata" (list . "-applications") }}
+data:
+  APPLICATIONS: {{ quote $applications }}
+{{- end }}
+{{- if $arguments }}
 ---
 apiVersion: batch/v1
 kind: Job
 {{ include "etcd.metadata" (list . "-auth") }}
   annotations:
-    helm.sh/hook: post-install
+    helm.sh/hook: post-install,post-upgrade
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 10
@@ -27,20 +42,19 @@ spec:
         {{ $name }}-client: "true"
     spec:
       {{- include "etcd.pod" . | nindent 6 }}
-      # Repeats only the step that failed, for example because no member was ready yet.
+      # It fails until a member is ready.
       restartPolicy: OnFailure
-      {{- $steps := dict "initContainers" (list "user" "add" "root" "--new-user-password=$(ETCDCTL_PASSWORD)") "containers" (list "auth" "enable") }}
-      {{- range $field, $arguments := $steps }}
-      {{ $field }}:
-        - name: {{ first $arguments }}
-          command: [/usr/local/bin/etcdctl, --command-timeout=30s]
+      containers:
+        - name: auth
+          command: [/usr/local/bin/etcdctl, --command-timeout=30s, --dial-timeout=30s, auth, setup]
           args: {{ toJson $arguments }}
-          {{- include "etcd.client" $ | nindent 10 }}
-          {{- if $.Values.tls.enabled }}
+          envFrom:
+            - configMapRef: {name: {{ $name }}-applications, optional: true}
+          {{- include "etcd.client" . | nindent 10 }}
+          {{- if .Values.tls.enabled }}
           volumeMounts:
             - {name: client-tls, mountPath: /etc/etcd/client, readOnly: true}
           {{- end }}
-      {{- end }}
       {{- if .Values.tls.enabled }}
       volumes: {{- include "etcd.tlsVolume" (list . "client") | nindent 8 }}
       {{- end }}

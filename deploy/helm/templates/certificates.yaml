@@ -4,7 +4,7 @@
 {{- $domain := print .Release.Namespace ".svc" }}
 {{- if not .Values.tls.certManager.issuerRef }}
 ---
-# A dedicated CA. Any certificate that it issues grants full read and write access, so use it for
+# A dedicated CA. Whoever can request a certificate from it can become root or a peer, so use it for
 # nothing else.
 apiVersion: cert-manager.io/v1
 kind: Issuer
@@ -35,7 +35,11 @@ spec:
   ca:
     secretName: {{ $name }}-ca
 {{- end }}
-{{- range $role := list "server" "peer" "client" }}
+{{- $roles := list "server" "peer" "client" }}
+{{- range $application, $_ := include "etcd.applications" . | fromJson }}
+{{- $roles = append $roles (print "app-" $application) }}
+{{- end }}
+{{- range $role := $roles }}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
@@ -43,8 +47,11 @@ kind: Certificate
 spec:
   secretName: {{ include "etcd.tlsSecret" (list $ $role) }}
   {{- if eq $role "client" }}
-  # With authentication enabled, this is the user name.
+  # With authentication enabled, this is the user name. Only the jobs may have this secret.
   commonName: root
+  usages: [digital signature, key encipherment, client auth]
+  {{- else if hasPrefix "app-" $role }}
+  commonName: {{ trimPrefix "app-" $role | quote }}
   usages: [digital signature, key encipherment, client auth]
   {{- else }}
   commonName: {{ $name }}-{{ $role }}

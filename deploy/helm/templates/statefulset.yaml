@@ -120,6 +120,11 @@ spec:
             - name: {{ $prefix }}_CLIENT_CERT_AUTH
               value: "true"
             {{- end }}
+            {{- if not (toJson .Values.extraEnvVars | contains "ETCD_PEER_CERT_ALLOWED_") }}
+            # The members share a certificate with this name. Clients of the same CA do not have it.
+            - name: ETCD_PEER_CERT_ALLOWED_HOSTNAME
+              value: {{ $name }}-0.{{ $name }}-peers.$(POD_NAMESPACE).svc
+            {{- end }}
             {{- end }}
             # For `kubectl exec POD -- etcdctl`.
             - name: ETCDCTL_ENDPOINTS

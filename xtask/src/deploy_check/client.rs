@@ -10,6 +10,9 @@ use super::subprocess::{output, run_checked};
 /// A shell script that mounts its first argument over `/etc/hosts` and executes the others.
 const WITH_HOSTS_FILE: &str = "mount --bind \"$0\" /etc/hosts && exec \"$@\"";
 
+/// curl's exit codes for a connection that the server ends in or after the TLS handshake.
+const REFUSALS: [i32; 4] = [35, 52, 55, 56];
+
 /// A client's CA certificate, certificate and private key.
 #[derive(Clone)]
 pub(crate) struct Identity {
@@ -63,6 +66,23 @@ impl Client<'_> {
         let mut command = self.command(Path::new("curl"));
         command.args(["--silent", "--show-error", "--fail", "--max-time", "10"]);
         output(command.args(["--noproxy", "*", url]))
+    }
+
+    /// Fails unless each of the comma-separated URLs has a listener that refuses this client.
+    pub(crate) fn check_refused(&self, urls: &str) -> Result<()> {
+        for url in urls.split(',') {
+            let mut curl = self.command(Path::new("curl"));
+            curl.args(["--insecure", "--http1.1", "--max-time", "10", "--noproxy", "*"]);
+            if let Some(identity) = self.identity {
+                curl.arg("--cert").arg(&identity.certificate).arg("--key").arg(&identity.key);
+            }
+            let status = curl.arg(format!("{url}/version")).output()?.status;
+            ensure!(
+                status.code().is_some_and(|code| REFUSALS.contains(&code)),
+                "{url} does not refuse an unprivileged client (curl: {status})"
+            );
+        }
+        Ok(())
     }
 
     /// Whether a GET of the URL succeeds.

@@ -21,7 +21,7 @@ use super::yaml_documents::{Documents, name};
 
 /// The address of the first pod. The client has the address before it.
 const FIRST_ADDRESS: [u8; 4] = [10, 96, 0, 11];
-/// The secret that a client gets.
+/// The secret of the jobs.
 const CLIENT_SECRET: &str = "etcd-client-tls";
 /// The error that a member logs when it starts after losing its data.
 const LOST_DATA_ERROR: &str = "has already been bootstrapped";
@@ -58,6 +58,11 @@ pub(crate) fn run(context: &RunContext, documents: &Documents) -> Result<BTreeSe
     }
     let endpoints = cluster.endpoints()?;
     client.put_and_get(&endpoints, "founded")?;
+    if client.identity.is_some() {
+        Client { identity: None, ..client }.check_refused(&endpoints.join(","))?;
+        client
+            .check_refused(&cluster.pods[0].environment()?["ETCD_INITIAL_ADVERTISE_PEER_URLS"])?;
+    }
     let mut exposed = BTreeSet::new();
     for number in 0..members.len() {
         let port = cluster.pods[number].port("metrics")?;

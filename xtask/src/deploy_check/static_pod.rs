@@ -84,6 +84,9 @@ pub(crate) fn run(context: &RunContext) -> Result<()> {
         pod.wait(&mut member, &node_address, &kubelet)?;
         kubelet.put_and_get(&endpoints, key)?;
         kubelet.get(&endpoints, "etcd")?;
+        for urls in ["listen-client-urls", "listen-peer-urls"] {
+            Client { identity: None, ..kubelet }.check_refused(flag(urls)?)?;
+        }
         member.stop(pod.grace_period())?;
     }
     say!("The static pod took over an etcd's data and served on {}", endpoints.join(" and "));

@@ -49,7 +49,12 @@ pub(crate) fn run(context: &RunContext) -> Result<()> {
     super::clear(&scratch)?;
     let hosts_file = scratch.join("hosts");
     fs::write(&hosts_file, "127.0.0.1 localhost\n")?;
-    let authority = Authority::new()?;
+    // There is one CA for each file, so a shared file would let clients in as peers.
+    let mut authorities = BTreeMap::new();
+    for (_, file) in variables.iter().filter(|(name, _)| name.ends_with("TRUSTED_CA_FILE")) {
+        authorities.insert(file.clone(), Authority::new()?);
+    }
+    let authority = &authorities[variable(&variables, "ETCD_TRUSTED_CA_FILE")?];
     let strings: Vec<_> = addresses.iter().map(Ipv4Addr::to_string).collect();
     let mut alt_names: Vec<&str> = strings.iter().map(String::as_str).collect();
     alt_names.push("127.0.0.1");
@@ -58,7 +63,7 @@ pub(crate) fn run(context: &RunContext) -> Result<()> {
     for (number, (name, _)) in machines.iter().enumerate() {
         let variables = translated(&variables, &machines, number);
         let root = context.image.root(&scratch.join(name))?;
-        prepare(&root, &unit, &variables, &authority, &alt_names)?;
+        prepare(&root, &unit, &variables, &authorities, &alt_names)?;
         let notify = NotifySocket::listen(&root.path(RUN_DIRECTORY), SOCKET)?;
         let member = start(&unit, &root, &variables, network.name(number), &scratch.join(name))?;
         members.push((member, notify));
@@ -77,7 +82,7 @@ pub(crate) fn run(context: &RunContext) -> Result<()> {
 }
 
 /// Writes and reads through both client listeners of the first machine, whose configuration file is
-/// unmodified.
+/// unmodified. Both need a certificate, which does not open the peer listener.
 fn check_listeners(
     context: &RunContext,
     variables: &BTreeMap<String, String>,
@@ -93,7 +98,13 @@ fn check_listeners(
         hosts_file,
         identity: Some(identity),
     };
+    Client { identity: None, ..client }.check_refused(&urls.join(","))?;
+    client.check_refused(variable(variables, "ETCD_LISTEN_PEER_URLS")?)?;
     client.put_and_get(&urls, "served")
+}
+
+fn variable<'v>(variables: &'v BTreeMap<String, String>, name: &str) -> Result<&'v str> {
+    variables.get(name).map(String::as_str).with_context(|| format!("there is no {name}"))
 }
 
 /// Runs `systemd-analyze verify` on the unit, if systemd is installed.
@@ -168,17 +179,17 @@ fn prepare(
     root: &RootFs,
     unit: &Unit,
     variables: &BTreeMap<String, String>,
-    authority: &Authority,
+    authorities: &BTreeMap<String, Authority>,
     alt_names: &[&str],
 ) -> Result<()> {
-    let issued = authority.issue_for("etcd", alt_names)?;
-    for (variable, text) in [
-        ("ETCD_CERT_FILE", &issued.certificate),
-        ("ETCD_KEY_FILE", &issued.key),
-        ("ETCD_TRUSTED_CA_FILE", &issued.authority),
-    ] {
-        let path = variables.get(variable).with_context(|| format!("there is no {variable}"))?;
-        root.write_file(path, text, USER, 0o400)?;
+    for prefix in ["ETCD", "ETCD_PEER"] {
+        let path = |file: &str| variable(variables, &format!("{prefix}_{file}_FILE"));
+        let issued = authorities[path("TRUSTED_CA")?].issue_for("etcd", alt_names)?;
+        for (file, text) in
+            [("CERT", issued.certificate), ("KEY", issued.key), ("TRUSTED_CA", issued.authority)]
+        {
+            root.write_file(path(file)?, &text, USER, 0o400)?;
+        }
     }
     root.create_directory(&format!("/var/lib/{}", unit.only("StateDirectory")?), USER, 0o700)?;
     root.create_directory(RUN_DIRECTORY, (0, 0), 0o755)
