@@ -34,6 +34,7 @@ pub enum Retention {
 pub async fn auto_compact(api: Api, retention: Retention) {
     let mut schedule = Schedule::new(retention, Instant::now());
     let mut next = Instant::now();
+    let mode = if matches!(retention, Retention::Time(_)) { "periodic" } else { "revision" };
     loop {
         schedule.sample(api.views.mvcc.revision());
         next += schedule.interval();
@@ -43,11 +44,14 @@ pub async fn auto_compact(api: Api, retention: Retention) {
         }
         let current = api.views.mvcc.revision();
         let Some(revision) = schedule.due(current, Instant::now()) else { continue };
-        tracing::info!(revision, ?retention, "starting auto compaction");
+        tracing::info!(revision, ?retention, "starting auto {mode} compaction");
         match api.compact_to(revision).await {
             // A client may have compacted up to here already.
-            Ok(()) | Err(Error::Compacted) => schedule.done(revision, Instant::now()),
-            Err(error) => tracing::warn!(revision, %error, "failed auto compaction"),
+            Ok(()) | Err(Error::Compacted) => {
+                schedule.done(revision, Instant::now());
+                tracing::info!(revision, "completed auto {mode} compaction");
+            }
+            Err(error) => tracing::warn!(revision, %error, "failed auto {mode} compaction"),
         }
     }
 }

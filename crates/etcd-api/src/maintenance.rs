@@ -116,7 +116,20 @@ impl Maintenance for MaintenanceService {
         let compacted = tokio::task::spawn_blocking(move || {
             let _defragmentation = api.health.begin_defragmentation();
             tracing::info!("starting defragment");
-            api.views.storage.compact().inspect(|_| tracing::info!("finished defragment"))
+            let (before, started) = (api.views.storage.sizes(), Stopwatch::start());
+            tracing::info!(
+                current_db_size_bytes = before.total,
+                current_db_size_in_use_bytes = before.in_use,
+                "defragmenting"
+            );
+            api.views.storage.compact().inspect(|_| {
+                let after = api.views.storage.sizes();
+                tracing::info!(
+                    current_db_size_bytes = after.total, current_db_size_in_use_bytes = after.in_use,
+                    took = ?started.elapsed(), "finished defragmenting directory"
+                );
+                tracing::info!("finished defragment");
+            })
         });
         let compacted = compacted.await;
         compacted.map_err(|_| Error::Stopped)?.map_err(Error::other)?;

@@ -61,7 +61,10 @@ impl Api {
             return;
         }
         let AlarmMember { member_id, alarm } = self.nospace_alarm();
-        tracing::warn!("storage quota exceeded; raising an alarm");
+        tracing::warn!(
+            quota_size_bytes = self.views.quota.limit_bytes(),
+            "message exceeded backend quota; raising alarm"
+        );
         let action = AlarmAction::Activate as i32;
         let alarm = Some(AlarmRequest { action, member_id, alarm });
         let command = InternalRaftRequest { alarm, ..Default::default() };

@@ -98,7 +98,9 @@ fn finish(
     sender: &mpsc::Sender<Result<SnapshotResponse, Status>>,
 ) {
     match sent {
-        Ok(bytes) => tracing::info!(bytes, "sent a snapshot to a client"),
+        Ok(bytes) => {
+            tracing::info!(total_bytes = bytes, "successfully sent database snapshot to client")
+        }
         Err(_) if sender.is_closed() => {
             tracing::info!("a client disconnected during a snapshot transfer")
         }
@@ -120,6 +122,11 @@ fn send(
         let layout = buckets.measure()?;
         memory.resize(SENDING_BYTES + RECORD_COPIES * buckets.longest_record_bytes());
         let version = buckets.storage_version().unwrap_or_default().to_owned();
+        tracing::info!(
+            total_bytes = layout.byte_size(),
+            storage_version = version,
+            "sending database snapshot to client"
+        );
         let mut chunks = Chunks::new(sender, header, layout.byte_size(), version);
         buckets.write(layout, &mut chunks)?;
         chunks.finish().map_err(etcd_bolt::Error::from)?;

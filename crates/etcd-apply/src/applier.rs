@@ -240,6 +240,7 @@ impl Applier {
             Command::Txn(request) => self.txn(&request, response_use, batch)?,
             Command::Compaction(request) => {
                 self.writer.compact(request.revision, batch)?;
+                tracing::info!(revision = request.revision, "compact tree index");
                 // etcd reads the revision for its response with a range, which its metrics count.
                 self.views.mvcc.metrics().ranges.increment();
                 let header = range::header(self.writer.revision());

@@ -121,6 +121,13 @@ impl Cluster {
     /// Sets the cluster version.
     pub(crate) fn set_version(&mut self, version: String, batch: &mut Batch) {
         batch.put(Table::Cluster, VERSION, version.as_bytes());
+        let short = |version: &str| Version::parse(version).map(Version::short);
+        match (self.version.as_deref().and_then(short), short(&version)) {
+            (None, cluster_version) => {
+                tracing::info!(cluster_version, "set initial cluster version")
+            }
+            (from, to) => tracing::info!(from, to, "updated cluster version"),
+        }
         self.version = Some(version);
     }
 

@@ -66,8 +66,7 @@ pub(crate) fn derive(
     let member = &mut config.member;
     if member.data_dir.as_os_str().is_empty() {
         member.data_dir = PathBuf::from(format!("{}.etcd", member.name));
-        let warning =
-            Warning::warn("no data directory was given; using a default based on the member name");
+        let warning = Warning::warn("'data-dir' was empty; using default");
         warnings.push(warning.with("data-dir", member.data_dir.display()));
     }
     limits(member);

@@ -25,6 +25,8 @@ impl PeerLog {
         self.errors.clear();
         let protocol = if is_framed { "framed" } else { "gRPC" };
         tracing::info!(peer_id = %route.to, protocol, "peer became active");
+        // Bitnami's image waits for this line.
+        tracing::info!(remote_peer_id = %route.to, "established TCP streaming connection with remote peer");
     }
 
     /// Logs that the stream broke, or a new reason why it cannot be opened.

@@ -165,6 +165,11 @@ impl<M: StateMachine> Applier<M> {
     fn install(&mut self, meta: &SnapshotMeta, directory: &ScratchDirectory) -> io::Result<()> {
         let metrics = self.metrics.clone();
         let _installing = metrics.installing.hold();
+        tracing::info!(
+            current_applied_index = self.applied.position.index,
+            incoming_leader_snapshot_index = Position::of(meta.last_log_id).index,
+            "applying snapshot"
+        );
         self.machine.hold();
         self.machine.storage().install(directory.path())?;
         self.machine.reload().map_err(io::Error::other)?;
@@ -335,6 +340,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         // Before the flush, which may take long.
         let last = self.meta.last_log_id.map_or(0, |log_id| log_id.index);
         let pin = self.retention_pins.pin(last);
+        tracing::info!(local_member_applied_index = last, "triggering snapshot");
         let storage = self.storage.clone();
         // The flush goes on if openraft's task is cancelled.
         let flushed =
@@ -342,7 +348,8 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
         let sizes = flushed.map_err(|error| self.first_error.record(error))?;
         self.retention_pins.set_state_bytes(sizes.total);
         let position = Position::of(self.meta.last_log_id);
-        tracing::info!(index = position.index, term = position.term, "saved snapshot");
+        let (index, term) = (position.index, position.term);
+        tracing::info!(snapshot_index = index, index, term, "saved snapshot to disk");
         Ok(Snapshot { meta: self.meta.clone(), snapshot: SnapshotFiles::Deferred(pin) })
     }
 }

@@ -69,7 +69,7 @@ impl VersionMonitor {
             let command = InternalRaftRequest { cluster_version_set, ..Default::default() };
             let to = next_version.short();
             match self.propose(&command).await {
-                Ok(()) => tracing::info!(from, to, "updated cluster version"),
+                Ok(()) => tracing::info!(from, cluster_version = to, "cluster version is updated"),
                 Err(error) => tracing::warn!(error, to, "failed to update cluster version"),
             }
         }

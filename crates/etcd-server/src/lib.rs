@@ -18,6 +18,7 @@ mod file_permissions;
 mod tls;
 mod certificate_metrics;
 mod systemd;
+mod start_log;
 mod authentication;
 mod peer_client;
 mod data_directory;

@@ -33,7 +33,7 @@ use crate::memory_budget;
 use crate::spans::Tracers;
 use crate::traced_applier::TracedApplier;
 use crate::version::ETCD_VERSION;
-use crate::{Error, authentication, cluster_version, memory_lock, settings, spans, tls};
+use crate::{Error, authentication, cluster_version, memory_lock, settings, spans, start_log, tls};
 
 /// The request timeout is this plus two election timeouts (etcd: 5 s).
 const BASE_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -100,6 +100,7 @@ impl Server {
         let authentication = authentication::open(&auth, security.client.client_cert_auth)?;
         let tls = tls::open(&security, &member)?;
         let certificate_metrics = CertificateMetrics::new(&tls);
+        start_log::binding(&member);
         let peer_options = settings::peer_options(&member, tls.peer);
         let peer_listener = PeerListener::bind(peer_options, tls.san_check)?;
         let mut client_listeners = ClientListeners::bind(&member, &monitoring, tls.client)?;
@@ -121,11 +122,9 @@ impl Server {
         let LoadedData { log, applier, views, bootstrapped, is_restart, paths } = loaded;
         let dialer = if is_restart { dialer } else { bootstrap_dialer };
         let identity = bootstrapped.identity;
-        tracing::info!(
-            local_member_id = %identity.member, cluster_id = %identity.cluster,
-            name = member.name, "starting local member");
 
         set_limits(&views, &auth, &member, &tuning);
+        start_log::loaded(identity, &member, &views, is_restart);
         views.budget().configure(budget);
         log_skipped_defragmentation(&views, &tuning);
         cluster_version::check(&views)?;
@@ -150,6 +149,7 @@ impl Server {
         server.spawn_until_stop(tenant_limits.enforce(api.clone()));
         server.start_corruption_checks(checker.clone(), &member, &tuning, request_timeout);
         server.serve_metrics(&mut client_listeners, &state);
+        start_log::listening(identity, &member, &monitoring);
         let server =
             server.publish(identity.member, &member, &clustering, &dialer, request_timeout).await?;
         let server = server.check_corruption_once(is_restart, &checker, &member).await?;
@@ -212,6 +212,7 @@ impl Server {
     /// Stops the member: refuses new requests, transfers leadership, deletes the keys of clients that wait for
     /// locks, stops raft, and flushes the state, so that the next start need not apply any entries again.
     pub async fn stop(self) {
+        tracing::info!("closing etcd server");
         self.stopping.stop();
         self.clients.cancel();
         // Commands fail while leadership is transferred, so the pending ones should finish before.
@@ -224,17 +225,19 @@ impl Server {
                 }
                 Err(error) => tracing::warn!(%error, "leadership transfer failed"),
             }
+        } else if !self.raft.status().is_leader() {
+            tracing::info!("skipped leadership transfer; local server is not leader");
         }
         // This member has stopped expiring leases, so it must not lead during this wait.
         let _ = tokio::time::timeout(LOCK_RELEASE_TIMEOUT, self.stopping.released()).await;
         self.raft.shutdown().await;
-        tracing::debug!("raft has stopped");
+        tracing::info!("stopping serving peer traffic");
         self.peers.cancel();
         self.client_tasks.close();
         self.peer_tasks.close();
         self.client_tasks.wait().await;
         self.peer_tasks.wait().await;
-        tracing::debug!("the listeners have closed");
+        tracing::info!("stopped serving peer traffic");
         self.compactor.stop();
         spans::stop(self.spans).await;
         let Server { views, compactor, .. } = self;
@@ -245,7 +248,7 @@ impl Server {
             }
         })
         .await;
-        tracing::debug!("the state is flushed");
+        tracing::info!("closed etcd server");
     }
 }
 

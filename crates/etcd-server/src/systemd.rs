@@ -13,8 +13,11 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(5);
 /// Sends `READY=1` to `NOTIFY_SOCKET`, if that is set.
 pub(crate) fn notify_ready() {
     let socket = std::env::var_os("NOTIFY_SOCKET").filter(|socket| !socket.is_empty());
-    if let Some(Err(error)) = socket.as_deref().map(send_ready) {
-        tracing::error!(%error, "failed to notify systemd for readiness");
+    // etcd logs both lines also without a service manager.
+    tracing::info!("notifying init daemon");
+    match socket.as_deref().map_or(Ok(()), send_ready) {
+        Ok(()) => tracing::info!("successfully notified init daemon"),
+        Err(error) => tracing::error!(%error, "failed to notify systemd for readiness"),
     }
 }
 

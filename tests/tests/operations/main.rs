@@ -5,3 +5,4 @@ mod outages;
 mod single_member;
 mod response_headers;
 mod auth_log;
+mod life_cycle;

@@ -16,7 +16,7 @@ fn check(args: &[&str], environment: &[(&str, &str)], expect: Expect) {
 #[test]
 fn the_defaults_warn_about_name_directory_and_shared_listeners() {
     expect![[r#"
-        Warn: no data directory was given; using a default based on the member name data-dir=default.etcd
+        Warn: 'data-dir' was empty; using default data-dir=default.etcd
         Warn: the member is named "default"; give each member a name of its own
         Warn: gRPC and HTTP share the client listeners
     "#]]
@@ -122,7 +122,7 @@ fn the_detected_host_is_reported() {
     let args = ["--listen-peer-urls=http://0.0.0.0:2380".into()];
     expect![[r#"
         Warn: no default route found; the default advertise URLs name localhost, where no other machine reaches this member
-        Warn: no data directory was given; using a default based on the member name data-dir=default.etcd
+        Warn: 'data-dir' was empty; using default data-dir=default.etcd
         Warn: the member is named "default"; give each member a name of its own
         Warn: gRPC and HTTP share the client listeners
     "#]].assert_eq(&warnings(etcd_config::Config::load(args, [], || None)));

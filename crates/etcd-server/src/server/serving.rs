@@ -73,6 +73,7 @@ impl Server {
         });
         let recent = state.recent.clone();
         let http = etcd_gateway::client_routes(state, access, gateway);
+        tracing::info!(service = "", status = "SERVING", "grpc service status changed");
         tracing::info!("ready to serve client requests");
         if let Some(recent) = &recent {
             recent.journal.note("ready to serve client requests");
