@@ -163,3 +163,23 @@ groups:
           summary: '{{ $labels.instance }} has {{ $value | humanizePercentage }} of its files open'
           description: 'At the limit new connections are rejected (LimitNOFILE= in the unit).'
           runbook_url: 'deploy/manual/troubleshoot.md#too-many-open-files'
+  - name: etcd certificates
+    rules:
+      - alert: EtcdCertificateExpiresSoon
+        expr: 'etcd_tls_certificate_expiration_timestamp_seconds - time() < 21 * 86400'
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A certificate in --{{ $labels.file }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
+          description: 'After that, new connections fail. Replace the file; the member needs no restart.'
+          runbook_url: 'deploy/manual/security.md#renew-a-certificate'
+      - alert: EtcdCertificateNearlyExpired
+        expr: 'etcd_tls_certificate_expiration_timestamp_seconds - time() < 3 * 86400'
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'A certificate in --{{ $labels.file }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
+          description: 'After that, new connections fail. Replace the file; the member needs no restart.'
+          runbook_url: 'deploy/manual/security.md#renew-a-certificate'

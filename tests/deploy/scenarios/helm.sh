@@ -7,14 +7,34 @@ refuses replicas helm template etcd deploy/helm --set replicas=3
 refuses replicaCount helm template etcd deploy/helm --set replicaCount=0
 refuses auth.rootPassword helm template etcd deploy/helm --set auth.enabled=true
 refuses "needs tls.enabled" helm template etcd deploy/helm --set tls.certManager.enabled=true
+refuses "applications need" helm template etcd deploy/helm --set 'applications.shop.read={/}'
+refuses "called root" helm template etcd deploy/helm --set 'applications.root.read={/}'
 
-for role in server peer client; do certify etcd-$role; done &> cert-manager.log &
+for role in server peer client app-shop app-reports; do certify etcd-$role; done &> cert-manager.log &
 documented kubernetes/installing-with-helm-1
 documented kubernetes/after-the-first-start-1
 intact 3
 prints "Authentication Status: true" eval 'ctl auth status | sed -n 1p'
 refuses "add or remove members first" helm upgrade etcd deploy/helm --reuse-values --set replicaCount=5
 refuses "cannot change" helm upgrade etcd deploy/helm --set tls.enabled=false
+
+say "an application gets only its prefixes"
+address=$(kubectl get pod etcd-0 --output jsonpath='{.status.podIP}')
+as() {
+  etcdctl --endpoints "https://$address:2379" --insecure-skip-tls-verify \
+    --cert "etcd-app-$1-tls/tls.crt" --key "etcd-app-$1-tls/tls.key" "${@:2}"
+}
+peer_port() { curl --silent --show-error --insecure --cert "$1/tls.crt" --key "$1/tls.key" "https://$address:2380/members"; }
+as shop put /shop/item one
+refuses "permission denied" as shop get key/ --prefix
+refuses "permission denied" as shop user list
+for secret in etcd-app-shop-tls etcd-client-tls; do refuses alert peer_port $secret; done
+documented kubernetes/applications-1
+eventually prints one as reports get /shop/item --print-value-only
+refuses "permission denied" as reports put /shop/item two
+refuses "permission denied" as shop get /shop/item
+helm upgrade etcd deploy/helm --reuse-values --set applications.reports=null
+refuses "permission denied" as reports get /shop/item
 
 say "a template that cannot start takes only one member"
 others=$(uids pod etcd-0 etcd-1)

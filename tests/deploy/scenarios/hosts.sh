@@ -76,18 +76,25 @@ rm --recursive /var/lib/etcd
 unit=/etc/systemd/system/etcd.service
 source $CHECK/scripts/systemctl.sh
 
-issue tls /CN=etcd "$(printf IP:%s, 10.0.0.{1,2,3} 10.0.52.{13,14})IP:10.0.52.6"
+issue tls /CN=etcd "$(printf IP:%s, 10.0.0.{1,2,3} 10.0.52.{13,14})IP:10.0.52.6,IP:127.0.0.1"
 tls=(--{,peer-}{cert-file=tls/tls.crt,key-file=tls/tls.key,trusted-ca-file=ca.crt})
 mkdir --parents /opt/etcd/ssl
 cp ca.crt /opt/etcd/ssl/ca.pem
 cp tls/tls.crt /opt/etcd/ssl/server.pem
 cp tls/tls.key /opt/etcd/ssl/server-key.pem
+mkdir peer
+(cd peer && issue tls /CN=peer IP:10.0.52.13,IP:10.0.52.14)
+cp peer/ca.crt /opt/etcd/ssl/peer-ca.pem
+cp peer/tls/tls.crt /opt/etcd/ssl/peer.pem
+cp peer/tls/tls.key /opt/etcd/ssl/peer-key.pem
 documented install/systemd-1
 cluster=$(source deploy/systemd/etcd.conf && echo "$ETCD_INITIAL_CLUSTER")
 set_flags etcd02 https://10.0.52.14:{2380,2379}
-etcd "${usual_flags[@]}" "${tls[@]}" &> etcd02.log &
-put service
-etcdctl snapshot save backup.db
+etcd "${usual_flags[@]}" "${tls[@]}" \
+  --peer-{cert-file=peer/tls/tls.crt,key-file=peer/tls/tls.key,trusted-ca-file=peer/ca.crt} &> etcd02.log &
+client=(--cacert ca.crt --cert tls/tls.crt --key tls/tls.key)
+put service "${client[@]}"
+etcdctl snapshot save backup.db "${client[@]}"
 stop_servers
 rm --recursive /var/lib/etcd
 

@@ -59,7 +59,7 @@ fn code_spans(cell: &'static str) -> Vec<&'static str> {
     cell.split('`').skip(1).step_by(2).collect()
 }
 
-/// Every call that the .proto files declare, and every path that the gateway's sources serve.
+/// Every call that the .proto files declare, and every path that the gateway and raft serve.
 fn declared() -> BTreeSet<String> {
     let pool = DescriptorPool::decode(etcd_proto::DESCRIPTORS).expect("good descriptors");
     let methods = pool.services().flat_map(|service| service.methods().collect::<Vec<_>>());
@@ -73,6 +73,9 @@ fn declared() -> BTreeSet<String> {
         let paths = routes.map(|route| route.split('"').nth(1).expect("a path"));
         declared.extend(paths.map(str::to_owned));
     }
+    let framing = include_str!("../../../crates/etcd-raft/src/framing.rs");
+    let upgrades = framing.split("Upgrade { path:").skip(1);
+    declared.extend(upgrades.filter_map(|rest| rest.split('"').nth(1)).map(str::to_owned));
     declared
 }
 
