@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: bcbfaae12b28ab16
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 65936f7c204374ee
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

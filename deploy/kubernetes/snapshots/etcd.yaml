@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 94f3ba9f9f8b7ab3
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: d192d225894e53eb
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: e26cc95d37754717
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 2dac692b7d4e80c7
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1
@@ -197,6 +197,30 @@ spec:
       for: 10m
       labels:
         severity: warning
+  - name: etcd certificates
+    rules:
+    - alert: EtcdCertificateExpiresSoon
+      annotations:
+        description: After that, new connections fail. Replace the file; the member
+          needs no restart.
+        runbook_url: deploy/manual/security.md#renew-a-certificate
+        summary: A certificate in --{{ $labels.file }} of {{ $labels.instance }} expires
+          in {{ $value | humanizeDuration }}
+      expr: etcd_tls_certificate_expiration_timestamp_seconds - time() < 21 * 86400
+      for: 10m
+      labels:
+        severity: warning
+    - alert: EtcdCertificateNearlyExpired
+      annotations:
+        description: After that, new connections fail. Replace the file; the member
+          needs no restart.
+        runbook_url: deploy/manual/security.md#renew-a-certificate
+        summary: A certificate in --{{ $labels.file }} of {{ $labels.instance }} expires
+          in {{ $value | humanizeDuration }}
+      expr: etcd_tls_certificate_expiration_timestamp_seconds - time() < 3 * 86400
+      for: 10m
+      labels:
+        severity: critical
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1

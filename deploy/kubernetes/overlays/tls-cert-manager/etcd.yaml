@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 2b25b4445690f762
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 8808b0efcb6467c2
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1
@@ -96,7 +96,7 @@ metadata:
     app.kubernetes.io/name: etcd
 spec:
   secretName: etcd-client-tls
-  # With authentication enabled, this is the user name.
+  # With authentication enabled, this is the user name. Only the jobs may have this secret.
   commonName: root
   usages: [digital signature, key encipherment, client auth]
   duration: 2160h
@@ -110,7 +110,7 @@ spec:
     name: etcd
 ---
 # Source: etcd/templates/certificates.yaml
-# A dedicated CA. Any certificate that it issues grants full read and write access, so use it for
+# A dedicated CA. Whoever can request a certificate from it can become root or a peer, so use it for
 # nothing else.
 apiVersion: cert-manager.io/v1
 kind: Issuer

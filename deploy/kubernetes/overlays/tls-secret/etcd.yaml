@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 29b2c10a78b5affe
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 96c574382d6b02a8
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
@@ -263,6 +263,9 @@ spec:
               value: /etc/etcd/peer/ca.crt
             - name: ETCD_PEER_CLIENT_CERT_AUTH
               value: "true"
+            # The members share a certificate with this name. Clients of the same CA do not have it.
+            - name: ETCD_PEER_CERT_ALLOWED_HOSTNAME
+              value: etcd-0.etcd-peers.$(POD_NAMESPACE).svc
             # For `kubectl exec POD -- etcdctl`.
             - name: ETCDCTL_ENDPOINTS
               value: $(ETCD_ADVERTISE_CLIENT_URLS)
