@@ -62,6 +62,7 @@ auth:
 # The clients, each with the prefixes that it may use. This needs tls and auth. Each gets a user and a
 # role and, with cert-manager, a certificate in the secret NAME-app-APPLICATION-tls. For example:
 #   shop: {readWrite: [/shop/], read: [/config/]}
+# To remove one with --reuse-values, set it to false: Helm keeps an entry that is set to null.
 applications: {}
 
 # No CPU limit: a throttled member misses heartbeats.

@@ -108,7 +108,7 @@ resources:
     storage: {{ .size }}
 {{- end -}}
 
-{{/* The applications as JSON, without those that were set to null. */}}
+{{/* The applications as JSON, without those that were set to false. */}}
 {{- define "etcd.applications" -}}
 {{- $name := include "etcd.name" . -}}
 {{- $applications := dict -}}

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: d192d225894e53eb
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 8a1cd744576ee114
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

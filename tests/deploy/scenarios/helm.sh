@@ -33,7 +33,7 @@ documented kubernetes/applications-1
 eventually prints one as reports get /shop/item --print-value-only
 refuses "permission denied" as reports put /shop/item two
 refuses "permission denied" as shop get /shop/item
-helm upgrade etcd deploy/helm --reuse-values --set applications.reports=null
+helm upgrade etcd deploy/helm --reuse-values --set applications.reports=false
 refuses "permission denied" as reports get /shop/item
 
 say "a template that cannot start takes only one member"

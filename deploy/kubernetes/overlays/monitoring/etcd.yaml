@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 2dac692b7d4e80c7
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 54d6a5139af5c919
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 8808b0efcb6467c2
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 0d656ff096cce3c3
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1
