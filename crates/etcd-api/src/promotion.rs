@@ -73,7 +73,10 @@ impl Api {
         self.wait_until_applied().await?;
         let progress = self.raft.progress(id).ok_or(Error::NotLeader)?;
         let matched = progress.member.ok_or(Error::MemberNotFound)?;
-        match matched.saturating_mul(100) < progress.leader.saturating_mul(READY_PERCENT) {
+        // It gets its vote at once, so the quorum may need it.
+        let is_down = self.views.is_learner(id) && !self.raft.is_active_since(id, Instant::now());
+        match is_down || matched.saturating_mul(100) < progress.leader.saturating_mul(READY_PERCENT)
+        {
             true => Err(Error::LearnerNotReady),
             false => Ok(()),
         }

@@ -4,14 +4,20 @@
 use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
+use http::StatusCode;
 use serde_json::value::RawValue;
 
 use crate::AppState;
+use crate::http_methods::text;
 
 /// The header that names the cluster on etcd's peer endpoints.
 pub(crate) const CLUSTER_ID: &str = "x-etcd-cluster-id";
 
 pub(crate) async fn members(State(state): State<AppState>) -> Response {
+    // Its state has no members yet, or those of the past.
+    if state.raft.is_rejoining() {
+        return text(StatusCode::SERVICE_UNAVAILABLE, "the member is rejoining\n".to_owned());
+    }
     let records = state.views.cluster();
     // The stored record of a member is what etcd shows here, field for field.
     let records = records.members.iter().map(|member| {

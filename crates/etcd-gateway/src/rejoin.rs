@@ -1,5 +1,5 @@
 //! `/members/rejoin/ID` on the peer listener: a member that has lost its data rejoins with the same
-//! id.
+//! id. Only members of release 0.1.1 use it.
 
 use axum::extract::{Path, State};
 use axum::response::Response;

@@ -1,7 +1,7 @@
 //! The entries that a member has acknowledged to this leader.
 //!
-//! Openraft panics if a member lacks an entry that it had acknowledged, as after its disk was replaced by an old
-//! copy. That must end the other member, not the leader.
+//! Openraft would send lost entries again to any member. A member must first learn of its loss, from a heartbeat,
+//! and rejoin.
 
 use std::sync::Arc;
 
@@ -41,6 +41,14 @@ impl AcknowledgedLog {
     /// Allows the member to lack entries once.
     pub(crate) fn allow_revert(&self) {
         self.state.lock().may_revert = true;
+    }
+
+    /// Forgets the acknowledgements of a member that has rejoined, if `result` contradicts one up to `before`.
+    pub(crate) fn revert(&self, result: &StreamAppendResult, before: Option<LogId>) {
+        if matches!(result, Err(StreamAppendError::Conflict(conflict)) if Some(*conflict) <= before)
+        {
+            self.state.lock().last = None;
+        }
     }
 
     /// The last acknowledged entry.

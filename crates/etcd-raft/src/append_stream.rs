@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use bytes::Bytes;
 use etcd_budget::{Budget, Charge, Pool};
 use etcd_proto::raftpb::{Message, MessageType};
 use futures_util::future::{
@@ -47,6 +48,8 @@ pub(crate) struct AppendStream<S> {
 
 struct Calls {
     kind: MessageType,
+    /// The leader's history. Requests carry it until one has matched.
+    history: Bytes,
     connection: PeerConnection,
     acknowledged: AcknowledgedLog,
     budget: Budget,
@@ -73,7 +76,10 @@ impl Calls {
     }
 
     fn send(&mut self, request: &AppendEntriesRequest) {
-        let message = codec::append_to_wire(self.kind, request);
+        let mut message = codec::append_to_wire(self.kind, request);
+        if !self.is_matched {
+            message.context = self.history.clone();
+        }
         if request.entries.is_empty() && self.is_matched && self.connection.is_connected() {
             // If it is lost, the next heartbeat announces the commit.
             return self.connection.send_one_way(message);
@@ -92,12 +98,14 @@ impl<S: Stream<Item = AppendEntriesRequest> + Unpin> AppendStream<S> {
     pub(crate) fn new(
         requests: S,
         kind: MessageType,
+        history: Bytes,
         connection: PeerConnection,
         acknowledged: AcknowledgedLog,
         budget: Budget,
     ) -> AppendStream<S> {
         let in_flight = VecDeque::new();
-        let calls = Calls { kind, connection, acknowledged, budget, in_flight, is_matched: false };
+        let calls =
+            Calls { kind, history, connection, acknowledged, budget, in_flight, is_matched: false };
         AppendStream {
             requests: Some(requests),
             queue: ThriftyQueue::default(),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-const MIN_PAUSE: Duration = Duration::from_millis(100);
+pub(crate) const MIN_PAUSE: Duration = Duration::from_millis(100);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
 const MAX_SNAPSHOT_PAUSE: Duration = Duration::from_secs(30);
 

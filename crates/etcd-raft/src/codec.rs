@@ -17,6 +17,10 @@ const TRANSFER: &[u8] = b"CampaignTransfer";
 /// The context of pre-vote requests of a member that cannot reach the leader's process any more.
 const LEADER_FAILED: &[u8] = b"LeaderFailed";
 
+/// The context of a conflict of a member that catches up after it has lost data. The leader must forget what the
+/// member had acknowledged.
+pub(crate) const REVERTED: &[u8] = b"Reverted";
+
 /// A message with a vote and a position.
 fn message(kind: MessageType, vote: Option<&Vote>, position: Option<LogId>) -> Message {
     let position = Position::of(position);

@@ -15,7 +15,9 @@ use tokio::time::{Instant, sleep_until};
 use tonic::{Request, Status};
 
 use crate::PeerMetrics;
-use crate::backoff::pause_after;
+use crate::backoff::{MIN_PAUSE, pause_after};
+use crate::gate::Remote;
+use crate::handshake::Handshake;
 use crate::keep_alive::{Action, KeepAlive};
 use crate::message_counts::MessageCounts;
 use crate::message_stream::{Connector, MessageSink, MessageStream};
@@ -91,6 +93,7 @@ struct FailedAttempts {
 
 /// An open stream.
 struct OpenStream {
+    remote: Remote,
     stream: MessageStream,
     keep_alive: KeepAlive,
 }
@@ -174,7 +177,11 @@ impl ConnectionDriver {
         if let Some(opened) = self.options.reverse.opened_at(self.options.route.to.0) {
             failed.first = failed.first.max(opened);
         }
-        let pause = pause_after(failed.last.saturating_duration_since(failed.first));
+        let pause = match failed.error {
+            // The member's host is up. If the member starts without its data, it must hear from this one at once.
+            CallError::Refused(_) if self.options.handler.is_some() => MIN_PAUSE,
+            _ => pause_after(failed.last.saturating_duration_since(failed.first)),
+        };
         (failed.last.elapsed() < pause).then(|| failed.error.clone())
     }
 
@@ -188,7 +195,7 @@ impl ConnectionDriver {
 
     /// Fails the waiting calls after an attempt to connect has failed.
     fn refuse(&mut self, first: PeerCall, status: &Status) {
-        self.options.route.check_removed(status);
+        self.options.route.gate.record_refusal(status);
         let reason = Dialer::reason(status);
         self.log_error(&reason);
         let error = match Dialer::is_refused(status) {
@@ -209,12 +216,15 @@ impl ConnectionDriver {
         let ConnectionOptions { route, connector, response_timeout, .. } = &self.options;
         let (mut metadata, ..) = with_metadata(Request::new(()), route).into_parts();
         if self.options.handler.is_some() {
+            route.gate.check_may_follow()?;
             metadata.insert(header::REVERSE, "1".parse().expect("ASCII"));
         }
         let (mut urls, limit) = (route.urls.current().to_vec(), self.options.keep_alive_timeout);
         let first_url = self.failures.checked_rem(urls.len()).unwrap_or(0);
         urls.rotate_left(first_url);
         let (stream, metadata) = connector.open(&urls, metadata, limit).await?;
+        let remote = route.gate.meet(route.to, Handshake::read(&metadata))?;
+        self.check(&remote)?;
         if let Some(log) = &mut self.log {
             log.connected(route, stream.is_framed);
         }
@@ -229,12 +239,19 @@ impl ConnectionDriver {
             None => (*response_timeout, None),
         };
         let keep_alive = KeepAlive::new(response_timeout, ping_interval, stream.is_framed);
-        Ok(OpenStream { stream, keep_alive })
+        Ok(OpenStream { remote, stream, keep_alive })
+    }
+
+    /// Checks that the stream may stay open. A rejoining member has none for heartbeats, so it counts as down.
+    fn check(&self, remote: &Remote) -> Result<(), Status> {
+        let gate = &self.options.route.gate;
+        gate.check(remote)?;
+        if self.options.handler.is_some() { gate.check_may_follow() } else { Ok(()) }
     }
 
     /// Sends requests and receives responses until the stream ends. Returns the error that ended it.
     async fn exchange(&mut self, first: PeerCall, stream: OpenStream) -> String {
-        let OpenStream { stream, mut keep_alive } = stream;
+        let OpenStream { remote, stream, mut keep_alive } = stream;
         let MessageStream { outgoing, mut incoming, .. } = stream;
         let mut outbox = Outbox { outgoing, batch: self.next_batch(first), is_flushed: true };
         let mut counts = MessageCounts::default();
@@ -246,6 +263,9 @@ impl ConnectionDriver {
                 biased;
                 received = incoming.next() => match received {
                     Some(Ok(received)) => {
+                        if let Err(status) = self.check(&remote) {
+                            return status.message().to_owned();
+                        }
                         if let Err(lost) = counts.receive(&received) {
                             return lost.to_string();
                         }
@@ -257,7 +277,7 @@ impl ConnectionDriver {
                     }
                     None => return "the peer closed the stream".to_owned(),
                     Some(Err(status)) => {
-                        self.options.route.check_removed(&status);
+                        self.options.route.gate.record_refusal(&status);
                         return Dialer::reason(&status);
                     }
                 },
@@ -342,9 +362,20 @@ mod tests {
 
     use super::*;
     use crate::Metrics;
+    use crate::gate::Gate;
     use crate::peer_route::PeerUrls;
+    use crate::recovery::history::Origin;
+    use crate::recovery::member_status::MemberStatus;
+    use crate::status_record::StatusRecord;
+    use crate::tasks::Tasks;
 
     const HEARTBEAT: Duration = Duration::from_millis(100);
+
+    fn gate() -> Gate {
+        let stored = (StatusRecord::new(MemberStatus::Active, Origin::Bootstrap), [].into());
+        let (members, tasks) = (watch::channel(Arc::default()).1, Tasks::simulated(Arc::new(drop)));
+        Gate::new(MemberId(1), stored, members, Default::default(), tasks)
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_dead_member_is_dialed_rarely_and_at_each_url_until_it_opens_a_stream() {
@@ -358,7 +389,7 @@ mod tests {
                 to: MemberId(2),
                 urls: PeerUrls::new(&["0".to_owned(), "1".to_owned()]),
                 version: "",
-                removed: Default::default(),
+                gate: Arc::new(gate()),
             },
             connector: Connector {
                 framed: None,

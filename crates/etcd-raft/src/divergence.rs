@@ -1,9 +1,8 @@
 //! Finds and purges a log that diverges from the state.
 
 use etcd_storage::{Log, LogOperation};
-use tokio::sync::oneshot;
 
-use crate::log_records::{decode_entry, last_of, purge_operations, purged_of};
+use crate::log_records::{decode_entry, last_of, purge_operations, purged_of, write};
 use crate::openraft_types::LogId;
 use crate::{Error, Position};
 
@@ -22,13 +21,7 @@ pub(crate) async fn purge_if_diverged(log: &Log, applied: Position) -> Result<()
     tracing::warn!(%last, %applied, "the raft log diverges from the state; purging it");
     let mut operations = vec![LogOperation::TruncateFrom(log.indexes().start)];
     operations.extend(purge_operations(log_id));
-    let (done, written) = oneshot::channel();
-    let done = Box::new(move |result| {
-        // The caller may be gone.
-        let _ = done.send(result);
-    });
-    log.submit(operations, Some(done));
-    Ok(written.await.map_err(|_| Error::Stopped("the raft log closed".to_owned()))??)
+    write(log, operations).await
 }
 
 /// Whether an entry is in the log, or was purged from it.
@@ -63,10 +56,8 @@ mod tests {
         });
         let entries: Vec<_> = entries.collect();
         let records: Vec<Bytes> = entries.iter().map(encode_entry).collect();
-        let (done, written) = oneshot::channel();
         let append = LogOperation::Append { first_index: entries[0].log_id.index, records };
-        log.submit(vec![append], Some(Box::new(move |result| done.send(result).expect("awaited"))));
-        written.await.expect("an answer").expect("written");
+        write(log, vec![append]).await.expect("written");
     }
 
     #[tokio::test]

@@ -140,10 +140,8 @@ fn log_changes(member: MemberId, before: &Sample, after: &Sample) {
             Role::PreCandidate => log(format!("{member} became pre-candidate at term {term}")),
             Role::Candidate => log(format!("{member} became candidate at term {term}")),
             Role::Leader => log(format!("{member} became leader at term {term}")),
-            Role::IsolatedLeader => tracing::warn!(
-                logger = "raft",
-                "{member} stepped down to follower since quorum is not active"
-            ),
+            // It logs when it steps down.
+            Role::IsolatedLeader => {}
         }
     }
     if let Some(candidate) = after.vote.filter(|_| is_new_term) {

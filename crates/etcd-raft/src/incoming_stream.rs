@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_membership::MemberId;
 use etcd_proto::raftpb::{Message, MessageBatch, MessageType};
 use futures_util::SinkExt as _;
 use futures_util::future::{BoxFuture, FutureExt as _};
@@ -13,6 +12,7 @@ use tokio::task::unconstrained;
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
+use crate::gate::Remote;
 use crate::message_counts::MessageCounts;
 use crate::message_handler::MessageHandler;
 use crate::message_stream::MessageStream;
@@ -38,7 +38,7 @@ enum Handled {
 /// The stream, with the requests that are handled.
 pub(crate) struct IncomingStream<M: StateMachine> {
     handler: Arc<MessageHandler<M>>,
-    from: MemberId,
+    from: Remote,
     metrics: Arc<PeerMetrics>,
     stream: MessageStream,
     /// The next batch.
@@ -61,7 +61,7 @@ struct Closed;
 impl<M: StateMachine> IncomingStream<M> {
     pub(crate) fn new(
         handler: Arc<MessageHandler<M>>,
-        from: MemberId,
+        from: Remote,
         metrics: Arc<PeerMetrics>,
         stream: MessageStream,
         reverse: Option<ReverseReceiver>,
@@ -132,7 +132,7 @@ impl<M: StateMachine> IncomingStream<M> {
 
     /// Begins to handle requests, or holds them while there is no disk space.
     async fn receive(&mut self, batch: MessageBatch) -> Result<(), Closed> {
-        if let Err(status) = self.handler.check_removed(self.from) {
+        if let Err(status) = self.handler.peers.gate().check_incoming(&self.from) {
             return self.close(status).await;
         }
         if let Err(lost) = self.counts.receive(&batch) {
@@ -188,7 +188,7 @@ impl<M: StateMachine> IncomingStream<M> {
         if let Err(stuck) = self.reverse_pending.check_abandoned(self.last_sent) {
             return self.close(Status::unavailable(stuck.to_string())).await;
         }
-        (call.request.from, call.request.to) = (self.handler.member.0, self.from.0);
+        (call.request.from, call.request.to) = (self.handler.member.0, self.from.id.0);
         self.unsent.push(self.reverse_pending.insert(call).0);
         self.flush().await
     }

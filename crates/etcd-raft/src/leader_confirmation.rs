@@ -79,7 +79,8 @@ async fn send_heartbeats<M: StateMachine>(
     let mut responses = FuturesUnordered::new();
     for voter in membership.voter_ids().filter(|voter| *voter != own) {
         let urls = &membership.get_node(&voter)?.peer_urls;
-        let request = codec::append_to_wire(MessageType::MsgHeartbeat, &heartbeat);
+        let mut request = codec::append_to_wire(MessageType::MsgHeartbeat, &heartbeat);
+        request.context = peers.gate().lead();
         let response = peers.connection(voter, urls, Purpose::Control).call(request);
         responses.push(async move {
             codec::append_result_from_wire(&response.await.ok()?).is_ok().then_some(voter)

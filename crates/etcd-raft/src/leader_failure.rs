@@ -88,7 +88,10 @@ impl<M: StateMachine> LeaderFailure<M> {
         let Ok((vote, last)) = self.raft.with_raft_state(vote_and_last_log_id).await else {
             return;
         };
-        if vote.leader_id.voted_for != leader || !vote.committed {
+        if vote.leader_id.voted_for != leader
+            || !vote.committed
+            || !self.peers.gate().status().may_campaign()
+        {
             return;
         }
         let request = VoteRequest::new(Vote::new(vote.leader_id.term + 1, self.member), last);

@@ -7,11 +7,13 @@
 //!
 //! For data of a member that does not run: [`force_new_cluster`] removes all other members, [`LogImport`] fills a new
 //! log with the entries of another server, and [`replay`] applies the rest of a log to a copy of the state.
+//! [`mark_rejoining`] and [`mark_restored`] prepare the log of a member that has lost its data, or was restored.
 //!
 //! Never in this crate: the meaning of a command. Never in its interface: openraft's types.
 
 mod openraft_types;
 mod position;
+mod recovery;
 mod membership;
 mod error;
 mod metrics;
@@ -28,6 +30,9 @@ mod log_records;
 mod log_store;
 mod identity;
 mod hard_state;
+mod status_record;
+mod handshake;
+mod gate;
 mod log_import;
 mod divergence;
 mod force_new_cluster;
@@ -58,6 +63,7 @@ mod openraft_metrics;
 mod timing;
 mod disk_space;
 mod network;
+mod check_quorum;
 mod leader_liveness;
 mod leader;
 mod leader_loss;
@@ -75,6 +81,9 @@ mod leader_confirmation;
 mod read_index;
 mod member_change_codec;
 mod reconfiguration;
+mod report;
+mod rejoin;
+mod status_monitor;
 mod channels;
 mod message_handler;
 mod incoming_stream;
@@ -103,4 +112,5 @@ pub use raft::{Options, Progress, Raft, check_state};
 pub use replay::replay;
 pub use state_machine::{StateMachine, StateMachineError};
 pub use status::Status;
+pub use status_record::{mark_rejoining, mark_restored};
 pub use tasks::BlockingExecutor;

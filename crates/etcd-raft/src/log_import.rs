@@ -5,7 +5,7 @@ use etcd_proto::raftpb::{self, ProposalBatch};
 use etcd_storage::{Log, LogOperation};
 use prost::Message as _;
 
-use crate::log_records::{committed_operation, encode_entry, purge_operations, vote_operation};
+use crate::log_records::{committed_operation, encode_entry, purge_operations, vote_operations};
 use crate::openraft_types::{Commands, LogId, RaftEntry, RaftPayload, Vote};
 use crate::{Entry, Error, HardState, Identity, Payload, Position};
 
@@ -68,8 +68,9 @@ impl<'l> LogImport<'l> {
         self.write()?;
         let HardState { term, vote, commit } = state;
         let commit: Option<LogId> = commit.min(self.last).log_id();
-        let vote = vote_operation(&Vote::new(term, vote.0));
-        Ok(self.log.write(vec![vote, committed_operation(commit)])?)
+        let mut operations = vote_operations(&Vote::new(term, vote.0));
+        operations.push(committed_operation(commit));
+        Ok(self.log.write(operations)?)
     }
 
     fn write(&mut self) -> Result<(), Error> {

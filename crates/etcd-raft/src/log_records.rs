@@ -6,6 +6,7 @@ use bytes::Bytes;
 use etcd_proto::raftpb::{self, EntryType, MembershipRecord};
 use etcd_storage::{Log, LogOperation};
 use prost::Message as _;
+use tokio::sync::oneshot;
 
 use crate::openraft_types::{
     Commands, LogId, Membership as OpenraftMembership, RaftEntry, RaftPayload, Vote,
@@ -17,6 +18,8 @@ pub(crate) const MESSAGE_BYTES: usize = 1 << 20;
 /// The most entries that are read at once.
 pub(crate) const READ_ENTRIES: u64 = 64;
 pub(crate) const VOTE: &str = "vote";
+/// A copy of the vote, which releases up to 0.1.1 do not update.
+pub(crate) const VOTE_COPY: &str = "vote-copy";
 const PURGED: &str = "purged";
 pub(crate) const COMMITTED: &str = "committed";
 
@@ -80,15 +83,32 @@ pub(crate) fn purge_operations(log_id: LogId) -> [LogOperation; 2] {
     [LogOperation::Mark { name: PURGED, value }, LogOperation::PurgeThrough(log_id.index)]
 }
 
-/// The operation that saves the vote.
-pub(crate) fn vote_operation(vote: &Vote) -> LogOperation {
-    LogOperation::Mark { name: VOTE, value: Bytes::from(encode_vote(vote)) }
+/// The operations that save the vote.
+pub(crate) fn vote_operations(vote: &Vote) -> Vec<LogOperation> {
+    let value = Bytes::from(encode_vote(vote));
+    [VOTE, VOTE_COPY].map(|name| LogOperation::Mark { name, value: value.clone() }).into()
 }
 
 /// The operation that saves the last committed entry.
 pub(crate) fn committed_operation(committed: Option<LogId>) -> LogOperation {
     let value = Bytes::copy_from_slice(&Position::of(committed).to_bytes());
     LogOperation::Mark { name: COMMITTED, value }
+}
+
+/// The operation that appends a membership.
+pub(crate) fn membership_operation(membership: &Membership) -> LogOperation {
+    let log_id = membership.position.log_id().expect("an entry has an index");
+    let payload = RaftPayload::Membership(membership.to_openraft());
+    let records = vec![encode_entry(&RaftEntry { log_id, payload })];
+    LogOperation::Append { first_index: log_id.index, records }
+}
+
+/// Writes operations together, and waits until they are synced.
+pub(crate) async fn write(log: &Log, operations: Vec<LogOperation>) -> Result<(), Error> {
+    let (done, written) = oneshot::channel();
+    // The caller may be gone.
+    log.submit(operations, Some(Box::new(move |result| drop(done.send(result)))));
+    Ok(written.await.map_err(|_| Error::Stopped("the raft log closed".to_owned()))??)
 }
 
 /// The last entry and the last membership of a log that is not in use.

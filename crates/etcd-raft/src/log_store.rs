@@ -17,7 +17,7 @@ use tokio::sync::{Notify, oneshot};
 use crate::first_error::FirstError;
 use crate::log_records::{
     COMMITTED, MESSAGE_BYTES, READ_ENTRIES, VOTE, committed_operation, decode_entry, decode_vote,
-    encode_entry, last_of, path, purge_operations, purged_of, vote_operation,
+    encode_entry, last_of, path, purge_operations, purged_of, vote_operations,
 };
 use crate::openraft_types::{Commands, LogId, RaftEntry, RaftPayload, TypeConfig, Vote};
 use crate::retention_pins::RetentionPins;
@@ -41,12 +41,25 @@ pub(crate) struct LogStore {
 }
 
 /// Access to a log that does not keep it open. Cheap to clone.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct LogView {
     shared: Weak<Shared>,
 }
 
 impl LogView {
+    /// Has an operation written and synced after all earlier ones, and returns at once.
+    pub(crate) fn submit(&self, operation: LogOperation) {
+        if let Some(shared) = self.shared.upgrade() {
+            // After a failed write all later ones fail, which stops the member.
+            drop(LogStore { shared }.submit_synced(vec![operation]));
+        }
+    }
+
+    /// The last entry that was submitted.
+    pub(crate) fn last(&self) -> Position {
+        Position::of(self.shared.upgrade().and_then(|shared| shared.tail.lock().last))
+    }
+
     /// How long the current write has taken; zero if there is none, or the log is closed.
     pub(crate) fn writing_for(&self) -> Duration {
         self.shared.upgrade().map_or(Duration::ZERO, |shared| shared.log.writing_for())
@@ -156,12 +169,6 @@ impl LogStore {
         LogView { shared: Arc::downgrade(&self.shared) }
     }
 
-    /// Whether it never had an entry or a vote.
-    pub(crate) fn is_new(&self) -> bool {
-        let tail = self.shared.tail.lock();
-        tail.last.is_none() && tail.vote.is_none()
-    }
-
     /// The last purged entry.
     pub(crate) fn purged(&self) -> Position {
         Position::of(self.shared.tail.lock().purged)
@@ -242,14 +249,14 @@ impl LogStore {
         read.ok()?.ok().filter(|_| removals(&self.shared.tail.lock()) == before)
     }
 
-    fn submit_synced(&self, operation: LogOperation) -> oneshot::Receiver<io::Result<()>> {
+    fn submit_synced(&self, operations: Vec<LogOperation>) -> oneshot::Receiver<io::Result<()>> {
         let (done, result) = oneshot::channel();
         let first_error = self.shared.first_error.clone();
         let done = Box::new(move |written: Result<(), etcd_storage::Error>| {
             // The caller is gone if raft is stopping.
             let _ = done.send(written.map_err(|error| first_error.record(error)));
         });
-        self.shared.log.submit(vec![operation], Some(done));
+        self.shared.log.submit(operations, Some(done));
         result
     }
 }
@@ -301,6 +308,10 @@ impl RaftLogReader<TypeConfig> for LogStore {
         if let Some(entries) = self.read_from_disk(start..end).await {
             return Ok(entries);
         }
+        // Openraft purges without regard to a stream that it has just closed. An error would stop the member.
+        if start < self.purged().index {
+            return Ok(Vec::new());
+        }
         self.read(start..end, MESSAGE_BYTES)
     }
 }
@@ -318,7 +329,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        let written = self.submit_synced(vote_operation(vote));
+        let written = self.submit_synced(vote_operations(vote));
         written.await.map_err(|_| io::Error::other("the log closed"))??;
         self.shared.tail.lock().vote = Some(*vote);
         Ok(())

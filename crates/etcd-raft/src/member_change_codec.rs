@@ -10,8 +10,11 @@ use prost::Message as _;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ChangeRequest {
     Change(Change),
-    /// Lets a member that has lost its data start again with its id.
+    /// Takes the vote of a member that has lost its data and does not run.
     Rejoin(MemberId),
+    /// Commits an entry without a member that has lost data. A leader of release 0.1.1 reads it as `Rejoin`, which
+    /// does that, too.
+    Fence(MemberId),
 }
 
 /// The leader's response.
@@ -48,6 +51,9 @@ pub(crate) fn request_to_wire(request: &ChangeRequest) -> Bytes {
     let (kind, record) = match request {
         ChangeRequest::Change(change) => change_record(change),
         ChangeRequest::Rejoin(id) => (REJOIN, MemberRecord { id: id.0, ..MemberRecord::default() }),
+        ChangeRequest::Fence(id) => {
+            (REJOIN, MemberRecord { id: id.0, awaits_vote: true, ..MemberRecord::default() })
+        }
     };
     MemberChange { kind, member: Some(record) }.encode_to_vec().into()
 }
@@ -73,10 +79,14 @@ fn change_record(change: &Change) -> (i32, MemberRecord) {
 /// The reverse of [`request_to_wire`].
 pub(crate) fn request_from_wire(context: &[u8]) -> Option<ChangeRequest> {
     let MemberChange { kind, member } = MemberChange::decode(context).ok()?;
-    let MemberRecord { id, peer_urls, is_learner, .. } = member?;
+    let MemberRecord { id, peer_urls, is_learner, awaits_vote } = member?;
     let id = MemberId(id);
     if kind == REJOIN {
-        return Some(ChangeRequest::Rejoin(id));
+        return Some(if awaits_vote {
+            ChangeRequest::Fence(id)
+        } else {
+            ChangeRequest::Rejoin(id)
+        });
     }
     Some(ChangeRequest::Change(match Kind::try_from(kind).ok()? {
         Kind::Add => Change::Add(Member { is_learner, ..Member::unstarted(id, peer_urls) }),
@@ -132,8 +142,10 @@ mod tests {
             Change::UpdatePeerUrls(id, urls),
             Change::Promote(id),
         ];
-        for request in
-            changes.map(ChangeRequest::Change).into_iter().chain([ChangeRequest::Rejoin(id)])
+        for request in changes
+            .map(ChangeRequest::Change)
+            .into_iter()
+            .chain([ChangeRequest::Rejoin(id), ChangeRequest::Fence(id)])
         {
             assert_eq!(request_from_wire(&request_to_wire(&request)), Some(request));
         }

@@ -1,15 +1,14 @@
 //! Handles the messages of other members.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_budget::Pool;
-use etcd_membership::{MemberId, Members};
+use etcd_membership::MemberId;
 use etcd_proto::raftpb::{Entry, Message, MessageType, ProposalBatch};
-use openraft::raft::{StreamAppendError, TransferLeaderRequest};
+use openraft::raft::{StreamAppendError, TransferLeaderRequest, VoteResponse};
 use prost::Message as _;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{Semaphore, oneshot, watch};
 use tonic::Status;
 
 use crate::channels::Channels;
@@ -17,11 +16,14 @@ use crate::leader_confirmation::confirm_leader;
 use crate::leader_liveness::LeaderLiveness;
 use crate::log_store::LogView;
 use crate::network::Peers;
+use crate::openraft_metrics::ServerMetrics;
 use crate::openraft_types::{
     AppendEntriesRequest, LogId, RaftState, StreamAppendResult, Vote, vote_and_last_log_id,
 };
-use crate::peer_route::removed_status;
 use crate::proposer::{ForwardResult, NO_DISK_SPACE, Submission};
+use crate::recovery::member_status::{Event, MemberStatus};
+use crate::report::{self, ReportResponse};
+use crate::snapshot::Snapshot;
 use crate::state_machine_adapter::OpenRaft;
 use crate::tasks::Tasks;
 use crate::{DiskSpace, Position, StateMachine, codec, reconfiguration};
@@ -31,23 +33,18 @@ pub(crate) struct MessageHandler<M: StateMachine> {
     pub(crate) member: MemberId,
     pub(crate) raft: OpenRaft<M>,
     pub(crate) channels: Channels,
-    /// The members as applied here.
-    pub(crate) members: watch::Receiver<Arc<Members>>,
+    pub(crate) applied: watch::Receiver<Position>,
+    pub(crate) servers: ServerMetrics,
     pub(crate) liveness: LeaderLiveness,
     pub(crate) peers: Peers,
     pub(crate) heartbeat_interval: Duration,
-    /// Whether the log had entries when this member started.
-    pub(crate) had_log: bool,
+    /// One permit, which is held while a snapshot is installed.
+    pub(crate) installing: Semaphore,
     pub(crate) log: LogView,
     pub(crate) tasks: Tasks,
 }
 
 impl<M: StateMachine> MessageHandler<M> {
-    /// Refuses members that were removed from the cluster.
-    pub(crate) fn check_removed(&self, member: MemberId) -> Result<(), Status> {
-        if self.members.borrow().is_removed(member) { Err(removed_status()) } else { Ok(()) }
-    }
-
     /// Whether a request has entries, and the disk is too full for them.
     pub(crate) fn lacks_space_for(&self, request: &Message) -> bool {
         request.r#type == MessageType::MsgApp as i32
@@ -61,8 +58,14 @@ impl<M: StateMachine> MessageHandler<M> {
         let kind = MessageType::try_from(message.r#type).unwrap_or(MessageType::MsgHup);
         // Large futures are boxed, so that they do not enlarge that of every append.
         let response = match kind {
-            MessageType::MsgApp => self.append(append_request(message)?).await?,
+            MessageType::MsgApp => self.append(message).await?,
             MessageType::MsgHeartbeat => Box::pin(self.heartbeat(message)).await?,
+            MessageType::MsgPreVote if report::is_request(&message) => {
+                Box::pin(self.report()).await?
+            }
+            MessageType::MsgVote | MessageType::MsgPreVote if !self.may_vote(&message) => {
+                Box::pin(self.refuse_vote(kind)).await?
+            }
             MessageType::MsgVote => {
                 let response =
                     Box::pin(self.raft.vote(codec::vote_request_from_wire(&message))).await;
@@ -85,6 +88,26 @@ impl<M: StateMachine> MessageHandler<M> {
             _ => return Err(Status::unimplemented(format!("message type {kind:?}"))),
         };
         Ok(Message { sequence, to: from, from: self.member.0, ..response })
+    }
+
+    async fn report(&self) -> Result<Message, Status> {
+        let response = ReportResponse::own(&self.raft, self.peers.gate()).await;
+        Ok(response.ok_or_else(|| stopped("the member is stopping"))?.to_wire())
+    }
+
+    fn may_vote(&self, request: &Message) -> bool {
+        let last = Position::of(codec::vote_request_from_wire(request).last_log_id);
+        self.peers.gate().status().may_vote_for(last)
+    }
+
+    async fn refuse_vote(&self, request: MessageType) -> Result<Message, Status> {
+        let (vote, last) =
+            self.raft.with_raft_state(vote_and_last_log_id).await.map_err(stopped)?;
+        let kind = match request {
+            MessageType::MsgVote => MessageType::MsgVoteResp,
+            _ => MessageType::MsgPreVoteResp,
+        };
+        Ok(codec::vote_response_to_wire(kind, &VoteResponse::new(vote, last, false)))
     }
 
     /// If the candidate reports that the leader has failed, and this member agrees, the leader's lease ends: else
@@ -113,18 +136,52 @@ impl<M: StateMachine> MessageHandler<M> {
         last.is_some_and(|last| last.elapsed() > self.heartbeat_interval * 3 / 2)
     }
 
-    async fn append(&self, request: AppendEntriesRequest) -> Result<Message, Status> {
+    /// The leader sends its history until a request of its stream has matched this member's log.
+    async fn append(&self, message: Message) -> Result<Message, Status> {
+        let gate = self.peers.gate();
+        let has_history = !message.context.is_empty();
+        if has_history {
+            gate.follow_encoded(&message.context)?;
+        } else if gate.status() == MemberStatus::Joining || !gate.status().may_follow() {
+            return Err(Status::unavailable("the member does not follow this leader yet"));
+        }
+        let request = append_request(message)?;
+        let applied = *self.applied.borrow();
+        let ids = request.entries.iter().map(|entry| entry.log_id);
+        let overlap = Position::of(
+            ids.take_while(|id| id.index < applied.index).last().or(request.prev_log_id),
+        );
+        if has_history || overlap.term > applied.term {
+            self.check_divergence(&request.vote, overlap)?;
+        }
+        if self.installing.available_permits() == 0 {
+            return Err(Status::unavailable("the member installs a snapshot"));
+        }
         self.log.set_leader_commit(request.leader_commit);
         let result = self.append_request(request).await?;
-        Ok(codec::append_result_to_wire(MessageType::MsgAppResp, &result))
+        Ok(self.append_response(MessageType::MsgAppResp, &result, Bytes::new()))
+    }
+
+    fn append_response(
+        &self,
+        kind: MessageType,
+        result: &StreamAppendResult,
+        context: Bytes,
+    ) -> Message {
+        let is_reverted = matches!(result, Err(StreamAppendError::Conflict(_)))
+            && matches!(self.peers.gate().status(), MemberStatus::CatchingUp { .. });
+        let context = if is_reverted { Bytes::from_static(codec::REVERTED) } else { context };
+        Message { context, ..codec::append_result_to_wire(kind, result) }
     }
 
     /// Openraft responds when all earlier entries are synced. A heartbeat, and with it every read index, only asks
     /// whether this member follows the leader, which needs no disk.
     async fn heartbeat(&self, message: Message) -> Result<Message, Status> {
+        self.peers.gate().follow_encoded(&message.context)?;
+        let is_earlier_release = message.context.is_empty();
         let request = append_request(message)?;
-        let (vote, previous, committed) =
-            (request.vote, request.prev_log_id, request.leader_commit);
+        let (vote, previous) = (request.vote, request.prev_log_id);
+        self.check_divergence(&vote, Position::of(request.leader_commit))?;
         let follows = async {
             let (sender, follows) = oneshot::channel();
             let check = move |state: &RaftState| {
@@ -145,28 +202,61 @@ impl<M: StateMachine> MessageHandler<M> {
                 Ok(previous)
             }
         };
+        // The previous entry of a heartbeat is the last one that this member has acknowledged.
         if matches!(result, Err(StreamAppendError::Conflict(_))) {
-            self.check_lost_entries(previous.min(committed)).await?;
+            let (gate, entry) = (self.peers.gate(), Position::of(previous));
+            // Only the leader's history would show that this log is an older copy of the leader's.
+            if is_earlier_release
+                && gate.status() == MemberStatus::Active
+                && self.log.last().index > 0
+            {
+                return Err(gate.report_damage(self.out_of_range(entry)));
+            }
+            gate.observe(Event::LostEntry { leader: vote.leader_id.voted_for, entry });
+            gate.check_may_follow()
+                .inspect_err(|_| tracing::warn!("{}", self.out_of_range(entry)))?;
         }
-        let response = codec::append_result_to_wire(MessageType::MsgHeartbeatResp, &result);
-        Ok(Message { context: self.peers.disk_spaces().to_wire(), ..response })
+        let disk_spaces = self.peers.disk_spaces().to_wire();
+        Ok(self.append_response(MessageType::MsgHeartbeatResp, &result, disk_spaces))
     }
 
-    /// Fails this member if its log ends before `acknowledged`: a committed entry that it has acknowledged to this
-    /// leader. A member that is added, or added again, starts with an empty log, and may end before that.
-    async fn check_lost_entries(&self, acknowledged: Option<LogId>) -> Result<(), Status> {
-        let last = self.raft.with_raft_state(|state: &RaftState| state.log_ids.last().copied());
-        let last = Position::of(last.await.map_err(stopped)?).index;
-        let acknowledged = Position::of(acknowledged).index;
-        if self.had_log && last < acknowledged {
-            self.tasks.report_damage(format!(
-                "tocommit({acknowledged}) is out of range [lastIndex({last})]: the raft log has lost entries that \
-                 this member had acknowledged, as if its disk had been replaced by an old copy; start it again, and \
-                 it recovers its data from the other members"
-            ));
-            return Err(Status::data_loss("this member has lost entries that it had acknowledged"));
+    fn out_of_range(&self, acknowledged: Position) -> String {
+        format!(
+            "tocommit({}) is out of range [lastIndex({})]: the raft log has lost entries that this member had \
+             acknowledged, as if its disk had been replaced by an old copy",
+            acknowledged.index,
+            self.log.last().index
+        )
+    }
+
+    /// Fails this member if `entry`, which is in the log of the leader with `vote`, shows that the two have committed
+    /// different entries. Openraft takes any entry below its commit index for its own.
+    fn check_divergence(&self, vote: &Vote, entry: Position) -> Result<(), Status> {
+        let (gate, applied) = (self.peers.gate(), *self.applied.borrow());
+        let (term, only_voter_since) = self.servers.with(|metrics| {
+            let membership = &metrics.membership_config;
+            let since = Position::of(*membership.log_id());
+            let is_only_voter = since <= applied && membership.voter_ids().eq([metrics.id]);
+            (
+                metrics.vote.leader_id.term,
+                (is_only_voter && metrics.vote != *vote).then_some(since.term),
+            )
+        });
+        // A leader has all entries that were committed in earlier terms.
+        let is_replaced = vote.leader_id.term >= term
+            && entry.term > applied.term
+            && entry.index <= applied.index;
+        // No other member can be elected, and append entries, without the only voter.
+        let is_bypassed = only_voter_since.is_some_and(|since| vote.leader_id.term > since)
+            && entry.index > self.log.last().index
+            && gate.status() == MemberStatus::Active;
+        if !is_replaced && !is_bypassed {
+            return Ok(());
         }
-        Ok(())
+        Err(gate.report_damage(format!(
+            "this member has applied entry {applied}, which does not fit entry {entry} of the leader {}: one of \
+             them has run on an old copy of its data",
+MemberId(vote.leader_id.voted_for))))
     }
 
     async fn append_request(
@@ -184,16 +274,42 @@ impl<M: StateMachine> MessageHandler<M> {
         Ok(result)
     }
 
+    /// Installs a snapshot, and returns this member's vote.
+    ///
+    /// A snapshot may come late, or twice. Openraft would acknowledge it before the entries that it covers are synced,
+    /// and could apply entries before it. So no append runs beside it, and all earlier ones are synced first.
+    pub(crate) async fn install(&self, vote: Vote, snapshot: Snapshot) -> Result<Vote, Status> {
+        let last = snapshot.meta.last_log_id;
+        self.check_divergence(&vote, Position::of(last))?;
+        let _permit = self.installing.acquire().await.map_err(stopped)?;
+        let sync = AppendEntriesRequest {
+            vote,
+            prev_log_id: None,
+            entries: Vec::new(),
+            leader_commit: None,
+        };
+        if let Err(StreamAppendError::HigherVote(higher)) = self.append_request(sync).await? {
+            return Ok(higher);
+        }
+        if self.raft.with_raft_state(move |state| has(state, last)).await.map_err(stopped)? {
+            return Ok(vote);
+        }
+        Ok(self.raft.install_full_snapshot(vote, snapshot).await.map_err(stopped)?.vote)
+    }
+
     /// Notes a message of the leader of this vote.
-    pub(crate) fn record_leader(&self, vote: &Vote) {
+    fn record_leader(&self, vote: &Vote) {
         self.liveness.heartbeat(vote.leader_id.voted_for, vote.leader_id.term);
     }
 
     async fn transfer(&self, message: &Message) -> Result<Message, Status> {
         let request = codec::transfer_from_wire(message);
-        let response = self.raft.handle_transfer_leader(request).await.map_err(stopped)?;
+        let is_unfit =
+            *request.to_node_id() == self.member.0 && !self.peers.gate().status().may_campaign();
+        let reject =
+            is_unfit || self.raft.handle_transfer_leader(request).await.map_err(stopped)?.is_err();
         let kind = MessageType::MsgTimeoutNow.into();
-        Ok(Message { r#type: kind, reject: response.is_err(), ..Message::default() })
+        Ok(Message { r#type: kind, reject, ..Message::default() })
     }
 
     async fn read_index(&self) -> Message {

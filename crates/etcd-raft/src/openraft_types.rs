@@ -1,5 +1,6 @@
 //! Openraft's types with the parameters of this crate.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use bytes::Bytes;
@@ -48,6 +49,11 @@ pub(crate) type MetricsReceiver<T> = openraft::alias::WatchReceiverOf<TypeConfig
 /// What a vote request needs of a member's state.
 pub(crate) fn vote_and_last_log_id(state: &RaftState) -> (Vote, Option<LogId>) {
     (*state.vote_ref(), state.log_ids.last().copied())
+}
+
+/// The peer URLs by member.
+pub(crate) fn addresses(membership: &StoredMembership) -> BTreeMap<u64, Vec<String>> {
+    membership.nodes().map(|(id, node)| (*id, node.peer_urls.clone())).collect()
 }
 
 impl fmt::Debug for Commands {

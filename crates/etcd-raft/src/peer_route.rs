@@ -5,9 +5,10 @@ use std::sync::Arc;
 use etcd_membership::{ClusterId, MemberId};
 use etcd_proto::raftpb::peer_client::PeerClient;
 use parking_lot::RwLock;
-use tokio_util::sync::CancellationToken;
+use tonic::Request;
 use tonic::transport::Channel;
-use tonic::{Code, Request, Status};
+
+use crate::gate::Gate;
 
 /// Makes a channel to the peer URLs of a member, or returns why it cannot. Every connection gets a new one, so a
 /// broken one is never reused.
@@ -17,32 +18,14 @@ pub type Connect = Arc<dyn Fn(&[String]) -> Result<Channel, String> + Send + Syn
 pub(crate) const MAX_MESSAGE_BYTES: usize = 1 << 30;
 
 /// The two ends of a connection. Both check them when a stream is opened.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(crate) struct Route {
     pub(crate) cluster: ClusterId,
     pub(crate) from: MemberId,
     pub(crate) to: MemberId,
     pub(crate) urls: PeerUrls,
     pub(crate) version: &'static str,
-    /// Cancelled when another member reports that this one was removed from the cluster.
-    pub(crate) removed: CancellationToken,
-}
-
-impl Route {
-    /// Checks whether a call failed because this member was removed.
-    pub(crate) fn check_removed(&self, status: &Status) {
-        if status.code() == Code::PermissionDenied && status.message() == REMOVED {
-            self.removed.cancel();
-        }
-    }
-}
-
-/// The message for removed members, as in etcd.
-const REMOVED: &str = "cannot process message from removed member";
-
-/// The status for requests of removed members.
-pub(crate) fn removed_status() -> Status {
-    Status::permission_denied(REMOVED)
+    pub(crate) gate: Arc<Gate>,
 }
 
 /// The peer URLs of a member. They may change: every attempt to connect reads them. Clones share them.
@@ -98,5 +81,6 @@ pub(crate) fn with_metadata<T>(mut request: Request<T>, route: &Route) -> Reques
     insert(header::FROM, route.from.to_string());
     insert(header::TO, route.to.to_string());
     insert(header::VERSION, route.version.to_owned());
+    route.gate.handshake(route.to).write(metadata);
     request
 }

@@ -17,10 +17,12 @@ use parking_lot::RwLock;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
-use tonic::{Extensions, Request, Response, Status, Streaming};
+use tonic::{Code, Extensions, Request, Response, Status, Streaming};
 
 use crate::connection_driver::RequestHandler;
 use crate::framing::UPGRADE;
+use crate::gate::Remote;
+use crate::handshake::Handshake;
 use crate::incoming_stream::IncomingStream;
 use crate::message_handler::MessageHandler;
 use crate::message_stream::MessageStream;
@@ -78,17 +80,14 @@ impl<M: StateMachine> PeerService<M> {
             let request =
                 Request::from_parts(MetadataMap::from_headers(headers), Extensions::new(), ());
             // A refused member tries gRPC next, where the reason is logged and returned.
-            if !shared.accepts(&request) {
-                return None;
-            }
-            let (from, accepts_requests) = (sender(&request), accepts_requests(&request));
+            let (from, accepts_requests) = (shared.accept(&request)?, accepts_requests(&request));
             let serving = shared.clone();
             shared.handler.tasks.spawn_connection(async move {
                 if let Some(connection) = connection.await {
                     serving.serve(from, accepts_requests, MessageStream::framed(connection)).await;
                 }
             });
-            Some(shared.stream_metadata().into_headers())
+            Some(shared.stream_metadata(from.id).into_headers())
         })
     }
 
@@ -99,7 +98,8 @@ impl<M: StateMachine> PeerService<M> {
             let shared = service.shared();
             async move {
                 let handler = &shared.ok()?.handler;
-                handler.check_removed(MemberId(request.from)).ok()?;
+                let from = Remote { id: MemberId(request.from), record: None };
+                handler.peers.gate().check_incoming(&from).ok()?;
                 // The leader sends the entries again when its call has timed out.
                 if handler.lacks_space_for(&request) {
                     return None;
@@ -131,32 +131,41 @@ impl<M: StateMachine> Shared<M> {
     /// Handles the messages of a stream until it ends.
     fn serve(
         &self,
-        from: MemberId,
+        from: Remote,
         accepts_requests: bool,
         stream: MessageStream,
     ) -> impl Future<Output = ()> + Send + use<M> {
-        let reverse = accepts_requests.then(|| self.reverse.register(from.0));
-        IncomingStream::new(self.handler.clone(), from, self.metrics.peer(from), stream, reverse)
+        let reverse = accepts_requests.then(|| self.reverse.register(from.id.0));
+        IncomingStream::new(self.handler.clone(), from, self.metrics.peer(from.id), stream, reverse)
             .run(self.keep_alive_interval)
     }
 
     /// The metadata with which a stream is accepted.
-    fn stream_metadata(&self) -> MetadataMap {
+    fn stream_metadata(&self, peer: MemberId) -> MetadataMap {
         let mut metadata = MetadataMap::new();
         metadata.insert(header::KEEP_ALIVE, (self.keep_alive_interval.as_millis() as u64).into());
+        self.handler.peers.gate().handshake(peer).write(&mut metadata);
         metadata
     }
 
     /// As [`Shared::check_metadata`], without a reason or a log line.
-    fn accepts<T>(&self, request: &Request<T>) -> bool {
+    fn accept<T>(&self, request: &Request<T>) -> Option<Remote> {
         let has = |name, value: String| request.metadata().get(name).is_some_and(|it| *it == value);
-        has(header::CLUSTER, self.cluster.to_string())
-            && has(header::TO, self.handler.member.to_string())
-            && self.handler.check_removed(sender(request)).is_ok()
+        let is_addressed = has(header::CLUSTER, self.cluster.to_string())
+            && has(header::TO, self.handler.member.to_string());
+        is_addressed.then(|| self.pass_gate(request).ok())?
+    }
+
+    fn pass_gate<T>(&self, request: &Request<T>) -> Result<Remote, Status> {
+        let (gate, id) = (self.handler.peers.gate(), sender(request));
+        let handshake = Handshake::read(request.metadata());
+        gate.check_removed(&Remote { id, record: handshake.as_ref().map(|it| it.record) })?;
+        let remote = gate.meet(id, handshake)?;
+        gate.check_incoming(&remote).map(|()| remote)
     }
 
     /// Refuses streams of other clusters, and those for other members.
-    fn check_metadata<T>(&self, request: &Request<T>) -> Result<(), Status> {
+    fn check_metadata<T>(&self, request: &Request<T>) -> Result<Remote, Status> {
         let text = |name| {
             let value = request.metadata().get(name).and_then(|value| value.to_str().ok());
             value.unwrap_or_default().to_owned()
@@ -182,7 +191,11 @@ impl<M: StateMachine> Shared<M> {
             let message = format!("member ID mismatch: this is {}, not {to}", self.handler.member);
             return Err(Status::failed_precondition(message));
         }
-        self.handler.check_removed(sender(request))
+        self.pass_gate(request).inspect_err(|status| {
+            if status.code() == Code::FailedPrecondition {
+                tracing::warn!(remote_peer_id = %from, "{}", status.message());
+            }
+        })
     }
 
     /// Refuses a snapshot while the disk is full or hangs, or too many arrive. That spares its sender the checkpoint.
@@ -201,9 +214,10 @@ impl<M: StateMachine> Shared<M> {
     /// Receives a snapshot and installs it. Returns the response for its sender.
     async fn install_snapshot(
         &self,
-        sender: MemberId,
+        from: Remote,
         receiving: impl Future<Output = Result<(Message, Applied, SnapshotFiles), Status>>,
     ) -> Result<Message, Status> {
+        let sender = from.id;
         let peer = self.metrics.peer(sender);
         let received = peer.snapshots_received.count(receiving).await;
         let (header, applied, files) = received.inspect_err(|status| {
@@ -220,12 +234,8 @@ impl<M: StateMachine> Shared<M> {
         };
         let snapshot = Snapshot { meta, snapshot: files };
         let vote = codec::vote(&header);
-        let installed = self.handler.raft.install_full_snapshot(vote, snapshot).await;
-        let response = installed.map_err(|error| Status::unavailable(error.to_string()))?;
-        if response.vote == vote {
-            self.handler.record_leader(&vote);
-        }
-        Ok(codec::snapshot_response_to_wire(&response.vote))
+        self.handler.peers.gate().follow(from.record.map(|record| record.history))?;
+        Ok(codec::snapshot_response_to_wire(&self.handler.install(vote, snapshot).await?))
     }
 }
 
@@ -249,11 +259,11 @@ impl<M: StateMachine> Peer for PeerService<M> {
         request: Request<Streaming<MessageBatch>>,
     ) -> Result<Response<Self::MessagesStream>, Status> {
         let shared = self.shared()?;
-        shared.check_metadata(&request)?;
-        let (from, accepts_requests) = (sender(&request), accepts_requests(&request));
+        let (from, accepts_requests) =
+            (shared.check_metadata(&request)?, accepts_requests(&request));
         let (stream, body) = MessageStream::accept(request.into_inner());
         shared.handler.tasks.spawn_connection(shared.serve(from, accepts_requests, stream));
-        Ok(Response::from_parts(shared.stream_metadata(), Box::pin(body), Extensions::new()))
+        Ok(Response::from_parts(shared.stream_metadata(from.id), Box::pin(body), Extensions::new()))
     }
 
     async fn snapshot(
@@ -261,9 +271,8 @@ impl<M: StateMachine> Peer for PeerService<M> {
         request: Request<Streaming<SnapshotChunk>>,
     ) -> Result<Response<Message>, Status> {
         let shared = self.shared()?;
-        shared.check_metadata(&request)?;
+        let sender = shared.check_metadata(&request)?;
         let _permit = shared.admit_snapshot()?;
-        let sender = sender(&request);
         let (chunks, tasks) = (request.into_inner(), &shared.handler.tasks);
         let receiving = snapshot::receive(&shared.storage, &shared.metrics, chunks, tasks);
         shared.install_snapshot(sender, receiving).await.map(Response::new)
@@ -279,9 +288,8 @@ impl<M: StateMachine> Snapshots for PeerService<M> {
         request: Request<Streaming<TransferMessage>>,
     ) -> Result<Response<Self::TransferStream>, Status> {
         let shared = self.shared()?;
-        shared.check_metadata(&request)?;
+        let sender = shared.check_metadata(&request)?;
         let permit = shared.admit_snapshot()?;
-        let sender = sender(&request);
         let (sent, responses) = snapshot_transfer::outgoing();
         let duplex = Duplex::new(sent, request.into_inner());
         // A complete snapshot is installed even if the connection breaks.

@@ -1,9 +1,13 @@
 //! Positions in the log.
 
+use serde::{Deserialize, Serialize};
+
 use crate::openraft_types::{LogId, Term};
 
 /// The term and the index of an entry. Indexes start at 1, as in etcd. Index 0 in term 0 is before the first entry.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
+)]
 pub struct Position {
     /// The term of the leader that appended the entry.
     pub term: u64,

@@ -14,7 +14,7 @@ use axum::Router;
 use bytes::Bytes;
 use etcd_membership::{ClusterId, MemberId, Members};
 use etcd_proto::raftpb::Proposal;
-use etcd_storage::Log;
+use etcd_storage::{Log, Storage};
 use etcd_transport::Dialer;
 use futures_util::future::BoxFuture;
 use openraft::RaftMetrics;
@@ -24,11 +24,12 @@ use tonic::service::Routes;
 
 use crate::channels::Channels;
 use crate::first_error::FirstError;
+use crate::gate::Gate;
 use crate::leader::LeaderWatch;
 use crate::leader_confirmation::confirm_leader;
 use crate::leader_loss::LeaderLoss;
 use crate::log_store::LogView;
-use crate::message_stream::{ConnectFramed, connect_framed};
+use crate::message_stream::{ConnectFramed, Connector, connect_framed};
 use crate::network::{NetworkFactory, Peers};
 use crate::openraft_types::TypeConfig;
 use crate::peer_route::Connect;
@@ -38,6 +39,7 @@ use crate::reconfiguration::Context;
 use crate::retention::purge_log;
 use crate::state_machine_adapter::{Applier, OpenRaft, PublishedState, StateMachineAdapter};
 use crate::state_proposal::StateProposal;
+use crate::status_record::{StatusRecord, load_addresses};
 use crate::tasks::{BlockingExecutor, Failure, Tasks, Thread};
 use crate::transfer::{Fallback, transfer_leader};
 use crate::waiters::Waiters;
@@ -49,7 +51,7 @@ use crate::{
 pub use members::Progress;
 pub use starting::check_state;
 use starting::{
-    StartedTasks, bootstrap, config, first_proposal_id, open_log, peer_service, peers, runtime,
+    StartedTasks, config, first_proposal_id, open_log, peer_service, prepare_log, runtime,
     start_on, start_tasks, timing,
 };
 
@@ -110,6 +112,17 @@ struct Inner<R> {
     routes: Routes,
     /// `None` in a simulation.
     _thread: Option<Thread>,
+}
+
+/// What a start makes before openraft runs.
+struct Parts<R> {
+    storage: Storage,
+    log: LogView,
+    waiters: Arc<Waiters<R>>,
+    first_error: FirstError,
+    metrics: Arc<Metrics>,
+    tasks: Tasks,
+    thread: Option<Thread>,
 }
 
 /// Calls of openraft, for any state machine.
@@ -210,15 +223,21 @@ impl<R: Send + 'static> Raft<R> {
         let (tasks, thread) = runtime(executor)?;
         let (config, timing) = (config(&options)?.into(), timing(&options));
         let (first_error, metrics) = (FirstError::default(), Arc::<Metrics>::default());
-        let peers = peers(&options, framed, &metrics, &tasks, machine.budget());
         let applied = Applied::load(machine.storage())?;
-        let log = open_log(options.log, &applied, first_error.clone(), &tasks).await?;
+        prepare_log(&options, applied.position).await?;
+        let stored = (StatusRecord::load(&options.log)?, load_addresses(&options.log)?);
+        let log = open_log(options.log, &applied, first_error.clone(), &tasks)?;
         let waiters = Arc::new(Waiters::new(first_proposal_id(options.member)));
         let (published, applied_position, members) =
             PublishedState::new(&applied, machine.members());
+        let gate = Gate::new(options.member, stored, members.clone(), log.view(), tasks.clone());
+        let (own, connector) =
+            ((options.cluster, options.member, gate), Connector { grpc: options.connect, framed });
+        let (version, budget) = (options.version, machine.budget());
+        let peers =
+            Peers::new(own, version, connector, timing, metrics.clone(), tasks.clone(), budget);
         let storage = machine.storage().clone();
         let network = NetworkFactory { peers: peers.clone(), storage: storage.clone() };
-        let is_new = log.is_new() && applied.position.index == 0;
         let applier = Applier {
             machine,
             applied,
@@ -232,41 +251,48 @@ impl<R: Send + 'static> Raft<R> {
         let machine = StateMachineAdapter::new(applier, tasks.clone());
         let starting = openraft::Raft::new(options.member.0, config, network, log.clone(), machine);
         let raft: OpenRaft<M> = start_on(tasks.consensus(), starting).await?;
-        bootstrap(&raft, options.bootstrap.filter(|_| is_new)).await?;
         let context = Context {
             member: options.member,
             raft: raft.clone(),
             peers: peers.clone(),
-            applied: applied_position.clone(),
-            members: members.clone(),
+            applied: applied_position,
+            members,
             max_learners: options.max_learners,
             timing,
         };
-        let started = start_tasks(context.clone(), &waiters, &tasks);
-        tasks.spawn(purge_log(raft.clone(), log.clone(), peers.clone(), options.catch_up_entries));
+        tasks.spawn(purge_log(raft, log.clone(), peers, options.catch_up_entries));
+        let parts =
+            Parts { storage, log: log.view(), waiters, first_error, metrics, tasks, thread };
+        Ok(Raft::assemble(context, parts))
+    }
+
+    /// Starts the tasks beside openraft and the service for other members.
+    fn assemble<M: StateMachine<Reply = R>>(context: Context<M>, parts: Parts<R>) -> Raft<R> {
+        let Parts { storage, log, waiters, first_error, metrics, tasks, thread } = parts;
+        let Context { member, raft, peers, applied, members, timing, .. } = context.clone();
+        let started = start_tasks(context.clone(), &waiters, log.clone(), &tasks);
         let files = (storage, metrics.clone());
-        let service =
-            peer_service(options.cluster, files, (!is_new, log.view()), context, &started, &tasks);
+        let service = peer_service(peers.cluster(), files, log.clone(), context, &started, &tasks);
         let StartedTasks { leader, leader_loss, channels, .. } = started;
         let handle = Inner {
-            member: options.member,
-            election_timeout: options.election_timeout,
+            member,
+            election_timeout: timing.election_timeout,
             channels,
             waiters,
             peers,
             leader,
             leader_loss,
-            applied: applied_position,
+            applied,
             members,
             first_error,
             metrics,
-            log: log.view(),
+            log,
             tasks,
             routes: service.routes(),
             core: Box::new(CoreOf { raft, service }),
             _thread: thread,
         };
-        Ok(Raft { shared: Arc::new(handle) })
+        Raft { shared: Arc::new(handle) }
     }
 
     /// Proposes a command, and waits until this member has applied it.
@@ -292,6 +318,9 @@ impl<R: Send + 'static> Raft<R> {
         on_id: impl FnOnce(u64),
     ) -> Result<R, ProposeError> {
         let shared = &self.shared;
+        if shared.peers.gate().is_closed() {
+            return Err(ProposeError::Stopped);
+        }
         let (id, mut reply) = shared.waiters.register(deadline);
         on_id(id);
         // Removes the proposal if the caller goes away.
@@ -499,7 +528,7 @@ impl<R: Send + 'static> Raft<R> {
     }
 
     /// Completes with the error when the consensus has failed. The process must end then. After
-    /// [`Error::Damaged`] the member must not vote again before it has rejoined: see [`Raft::rejoin`].
+    /// [`Error::Damaged`] the member must not vote again before it has rejoined: see [`crate::mark_rejoining`].
     pub async fn failed(&self) -> Error {
         let shared = &self.shared;
         // The metrics with the error change with every entry, so this waits for the end of others.

@@ -12,10 +12,11 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tonic::Status;
 
+use crate::gate::Gate;
 use crate::leader::{Leader, LeaderWatch};
 use crate::member_change_codec::{ChangeRequest, ChangeResult, request_from_wire, result_to_wire};
 use crate::network::Peers;
-use crate::openraft_types::{LogId, Membership, Node, StoredMembership, TypeConfig};
+use crate::openraft_types::{LogId, Membership, Node, StoredMembership, TypeConfig, addresses};
 use crate::state_machine_adapter::OpenRaft;
 use crate::tasks::Tasks;
 use crate::timing::Timing;
@@ -81,8 +82,9 @@ pub(crate) struct Reconfiguration<M: StateMachine> {
     leader: LeaderWatch,
     tasks: Tasks,
     changes: mpsc::Receiver<PendingChange>,
-    /// The end of the log at the last check. A new member that has it by the next check has caught up.
-    catch_up_index: Option<u64>,
+    /// The end of the log at some moment. A new member that has it within an election timeout has caught up (Raft
+    /// thesis, section 4.2.1).
+    catch_up_round: Option<(Option<u64>, Instant)>,
 }
 
 impl<M: StateMachine> Reconfiguration<M> {
@@ -91,7 +93,7 @@ impl<M: StateMachine> Reconfiguration<M> {
         tasks.spawn(update_peers(leader.clone(), context.peers.clone()));
         let (tasks, spawner) = (tasks.clone(), tasks);
         let reconfiguration =
-            Reconfiguration { context, leader, tasks, changes, catch_up_index: None };
+            Reconfiguration { context, leader, tasks, changes, catch_up_round: None };
         spawner.spawn(reconfiguration.run());
         sender
     }
@@ -103,7 +105,7 @@ impl<M: StateMachine> Reconfiguration<M> {
                 awaiting_vote(&metrics.membership_config).next().is_some()
             });
             if !awaits_vote {
-                self.catch_up_index = None;
+                self.catch_up_round = None;
             }
             tokio::select! {
                 change = self.changes.recv() => match change {
@@ -125,6 +127,7 @@ impl<M: StateMachine> Reconfiguration<M> {
             match &request {
                 ChangeRequest::Change(change) => self.change(change).await,
                 ChangeRequest::Rejoin(id) => self.rejoin(*id).await,
+                ChangeRequest::Fence(id) => self.fence(*id).await,
             }
         };
         let changed = tokio::select! {
@@ -162,7 +165,11 @@ impl<M: StateMachine> Reconfiguration<M> {
                 self.promote_to_voter().await;
             } else {
                 match self.append(change, &current).await {
-                    Attempt::Applied(index) => return Some(ChangeResult::Applied(index)),
+                    Attempt::Applied(index) => {
+                        return Some(ChangeResult::Applied(
+                            self.give_free_vote(Gate::was_demoted).await.unwrap_or(index),
+                        ));
+                    }
                     Attempt::Unknown => return None,
                     Attempt::Retry => {}
                 }
@@ -171,9 +178,37 @@ impl<M: StateMachine> Reconfiguration<M> {
         }
     }
 
-    /// Lets a member that has lost its data start again with its id. It has lost its votes and the entries that it
-    /// acknowledged, too. So it loses its vote before it starts, and gets it back as a new member does: when it has
-    /// caught up.
+    /// Commits an entry that a member which has lost data cannot have acknowledged. Then none of its forgotten votes
+    /// can elect a leader.
+    async fn fence(&mut self, id: MemberId) -> Option<ChangeResult> {
+        let current = self.leader.metrics.with(|metrics| metrics.membership_config.clone());
+        if self.leader.current() != Leader::This {
+            return Some(ChangeResult::NotLeader);
+        }
+        if let Some(error) = self.check_rejoin(id, &current) {
+            return Some(ChangeResult::Rejected(error));
+        }
+        if !self.reaches_quorum_of(&current.voter_ids().collect()) {
+            return None;
+        }
+        let mut leader = self.leader.clone();
+        let written = tokio::select! {
+                    written = self.context.raft.write_blank() => written.ok()?,
+                    _ = leader.changed_from(&Leader::This) => return None,
+        };
+        Some(ChangeResult::Applied(Position::of(Some(written.log_id)).index))
+    }
+
+    fn is_connected(&self, id: u64) -> bool {
+        id == self.context.member.0 || self.context.peers.is_connected_since(id, Instant::now())
+    }
+
+    fn reaches_quorum_of(&self, voters: &BTreeSet<u64>) -> bool {
+        voters.iter().filter(|id| self.is_connected(**id)).count() > voters.len() / 2
+    }
+
+    /// Takes the vote of a member that has lost its data, as members of release 0.1.1 ask before they start. It gets
+    /// the vote back as a new member does: when it has caught up.
     async fn rejoin(&mut self, id: MemberId) -> Option<ChangeResult> {
         loop {
             if self.leader.current() != Leader::This {
@@ -185,20 +220,26 @@ impl<M: StateMachine> Reconfiguration<M> {
             if let Some(error) = self.check_rejoin(id, &current) {
                 return Some(ChangeResult::Rejected(error));
             }
+            self.context.peers.gate().record_demotion(id);
             let (mut voters, nodes) = voters_and_nodes(&current);
             let attempt = match voters.remove(&id.0) {
+                // The entry takes effect at once, so the member's own data could not restore the quorum.
+                true if !self.reaches_quorum_of(&voters) => Attempt::Retry,
+                // This leader has promoted it, and would make it a learner again.
+                true if nodes[&id.0].is_learner => {
+                    let node = Node { is_learner: false, ..nodes[&id.0].clone() };
+                    self.set_node(id.0, node, &current).await;
+                    Attempt::Retry
+                }
                 true => self.append_membership(voters, nodes, &current).await,
                 false => Attempt::Applied(Position::of(*current.log_id()).index),
             };
             match attempt {
                 Attempt::Applied(index) => {
                     // Openraft must forget the entries that the member had acknowledged.
-                    self.catch_up_index = None;
+                    self.catch_up_round = None;
                     self.context.peers.acknowledged(id.0).allow_revert();
-                    let reset = self.context.raft.trigger().allow_next_revert(&id.0, true).await;
-                    return reset
-                        .is_ok_and(|reset| reset.is_ok())
-                        .then_some(ChangeResult::Applied(index));
+                    return Some(ChangeResult::Applied(index));
                 }
                 Attempt::Unknown => return None,
                 Attempt::Retry => tokio::time::sleep(RETRY_PAUSE).await,
@@ -217,9 +258,7 @@ impl<M: StateMachine> Reconfiguration<M> {
             Some(Error::IdRemoved)
         } else if current.get_node(&id.0).is_none() {
             Some(Error::IdNotFound)
-        } else if id == self.context.member
-            || self.context.peers.is_connected_since(id.0, Instant::now())
-        {
+        } else if self.is_connected(id.0) {
             Some(Error::IdExists)
         } else if current.voter_ids().all(|voter| voter == id.0) {
             Some(Error::LastVoter)
@@ -277,6 +316,10 @@ impl<M: StateMachine> Reconfiguration<M> {
                 let node = Node { peer_urls: peer_urls.clone(), is_learner };
                 return self.set_node(id.0, node, current).await;
             }
+            // A voter is no learner, whatever its node says: see `Membership::from_openraft`.
+            Change::Promote(id) if self.is_connected(id.0) => {
+                voters.insert(id.0);
+            }
             Change::Promote(id) => {
                 let Some(node) = nodes.remove(&id.0) else { return Attempt::Retry };
                 return self.set_node(id.0, Node { is_learner: false, ..node }, current).await;
@@ -304,29 +347,49 @@ impl<M: StateMachine> Reconfiguration<M> {
         attempt(written.await.map(|response| response.log_id))
     }
 
-    /// Gives a new member its vote, if it is connected and has all entries up to the end of the log at the last
-    /// check.
+    /// Gives a new member its vote, if it is connected and has caught up.
     async fn promote_to_voter(&mut self) {
-        if self.leader.current() != Leader::This {
-            self.catch_up_index = None;
+        // An earlier leader may have taken the vote of a member that has run.
+        if self.leader.current() != Leader::This
+            || self.give_free_vote(Gate::has_run).await.is_some()
+        {
+            self.catch_up_round = None;
             return;
         }
         let (current, replication, last) = self.leader.metrics.with(|metrics| {
             let current = metrics.membership_config.clone();
-            (current, metrics.replication.clone(), metrics.last_log_index)
+            (current, metrics.replication.clone().unwrap_or_default(), metrics.last_log_index)
         });
-        let previous_end = std::mem::replace(&mut self.catch_up_index, last);
-        let (Some(previous_end), Some(replication)) = (previous_end, replication) else { return };
+        self.catch_up_round
+            .take_if(|(_, start)| start.elapsed() > self.context.timing.election_timeout);
+        let (end, _) = *self.catch_up_round.get_or_insert((last, Instant::now()));
         let has_caught_up = |id: &u64| {
             let matched = replication.get(id).copied().flatten();
-            matched.is_some_and(|matched| matched.index >= previous_end)
-                && self.context.peers.is_connected_since(*id, Instant::now())
+            matched.map(|matched| matched.index) >= end && self.is_connected(*id)
         };
         let Some(id) = awaiting_vote(&current).find(has_caught_up) else { return };
-        let (mut voters, nodes) = voters_and_nodes(&current);
-        voters.insert(id);
-        if let Attempt::Applied(_) = self.append_membership(voters, nodes, &current).await {
+        if self.give_vote(id, &current).await.is_some() {
             tracing::info!(member = %MemberId(id), "a member has caught up and is now a voter");
+        }
+    }
+
+    /// Gives a new member its vote at once if the number of voters is even. The quorum stays the same, and the member
+    /// can stand in for a voter that fails. Returns the index of the entry.
+    async fn give_free_vote(&self, is_excluded: fn(&Gate, MemberId) -> bool) -> Option<u64> {
+        let current = self.leader.metrics.with(|metrics| metrics.membership_config.clone());
+        let gate = self.context.peers.gate();
+
+        let id = awaiting_vote(&current).find(|id| !is_excluded(gate, MemberId(*id)))?;
+        current.voter_ids().count().is_multiple_of(2).then_some(())?;
+        self.give_vote(id, &current).await
+    }
+
+    async fn give_vote(&self, id: u64, current: &StoredMembership) -> Option<u64> {
+        let (mut voters, nodes) = voters_and_nodes(current);
+        voters.insert(id);
+        match self.append_membership(voters, nodes, current).await {
+            Attempt::Applied(index) => Some(index),
+            Attempt::Retry | Attempt::Unknown => None,
         }
     }
 }
@@ -350,12 +413,13 @@ async fn update_peers(leader: LeaderWatch, peers: Peers) {
     let mut ticks = tokio::time::interval(PING_INTERVAL);
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        let members: BTreeMap<u64, Vec<String>> = servers.read_and_update(|metrics| {
-            let nodes = metrics.membership_config.nodes();
-            nodes.map(|(id, node)| (*id, node.peer_urls.clone())).collect()
+        let (is_leader, members) = servers.read_and_update(|metrics| {
+            (metrics.current_leader == Some(metrics.id), addresses(&metrics.membership_config))
         });
+        peers.gate().set_role(is_leader, &members);
         peers.set_members(&members);
-        peers.ping(&members);
+        // Only the connections matter, not the responses.
+        drop(peers.ping(&members));
         tokio::select! {
             changed = servers.changed() => if changed.is_err() {
                 return;

@@ -118,7 +118,7 @@ pub(crate) async fn send(
     let request = with_metadata(Request::new(ReceiverStream::new(stream)), route);
     let channel = connect(&route.urls.current()).map_err(Status::unavailable)?;
     let answer = client(channel).snapshot(request).await;
-    let answer = answer.inspect_err(|status| route.check_removed(status));
+    let answer = answer.inspect_err(|status| route.gate.record_refusal(status));
     let (read, scratch) = reading.await.map_err(std::io::Error::other)?;
     if answer.as_ref().is_err_and(|status| status.code() == Code::DataLoss) {
         // It arrived as it was sent, so this member's own files may be damaged.

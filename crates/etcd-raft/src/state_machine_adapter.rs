@@ -99,6 +99,9 @@ impl<M: StateMachine> StateMachineAdapter<M> {
         let mut applier = self.take_applier();
         let work = move || {
             let result = applier.apply(batch);
+            if !is_brief {
+                applier.publish_started_members();
+            }
             (applier, result)
         };
         let (applier, result) = match is_brief {
@@ -135,6 +138,19 @@ impl<M: StateMachine> Applier<M> {
     fn publish_position(&self) {
         self.published.position.send_replace(self.applied.position);
         self.waiters.reads.complete(self.applied.position.index);
+    }
+
+    /// Publishes the members if one has published its client URLs for the first time, which shows that it has run.
+    fn publish_started_members(&self) {
+        let unstarted =
+            |members: &Members| members.iter().filter(|it| it.client_urls.is_empty()).count();
+        let before = unstarted(&self.published.members.borrow());
+        if before > 0
+            && let members = self.machine.members()
+            && unstarted(&members) < before
+        {
+            self.published.members.send_replace(Arc::new(members));
+        }
     }
 
     fn apply(&mut self, batch: ApplyBatch) -> io::Result<()> {

@@ -10,13 +10,15 @@ use std::time::Duration;
 use openraft::ServerState;
 use openraft::metrics::RaftServerMetrics;
 use rand::RngExt;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
 
 use crate::StateMachine;
+use crate::backoff::MIN_PAUSE;
 use crate::leader_liveness::LeaderLiveness;
 use crate::network::Peers;
 use crate::openraft_metrics::{Ended, ServerMetrics};
-use crate::openraft_types::TypeConfig;
+use crate::openraft_types::{TypeConfig, addresses};
+use crate::recovery::member_status::MemberStatus;
 use crate::state_machine_adapter::OpenRaft;
 use crate::tasks::Tasks;
 use crate::timing::Timing;
@@ -95,7 +97,9 @@ impl<M: StateMachine> Elections<M> {
         // After a start there may be no leader, so the first timeout is short.
         let mut timer = Timer::new(Duration::ZERO..self.timing.heartbeat_interval * 2);
         let mut voted = servers.with(|metrics| metrics.vote);
+        self.listen_to_peers(&servers).await;
         loop {
+            self.peers.gate().wait_for(MemberStatus::may_campaign).await;
             let (role, vote) = servers.read_and_update(|metrics| (role(metrics), metrics.vote));
             if vote != voted {
                 // It has voted for a candidate or follows a new leader, which gets a whole timeout.
@@ -104,7 +108,11 @@ impl<M: StateMachine> Elections<M> {
             }
             let done = match role {
                 Role::None => servers.changed().await,
-                Role::OnlyVoter => self.campaign(false, &mut servers).await,
+                Role::OnlyVoter => {
+                    // It cannot lose, so it has data of its own from here on.
+                    self.peers.gate().lead();
+                    self.campaign(false, &mut servers).await
+                }
                 Role::Voter => tokio::select! {
                     changed = servers.changed() => changed,
                     () = sleep_until(timer.due()) => match self.liveness.last_heartbeat() {
@@ -130,7 +138,30 @@ impl<M: StateMachine> Elections<M> {
         }
     }
 
+    /// Gives the other members a moment to report that this one was removed, or has lost its data.
+    async fn listen_to_peers(&self, servers: &ServerMetrics) {
+        let (role, members) = servers.with(|it| (role(it), addresses(&it.membership_config)));
+        // A leader dials a member that is down at the first heartbeat after each pause.
+        let moment = MIN_PAUSE + self.timing.heartbeat_interval * 2;
+        if role != Role::OnlyVoter {
+            drop(timeout(moment, self.peers.ping(&members)).await);
+            // The data of this member may be an old copy, so a member that is ahead goes first.
+            let limit = Instant::now() + self.timing.election_timeout * SHORTER_LOG_TIMEOUTS;
+            let waits =
+                || self.peers.gate().is_behind() && self.liveness.last_heartbeat().is_none();
+            while waits() && Instant::now() < limit {
+                sleep(self.timing.heartbeat_interval).await;
+            }
+        } else if self.peers.gate().status() == MemberStatus::Joining {
+            // Its flags name no other member, but the cluster may have grown since they were written.
+            sleep(moment).await;
+        }
+    }
+
     async fn campaign(&self, pre_vote: bool, servers: &mut ServerMetrics) -> Result<(), Ended> {
+        if !self.peers.gate().status().may_campaign() {
+            return Ok(());
+        }
         self.raft.trigger().elect(pre_vote).await.map_err(|_| Ended)?;
         if !pre_vote {
             // The metrics change when openraft has begun.

@@ -11,11 +11,11 @@ use etcd_membership::{
 use etcd_raft::{Identity, Membership, RaftMember};
 use etcd_transport::Dialer;
 
-use crate::data_directory::Bootstrapped;
+use crate::data_directory::{Bootstrapped, FirstStart};
 use crate::initial_cluster::{initial_cluster, invalid_initial_cluster, others};
 use crate::peer_client::{self, PeerCluster};
 use crate::version::{CLUSTER_VERSION, MIN_CLUSTER_VERSION};
-use crate::{Error, discovery, rejoin};
+use crate::{Error, discovery};
 
 /// The timeout for asking a peer of a new cluster whether this member was started before (etcd: 1 s).
 const NEW_CLUSTER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -67,7 +67,7 @@ async fn discover(
     let members = initial.members(token)?;
     let identity =
         Identity { member: member_by_name(&members, name)?.id, cluster: cluster_of(&members) };
-    Ok(Bootstrapped { identity, initial_members: Some(initial_members(&members)) })
+    Ok(Bootstrapped { identity, first_start: FirstStart::Found(initial_members(&members)) })
 }
 
 async fn create_cluster(
@@ -83,7 +83,7 @@ async fn create_cluster(
     let local = member_by_name(&members, name)?;
     let identity = Identity { member: local.id, cluster: cluster_of(&members) };
     ensure_not_bootstrapped(&members, identity, dialer).await?;
-    Ok(Bootstrapped { identity, initial_members: Some(initial_members(&members)) })
+    Ok(Bootstrapped { identity, first_start: FirstStart::Found(initial_members(&members)) })
 }
 
 /// Fails if this member has run in this cluster before. It has lost its recorded vote with its
@@ -145,12 +145,14 @@ async fn join(
     if members.iter().filter(|member| member.is_learner).count() > max_learners {
         return Err(etcd_membership::Error::TooManyLearners.into());
     }
-    // The member was started before, so it has lost its votes and its log.
-    if response.members.iter().any(|member| member.id == local.id && member.is_started()) {
-        rejoin::request_rejoin(dialer, &others, local.id).await?;
-    }
+    // A member that was started before has lost its votes and its log.
+    let has_run = |member: &Member| member.id == local.id && !member.client_urls.is_empty();
+    let first_start = match response.members.iter().any(has_run) {
+        true => FirstStart::Rejoin(response.members),
+        false => FirstStart::Join,
+    };
     let identity = Identity { member: local.id, cluster: response.cluster };
-    Ok(Bootstrapped { identity, initial_members: None })
+    Ok(Bootstrapped { identity, first_start })
 }
 
 /// Checks that this member can join a cluster of this version. At least one peer must report a compatible

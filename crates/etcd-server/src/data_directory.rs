@@ -12,7 +12,7 @@ use etcd_storage::{Log, LogOperation, LogOptions, Storage, StorageOptions};
 use serde_json::value::RawValue;
 use tokio::sync::oneshot;
 
-use crate::{Error, file_permissions};
+use crate::{Error, file_permissions, peers_file};
 
 /// The name of the raft log mark that stores the initial members. They are needed if the first
 /// start was interrupted before the first entry was written.
@@ -22,8 +22,27 @@ const INITIAL_MEMBERS_MARK: &str = "founders";
 #[derive(Debug)]
 pub(crate) struct Bootstrapped {
     pub(crate) identity: Identity,
-    /// The initial members of a new cluster; `None` if the member joins a running cluster.
-    pub(crate) initial_members: Option<Membership>,
+    pub(crate) first_start: FirstStart,
+}
+
+/// How a member without data enters its cluster.
+#[derive(Debug, Clone)]
+pub(crate) enum FirstStart {
+    /// It is one of these initial members.
+    Found(Membership),
+    /// It was added to a running cluster.
+    Join,
+    /// It is one of these members of a running cluster, and has lost its data.
+    Rejoin(Vec<Member>),
+}
+
+impl FirstStart {
+    pub(crate) fn into_initial_members(self) -> Option<Membership> {
+        match self {
+            FirstStart::Found(members) => Some(members),
+            FirstStart::Join | FirstStart::Rejoin(_) => None,
+        }
+    }
 }
 
 /// The open data directory of a member.
@@ -87,28 +106,34 @@ impl DataDirectory {
 
     /// Stores the identity of the member in a new directory.
     pub(crate) async fn set_identity(&mut self, bootstrapped: &Bootstrapped) -> Result<(), Error> {
-        let Bootstrapped { identity, initial_members } = bootstrapped;
+        let Bootstrapped { identity, first_start } = bootstrapped;
         let mut marks = vec![identity.save()];
-        if let Some(initial_members) = initial_members {
-            let value = encode_initial_members(initial_members);
-            marks.push(LogOperation::Mark { name: INITIAL_MEMBERS_MARK, value });
+        match first_start {
+            FirstStart::Found(members) => {
+                let value = encode_initial_members(members);
+                marks.push(LogOperation::Mark { name: INITIAL_MEMBERS_MARK, value });
+            }
+            FirstStart::Join => {}
+            FirstStart::Rejoin(members) => marks.extend(etcd_raft::mark_rejoining(members)),
         }
         let (done, written) = oneshot::channel();
         let done = Box::new(move |result| {
             // The receiver is gone if the start was cancelled.
             let _ = done.send(result);
         });
-        // Written together, so that a crash leaves both or none.
+        // Written together, so that a crash leaves all or none.
         self.log.submit(marks, Some(done));
         written.await.map_err(|_| Error::Data("the raft log closed".to_owned()))??;
         self.identity = Some(*identity);
-        self.initial_members.clone_from(initial_members);
+        self.initial_members = first_start.clone().into_initial_members();
         Ok(())
     }
 }
 
 /// The file that marks the data as damaged.
 const DAMAGE_MARKER: &str = "damaged";
+/// The directory in `--wal-dir` to which a damaged log is moved.
+const DAMAGED_LOG: &str = "log.damaged";
 
 /// Marks the data in `member` as damaged, so that the next start does not use them, even if it does not read
 /// the damaged part.
@@ -124,7 +149,10 @@ fn ensure_not_damaged(member: &Path) -> Result<(), Error> {
     match fs::read_to_string(member.join(DAMAGE_MARKER)) {
         Ok(reason) => Err(etcd_storage::Error::Damaged {
             path: member.display().to_string(),
-            reason: format!("detected in an earlier run: {}", reason.trim_end()),
+            reason: format!(
+                "detected in an earlier run, and noted in its file `{DAMAGE_MARKER}`: {}",
+                reason.trim_end()
+            ),
         }
         .into()),
         Err(_) => Ok(()),
@@ -162,13 +190,41 @@ pub(crate) fn move_damaged_data(paths: &DataPaths) -> Result<PathBuf, Error> {
         })
     };
     if let Some(log) = &paths.wal_dir {
-        let mut name = log.clone().into_os_string();
-        name.push(".damaged");
-        moved(log, Path::new(&name))?;
+        // A start that finds only some files of the log must go on here.
+        if !paths.member().join(DAMAGE_MARKER).exists() {
+            mark_damaged(&paths.member(), "the raft log is being moved away")?;
+        }
+        // The directory itself may be a mount point.
+        let kept = log.join(DAMAGED_LOG);
+        create(&kept)?;
+        let files = fs::read_dir(log).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+        let files = files
+            .map_err(|error| Error::Data(format!("cannot list {}: {error}", log.display())))?;
+        for file in files.iter().filter(|file| file.path().is_file()) {
+            let to = kept.join(file.file_name());
+            moved(&file.path(), &to)?;
+            sync_parents(&to)?;
+        }
     }
     moved(&paths.member(), &kept)?;
     sync_parents(&kept)?;
     Ok(kept)
+}
+
+/// The members that damaged data name. The data may have been moved away.
+pub(crate) fn stored_members(location: &DataLocation) -> Vec<Member> {
+    let DataLocation { paths, storage, .. } = location;
+    let mut members = peers_file::read(&paths.member());
+    // Earlier releases write no list of peers.
+    if members.is_empty()
+        && let Ok(Some(state)) = Storage::open_to_read(&paths.state(), storage.clone())
+        && let Ok(applied) = Applied::load(&state)
+    {
+        let stored = applied.membership.members.into_iter();
+        members.extend(stored.map(|(id, member)| Member::unstarted(id, member.peer_urls)));
+    }
+    members.extend(peers_file::read(&damaged_copy(paths)));
+    members
 }
 
 /// Encodes the initial members as a JSON list of their records.
@@ -251,14 +307,17 @@ mod tests {
         };
         let members = [(7, member("http://a:1", false)), (9, member("http://b:1", true))];
         let members = members.map(|(id, member)| (MemberId(id), member)).into();
-        let initial_members = Some(Membership { members, ..Membership::default() });
-        data.set_identity(&Bootstrapped { identity, initial_members: initial_members.clone() })
-            .await
-            .expect("written");
+        let initial_members = Membership { members, ..Membership::default() };
+        data.set_identity(&Bootstrapped {
+            identity,
+            first_start: FirstStart::Found(initial_members.clone()),
+        })
+        .await
+        .expect("written");
         // The member stops here, before its log has an entry.
         drop(data);
         let data = open(directory.path());
-        assert_eq!((data.identity, data.initial_members), (Some(identity), initial_members));
+        assert_eq!((data.identity, data.initial_members), (Some(identity), Some(initial_members)));
     }
 
     #[tokio::test]
@@ -266,7 +325,7 @@ mod tests {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let mut data = open(directory.path());
         let identity = Identity { member: MemberId(7), cluster: ClusterId(8) };
-        data.set_identity(&Bootstrapped { identity, initial_members: None })
+        data.set_identity(&Bootstrapped { identity, first_start: FirstStart::Join })
             .await
             .expect("written");
         drop(data);

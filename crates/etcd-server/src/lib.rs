@@ -21,6 +21,7 @@ mod systemd;
 mod start_log;
 mod authentication;
 mod peer_client;
+mod peers_file;
 mod data_directory;
 mod discovery;
 mod dns_discovery;

@@ -130,7 +130,8 @@ async fn versions(dialer: &Dialer, peer: &Member, timeout: Duration) -> Option<V
     None
 }
 
-async fn fetch_cluster(
+/// Asks one member for its cluster.
+pub(crate) async fn fetch_cluster(
     dialer: &Dialer,
     peer: &Member,
     timeout: Duration,

@@ -95,7 +95,7 @@ pub(crate) fn raft_options(
         member: bootstrapped.identity.member,
         cluster: bootstrapped.identity.cluster,
         version: ETCD_VERSION,
-        bootstrap: bootstrapped.initial_members,
+        bootstrap: bootstrapped.first_start.into_initial_members(),
         log,
         connect: connect(dialer.clone()),
         heartbeat_interval: member.heartbeat_interval,

@@ -15,6 +15,7 @@ use crate::network::Purpose;
 use crate::openraft_types::TypeConfig;
 use crate::peer_call::CallError;
 use crate::reconfiguration::PendingChange;
+use crate::recovery::member_status::MemberStatus;
 use crate::{ChangeError, Position, Raft, ReadError};
 
 /// The pause before the leader is asked again, unless a new one is known earlier.
@@ -59,6 +60,8 @@ impl<R: Send + 'static> Raft<R> {
     /// Lets a member that has lost its data start again with its id. It must not run during the call, and must then
     /// start with an empty log and state. It gets the data from the other members, and its vote when it has caught
     /// up.
+    ///
+    /// [`crate::mark_rejoining`] is safer: with it the member itself knows of its loss, and this call is not needed.
     ///
     /// # Errors
     /// See [`ChangeError`]. `Refused` with `IdExists` if the member runs.
@@ -176,21 +179,20 @@ impl<R: Send + 'static> Raft<R> {
     /// Completes when this member was removed from the cluster: it has applied the change, or another member reports
     /// it.
     pub async fn removed(&self) {
-        let shared = &self.shared;
-        let mut members = shared.members.clone();
-        let applied = async {
-            let applied = members.wait_for(|members| members.is_removed(shared.member)).await;
-            applied.map(drop).is_ok()
-        };
-        tokio::select! {
-            true = applied => {}
-            () = shared.peers.removed().cancelled() => {}
-        }
+        self.shared.peers.gate().wait_for(|status| status == MemberStatus::Removed).await;
     }
 
     /// The members as applied here, with the removed ones. Their names and client URLs may be older.
     pub fn members(&self) -> Arc<Members> {
         self.shared.members.borrow().clone()
+    }
+
+    /// Completes when [`Raft::members`] differs from `members`. Never completes once the member stops.
+    pub async fn members_changed(&self, members: &Members) {
+        let mut current = self.shared.members.clone();
+        if current.wait_for(|current| **current != *members).await.map(drop).is_err() {
+            std::future::pending().await
+        }
     }
 
     /// The voters in this member's log. A new member is none before it has caught up.
@@ -199,14 +201,22 @@ impl<R: Send + 'static> Raft<R> {
         metrics.with(|metrics| metrics.membership_config.voter_ids().map(MemberId).collect())
     }
 
+    /// Whether this member has lost data, and has not caught up yet.
+    pub fn is_rejoining(&self) -> bool {
+        let status = self.shared.peers.gate().status();
+        matches!(status, MemberStatus::Rejoining { .. } | MemberStatus::CatchingUp { .. })
+    }
+
     /// Whether this member gets a vote when it has caught up.
     pub fn awaits_vote(&self) -> bool {
         let shared = &self.shared;
-        shared.leader.servers.with(|metrics| awaits_vote(metrics, shared.member))
+        self.is_rejoining()
+            || shared.leader.servers.with(|metrics| awaits_vote(metrics, shared.member))
     }
 
     /// Completes when this member has its vote, or is a learner.
     pub async fn vote_given(&self) {
+        self.shared.peers.gate().wait_for(MemberStatus::may_campaign).await;
         let mut servers = self.shared.leader.servers.clone();
         let given = servers
             .wait_for(|metrics| (!awaits_vote(metrics, self.shared.member)).then_some(()))

@@ -16,6 +16,9 @@ impl<R: Send + 'static> Raft<R> {
     pub async fn wait_for_read_index(&self, deadline: Instant) -> Result<(), ReadError> {
         let (request, result) = oneshot::channel();
         let shared = &self.shared;
+        if shared.peers.gate().is_closed() {
+            return Err(ReadError::Stopped);
+        }
         let applied = async {
             shared.channels.reads.send(request).await.map_err(|_| ReadError::Stopped)?;
             result.await.unwrap_or(Err(ReadError::Stopped))

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_budget::Budget;
 use etcd_membership::{ClusterId, MemberId};
 use etcd_storage::{Log, Storage};
 use openraft::errors::Fatal;
@@ -12,6 +11,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 use crate::channels::Channels;
+use crate::check_quorum;
 use crate::divergence::purge_if_diverged;
 use crate::election_log::ElectionLog;
 use crate::first_error::FirstError;
@@ -19,25 +19,25 @@ use crate::leader::LeaderWatch;
 use crate::leader_failure::LeaderFailure;
 use crate::leader_liveness::LeaderLiveness;
 use crate::leader_loss::LeaderLoss;
-use crate::log_records::purged_of;
+use crate::log_records::{VOTE, last_of, membership_operation, purged_of, write};
 use crate::log_store::{LogStore, LogView};
 use crate::member_log;
 use crate::message_handler::MessageHandler;
-use crate::message_stream::{ConnectFramed, Connector};
-use crate::network::Peers;
 use crate::openraft_types::TypeConfig;
 use crate::peer_service::{MAX_INCOMING_SNAPSHOTS, PeerService, Shared};
 use crate::proposer::Proposer;
 use crate::read_index::ReadIndexLoop;
 use crate::reconfiguration::{Context, Reconfiguration};
+use crate::rejoin::Rejoin;
 use crate::snapshot_transfer::SnapshotReceiver;
 use crate::state_machine_adapter::OpenRaft;
+use crate::status_monitor;
 use crate::tasks::{BlockingExecutor, Tasks, Thread};
 use crate::timers;
 use crate::timing::Timing;
 use crate::unreachable_leader;
 use crate::waiters::Waiters;
-use crate::{Applied, Error, Membership, Metrics, Options, Position, StateMachine};
+use crate::{Applied, Error, Metrics, Options, Position, StateMachine};
 
 /// How long a follower may take to install a snapshot.
 const INSTALL_SNAPSHOT_MS: u64 = 10 * 60 * 1000;
@@ -65,11 +65,19 @@ pub(super) fn runtime(
 pub(super) fn start_tasks<M: StateMachine>(
     context: Context<M>,
     waiters: &Arc<Waiters<M::Reply>>,
+    log: LogView,
     tasks: &Tasks,
 ) -> StartedTasks {
     // A follower campaigns after two election timeouts at the latest.
     let liveness = LeaderLiveness::new(context.timing.election_timeout * 2);
     let leader = LeaderWatch::start(&context.raft, liveness.clone(), tasks);
+    status_monitor::start(&context, tasks);
+    tasks.spawn(Rejoin { context: context.clone(), log }.run());
+    tasks.spawn(check_quorum::run(
+        context.raft.clone(),
+        context.peers.clone(),
+        context.timing.election_timeout,
+    ));
     timers::start(
         &context.raft,
         &leader.servers,
@@ -124,21 +132,22 @@ pub(super) fn start_tasks<M: StateMachine>(
 pub(super) fn peer_service<M: StateMachine>(
     cluster: ClusterId,
     (storage, metrics): (Storage, Arc<Metrics>),
-    (had_log, log): (bool, LogView),
+    log: LogView,
     context: Context<M>,
     started: &StartedTasks,
     tasks: &Tasks,
 ) -> PeerService<M> {
-    let Context { member, raft, peers, members, applied, timing, .. } = context;
+    let Context { member, raft, peers, applied, timing, .. } = context;
     let handler = MessageHandler {
         member,
         raft,
         channels: started.channels.clone(),
-        members,
+        applied: applied.clone(),
+        servers: started.leader.servers.clone(),
         liveness: started.liveness.clone(),
         peers: peers.clone(),
         heartbeat_interval: timing.heartbeat_interval,
-        had_log,
+        installing: Semaphore::new(1),
         log,
         tasks: tasks.clone(),
     };
@@ -157,25 +166,6 @@ pub(super) fn peer_service<M: StateMachine>(
     service
 }
 
-/// The connections to the other members.
-pub(super) fn peers(
-    options: &Options,
-    framed: Option<ConnectFramed>,
-    metrics: &Arc<Metrics>,
-    tasks: &Tasks,
-    budget: Budget,
-) -> Peers {
-    Peers::new(
-        (options.cluster, options.member),
-        options.version,
-        Connector { grpc: options.connect.clone(), framed },
-        timing(options),
-        metrics.clone(),
-        tasks.clone(),
-        budget,
-    )
-}
-
 /// Starts openraft on the thread of the consensus. All its tasks run where the first one is spawned.
 pub(super) async fn start_on<M: StateMachine>(
     thread: &Handle,
@@ -186,14 +176,21 @@ pub(super) async fn start_on<M: StateMachine>(
     started.map_err(|error| Error::Stopped(error.to_string()))
 }
 
-/// Starts a new cluster with these members, if there are any.
-pub(super) async fn bootstrap<M: StateMachine>(
-    raft: &OpenRaft<M>,
-    membership: Option<Membership>,
-) -> Result<(), Error> {
-    let Some(membership) = membership else { return Ok(()) };
-    let initialized = raft.initialize(membership.nodes()).await;
-    initialized.map_err(|error| Error::Stopped(error.to_string()))
+/// Makes the log fit the state, and gives the log of a new cluster its first entry. Openraft would campaign as it
+/// writes that entry, before another member can object.
+pub(super) async fn prepare_log(options: &Options, applied: Position) -> Result<(), Error> {
+    let log = &options.log;
+    purge_if_diverged(log, applied).await?;
+    let is_new = last_of(log)?.is_none() && log.mark(VOTE).is_none();
+    let Some(mut membership) = options.bootstrap.clone().filter(|_| is_new) else { return Ok(()) };
+    if !membership.members.contains_key(&options.member) {
+        return Err(Error::Stopped(format!("{} is not among the initial members", options.member)));
+    }
+    membership.position = Position { term: 0, index: 1 };
+    for member in membership.members.values_mut() {
+        (member.is_learner, member.awaits_vote) = (false, false);
+    }
+    write(log, vec![membership_operation(&membership)]).await
 }
 
 /// Ids of proposals in the log must differ between members, and between starts of one member.
@@ -202,13 +199,12 @@ pub(super) fn first_proposal_id(member: MemberId) -> u64 {
 }
 
 /// Opens the log, and checks that no entry is missing between the state and the log.
-pub(super) async fn open_log(
+pub(super) fn open_log(
     log: Log,
     applied: &Applied,
     first_error: FirstError,
     tasks: &Tasks,
 ) -> Result<LogStore, Error> {
-    purge_if_diverged(&log, applied.position).await?;
     let log = LogStore::open(log, first_error, tasks)?;
     check_continuity(applied.position, log.purged()).map_err(Error::Damaged)?;
     Ok(log)
@@ -261,6 +257,8 @@ pub(super) fn config(options: &Options) -> Result<Config, Error> {
         enable_pre_vote: Some(options.pre_vote),
         // A restarted leader must be elected again, since it may not have applied its whole log.
         enable_leader_restore: Some(false),
+        // `AcknowledgedLog` decides which members may.
+        allow_log_reversion: Some(true),
         ..Config::default()
     };
     config.validate().map_err(|error| Error::Stopped(error.to_string()))

@@ -56,7 +56,7 @@ impl Sender {
             Err(status) if status.code() == Code::Unimplemented => {
                 return snapshot::send(storage, vote, route, connect, tasks).await;
             }
-            opened => opened.inspect_err(|status| route.check_removed(status))?,
+            opened => opened.inspect_err(|status| route.gate.record_refusal(status))?,
         };
         let pause = storage.pause_conversions();
         let (checkpoint, offer) = self.checkpoint().await?;

@@ -13,7 +13,8 @@ use super::{Server, file_maintenance};
 use crate::cluster_version::VersionMonitor;
 use crate::corruption::CorruptionChecker;
 use crate::{
-    Error, clock_drift, disk_space, peer_client, publish, settings, slow_disk, stalled_disk,
+    Error, clock_drift, disk_space, peer_client, peers_file, publish, settings, slow_disk,
+    stalled_disk,
 };
 
 /// How often a member without a quorum checks whether another member runs etcd.
@@ -108,6 +109,7 @@ impl Server {
         ));
         let (views, tasks) = (self.views.clone(), self.client_tasks.clone());
         self.spawn_until_stop(file_maintenance::run(api.member_id, views, dialer.clone(), tasks));
+        self.spawn_until_stop(peers_file::update(self.raft.clone(), self.paths.member()));
         self.spawn_until_stop(slow_disk::monitor(self.raft.clone()));
         self.spawn_until_stop(stalled_disk::monitor(self.raft.clone()));
         self.spawn_until_stop(etcd_api::expire_leases(api.clone()));

@@ -1,18 +1,21 @@
 //! Loads the data of a member at its start. If they are damaged, it gets them from the other members.
 
+use std::collections::BTreeSet;
+
 use etcd_apply::{Applier, Views};
 use etcd_config::{Clustering, Discovery, Member};
+use etcd_membership::Member as Peer;
 use etcd_migration::DataPaths;
 use etcd_storage::Log;
 use etcd_transport::Dialer;
 
 use crate::blocking::blocking;
 use crate::data_directory::{
-    Bootstrapped, DataDirectory, DataLocation, ensure_no_damaged_copy, has_damaged_copy,
-    move_damaged_data,
+    Bootstrapped, DataDirectory, DataLocation, FirstStart, ensure_no_damaged_copy,
+    has_damaged_copy, move_damaged_data, stored_members,
 };
 use crate::import::import_etcd;
-use crate::initial_cluster::initial_cluster;
+use crate::initial_cluster::{initial_cluster, others};
 use crate::{Error, bootstrap, file_permissions, rejoin};
 
 /// The inputs needed to load the data of a member.
@@ -46,7 +49,7 @@ impl DataLoader<'_> {
         // Must come after Unix sockets are bound: their permissions depend on the operator's umask.
         file_permissions::keep_new_files_private();
         match self.load_own().await {
-            Err(damage) if damage.is_damage() && self.has_others().await => {
+            Err(damage) if damage.is_damage() && !self.force_new_cluster => {
                 self.replace_damaged(damage).await
             }
             loaded => loaded,
@@ -68,9 +71,12 @@ impl DataLoader<'_> {
             let opened = Applier::open(storage.clone())?;
             // Everything was read without an error, and nothing was changed yet.
             storage.begin_to_write()?;
-            Ok::<_, Error>(opened)
+            if is_restored(&opened.1) {
+                log.write(etcd_raft::mark_restored(&log, opened.1.mvcc.revision().unsigned_abs()))?;
+            }
+            Ok::<_, Error>((opened, log))
         };
-        let (applier, views) = blocking(open).await?;
+        let ((applier, views), log) = blocking(open).await?;
         let paths = self.location.paths.clone();
         Ok(LoadedData { log, applier, views, bootstrapped, is_restart, paths })
     }
@@ -85,11 +91,13 @@ impl DataLoader<'_> {
         if let Some(identity) = data.identity {
             // Raft uses the initial members only if the log is empty, because the first start was
             // interrupted.
-            return Ok(Bootstrapped { identity, initial_members: data.initial_members.clone() });
+            let first_start =
+                data.initial_members.clone().map_or(FirstStart::Join, FirstStart::Found);
+            return Ok(Bootstrapped { identity, first_start });
         }
         // An earlier start has moved damaged data away, and was interrupted before it could rejoin.
         let rejoined = match has_damaged_copy(&self.location.paths) {
-            true => self.rejoin().await?,
+            true => self.find_cluster(&self.others().await).await?,
             false => None,
         };
         let bootstrapped = match rejoined {
@@ -105,26 +113,40 @@ impl DataLoader<'_> {
         Ok(bootstrapped)
     }
 
-    async fn rejoin(&self) -> Result<Option<Bootstrapped>, Error> {
-        let DataLoader { member, clustering, discovery, bootstrap_dialer, .. } = *self;
-        rejoin::rejoin(&member.name, clustering, discovery, bootstrap_dialer).await
+    async fn find_cluster(&self, others: &[Peer]) -> Result<Option<Bootstrapped>, Error> {
+        rejoin::find_cluster(others, self.clustering, self.bootstrap_dialer).await
     }
 
-    async fn has_others(&self) -> bool {
+    /// The other members that the damaged data or the configuration name. The flags of a cluster's first member
+    /// name none.
+    async fn others(&self) -> Vec<Peer> {
         let DataLoader { member, clustering, discovery, .. } = *self;
-        let initial = initial_cluster(&member.name, clustering, discovery).await;
-        let others =
-            initial.is_ok_and(|initial| initial.iter().any(|(name, _)| *name != member.name));
-        others && !self.force_new_cluster
+        let location = self.location.clone();
+        let mut peers = blocking(move || stored_members(&location)).await;
+        if let Ok(initial) = initial_cluster(&member.name, clustering, discovery).await {
+            peers.extend(others(&initial, &member.name));
+        }
+        let mut seen = BTreeSet::new();
+        peers.retain(|it| !rejoin::is_own(it, clustering) && seen.insert(it.peer_urls.clone()));
+        peers
     }
 
     async fn replace_damaged(&self, damage: Error) -> Result<LoadedData, Error> {
+        let others = self.others().await;
+        if others.is_empty() {
+            tracing::warn!(
+                "the damaged data name no other member; if there are others, list them in \
+                 --initial-cluster, and this member recovers from them"
+            );
+            return Err(damage);
+        }
         tracing::warn!(%damage, "the data of this member are damaged; recovering from the other members");
         let refused = |reason: String| {
             Error::Data(format!("{damage}; cannot recover from the other members: {reason}"))
         };
         ensure_no_damaged_copy(&self.location.paths).map_err(|error| refused(error.to_string()))?;
-        let rejoined = self.rejoin().await.map_err(|error| refused(error.to_string()))?;
+        let rejoined =
+            self.find_cluster(&others).await.map_err(|error| refused(error.to_string()))?;
         let bootstrapped =
             rejoined.ok_or_else(|| refused("it is not a member of the cluster".to_owned()))?;
         let paths = self.location.paths.clone();
@@ -137,4 +159,11 @@ impl DataLoader<'_> {
         self.open_directory().await?.set_identity(&bootstrapped).await?;
         self.load_own().await
     }
+}
+
+/// Whether the state is as `etcdutl snapshot restore` leaves it: one entry of the first term has added each member.
+fn is_restored(views: &Views) -> bool {
+    let (applied, cluster) = (views.applied(), views.cluster());
+    (applied.term, applied.index) == (1, cluster.members.len() as u64)
+        && cluster.members.iter().all(|member| member.client_urls.is_empty())
 }

@@ -24,6 +24,8 @@ const GROUP_AND_OTHERS: u32 = 0o077;
 const LOCK: &str = "LOCK";
 /// The root of an empty file system may have this directory.
 const LOST_AND_FOUND: &str = "lost+found";
+/// The files of an earlier log that was damaged.
+const DAMAGED: &str = "log.damaged";
 const SEGMENT: &str = "segment";
 const SPARE: &str = "spare";
 /// How many obsolete segments are kept for recycling. Overwriting a file costs less than writing a
@@ -215,7 +217,7 @@ fn reject_foreign_files(path: &Path, names: &[String]) -> Result<(), Error> {
     if names.iter().any(|name| is_log_file(name)) {
         return Ok(());
     }
-    match names.iter().find(|name| ![LOCK, LOST_AND_FOUND].contains(&&***name)) {
+    match names.iter().find(|name| ![LOCK, LOST_AND_FOUND, DAMAGED].contains(&&***name)) {
         Some(other) => Err(Error::foreign(path, format!("found {other:?}"))),
         None => Ok(()),
     }

@@ -1,0 +1,317 @@
+//! The gate that every stream, vote, campaign and client request passes. It keeps the member's status and history.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use bytes::Bytes;
+use etcd_membership::{MemberId, Members};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tonic::{Code, Status};
+
+use crate::handshake::Handshake;
+use crate::log_store::LogView;
+use crate::recovery::history::{History, Origin};
+use crate::recovery::member_status::{Event, MemberStatus};
+use crate::status_record::{Addresses, StatusRecord, encode};
+use crate::tasks::Tasks;
+
+/// The message for removed members, as in etcd.
+const REMOVED: &str = "cannot process message from removed member";
+/// The most members whose addresses a rejoining member collects.
+const MAX_CONTACTS: usize = 64;
+
+/// The other end of a stream.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Remote {
+    pub(crate) id: MemberId,
+    /// As it was when the stream was opened; `None` for an earlier release.
+    pub(crate) record: Option<StatusRecord>,
+}
+
+/// Decides what this member may do, and with whom.
+pub(crate) struct Gate {
+    member: MemberId,
+    /// Invariant: a change is submitted to the log before it shows here. So it is on disk before any vote or entry
+    /// that it allows.
+    record: watch::Sender<StatusRecord>,
+    /// Whether the member was removed, or its data must not be used.
+    is_closed: AtomicBool,
+    /// The members as applied here.
+    members: watch::Receiver<Arc<Members>>,
+    state: Mutex<State>,
+    log: LogView,
+    tasks: Tasks,
+}
+
+#[derive(Default)]
+struct State {
+    encoded_history: Bytes,
+    is_leader: bool,
+    /// Whether another member has said in its handshake that it leads, or has a longer log.
+    is_behind: bool,
+    /// The members of the log. While it is empty, those that were stored for a rejoin.
+    addresses: Addresses,
+    /// Further members that this one has heard of while it rejoins.
+    contacts: Addresses,
+    /// The members whose vote this one has taken because they lost their data.
+    demoted: BTreeSet<u64>,
+}
+
+impl Gate {
+    pub(crate) fn new(
+        member: MemberId,
+        (record, addresses): (StatusRecord, Addresses),
+        members: watch::Receiver<Arc<Members>>,
+        log: LogView,
+        tasks: Tasks,
+    ) -> Gate {
+        log.submit(record.save());
+        let encoded_history = encode(&record.history);
+        let state = Mutex::new(State { encoded_history, addresses, ..State::default() });
+        let is_closed = AtomicBool::new(record.status == MemberStatus::Removed);
+        Gate { member, record: watch::Sender::new(record), is_closed, members, state, log, tasks }
+    }
+
+    pub(crate) fn record(&self) -> StatusRecord {
+        *self.record.borrow()
+    }
+
+    pub(crate) fn status(&self) -> MemberStatus {
+        self.record().status
+    }
+
+    /// Completes when the status satisfies a condition.
+    pub(crate) async fn wait_for(&self, condition: impl Fn(MemberStatus) -> bool) {
+        // It cannot fail while `self` has the sender.
+        drop(self.record.subscribe().wait_for(|record| condition(record.status)).await);
+    }
+
+    /// Whether the requests of clients must fail.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.is_closed.load(Relaxed)
+    }
+
+    /// Changes the status by an event.
+    pub(crate) fn observe(&self, event: Event) {
+        self.update(|record| record.status = record.status.after(event));
+    }
+
+    /// Fails the member because its data must not be used again.
+    pub(crate) fn report_damage(&self, reason: String) -> Status {
+        self.is_closed.store(true, Relaxed);
+        self.tasks.report_damage(reason);
+        Status::data_loss("the data of this member do not fit those of its cluster")
+    }
+
+    pub(crate) fn update(&self, change: impl FnOnce(&mut StatusRecord)) {
+        self.record.send_if_modified(|record| {
+            let before = *record;
+            change(record);
+            if *record != before {
+                // A member without a past may have been taken for an earlier one with its id.
+                if (before.status, record.status) != (MemberStatus::Joining, MemberStatus::Removed)
+                {
+                    self.log.submit(record.save());
+                }
+                self.state.lock().encoded_history = encode(&record.history);
+                self.is_closed.fetch_or(record.status == MemberStatus::Removed, Relaxed);
+            }
+            *record != before
+        });
+    }
+
+    /// What this member tells `peer` when a stream is opened.
+    pub(crate) fn handshake(&self, peer: MemberId) -> Handshake {
+        let (record, last, receiver_ran) = (self.record(), self.log.last(), self.has_run(peer));
+        let state = self.state.lock();
+        let urls = state.addresses.get(&self.member.0).cloned().unwrap_or_default();
+        Handshake { record, is_leader: state.is_leader, last, urls, receiver_ran }
+    }
+
+    /// Whether a member is known to have run.
+    pub(crate) fn has_run(&self, id: MemberId) -> bool {
+        let has_published =
+            self.members.borrow().get(id).is_some_and(|it| !it.client_urls.is_empty());
+        has_published || self.was_demoted(id)
+    }
+
+    /// Learns from the handshake of a member, unless that member is refused.
+    pub(crate) fn meet(
+        &self,
+        id: MemberId,
+        handshake: Option<Handshake>,
+    ) -> Result<Remote, Status> {
+        let remote = Remote { id, record: handshake.as_ref().map(|it| it.record) };
+        let Some(Handshake { record: theirs, is_leader, last, urls, receiver_ran }) = handshake
+        else {
+            self.check(&remote)?;
+            let is_member = self.state.lock().addresses.contains_key(&id.0);
+            self.update(|own| own.history.is_mixed |= is_member);
+            return Ok(remote);
+        };
+        let own = self.record();
+        if is_leader && !own.history.matches(theirs.history) && self.has_always_been_alone() {
+            return Err(self.report_damage(format!(
+                "this member has founded a cluster of its own, but the leader {id} at {urls:?} counts it as a member: \
+                 if it had lost its data, list all members in --initial-cluster; if the new cluster is wanted, stop \
+                 the old members and remove the file member/damaged"
+            )));
+        }
+        self.check(&remote)?;
+        let is_ahead = is_leader || last > self.log.last();
+        self.state.lock().is_behind |= is_ahead;
+        if receiver_ran && own.status == MemberStatus::Joining {
+            // A restored state must not get the entries of the cluster that the snapshot came from.
+            if ![Origin::None, theirs.history.origin].contains(&own.history.origin) {
+                return Err(mismatch(own.history, theirs.history));
+            }
+            self.observe(Event::RanBefore);
+        }
+        if own.history.is_unknown() && theirs.status == MemberStatus::Active {
+            self.update(|own| own.history = own.history.following(theirs.history));
+        }
+        if !self.status().may_follow() {
+            self.add_contacts([(id.0, urls)]);
+        }
+        Ok(remote)
+    }
+
+    pub(crate) fn is_behind(&self) -> bool {
+        self.state.lock().is_behind
+    }
+
+    fn has_always_been_alone(&self) -> bool {
+        let is_bootstrapped = self.record().history.origin == Origin::Bootstrap;
+        let members = self.members.borrow();
+        is_bootstrapped && members.len() == 1 && members.removed().len() == 0
+    }
+
+    /// Refuses members of other histories, and all members once this one is removed.
+    pub(crate) fn check(&self, remote: &Remote) -> Result<(), Status> {
+        let own = self.record().history;
+        match remote.record {
+            _ if self.is_closed() => Err(Status::unavailable("the member is stopping")),
+            Some(theirs) if !own.matches(theirs.history) => Err(mismatch(own, theirs.history)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses members that were removed from the cluster.
+    pub(crate) fn check_removed(&self, remote: &Remote) -> Result<(), Status> {
+        let is_removed = self.members.borrow().is_removed(remote.id);
+        let is_same =
+            |theirs: StatusRecord| self.record().history.shares_members_with(theirs.history);
+        match is_removed && remote.record.is_none_or(is_same) {
+            true => Err(Status::permission_denied(REMOVED)),
+            false => Ok(()),
+        }
+    }
+
+    /// Checks a stream that another member has opened. A rejoining member answers only others that rejoin, so the
+    /// rest count it as down.
+    pub(crate) fn check_incoming(&self, remote: &Remote) -> Result<(), Status> {
+        self.check_removed(remote)?;
+        self.check(remote)?;
+        match remote.record {
+            Some(StatusRecord { status: MemberStatus::Rejoining { .. }, .. }) => Ok(()),
+            _ => self.check_may_follow(),
+        }
+    }
+
+    pub(crate) fn check_may_follow(&self) -> Result<(), Status> {
+        match self.status().may_follow() {
+            true => Ok(()),
+            false => Err(Status::unavailable("the member has lost data, and has not rejoined yet")),
+        }
+    }
+
+    /// Notes that this member was removed, if that is why a call has failed.
+    pub(crate) fn record_refusal(&self, status: &Status) {
+        if status.code() == Code::PermissionDenied && status.message() == REMOVED {
+            self.observe(Event::Removed);
+        }
+    }
+
+    /// Notes that this member leads. Returns the history for its followers.
+    pub(crate) fn lead(&self) -> Bytes {
+        if self.status() == MemberStatus::Joining {
+            self.take_part(History::of(Origin::Bootstrap));
+        }
+        self.state.lock().encoded_history.clone()
+    }
+
+    /// As [`Gate::follow`] for the result of the leader's [`Gate::lead`], which earlier releases leave empty.
+    pub(crate) fn follow_encoded(&self, history: &[u8]) -> Result<(), Status> {
+        if self.status() == MemberStatus::Active && self.state.lock().encoded_history == history {
+            return Ok(());
+        }
+        self.follow(serde_json::from_slice(history).ok())
+    }
+
+    /// Checks that this member may follow a leader, and takes the leader's history.
+    pub(crate) fn follow(&self, leader: Option<History>) -> Result<(), Status> {
+        self.check_may_follow()?;
+        let own = self.record().history;
+        if let Some(leader) = leader.filter(|leader| !own.matches(*leader)) {
+            return Err(mismatch(own, leader));
+        }
+        self.take_part(leader.unwrap_or(History::of(Origin::Unknown)));
+        Ok(())
+    }
+
+    fn take_part(&self, leader: History) {
+        self.update(|own| {
+            own.status = own.status.after(Event::TookPart);
+            own.history = own.history.following(leader);
+        });
+    }
+
+    /// Sets whether this member leads, and the members of its log.
+    pub(crate) fn set_role(&self, is_leader: bool, members: &Addresses) {
+        let mut state = self.state.lock();
+        state.is_leader = is_leader;
+        state.demoted.retain(|id| members.contains_key(id));
+        if !members.is_empty() {
+            state.addresses.clone_from(members);
+        }
+    }
+
+    /// The members that this one knew before it began to rejoin.
+    pub(crate) fn known_members(&self) -> BTreeSet<u64> {
+        self.state.lock().addresses.keys().copied().collect()
+    }
+
+    /// The other members that a rejoining member can ask.
+    pub(crate) fn contacts(&self) -> Addresses {
+        let state = self.state.lock();
+        let all = state.addresses.clone().into_iter().chain(state.contacts.clone());
+        all.filter(|(id, _)| *id != self.member.0).collect()
+    }
+
+    pub(crate) fn add_contacts(&self, members: impl IntoIterator<Item = (u64, Vec<String>)>) {
+        let contacts = &mut self.state.lock().contacts;
+        for (id, urls) in members {
+            if !urls.is_empty() && contacts.len() < MAX_CONTACTS {
+                contacts.insert(id, urls);
+            }
+        }
+    }
+
+    pub(crate) fn was_demoted(&self, id: MemberId) -> bool {
+        self.state.lock().demoted.contains(&id.0)
+    }
+
+    pub(crate) fn record_demotion(&self, id: MemberId) {
+        self.state.lock().demoted.insert(id.0);
+    }
+}
+
+fn mismatch(own: History, theirs: History) -> Status {
+    Status::failed_precondition(format!(
+        "history mismatch: the data of two members have the same cluster ID, but different pasts ({own}; {theirs}); \
+         stop the member whose data are not wanted, move its data directory away, and start it with \
+         --initial-cluster-state=existing"
+    ))
+}

@@ -1,0 +1,311 @@
+//! Openraft's calls to other members.
+
+use std::future::Future;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use etcd_figures::Stopwatch;
+use etcd_membership::MemberId;
+use etcd_proto::raftpb::{Message, MessageType};
+use etcd_storage::Storage;
+use futures_util::{Stream, StreamExt};
+use openraft::base::{BoxFuture, BoxStream};
+use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
+use openraft::network::{Backoff, RPCOption};
+use openraft::raft::{
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    VoteRequest, VoteResponse,
+};
+use openraft::raft::{StreamAppendError, TransferLeaderError, TransferLeaderResponse};
+use openraft::{RaftNetworkFactory, RaftNetworkV2};
+use tokio::time::Instant;
+
+use super::{Peers, Purpose};
+use crate::acknowledged_log::AcknowledgedLog;
+use crate::append_stream::{AppendStream, SentAppend};
+use crate::backoff::{pause_after, snapshot_pause};
+use crate::codec;
+use crate::openraft_types::{Node, StreamAppendResult, TypeConfig, Vote};
+use crate::peer_call::CallError;
+use crate::peer_connection::PeerConnection;
+use crate::peer_route::{Connect, Route};
+use crate::snapshot::{Snapshot, SnapshotFiles};
+use crate::snapshot_transfer;
+use crate::tasks::TaskGuard;
+use crate::{Metrics, PeerMetrics};
+
+/// Makes a [`Network`] for each other member.
+pub(crate) struct NetworkFactory {
+    pub(crate) peers: Peers,
+    pub(crate) storage: Storage,
+}
+
+impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
+    type Network = Network;
+
+    async fn new_client(&mut self, target: u64, node: &Node) -> Network {
+        self.network(target, node, Purpose::Append)
+    }
+
+    async fn new_heartbeat_client(&mut self, target: u64, node: &Node) -> Network {
+        self.network(target, node, Purpose::Control)
+    }
+}
+
+impl NetworkFactory {
+    fn network(&self, target: u64, node: &Node, purpose: Purpose) -> Network {
+        let urls = self.peers.shared.known.lock().urls(target, &node.peer_urls);
+        Network {
+            entries: self.peers.connection(target, &node.peer_urls, purpose),
+            control: self.peers.connection(target, &node.peer_urls, Purpose::Control),
+            kind: match purpose {
+                Purpose::Control => MessageType::MsgHeartbeat,
+                Purpose::Append | Purpose::Propose | Purpose::Change => MessageType::MsgApp,
+            },
+            route: self.peers.route(target, urls),
+            connect: self.peers.shared.connector.grpc.clone(),
+            storage: self.storage.clone(),
+            last_heartbeat: None,
+            first_failed_snapshot: None,
+            late_heartbeat: self.peers.shared.heartbeat_interval * 2,
+            metrics: self.peers.shared.metrics.clone(),
+            peers: self.peers.clone(),
+            acknowledged: self.peers.acknowledged(target),
+            peer: self.peers.shared.metrics.peer(MemberId(target)),
+            _guard: self.peers.shared.tasks.guard(),
+        }
+    }
+}
+
+/// Carries openraft's messages to one member.
+pub(crate) struct Network {
+    entries: PeerConnection,
+    control: PeerConnection,
+    kind: MessageType,
+    route: Route,
+    connect: Connect,
+    storage: Storage,
+    /// The time since the last heartbeat.
+    last_heartbeat: Option<Stopwatch>,
+    /// The end of the first of the snapshots that have failed in a row.
+    first_failed_snapshot: Option<Instant>,
+    /// A heartbeat is late if the previous one was sent longer ago than this.
+    late_heartbeat: Duration,
+    metrics: Arc<Metrics>,
+    peers: Peers,
+    acknowledged: AcknowledgedLog,
+    peer: Arc<PeerMetrics>,
+    _guard: TaskGuard,
+}
+
+impl Network {
+    /// Counts late heartbeats.
+    fn record_heartbeat(&mut self) {
+        let last = self.last_heartbeat.replace(Stopwatch::start());
+        if last.is_some_and(|last| last.elapsed() > self.late_heartbeat) {
+            self.metrics.late_heartbeats.increment();
+        }
+    }
+
+    /// Notes what the response to an append or a heartbeat says, and converts it for openraft.
+    fn append_result(
+        &self,
+        sent: SentAppend,
+        response: &Message,
+    ) -> Result<StreamAppendResult, RPCError<TypeConfig>> {
+        let member = self.route.to;
+        let is_reverted = response.context == codec::REVERTED;
+        if self.kind == MessageType::MsgHeartbeat && !is_reverted {
+            let round_trip = sent.at.elapsed();
+            self.peer.round_trips.record_duration(round_trip);
+            *self.peers.shared.round_trip.lock() = round_trip;
+            self.peers.disk_spaces().record(member.0, &response.context);
+        }
+        let result = codec::append_result_from_wire(response);
+        if is_reverted {
+            self.acknowledged.revert(&result, sent.acknowledged);
+        }
+        let checked = self.acknowledged.check(member, &sent.vote, sent.acknowledged, result);
+        if matches!(checked, Ok(Ok(_) | Err(StreamAppendError::Conflict(_)))) {
+            self.peers.confirmations().record(member.0, sent.vote.leader_id.term, sent.at);
+        }
+        checked.map_err(|error| RPCError::Unreachable(Unreachable::from_string(error.to_string())))
+    }
+
+    async fn call(
+        &self,
+        connection: &PeerConnection,
+        message: Message,
+        option: &RPCOption,
+    ) -> Result<Message, RPCError<TypeConfig>> {
+        let response = tokio::time::timeout(option.hard_ttl(), connection.call(message)).await;
+        let late = || RPCError::Network(NetworkError::from_string("no answer in time"));
+        response.map_err(|_| late())?.map_err(rpc_error)
+    }
+}
+
+fn rpc_error(error: CallError) -> RPCError<TypeConfig> {
+    match error {
+        CallError::Refused(reason) | CallError::NotSent(reason) => {
+            RPCError::Unreachable(Unreachable::from_string(reason))
+        }
+        CallError::Lost(reason) => RPCError::Network(NetworkError::from_string(reason)),
+    }
+}
+
+impl RaftNetworkV2<TypeConfig> for Network {
+    type SnapshotData = SnapshotFiles;
+
+    async fn append_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+        let message = codec::append_to_wire(self.kind, &rpc);
+        let response = self.call(&self.entries, message, &option).await?;
+        Ok(match codec::append_result_from_wire(&response) {
+            Ok(_) => AppendEntriesResponse::Success,
+            Err(StreamAppendError::Conflict(_)) => AppendEntriesResponse::Conflict,
+            Err(StreamAppendError::HigherVote(vote)) => AppendEntriesResponse::HigherVote(vote),
+        })
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<
+        's,
+        Result<
+            BoxStream<'s, Result<StreamAppendResult, RPCError<TypeConfig>>>,
+            RPCError<TypeConfig>,
+        >,
+    >
+    where
+        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
+    {
+        // The connection has a timeout of its own.
+        let _ = option;
+        let (connection, budget) = (self.entries.clone(), self.peers.budget().clone());
+        let mut appends = AppendStream::new(
+            input,
+            self.kind,
+            self.peers.gate().lead(),
+            connection,
+            self.acknowledged.clone(),
+            budget,
+        );
+        if self.kind == MessageType::MsgHeartbeat {
+            self.record_heartbeat();
+        } else {
+            self.peers.shared.known.lock().appends.insert(self.route.to.0, appends.abort_handle());
+        }
+        let responses = appends.map(move |response| {
+            let (sent, response) = response.map_err(rpc_error)?;
+            self.append_result(sent, &response)
+        });
+        let responses: BoxStream<'s, _> = Box::pin(responses);
+        Box::pin(async move { Ok(responses) })
+    }
+
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        // The campaign may have begun just before the status changed.
+        if !self.peers.gate().status().may_campaign() {
+            return Err(rpc_error(CallError::NotSent("this member may not campaign".to_owned())));
+        }
+        let message = codec::vote_request_to_wire(MessageType::MsgVote, &rpc);
+        let response = self.call(&self.control, message, &option).await?;
+        let response = codec::vote_response_from_wire(&response);
+        if response.last_log_id > rpc.last_log_id {
+            self.peers.shared.has_seen_longer_log.store(true, Ordering::Relaxed);
+        }
+        Ok(response)
+    }
+
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
+        self.peers.shared.pre_votes.fetch_add(1, Ordering::Relaxed);
+        let message = codec::vote_request_to_wire(MessageType::MsgPreVote, &rpc);
+        let response = self.call(&self.control, message, &option).await?;
+        Ok(codec::vote_response_from_wire(&response))
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: Snapshot,
+        cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
+        _option: RPCOption,
+    ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
+        if !self.control.is_connected() {
+            // A member may be down for days. It gets no snapshot, and no log is kept for it, until a heartbeat
+            // reaches it. Then openraft asks for a new snapshot.
+            drop(snapshot);
+            self.first_failed_snapshot = None;
+            return tokio::select! {
+                closed = cancel => Err(StreamingError::Closed(closed)),
+                () = self.control.connected() => {
+                    let reason = "the member was disconnected until now";
+                    Err(StreamingError::Unreachable(Unreachable::from_string(reason)))
+                }
+            };
+        }
+        let started = Instant::now();
+        let tasks = &self.peers.shared.tasks;
+        let sending =
+            snapshot_transfer::send(&self.storage, &vote, &self.route, &self.connect, tasks);
+        let sending = self.peer.snapshots_sent.count(sending);
+        let sent = async {
+            let error = match sending.await {
+                Ok(response) => {
+                    if let SnapshotFiles::Deferred(pin) = snapshot.snapshot {
+                        pin.installed_by(self.route.to.0);
+                    }
+                    return Ok(SnapshotResponse::new(codec::vote(&response)));
+                }
+                Err(error) => error,
+            };
+            tracing::warn!(peer = %self.route.to, %error, "failed to send database snapshot");
+            // Unpins the log entries after it: the next snapshot ends at a later entry.
+            drop(snapshot);
+            let failing_for = self.first_failed_snapshot.get_or_insert_with(Instant::now).elapsed();
+            let pause = snapshot_pause(started.elapsed(), error.max_backoff(), failing_for);
+            tokio::time::sleep(pause).await;
+            Err(StreamingError::Unreachable(Unreachable::from_string(error.to_string())))
+        };
+        tokio::select! {
+            closed = cancel => Err(StreamingError::Closed(closed)),
+            sent = sent => sent,
+        }
+    }
+
+    /// As often as the connection is tried.
+    fn backoff(&self) -> Option<Backoff> {
+        let control = self.control.clone();
+        Some(Backoff::new(std::iter::repeat_with(move || pause_after(control.disconnected_for()))))
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        request: TransferLeaderRequest<TypeConfig>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
+        let message = codec::transfer_to_wire(&request);
+        let response = self.call(&self.control, message, &option).await?;
+        if !response.reject {
+            return Ok(Ok(()));
+        }
+        Ok(Err(TransferLeaderError::VoteChanged {
+            expected: *request.from_leader(),
+            actual: codec::vote(&response),
+        }))
+    }
+}

@@ -1,0 +1,71 @@
+//! What a member that has lost data concludes from the reports of the others, if no leader can commit without it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::member_status::MemberStatus;
+use crate::Position;
+
+/// What a member reports about itself.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Report {
+    pub(crate) status: MemberStatus,
+    pub(crate) term: u64,
+    /// The end of its log.
+    pub(crate) last: Position,
+    /// The voters of its committed membership and of its latest one.
+    pub(crate) voters: [BTreeSet<u64>; 2],
+    /// All members of both. One without a vote may have got it by an entry that this log lacks.
+    pub(crate) members: BTreeSet<u64>,
+}
+
+/// Upper bounds of what a member has forgotten.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Fence {
+    /// None of its votes in a later term can elect a leader.
+    pub(crate) term: u64,
+    /// See [`MemberStatus::CatchingUp`].
+    pub(crate) floor: Position,
+}
+
+/// Why the reports give no fence.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Undecided {
+    /// No member that has its data has reported.
+    NoData,
+    /// These members have not reported. Of the others, `best` has the longest log.
+    Silent { members: BTreeSet<u64>, best: u64 },
+    /// A quorum has lost data, so committed entries may be gone. `best` has the longest log.
+    QuorumLost { best: u64 },
+}
+
+/// The fence of a member. `reports` include its own, and all were made after it lost its data. `expected` are members
+/// that it knows of itself.
+pub(crate) fn fence(
+    reports: &BTreeMap<u64, Report>,
+    expected: &BTreeSet<u64>,
+) -> Result<Fence, Undecided> {
+    let intact = reports.iter().filter(|(_, report)| report.status == MemberStatus::Active);
+    let (&best, latest) = intact.clone().max_by_key(|(_, it)| it.last).ok_or(Undecided::NoData)?;
+    let silent = latest.members.union(expected).filter(|id| !reports.contains_key(id));
+    let members: BTreeSet<u64> = silent.copied().collect();
+    if !members.is_empty() {
+        return Err(Undecided::Silent { members, best });
+    }
+    let is_intact = |id: u64| intact.clone().any(|(other, _)| *other == id);
+    let is_lost = |id: &&u64| match reports.get(id).map(|report| report.status) {
+        Some(MemberStatus::Rejoining { witness: Some(leader) }) => !is_intact(leader),
+        _ => !is_intact(**id),
+    };
+    let has_lost_quorum = |ids: &BTreeSet<u64>| ids.iter().filter(is_lost).count() > ids.len() / 2;
+    // The log of a learner may be longer than that of any candidate.
+    let voters = intact.clone().filter(|(id, _)| latest.voters.iter().any(|ids| ids.contains(id)));
+    match voters.map(|(_, report)| report.last).max() {
+        Some(floor) if !latest.voters.iter().any(has_lost_quorum) => {
+            let term = reports.values().map(|report| report.term).fold(0, u64::max);
+            Ok(Fence { term, floor })
+        }
+        _ => Err(Undecided::QuorumLost { best }),
+    }
+}
