@@ -3,17 +3,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use etcd_raft::{Entry, Membership, Payload, Position, ProposeError, Status};
+use etcd_raft::{Applied, Entry, Membership, Payload, Position, ProposeError, Status};
 
 /// The number of a command. No two proposals have the same.
 pub(crate) fn command_id(command: &[u8]) -> u64 {
     u64::from_be_bytes(*command.first_chunk().expect("eight bytes"))
 }
 
-#[derive(Default)]
+/// Checks one history. A restore and a forced cluster begin another one.
+#[derive(Default, Clone)]
 pub(crate) struct Checker {
     /// The committed entries from index 1 on, with the hash of the state after each.
     log: Vec<(Position, u64)>,
+    /// The commands that were proposed to members of this history.
+    pub(crate) issued: BTreeSet<u64>,
+    /// Whether all members can know that they were removed.
+    pub(crate) is_ended: bool,
     /// The index of each applied command.
     commands: BTreeMap<u64, u64>,
     /// Commands whose error says that they have no effect.
@@ -25,6 +30,20 @@ pub(crate) struct Checker {
 }
 
 impl Checker {
+    /// The history that begins with a restored state.
+    pub(crate) fn restored(applied: &Applied, hash: u64) -> Checker {
+        let log = vec![(applied.position, hash); applied.position.index as usize];
+        Checker { log, membership: applied.membership.clone(), ..Checker::default() }
+    }
+
+    /// A history that shares the entries up to `index` with this one.
+    pub(crate) fn fork(&self, index: u64) -> Checker {
+        let mut fork = Checker { leaders: BTreeMap::new(), ..self.clone() };
+        fork.log.truncate(index as usize);
+        fork.commands.retain(|_, at| *at <= index);
+        fork
+    }
+
     /// The last index that any member has applied.
     pub(crate) fn committed(&self) -> u64 {
         self.log.len() as u64
@@ -51,6 +70,10 @@ impl Checker {
             }
             Payload::Commands(proposals) => {
                 for id in proposals.iter().map(|proposal| command_id(&proposal.command)) {
+                    assert!(
+                        self.issued.contains(&id),
+                        "safety: command {id} is of another history"
+                    );
                     let earlier = self.commands.insert(id, position.index);
                     assert_eq!(earlier, None, "safety: command {id} was applied twice");
                     assert!(
@@ -64,6 +87,7 @@ impl Checker {
 
     /// A reply belongs to its command, which is committed. A rejected command is never applied.
     pub(crate) fn proposed(&mut self, id: u64, result: &Result<u64, ProposeError>) {
+        assert!(result.is_err() || !self.is_ended, "safety: a removed member acknowledged {id}");
         let is_applied = self.commands.contains_key(&id);
         match result {
             Ok(reply) => assert!(*reply == id && is_applied, "safety: command {id} got {reply}"),

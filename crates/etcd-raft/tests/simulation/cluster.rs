@@ -3,11 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use etcd_membership::{ClusterId, MemberId};
 use etcd_raft::{Membership, Options, Raft, RaftMember};
 use etcd_storage::{Storage, StorageOptions};
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use rand::seq::IteratorRandom;
 use tokio::time::{sleep, timeout};
@@ -21,6 +24,23 @@ use crate::network::{Faults, Network, url};
 /// How long a member may take to serve again. A broken snapshot takes up to 10 s to be noticed, and
 /// as long to be sent again.
 const RECOVERY: Duration = Duration::from_secs(30);
+
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const CLUSTER: ClusterId = ClusterId(7);
+
+/// How a member is started.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Flags {
+    /// As at its first start: one of the first members founds the cluster if its directory is empty.
+    Original,
+    /// On an empty directory, after the running members have said that it has run before.
+    Existing,
+    ForceNewCluster,
+    /// With the id of the member whose directory it has.
+    DirectoryOf(u64),
+}
+
+type SharedChecker = Arc<Mutex<Checker>>;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Config {
@@ -38,7 +58,10 @@ pub(crate) struct Config {
 pub(crate) struct Cluster {
     pub(crate) config: Config,
     pub(crate) network: Network,
-    pub(crate) checker: Arc<Mutex<Checker>>,
+    checker: Mutex<SharedChecker>,
+    /// The members whose data belong to other histories than the cluster's.
+    strays: Mutex<BTreeMap<u64, SharedChecker>>,
+    last_id: AtomicU64,
     running: Mutex<BTreeMap<u64, Member>>,
 }
 
@@ -47,23 +70,53 @@ impl Cluster {
     pub(crate) async fn new(config: Config) -> Cluster {
         tracing::info!(?config);
         let network = Network::new(config.latency);
+        let (checker, strays, running) = Default::default();
         let cluster =
-            Cluster { config, network, checker: Arc::default(), running: Mutex::default() };
-        let member =
-            |id| (MemberId(id), RaftMember { peer_urls: vec![url(id)], ..RaftMember::default() });
-        let members = (1..=config.members).map(member).collect();
-        let membership = Membership { members, ..Membership::default() };
+            Cluster { config, network, checker, strays, last_id: config.members.into(), running };
+        cluster.checker().lock().membership = membership(1..=config.members);
         for id in 1..=config.members {
-            cluster.start_with(id, Some(membership.clone())).await;
+            cluster.start_with(id, Flags::Original).await;
         }
-        cluster.checker.lock().membership = membership;
         cluster.recover().await;
         cluster
     }
 
+    pub(crate) fn checker(&self) -> SharedChecker {
+        self.checker.lock().clone()
+    }
+
+    /// Makes another history the cluster's. All members but `ids` are strays from now on.
+    pub(crate) fn begin_history(&self, checker: SharedChecker, ids: &BTreeSet<u64>) {
+        for id in &self.ids() - ids {
+            self.set_stray(id, self.checker());
+        }
+        *self.checker.lock() = checker;
+    }
+
+    pub(crate) fn set_stray(&self, id: u64, checker: SharedChecker) {
+        self.strays.lock().insert(id, checker);
+    }
+
+    pub(crate) fn new_id(&self) -> u64 {
+        self.last_id.fetch_add(1, Relaxed) + 1
+    }
+
+    /// The ids of all members that there ever were.
+    pub(crate) fn hosts(&self) -> std::ops::RangeInclusive<u64> {
+        1..=self.last_id.load(Relaxed)
+    }
+
+    pub(crate) fn voters(&self) -> BTreeSet<u64> {
+        self.checker().lock().membership.voters().map(|id| id.0).collect()
+    }
+
+    pub(crate) fn has_exited(&self, id: u64) -> bool {
+        self.member(id).is_some_and(|member| member.has_exited.load(Relaxed))
+    }
+
     /// The ids in the committed membership.
     pub(crate) fn ids(&self) -> BTreeSet<u64> {
-        self.checker.lock().membership.members.keys().map(|id| id.0).collect()
+        self.checker().lock().membership.members.keys().map(|id| id.0).collect()
     }
 
     /// The member, if it runs.
@@ -78,44 +131,64 @@ impl Cluster {
 
     /// The latest leader. It may have crashed.
     pub(crate) fn leader(&self) -> u64 {
-        self.checker.lock().leader().expect("the cluster has served")
+        self.checker().lock().leader().expect("the cluster has served")
     }
 
     /// Starts a member unless it runs.
     pub(crate) async fn start(&self, id: u64) {
         if self.member(id).is_none() {
-            self.start_with(id, None).await;
+            self.start_with(id, Flags::DirectoryOf(id)).await;
         }
     }
 
-    async fn start_with(&self, id: u64, bootstrap: Option<Membership>) {
-        tracing::info!(member = id, "start");
-        let directory = PathBuf::from(id.to_string());
-        let (disk, log) = Disk::open(&directory.join("log"), self.config.syncs);
-        let storage =
-            Storage::open(&directory.join("state"), StorageOptions::default()).expect("a state");
+    pub(crate) async fn start_with(&self, id: u64, flags: Flags) {
+        tracing::info!(member = id, ?flags, "start");
+        let (disk, log) = Disk::open(&directory(id).join("log"), self.config.syncs);
+        let (storage, mut member, mut bootstrap) = (open_state(id), MemberId(id), None);
+        match flags {
+            Flags::Original => {
+                let founders = 1..=self.config.members;
+                bootstrap = founders.contains(&id).then(|| membership(founders));
+            }
+            Flags::Existing => {
+                let member = |id| etcd_membership::Member::unstarted(MemberId(id), vec![url(id)]);
+                let members: Vec<_> = self.ids().into_iter().map(member).collect();
+                let (done, written) = tokio::sync::oneshot::channel();
+                log.submit(
+                    etcd_raft::mark_rejoining(&members),
+                    Some(Box::new(|it| drop(done.send(it)))),
+                );
+                written.await.expect("a running disk").expect("a writable log");
+            }
+            Flags::ForceNewCluster => {
+                etcd_raft::force_new_cluster(&log, &storage, member).await.expect("readable data");
+            }
+            Flags::DirectoryOf(owner) => member = MemberId(owner),
+        }
         let options = Options {
-            member: MemberId(id),
-            cluster: ClusterId(7),
+            member,
+            cluster: CLUSTER,
             version: "simulated",
             bootstrap,
             log,
             connect: self.network.dialer(id),
             heartbeat_interval: Duration::from_millis(100),
-            election_timeout: Duration::from_secs(1),
+            election_timeout: ELECTION_TIMEOUT,
             snapshot_entries: self.config.snapshot_entries,
             catch_up_entries: 2,
             pre_vote: self.config.pre_vote,
             max_learners: 1,
         };
-        let checker = self.checker.clone();
+        let stray = self.strays.lock().get(&id).cloned();
+        let (is_stray, checker) = (stray.is_some(), stray.unwrap_or_else(|| self.checker()));
         let machine = HashChain { member: id, storage: storage.clone(), checker: checker.clone() };
         let framed = self.config.is_framed.then(|| self.network.framed_dialer(id));
         let starting = Raft::start_simulated(options, machine, framed, disk.clone().executor());
         let raft = timeout(RECOVERY, starting).await.expect("a start in time").expect("a start");
         self.network
             .serve(id, raft.peer_routes().into_axum_router().merge(raft.peer_upgrade_route()));
-        let member = Member { id, raft, disk, storage, checker };
+        let member =
+            Member { id, raft, disk, storage, checker, is_stray, has_exited: Arc::default() };
         member.spawn(Member::monitor);
         self.running.lock().insert(id, member);
     }
@@ -142,7 +215,58 @@ impl Cluster {
     /// Deletes the data of a member that does not run.
     pub(crate) fn wipe(&self, id: u64) {
         tracing::info!(member = id, "wiped");
+        self.strays.lock().remove(&id);
         std::fs::remove_dir_all(id.to_string()).expect("the member's directory");
+    }
+
+    /// Cuts these directions between hosts.
+    pub(crate) fn cut(&self, is_cut: impl Fn(u64, u64) -> bool) {
+        let links = self.hosts().flat_map(|from| self.hosts().map(move |to| (from, to)));
+        let links = links.filter(|(from, to)| from != to && is_cut(*from, *to));
+        self.network.change(|faults| faults.cut.extend(links));
+    }
+
+    /// Starts some requests at any members, within the time `longest`. A supervisor restarts members that have exited.
+    pub(crate) async fn load(&self, longest: Duration) {
+        const REQUESTS: u32 = 6;
+        for _ in 0..REQUESTS {
+            for id in self.hosts().filter(|id| self.has_exited(*id)) {
+                self.crash([id], Crash::Kill).await;
+                self.start(id).await;
+            }
+            match self.any_member() {
+                Some(member) if rand::random_bool(0.6) => member.spawn(Member::write),
+                Some(member) => member.spawn(Member::read),
+                None => {}
+            }
+            sleep(rand::random_range(Duration::ZERO..longest / REQUESTS)).await;
+        }
+    }
+
+    /// Asserts that some member acknowledges a write within ten election timeouts.
+    pub(crate) async fn assert_writable(&self) {
+        let ids = self.ids().into_iter().filter(|id| !self.strays.lock().contains_key(id));
+        let mut writers: FuturesUnordered<_> = ids
+            .filter_map(|id| self.member(id))
+            .map(|member| async move {
+                while timeout(ELECTION_TIMEOUT, member.clone().write()).await != Ok(true) {
+                    sleep(ELECTION_TIMEOUT / 10).await;
+                }
+            })
+            .collect();
+        // Without pre-votes, each candidate that cannot win costs further timeouts.
+        let limit = if self.config.pre_vote { ELECTION_TIMEOUT * 10 } else { RECOVERY };
+        let written = timeout(limit, writers.next()).await;
+        assert_eq!(
+            written,
+            Ok(Some(())),
+            "liveness: a quorum takes no write: {:?}",
+            self.statuses()
+        );
+    }
+
+    fn statuses(&self) -> Vec<etcd_raft::Status> {
+        self.running.lock().values().map(|member| member.raft.status()).collect()
     }
 
     /// Ends all faults of the network and the disks.
@@ -155,9 +279,15 @@ impl Cluster {
         }
     }
 
-    /// Ends all faults and starts all members. Asserts that each serves, and gets its vote.
+    /// Ends all faults and starts all members, strays without their data. Asserts that each serves, and gets its vote.
     pub(crate) async fn recover(&self) {
         self.heal();
+        let strays: BTreeSet<_> = self.strays.lock().keys().copied().collect();
+        self.crash(strays.clone(), Crash::Kill).await;
+        for id in &strays & &self.ids() {
+            self.wipe(id);
+            self.start_with(id, Flags::Existing).await;
+        }
         let mut ids = BTreeSet::new();
         // A change of the members may still be committed.
         while ids != self.ids() {
@@ -184,9 +314,33 @@ impl Cluster {
             () = serves => {}
             () = member.raft.removed() => assert!(!self.ids().contains(&id), "{id} is a member"),
             () = sleep(RECOVERY) => if self.ids().contains(&id) {
-                let all: Vec<_> = self.running.lock().values().map(|member| member.raft.status()).collect();
-                panic!("liveness: member {id} does not serve: {all:?}");
+                panic!("liveness: member {id} does not serve: {:?}", self.statuses());
             }
         }
     }
+}
+
+pub(crate) fn directory(id: u64) -> PathBuf {
+    PathBuf::from(id.to_string())
+}
+
+pub(crate) fn open_state(id: u64) -> Storage {
+    Storage::open(&directory(id).join("state"), StorageOptions::default()).expect("a state")
+}
+
+/// These members, all with a vote.
+pub(crate) fn membership(ids: impl IntoIterator<Item = u64>) -> Membership {
+    let member =
+        |id| (MemberId(id), RaftMember { peer_urls: vec![url(id)], ..RaftMember::default() });
+    Membership { members: ids.into_iter().map(member).collect(), ..Membership::default() }
+}
+
+/// Waits until a condition holds, and asserts that it soon does.
+pub(crate) async fn eventually(what: &str, condition: impl Fn() -> bool) {
+    let waiting = async {
+        while !condition() {
+            sleep(Duration::from_millis(10)).await;
+        }
+    };
+    assert!(timeout(RECOVERY, waiting).await.is_ok(), "liveness: not in time: {what}");
 }

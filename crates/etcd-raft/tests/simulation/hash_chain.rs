@@ -25,6 +25,22 @@ pub(crate) fn read(storage: &Storage) -> u64 {
     hash.map_or(0, |bytes| u64::from_be_bytes(*bytes.first_chunk().expect("eight bytes")))
 }
 
+/// Writes the state of a restored snapshot.
+pub(crate) fn restore(storage: &Storage, applied: &Applied, hash: u64) {
+    let mut batch = Batch::new();
+    batch.put(Table::Meta, HASH, &hash.to_be_bytes());
+    for id in applied.membership.members.keys() {
+        batch.put(Table::Members, id.to_string().as_bytes(), b"");
+    }
+    applied.save(&mut batch);
+    storage.commit(batch).and_then(|_| storage.flush()).expect("a writable state");
+}
+
+/// The id of the member that a command publishes, as a server does with its client URLs.
+fn published(command: &[u8]) -> Option<&[u8]> {
+    (command.len() == 16).then(|| &command[8..])
+}
+
 impl StateMachine for HashChain {
     type Reply = u64;
 
@@ -52,6 +68,9 @@ impl StateMachine for HashChain {
                 Payload::Commands(proposals) => {
                     for proposal in proposals {
                         proposal.command.hash(&mut hasher);
+                        if let Some(id) = published(&proposal.command) {
+                            batch.put(Table::Cluster, id, b"");
+                        }
                         replies.push(command_id(&proposal.command));
                     }
                 }
@@ -66,7 +85,7 @@ impl StateMachine for HashChain {
     }
 
     fn is_brief(&self, command: &[u8]) -> bool {
-        !command_id(command).is_multiple_of(8)
+        !command_id(command).is_multiple_of(8) && published(command).is_none()
     }
 
     /// The table has all members that there ever were.
@@ -81,8 +100,14 @@ impl StateMachine for HashChain {
         });
         scanned.expect("a readable state");
         let records = current.into_iter().map(|(id, member)| {
-            Member { is_learner: member.is_learner, ..Member::unstarted(id, member.peer_urls) }
-                .encode()
+            let published = self.storage.get(Table::Cluster, &id.0.to_be_bytes()).expect("a state");
+            let client_urls = published.map(|_| member.peer_urls.clone()).unwrap_or_default();
+            Member {
+                client_urls,
+                is_learner: member.is_learner,
+                ..Member::unstarted(id, member.peer_urls)
+            }
+            .encode()
         });
         Members::from_records(records, removed).expect("ids differ")
     }

@@ -7,8 +7,10 @@ mod checker;
 mod hash_chain;
 mod member;
 mod cluster;
+mod operator;
 mod nemesis;
 mod scenarios;
+mod recoveries;
 mod unhealthy_follower;
 
 use std::num::NonZero;

@@ -1,7 +1,7 @@
 //! A running member, and the requests of its clients.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -29,6 +29,10 @@ pub(crate) struct Member {
     pub(crate) disk: Arc<Disk>,
     pub(crate) storage: Storage,
     pub(crate) checker: Arc<Mutex<Checker>>,
+    /// Whether its data belong to another history than the cluster's.
+    pub(crate) is_stray: bool,
+    /// Whether a server would have exited by now.
+    pub(crate) has_exited: Arc<AtomicBool>,
 }
 
 impl Member {
@@ -40,9 +44,20 @@ impl Member {
 
     /// Proposes a new command. Returns whether it was acknowledged.
     pub(crate) async fn write(self) -> bool {
+        self.propose(&[]).await
+    }
+
+    /// Writes more than one message between members carries, so that a replay of the log pauses here.
+    pub(crate) async fn fill_a_message(self) {
+        assert!(self.propose(&vec![0; 1 << 20]).await);
+    }
+
+    async fn propose(&self, payload: &[u8]) -> bool {
         static NEXT_ID: AtomicU64 = AtomicU64::new(0);
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
-        let result = self.raft.propose(Bytes::copy_from_slice(&id.to_be_bytes()), deadline()).await;
+        self.checker.lock().issued.insert(id);
+        let command = Bytes::from([&id.to_be_bytes(), payload].concat());
+        let result = self.raft.propose(command, deadline()).await;
         tracing::info!(member = self.id, id, ?result, "write");
         self.checker.lock().proposed(id, &result);
         self.checker.lock().status(self.raft.status());
@@ -60,14 +75,14 @@ impl Member {
         result.is_ok()
     }
 
-    /// Waits until the member serves a write and a read.
+    /// Waits until the member has published itself, and serves a read.
     pub(crate) async fn serves(&self) {
-        while !(self.clone().write().await && self.clone().read().await) {
+        while !(self.propose(&self.id.to_be_bytes()).await && self.clone().read().await) {
             sleep(STATUS_INTERVAL).await;
         }
     }
 
-    /// Reports the member's leader to the checker, and panics if the member fails.
+    /// Reports the member's leader to the checker, until it exits. Only a stray member may fail.
     pub(crate) async fn monitor(self) {
         let sample = async {
             loop {
@@ -76,8 +91,13 @@ impl Member {
             }
         };
         tokio::select! {
-            error = self.raft.failed() => panic!("member {} failed: {error}", self.id),
+            error = self.raft.failed() => {
+                let is_expected = self.is_stray && matches!(error, etcd_raft::Error::Damaged(_));
+                assert!(is_expected, "member {} failed: {error}", self.id);
+            }
+            () = async { self.raft.removed().await; sleep(Duration::from_secs(1)).await } => {}
             () = sample => {}
         }
+        self.has_exited.store(true, Ordering::Relaxed);
     }
 }

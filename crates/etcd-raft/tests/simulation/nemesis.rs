@@ -1,15 +1,17 @@
 //! Injects random faults into a cluster with busy clients.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use etcd_membership::{Change, MemberId};
 use rand::seq::{IteratorRandom, SliceRandom};
 use rand::{random_bool, random_range};
 use tokio::time::{Instant, sleep};
+use tokio_util::task::TaskTracker;
 
-use crate::cluster::{Cluster, Config};
+use crate::cluster::{Cluster, Config, Flags, eventually};
 use crate::disk::{Crash, Speed, Syncs};
-use crate::member::{Member, deadline};
+use crate::member::deadline;
 use crate::network::url;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,10 +36,12 @@ pub(crate) enum Fault {
     AddMember,
     RemoveMember,
     Rejoin,
+    Wipe,
+    CutAnyLinks,
 }
 
 impl Fault {
-    pub(crate) const ALL: [Fault; 20] = {
+    pub(crate) const ALL: [Fault; 22] = {
         use Fault::*;
         [
             Kill,
@@ -60,6 +64,8 @@ impl Fault {
             AddMember,
             RemoveMember,
             Rejoin,
+            Wipe,
+            CutAnyLinks,
         ]
     };
 
@@ -70,22 +76,63 @@ impl Fault {
     }
 }
 
+/// What an operator does. Where an act does not fit the cluster, a member is wiped instead.
+#[derive(Debug, Clone, Copy)]
+enum Act {
+    WipeWithOriginalFlags,
+    RollBackOne,
+    RollBackFollowers,
+    FoundAgain,
+    StartUnmounted,
+    StartOnCopy,
+    Restore,
+    Force,
+    Promote,
+    LeaveBareQuorum,
+}
+
+impl Act {
+    const ALL: [Act; 10] = {
+        use Act::*;
+        [
+            WipeWithOriginalFlags,
+            RollBackOne,
+            RollBackFollowers,
+            FoundAgain,
+            StartUnmounted,
+            StartOnCopy,
+            Restore,
+            Force,
+            Promote,
+            LeaveBareQuorum,
+        ]
+    };
+}
+
 /// Runs a random cluster through rounds of overlapping faults. It must recover after each round.
 pub(crate) async fn run(seconds: u64, syncs: Syncs) {
+    let size = choose([1, 2, 3, 3, 3, 3, 4, 5, 5, 6, 7]);
     let config = Config {
-        members: choose([3, 3, 3, 5]),
+        members: choose([1, size]),
         latency: Duration::from_millis(choose([1, 5, 40])),
-        snapshot_entries: choose([10, 30, 200]),
+        snapshot_entries: choose([10, 30, 200, 5_000]),
         pre_vote: random_bool(0.8),
         is_framed: random_bool(0.75),
         syncs,
     };
     let end = Instant::now() + Duration::from_secs(seconds);
     let cluster = Cluster::new(config).await;
+    if config.members == 1 {
+        cluster.member(1).expect("it runs").fill_a_message().await;
+    }
+    cluster.grow_to(size as usize).await;
     let mut nemesis = Nemesis {
         cluster: &cluster,
         longest_fault_ms: seconds * 100,
-        last_id: config.members,
+        lost: BTreeSet::new(),
+        fewest_voters: 0,
+        may_change: false,
+        requests: TaskTracker::new(),
         faults: Vec::new(),
     };
     while Instant::now() < end {
@@ -98,7 +145,14 @@ struct Nemesis<'c> {
     cluster: &'c Cluster,
     /// A tenth of the run, so that long runs reach the timeouts of minutes.
     longest_fault_ms: u64,
-    last_id: u64,
+    /// The members that have lost data in this round. They stay a minority of the voters.
+    lost: BTreeSet<u64>,
+    /// The number of voters if all removals of this round succeed.
+    fewest_voters: usize,
+    /// Whether a change of the members was asked for in this round.
+    may_change: bool,
+    /// The changes and transfers that have no result yet.
+    requests: TaskTracker,
     /// The next ones. Each kind comes once before any comes again.
     faults: Vec<Fault>,
 }
@@ -106,6 +160,12 @@ struct Nemesis<'c> {
 impl Nemesis<'_> {
     async fn round(&mut self) {
         let cluster = self.cluster;
+        self.lost.clear();
+        let is_healthy = random_bool(0.5);
+        if !is_healthy {
+            self.act().await;
+        }
+        (self.fewest_voters, self.may_change) = (cluster.voters().len(), false);
         for step in 0..random_range(1..=8) {
             if self.faults.is_empty() {
                 self.faults = Fault::ALL.to_vec();
@@ -113,19 +173,29 @@ impl Nemesis<'_> {
             }
             let fault = self.faults.pop().expect("it was filled");
             // The fault meets requests at every stage.
-            self.load(cluster.config.latency * 4 + Duration::from_millis(20)).await;
+            cluster.load(cluster.config.latency * 4 + Duration::from_millis(20)).await;
             let target = if random_bool(0.5) { cluster.leader() } else { choose(cluster.ids()) };
             tracing::info!(?fault, member = target);
             self.inject(fault, target).await;
-            let has_quorum = cluster.checker.lock().membership.voters().count() >= 3;
-            if step == 0 && fault.spares_others() && has_quorum && cluster.config.pre_vote {
+            let has_quorum = cluster.checker().lock().membership.voters().count() >= 3;
+            if step == 0
+                && is_healthy
+                && fault.spares_others()
+                && has_quorum
+                && cluster.config.pre_vote
+            {
                 for id in cluster.ids() {
                     if id != target && cluster.member(id).is_some() {
                         cluster.assert_serves(id).await;
                     }
                 }
             }
-            self.load(Duration::from_millis(choose([20, 300, 2_000, self.longest_fault_ms]))).await;
+            if random_bool(0.5) && self.has_healthy_quorum() {
+                cluster.assert_writable().await;
+            }
+            cluster
+                .load(Duration::from_millis(choose([20, 300, 2_000, self.longest_fault_ms])))
+                .await;
             match random_range(0..4) {
                 0 => cluster.heal(),
                 1 => cluster.start(choose(cluster.ids())).await,
@@ -133,19 +203,100 @@ impl Nemesis<'_> {
             }
         }
         cluster.recover().await;
+        if !self.requests.is_empty() {
+            eventually("the requests end", || self.requests.is_empty()).await;
+            cluster.recover().await;
+        }
     }
 
-    /// Starts some requests, within the time `longest`.
-    async fn load(&self, longest: Duration) {
-        const REQUESTS: u32 = 6;
-        for _ in 0..REQUESTS {
-            match self.cluster.any_member() {
-                Some(member) if random_bool(0.6) => member.spawn(Member::write),
-                Some(member) => member.spawn(Member::read),
-                None => {}
-            }
-            sleep(random_range(Duration::ZERO..longest / REQUESTS)).await;
+    /// Whether a majority of the voters have their data and reach each other.
+    fn has_healthy_quorum(&self) -> bool {
+        let (cluster, voters) = (self.cluster, self.cluster.voters());
+        // The server makes a leader with a slow disk step down, not this crate.
+        let disks = voters.iter().filter_map(|id| cluster.member(*id)).map(|member| member.disk);
+        let mut speeds = disks.flat_map(|it| [*it.log_speed.borrow(), *it.state_speed.borrow()]);
+        if self.may_change || !cluster.config.pre_vote || speeds.any(|it| it != Speed::Normal) {
+            return false;
         }
+        let intact = Vec::from_iter(&voters - &self.lost);
+        let mut sets =
+            (0..1_u32 << intact.len()).filter(|set| set.count_ones() as usize > voters.len() / 2);
+        sets.any(|set| {
+            let ids =
+                || (0..intact.len()).filter(move |at| set & 1 << at != 0).map(|at| intact[at]);
+            ids().all(|one| ids().all(|other| cluster.network.is_healthy(one, other)))
+        })
+    }
+
+    /// One act of an operator on the healthy cluster. The faults of the round meet its consequences.
+    async fn act(&mut self) {
+        let cluster = self.cluster;
+        // The leader hears that all have caught up, and all hear of each other.
+        sleep(Duration::from_millis(600)).await;
+        let (voters, config) = (cluster.voters(), cluster.config);
+        let followers = &voters - &[cluster.leader()].into();
+        let some = |ids: &BTreeSet<u64>| ids.iter().copied().filter(|_| random_bool(0.6)).collect();
+        let (target, is_redundant) = (choose(voters.clone()), voters.len() >= 3);
+        // Distant members may not answer within the moment for which a starting member listens.
+        let is_near = config.latency <= Duration::from_millis(5);
+        let act = choose(Act::ALL);
+        tracing::info!(?act, member = target);
+        match act {
+            Act::WipeWithOriginalFlags if is_redundant && is_near => {
+                let target = choose([target, *voters.first().expect("a voter")]);
+                cluster.wipe_and_start(target, Flags::Original).await;
+                let member = cluster.member(target).expect("it runs");
+                eventually("a member notices its loss", || member.raft.is_rejoining()).await;
+                self.lost.insert(target);
+                return sleep(Duration::from_millis(20)).await;
+            }
+            Act::RollBackOne if is_redundant && followers.contains(&target) => {
+                self.lost.insert(target);
+                return cluster.roll_back(&[target].into(), Duration::ZERO).await;
+            }
+            Act::RollBackFollowers if is_near && config.pre_vote => {
+                cluster
+                    .roll_back(&followers, random_range(Duration::ZERO..Duration::from_secs(5)))
+                    .await
+            }
+            Act::FoundAgain if is_redundant && config.members == 1 && voters.contains(&1) => {
+                cluster.found_again_in_isolation().await;
+            }
+            Act::StartUnmounted if is_redundant => cluster.start_unmounted(choose(followers)).await,
+            Act::StartOnCopy if is_redundant && config.pre_vote => {
+                cluster.start_on_copy(target, choose(&voters - &[target].into())).await;
+            }
+            Act::Restore => {
+                let restored: BTreeSet<_> = some(&voters);
+                if restored.len() * 2 != voters.len() {
+                    cluster.restore(&restored).await;
+                }
+            }
+            Act::Force if is_near && voters.len() > 1 => {
+                cluster.force(target, &some(&cluster.ids())).await
+            }
+            Act::LeaveBareQuorum if is_redundant && config.pre_vote => {
+                let quorum = followers.into_iter().sample(&mut rand::rng(), voters.len() / 2 + 1);
+                let bridge = [cluster.leader(), quorum[0]];
+                let links = |ids: &[u64], from, to| ids.contains(&from) && ids.contains(&to);
+                cluster.cut(|from, to| !links(&quorum, from, to) && !links(&bridge, from, to));
+                cluster.assert_writable().await;
+            }
+            Act::Promote if voters.len() < 7 => cluster.promote_and_fail().await,
+            _ if voters.len() > 1 => cluster.wipe_and_start(target, Flags::Existing).await,
+            _ => {}
+        }
+        cluster.recover().await;
+    }
+
+    /// Notes that a member loses its data, unless the cluster would not tolerate that.
+    fn may_lose(&mut self, id: u64) -> bool {
+        let lost = &self.lost | &[id].into();
+        let is_tolerated = lost.len() * 2 < self.fewest_voters;
+        if is_tolerated {
+            self.lost = lost;
+        }
+        is_tolerated
     }
 
     async fn inject(&mut self, fault: Fault, target: u64) {
@@ -155,7 +306,7 @@ impl Nemesis<'_> {
             Fault::Kill => cluster.crash([target], Crash::Kill).await,
             Fault::PowerCut => cluster.crash([target], Crash::PowerCut).await,
             Fault::PowerCutOfAll => {
-                cluster.crash(1..=self.last_id, Crash::PowerCut).await;
+                cluster.crash(cluster.hosts(), Crash::PowerCut).await;
                 for id in cluster.ids().into_iter().filter(|id| *id != target) {
                     cluster.start(id).await;
                 }
@@ -164,13 +315,13 @@ impl Nemesis<'_> {
                 cluster.crash([target], choose([Crash::Kill, Crash::PowerCut])).await;
                 cluster.start(target).await;
             }
-            Fault::Isolate => self.cut(|from, to| from == target || to == target),
-            Fault::CutIncoming => self.cut(|_, to| to == target),
-            Fault::CutOutgoing => self.cut(|from, _| from == target),
-            Fault::CutOneLink => self.cut(|from, to| (from, to) == (target, other)),
+            Fault::Isolate => cluster.cut(|from, to| from == target || to == target),
+            Fault::CutIncoming => cluster.cut(|_, to| to == target),
+            Fault::CutOutgoing => cluster.cut(|from, _| from == target),
+            Fault::CutOneLink => cluster.cut(|from, to| (from, to) == (target, other)),
             Fault::Split => {
                 let side = [target, other];
-                self.cut(|from, to| side.contains(&from) != side.contains(&to));
+                cluster.cut(|from, to| side.contains(&from) != side.contains(&to));
             }
             Fault::Firewall => network.change(|faults| faults.firewalled.insert(target)),
             Fault::Delay => {
@@ -180,7 +331,7 @@ impl Nemesis<'_> {
             Fault::ResetStreams => network.reset(target, 0.5),
             Fault::LoseBytes => {
                 network.change(|faults| faults.lossy.insert(target));
-                self.load(Duration::from_millis(200)).await;
+                cluster.load(Duration::from_millis(200)).await;
                 network.change(|faults| faults.lossy.clear());
             }
             Fault::SlowDisk => self.set_speeds(target, Speed::Slow, Speed::Slow),
@@ -188,23 +339,28 @@ impl Nemesis<'_> {
             Fault::StallState => self.set_speeds(target, Speed::Normal, Speed::Stalled),
             Fault::TransferLeader => {
                 let Some(leader) = cluster.member(cluster.leader()) else { return };
-                leader.spawn(|leader| async move {
-                    let result = leader.raft.transfer_leader(MemberId(other), deadline()).await;
-                    tracing::info!(?result, to = other, "transfer");
+                leader.spawn(|leader| {
+                    self.requests.track_future(async move {
+                        let result = leader.raft.transfer_leader(MemberId(other), deadline()).await;
+                        tracing::info!(?result, to = other, "transfer");
+                    })
                 });
             }
             Fault::AddMember => self.add_member().await,
-            Fault::RemoveMember if cluster.ids().len() < 3 => {}
-            Fault::RemoveMember => self.change_members(Change::Remove(MemberId(target))),
+            Fault::RemoveMember if self.fewest_voters <= self.lost.len() * 2 + 1 => {}
+            Fault::RemoveMember => {
+                self.fewest_voters -= 1;
+                self.change_members(Change::Remove(MemberId(target)));
+            }
+            Fault::Rejoin | Fault::Wipe if !self.may_lose(target) => {}
             Fault::Rejoin => self.rejoin(target).await,
+            Fault::Wipe => cluster.wipe_and_start(target, Flags::Existing).await,
+            Fault::CutAnyLinks => {
+                let links: u128 = rand::random();
+                cluster
+                    .cut(|from, to| links >> ((from.min(to) * 11 + from.max(to)) % 128) & 1 == 1);
+            }
         }
-    }
-
-    fn cut(&self, is_cut: impl Fn(u64, u64) -> bool) {
-        let links =
-            (1..=self.last_id).flat_map(|from| (1..=self.last_id).map(move |to| (from, to)));
-        let links = links.filter(|(from, to)| is_cut(*from, *to));
-        self.cluster.network.change(|faults| faults.cut.extend(links));
     }
 
     fn set_speeds(&self, id: u64, log: Speed, state: Speed) {
@@ -216,13 +372,12 @@ impl Nemesis<'_> {
 
     /// Promotes the learner if there is one, and adds a voter or a learner.
     async fn add_member(&mut self) {
-        let members = self.cluster.checker.lock().membership.members.clone();
+        let members = self.cluster.checker().lock().membership.members.clone();
         if let Some((id, _)) = members.iter().find(|(_, member)| member.is_learner) {
             self.change_members(Change::Promote(*id));
         }
-        if members.len() < 5 {
-            self.last_id += 1;
-            let id = self.last_id;
+        if members.len() < 7 {
+            let id = self.cluster.new_id();
             let mut member = etcd_membership::Member::unstarted(MemberId(id), vec![url(id)]);
             member.is_learner = random_bool(0.3);
             self.change_members(Change::Add(member));
@@ -231,25 +386,28 @@ impl Nemesis<'_> {
     }
 
     /// The change goes on during the next faults.
-    fn change_members(&self, change: Change) {
+    fn change_members(&mut self, change: Change) {
+        self.may_change = true;
         let Some(member) = self.cluster.any_member() else { return };
-        member.spawn(|member| async move {
-            let result = member.raft.change_members(change.clone(), deadline()).await;
-            tracing::info!(?result, ?change);
+        member.spawn(|member| {
+            self.requests.track_future(async move {
+                let result = member.raft.change_members(change.clone(), deadline()).await;
+                tracing::info!(?result, ?change);
+            })
         });
     }
 
-    /// Kills a member, and starts it without its data if the cluster allows that.
-    async fn rejoin(&self, id: u64) {
+    /// Kills a member, and starts it without its data if the leader takes its vote.
+    async fn rejoin(&mut self, id: u64) {
+        (self.may_change, self.fewest_voters) = (true, self.fewest_voters - 1);
         if self.cluster.member(id).is_none() {
             return;
         }
         self.cluster.crash([id], Crash::Kill).await;
-        self.load(Duration::from_secs(1)).await;
+        self.cluster.load(Duration::from_secs(1)).await;
         let Some(other) = self.cluster.any_member() else { return };
         if other.raft.rejoin(MemberId(id), deadline()).await.is_ok() {
-            self.cluster.wipe(id);
-            self.cluster.start(id).await;
+            self.cluster.wipe_and_start(id, Flags::Existing).await;
         }
     }
 }

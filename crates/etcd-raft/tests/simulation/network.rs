@@ -163,6 +163,13 @@ impl Network {
         })
     }
 
+    /// Whether nothing is wrong between two hosts.
+    pub(crate) fn is_healthy(&self, one: u64, other: u64) -> bool {
+        let state = self.0.lock();
+        let is_delayed = [one, other].iter().any(|host| state.faults.delays.contains_key(host));
+        state.can_connect(one, other) && state.can_connect(other, one) && !is_delayed
+    }
+
     /// A hash of the sockets and times of all writes.
     pub(crate) fn traffic(&self) -> u64 {
         self.0.lock().traffic.finish()

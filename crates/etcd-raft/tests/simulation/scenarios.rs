@@ -151,10 +151,11 @@ fn the_first_write_after_a_snapshot_gets_its_reply() {
         }
         cluster.start(id).await;
         let follower = cluster.member(id).expect("it runs");
-        let committed = cluster.checker.lock().committed();
+        let committed = cluster.checker().lock().committed();
         follower.raft.applied(committed, deadline()).await.expect("a snapshot");
         // This command is not brief, so the leader responds before the follower has applied it.
         follower.disk.state_speed.send_replace(Speed::Stalled);
+        follower.checker.lock().issued.insert(800);
         let write = follower.raft.propose(800_u64.to_be_bytes().to_vec().into(), deadline());
         let heal = async {
             sleep(Duration::from_secs(1)).await;

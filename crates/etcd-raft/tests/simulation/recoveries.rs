@@ -1,0 +1,163 @@
+//! Fixed sequences of lost data and of operators' acts.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use etcd_membership::{Change, Member, MemberId};
+use tokio::time::{sleep, timeout};
+
+use crate::cluster::{Cluster, Config, Flags};
+use crate::disk::{Crash, Speed};
+use crate::network::url;
+use crate::scenarios::{PAIR, check};
+
+const TRIO: Config = Config { members: 3, ..PAIR };
+const FIVE: Config = Config { members: 5, ..PAIR };
+
+fn followers<const N: usize>(cluster: &Cluster) -> [u64; N] {
+    let followers = Vec::from_iter(&cluster.ids() - &[cluster.leader()].into());
+    followers.try_into().expect("so many followers")
+}
+
+/// Three members that have grown from one, and still have their whole log.
+async fn grown() -> Cluster {
+    let cluster = Cluster::new(Config { members: 1, snapshot_entries: 1000, ..PAIR }).await;
+    cluster.member(1).expect("it runs").fill_a_message().await;
+    cluster.grow_to(3).await;
+    cluster
+}
+
+#[test]
+fn the_first_member_rejoins_whatever_its_flags() {
+    check(2, async {
+        let cluster = grown().await;
+        for flags in [Flags::Existing, Flags::Original] {
+            cluster.wipe_and_start(1, flags).await;
+            cluster.recover().await;
+        }
+        cluster.found_again_in_isolation().await;
+        cluster.recover().await;
+    });
+}
+
+#[test]
+fn two_members_that_await_their_snapshots_elect_no_member_that_is_behind() {
+    check(1, async {
+        let cluster = Cluster::new(FIVE).await;
+        let (leader, [behind, first, second, intact]) = (cluster.leader(), followers(&cluster));
+        cluster.crash([behind], Crash::Kill).await;
+        for _ in 0..25 {
+            assert!(cluster.member(leader).expect("it runs").write().await);
+        }
+        for id in [first, second] {
+            cluster.wipe_and_start(id, Flags::Existing).await;
+            cluster.member(id).expect("it runs").disk.state_speed.send_replace(Speed::Stalled);
+            sleep(Duration::from_secs(1)).await;
+        }
+        cluster.cut(|from, to| [leader, intact].contains(&from) != [leader, intact].contains(&to));
+        cluster.start(behind).await;
+        sleep(Duration::from_secs(5)).await;
+        assert_eq!(cluster.leader(), leader, "no other member was elected");
+        cluster.recover().await;
+    });
+}
+
+#[test]
+fn a_leader_that_reaches_one_follower_of_four_makes_way() {
+    check(2, async {
+        let cluster = Cluster::new(FIVE).await;
+        let (leader, [dead, reached, ..]) = (cluster.leader(), followers::<4>(&cluster));
+        cluster.crash([dead], Crash::Kill).await;
+        cluster.cut(|from, to| [from, to].contains(&leader) && ![from, to].contains(&reached));
+        cluster.assert_writable().await;
+    });
+}
+
+#[test]
+fn a_forced_member_goes_on_and_the_others_never_do() {
+    check(2, async {
+        let cluster = Cluster::new(TRIO).await;
+        cluster.force(followers::<2>(&cluster)[0], &BTreeSet::new()).await;
+        cluster.force(cluster.leader(), &cluster.ids()).await;
+    });
+}
+
+#[test]
+fn restored_members_and_old_ones_do_not_mix() {
+    check(1, async {
+        let cluster = Cluster::new(TRIO).await;
+        for restored in 1..=3 {
+            cluster.restore(&(1..=restored).collect()).await;
+            cluster.recover().await;
+        }
+    });
+}
+
+#[test]
+fn self_repair_does_not_cost_the_quorum() {
+    check(2, async {
+        let cluster = Cluster::new(TRIO).await;
+        // The leader steps down during the longer outage.
+        for outage in [0, 5].map(Duration::from_secs) {
+            cluster.roll_back(&followers::<2>(&cluster).into(), outage).await;
+            cluster.recover().await;
+        }
+        cluster.start_unmounted(followers::<2>(&cluster)[0]).await;
+    });
+}
+
+#[test]
+fn either_member_of_a_pair_rejoins() {
+    check(1, async {
+        let cluster = Cluster::new(PAIR).await;
+        for id in [3 - cluster.leader(), cluster.leader()] {
+            cluster.wipe_and_start(id, Flags::Existing).await;
+            cluster.recover().await;
+        }
+    });
+}
+
+#[test]
+fn a_cluster_stops_if_a_quorum_is_wiped() {
+    check(1, async {
+        let cluster = Cluster::new(TRIO).await;
+        let (leader, [behind, other]) = (cluster.leader(), followers(&cluster));
+        cluster.crash([behind], Crash::Kill).await;
+        cluster.assert_writable().await;
+        cluster.crash([leader, other], Crash::Kill).await;
+        for id in [leader, other] {
+            cluster.wipe_and_start(id, Flags::Existing).await;
+        }
+        cluster.start(behind).await;
+        assert!(!cluster.member(behind).expect("it runs").write().await);
+        cluster.force(behind, &BTreeSet::new()).await;
+    });
+}
+
+#[test]
+fn a_listed_voter_stands_in_for_one_that_fails() {
+    check(1, async {
+        let cluster = Cluster::new(PAIR).await;
+        let id = cluster.new_id();
+        cluster.change(Change::Add(Member::unstarted(MemberId(id), vec![url(id)]))).await;
+        cluster.crash([cluster.leader()], Crash::Kill).await;
+        cluster.start(id).await;
+        cluster.assert_writable().await;
+        cluster.recover().await;
+        cluster.promote_and_fail().await;
+    });
+}
+
+#[test]
+fn a_distant_member_gets_its_vote_beside_steady_writes() {
+    check(1, async {
+        let cluster = Cluster::new(Config { members: 1, snapshot_entries: 1000, ..PAIR }).await;
+        cluster.network.change(|faults| faults.delays.insert(2, Duration::from_millis(160)));
+        cluster.member(1).expect("it runs").spawn(|leader| async move {
+            while leader.clone().write().await {
+                sleep(Duration::from_millis(10)).await;
+            }
+        });
+        timeout(Duration::from_secs(6), cluster.add(false)).await.expect("the vote in time");
+    });
+}
