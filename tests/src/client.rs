@@ -11,6 +11,9 @@ use pb::cluster_client::ClusterClient;
 use pb::kv_client::KvClient;
 use pb::maintenance_client::MaintenanceClient;
 use std::fmt;
+use std::fs::File;
+use std::io::Write as _;
+use std::path::Path;
 use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tonic::transport::{Channel, Endpoint};
@@ -214,6 +217,23 @@ impl Client {
     pub fn hash_kv(&self, revision: i64) -> Result<pb::HashKvResponse, Failure> {
         let mut client = MaintenanceClient::new(self.channel.clone());
         self.call(client.hash_kv(pb::HashKvRequest { revision }))
+    }
+
+    /// Saves a snapshot of the member's state, as `etcdctl snapshot save` does.
+    ///
+    /// # Errors
+    ///
+    /// [`Failure`], also when the file cannot be written.
+    pub fn save_snapshot(&self, file: &Path) -> Result<(), Failure> {
+        let mut client = MaintenanceClient::new(self.channel.clone());
+        self.call(async {
+            let mut chunks = client.snapshot(pb::SnapshotRequest {}).await?.into_inner();
+            let mut file = File::create(file)?;
+            while let Some(chunk) = chunks.message().await? {
+                file.write_all(&chunk.blob)?;
+            }
+            Ok(Response::new(()))
+        })
     }
 
     /// Raises or clears an alarm, or lists them.

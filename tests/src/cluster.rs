@@ -80,6 +80,12 @@ impl ClusterConfig {
         ClusterConfig { layout: Layout::Namespaces, ..ClusterConfig::loopback(ADDRESSES.len()) }
     }
 
+    /// Sets the number of members.
+    #[must_use]
+    pub fn size(self, size: usize) -> ClusterConfig {
+        ClusterConfig { size, ..self }
+    }
+
     /// Lets the cluster run beside others with this setting: for tests that mostly wait, and whose
     /// time limits are generous.
     #[must_use]
@@ -143,15 +149,16 @@ impl Cluster {
         let server_lock =
             if config.is_concurrent { ServerLock::share() } else { ServerLock::take() };
         let home = TempDir::with_prefix("etcd-test-").expect("a temporary directory");
+        let addresses: Vec<_> = (0..config.size).map(address).collect();
         let network = match config.layout {
             Layout::Loopback => None,
-            Layout::Namespaces => Some(Network::new(&ADDRESSES)),
+            Layout::Namespaces => Some(Network::new(&addresses)),
         };
         let certificates = match config.security {
             Security::Plain => None,
             Security::Clients | Security::ClientsAndPeers => {
                 let mut names = vec![IpAddr::from(Ipv4Addr::LOCALHOST)];
-                names.extend(ADDRESSES.map(IpAddr::from));
+                names.extend(addresses.into_iter().map(IpAddr::from));
                 Some(Certificates::new(&home.path().join("certificates"), &names))
             }
         };
@@ -178,7 +185,7 @@ impl Cluster {
         };
         for (number, member) in self.members.iter_mut().enumerate() {
             if self.network.is_some() {
-                let address = ADDRESSES[number];
+                let address = address(number);
                 member.peer_url = format!("{peer_scheme}://{address}:2380");
                 member.advertised_url = format!("{scheme}://{address}:2379");
                 member.client_url = match &self.certificates {
@@ -306,6 +313,12 @@ impl Drop for Cluster {
             eprintln!("logs and data: {}", self.home.path().display());
         }
     }
+}
+
+/// A member's address in its network namespace.
+fn address(member: usize) -> Ipv4Addr {
+    let host = u8::try_from(20 + member).expect("a small cluster");
+    ADDRESSES.get(member).copied().unwrap_or(Ipv4Addr::new(10, 0, 52, host))
 }
 
 /// Flags that enable mutual TLS for clients.

@@ -52,7 +52,13 @@ impl History {
         History::with_deadline(urls, writers, prefix, LONG_DEADLINE)
     }
 
-    fn with_deadline(urls: &[String], writers: usize, prefix: &str, deadline: Duration) -> History {
+    /// Like [`History::start`], but a writer abandons each put after `deadline`.
+    pub fn with_deadline(
+        urls: &[String],
+        writers: usize,
+        prefix: &str,
+        deadline: Duration,
+    ) -> History {
         let shared = Arc::new(Shared::default());
         let writers = (0..writers).map(|number| {
             let shared = Arc::clone(&shared);

@@ -4,6 +4,7 @@
 //! - [`Fixture`] is a temporary directory for members that a test configures itself.
 //! - [`RawClient`] sends arbitrary gRPC calls; [`wire`] encodes their messages.
 //! - [`Cluster`] runs members on loopback, or each in its own network namespace ([`Network`]).
+//! - [`growth`] grows a cluster from one member; [`data_directory`] copies, restores and damages data.
 //! - [`Client`] is a blocking gRPC client; [`Etcdctl`] and [`Etcdutl`] run etcd's own tools.
 //! - [`random`] provides random numbers from a printed seed.
 //! - [`revision_files`] lists the files of a member's store.
@@ -51,6 +52,8 @@ pub mod etcdctl;
 pub mod etcdutl;
 pub mod member;
 pub mod cluster;
+pub mod growth;
+pub mod data_directory;
 pub mod fixture;
 mod peer_proxy;
 pub mod peer_latency;

@@ -89,6 +89,21 @@ impl Member {
         self.arguments.push(format!("{prefix}{value}"));
     }
 
+    /// The value of `--flag=value`.
+    ///
+    /// # Panics
+    ///
+    /// When the member has no such argument.
+    pub fn flag(&self, flag: &str) -> &str {
+        let value = self.arguments.iter().find_map(|it| it.strip_prefix(flag)?.strip_prefix('='));
+        value.unwrap_or_else(|| panic!("{} has no {flag}", self.name))
+    }
+
+    /// The URL that peers dial. It differs from `peer_url` behind a proxy.
+    pub fn advertised_peer_url(&self) -> &str {
+        self.flag("--initial-advertise-peer-urls")
+    }
+
     /// Sets the data directory for the next start.
     pub fn set_data_dir(&mut self, directory: PathBuf) {
         self.set_flag("--data-dir", &directory.display().to_string());
@@ -148,6 +163,24 @@ impl Member {
     /// Whether the member does not become ready within `limit`.
     pub fn stays_unready(&self, limit: Duration) -> bool {
         self.process().find_line(READY_LINE, limit).is_none()
+    }
+
+    /// Whether the member has become ready since its last start.
+    pub fn is_ready(&self) -> bool {
+        !self.stays_unready(Duration::ZERO)
+    }
+
+    /// Starts the member if it is stopped or has exited, as a supervisor does.
+    pub fn keep_running(&mut self) {
+        if self.process.as_ref().is_none_or(Process::has_exited) {
+            self.kill();
+            self.start();
+        }
+    }
+
+    /// Kills the process and waits for it. The member may have exited, or be stopped already.
+    pub fn kill(&mut self) {
+        self.process = None;
     }
 
     /// Stops the process with a signal and waits for it to exit.

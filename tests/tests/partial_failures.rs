@@ -2,11 +2,10 @@
 
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
+use etcd_tests::data_directory::DataCopy;
 use etcd_tests::peer_proxies::{PeerProxies, Traffic};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Cluster, ClusterConfig, Member, Signal};
-use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 /// Far longer than a healthy cluster needs, and far shorter than [`ELECTION_TIMEOUT`].
@@ -100,42 +99,39 @@ fn a_put_succeeds_although_the_stream_to_its_member_loses_its_entry() {
 
 /// As when a virtual machine is restored from an old snapshot.
 #[test]
-fn a_member_whose_disk_was_replaced_by_an_old_copy_stops_and_votes_no_more_with_it() {
-    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
-    let follower = (cluster.leader() + 1) % 3;
-    use_cluster(&cluster.members[follower], "in the copy");
-    cluster.members[follower].stop(Signal::TERM);
-    let data_dir = cluster.members[follower].data_dir.clone();
-    let copy = data_dir.with_extension("copy");
-    copy_folder(&data_dir, &copy);
-    cluster.start_all();
+fn a_member_whose_disk_was_replaced_by_an_old_copy_votes_no_more_with_it() {
+    // The leader outlasts the restart of its last follower.
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3).flag(ELECTION_TIMEOUT));
+    let first = cluster.leader();
+    cluster.members.rotate_left(first);
+    let [leader, follower, stale] = &mut cluster.members[..] else { unreachable!("three members") };
+    let copy = DataCopy::of(follower);
+    use_cluster(stale, "not in the copy");
+    stale.stop(Signal::TERM);
     for number in 0..20 {
-        use_cluster(&cluster.members[follower], &format!("not in the copy {number}"));
+        use_cluster(follower, &format!("on two members {number}"));
     }
-    cluster.members[follower].stop(Signal::TERM);
-    std::fs::remove_dir_all(&data_dir).expect("the member has stopped");
-    copy_folder(&copy, &data_dir);
-    cluster.members[follower].start();
-    let mut process = cluster.members[follower].take_process();
-    assert!(!process.wait_for_exit(LIMIT).success());
-    process.wait_for_line("is out of range [lastIndex(", LIMIT);
-    use_cluster(&cluster.members[(follower + 1) % 3], "without it");
+    follower.stop(Signal::TERM);
+    copy.install(follower);
+    follower.start();
     if !server_is_ours() {
+        follower.process().wait_for_line("is out of range [lastIndex(", LIMIT);
         return;
     }
-    // With its vote, the remaining member could lead without the entries that only the leader has.
-    let leader = cluster.leader();
-    cluster.members[leader].stop(Signal::KILL);
-    cluster.members[follower].start();
-    let mut process = cluster.members[follower].take_process();
-    assert!(!process.wait_for_exit(LIMIT * 6).success());
-    process.wait_for_line("cannot recover from the other members", LIMIT);
-    cluster.members[leader].start_serving();
-    cluster.members[follower].start_serving();
-    use_cluster(&cluster.members[follower], "with the data of the others");
-}
+    follower.process().wait_for_line("this member has lost data", LIMIT * 3);
 
-fn copy_folder(from: &Path, to: &Path) {
-    let copied = Command::new("cp").arg("-a").args([from, to]).status();
-    assert!(copied.expect("cp").success());
+    // With its vote, the stale member could lead without the entries that only the leader has.
+    leader.stop(Signal::KILL);
+    follower.stop(Signal::KILL);
+    for member in [&mut *leader, follower, stale] {
+        member.set_flag("--election-timeout", "1000");
+    }
+    follower.start();
+    stale.start();
+    follower.process().wait_for_line("cannot rejoin", LIMIT * 3);
+    assert!(stale.stays_unready(Duration::from_secs(3)) && !follower.is_ready());
+    leader.start_serving();
+    follower.wait_until_ready();
+    let read = || follower.client().get("key", Consistency::Linearizable).ok()?;
+    assert_eq!(eventually(LIMIT, "a get", read).value, "on two members 19");
 }

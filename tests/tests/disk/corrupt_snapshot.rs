@@ -1,8 +1,8 @@
 //! One byte in the files of a running leader is corrupted before it sends a snapshot.
 
-use crate::data_loss::corrupt_file;
 use crate::workload;
 use etcd_tests::cluster::eventually;
+use etcd_tests::data_directory::corrupt_file;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Cluster, ClusterConfig, Scrape, Signal};
 

@@ -3,11 +3,10 @@
 use crate::workload;
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
+use etcd_tests::data_directory::corrupt_file;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Cluster, ClusterConfig, Member, Signal};
-use std::fs::{self, File};
-use std::os::unix::fs::FileExt as _;
-use std::path::{Path, PathBuf};
+use std::fs;
 
 /// Starts three members that flush often, runs the workload, and returns the acknowledged writes.
 fn cluster() -> (Cluster, workload::KeyValues) {
@@ -102,19 +101,4 @@ fn a_member_that_reads_damaged_data_exits_and_recovers_on_restart() {
     cluster.members[leader].start();
     cluster.members[leader].wait_until_ready();
     check_recovered(&mut cluster, leader, id_before, &record);
-}
-
-/// Flips a bit in the middle of the written part of the oldest file whose path has `name_part`.
-pub(crate) fn corrupt_file(directory: &Path, name_part: &str) {
-    let files =
-        fs::read_dir(directory).expect("a directory").map(|file| file.expect("a file").path());
-    let is_wanted = |path: &PathBuf| path.to_string_lossy().contains(name_part);
-    let path = files.filter(is_wanted).min().expect("a matching file");
-    let file = File::options().read(true).write(true).open(path).expect("a file");
-    let mut bytes =
-        vec![0; usize::try_from(file.metadata().expect("a file").len()).expect("small")];
-    file.read_exact_at(&mut bytes, 0).expect("it is there");
-    let written = bytes.iter().rposition(|byte| *byte != 0).expect("something is written");
-    let offset = written / 2;
-    file.write_all_at(&[bytes[offset] ^ 1], offset as u64).expect("it can be written");
 }
