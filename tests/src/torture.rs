@@ -1,4 +1,4 @@
-//! Runs clients of all kinds against three members while a seeded plan of faults happens, and checks
+//! Runs clients of all kinds against a cluster while a seeded plan of faults happens, and checks
 //! everything that the clients saw.
 //!
 //! The nemesis injects a [`Fault`], heals it, and waits until every member serves again. Watchers
@@ -17,6 +17,7 @@ mod lease_client;
 mod watch_client;
 pub mod preload;
 mod nemesis;
+mod operator;
 mod final_state;
 mod run;
 

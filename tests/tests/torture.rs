@@ -1,14 +1,28 @@
 //! A short torture run with a fixed seed finds no violation, and finds planted defects.
 
-use clap::Parser as _;
-use etcd_tests::torture::{self, Defect, Options, Property};
+use clap::{Parser as _, ValueEnum as _};
+use etcd_tests::process::server_is_ours;
+use etcd_tests::torture::{self, Defect, Fault, Options, Property};
 
 /// A run may miss a defect that hits only some calls, so longer ones follow.
 const FAULT_MS: [u64; 4] = [500, 3000, 10_000, 60_000];
 
 #[test]
 fn a_cluster_keeps_its_guarantees_through_every_kind_of_fault() {
-    let options = Options::parse_from(["torture", "--seed=1"]);
+    check_faults(&[], |fault| !fault.is_operator_act());
+}
+
+#[test]
+fn a_grown_cluster_keeps_its_guarantees_through_every_act_of_an_operator() {
+    if server_is_ours() {
+        check_faults(&["--grown", "--fault-ms=500"], |fault| fault.is_operator_act());
+    }
+}
+
+#[track_caller]
+fn check_faults(arguments: &[&str], is_included: fn(&Fault) -> bool) {
+    let mut options = Options::parse_from(["torture", "--seed=1"].iter().chain(arguments));
+    options.faults = Fault::value_variants().iter().copied().filter(is_included).collect();
     let report = torture::run(&options, |fault| eprintln!("{fault}")).expect("no violation");
     assert!(report.unanswered > 0 && report.leases > 0 && report.locks > 0, "{report:?}");
 }

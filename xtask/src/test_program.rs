@@ -49,7 +49,8 @@ pub(crate) fn run(checkout: &Checkout, name: &str, arguments: &[String]) -> Resu
     let is_release = arguments.iter().any(|argument| argument == RELEASE);
     let profile = if is_release { Profile::Release } else { Profile::Dev };
     let server = server_build::run(checkout, profile)?;
-    if arguments.iter().any(|argument| argument == MIGRATE) {
+    // The torture run restores snapshots.
+    if name == "torture" || arguments.iter().any(|argument| argument == MIGRATE) {
         cargo::run(&checkout.root, &["build", "--package", "etcdutl"])?;
     }
     let mut cargo_arguments =

@@ -21,7 +21,7 @@ pub enum Fault {
     Partition,
     /// The member receives no packets of the others, but they receive its own.
     OneWayPartition,
-    /// No packets pass between two members. Both reach the third.
+    /// No packets pass between two members. Both reach the others.
     PartialPartition,
     /// The others cannot connect to the member, but it can connect to them.
     Unreachable,
@@ -45,9 +45,45 @@ pub enum Fault {
     ReplaceMember,
     /// The member is down until the others have purged the entries that it needs.
     Snapshot,
+    /// Its data are deleted, and it starts with state `existing` and all members listed.
+    Wipe,
+    /// Its data are deleted, and it starts with the flags of its first start.
+    WipeWithOriginalFlags,
+    /// It runs on an empty volume, and then gets its directory back.
+    EmptyVolume,
+    /// Its directory goes back to an earlier copy.
+    OldDirectory,
+    /// It runs on a copy of another member's directory, and is then wiped.
+    CopiedDirectory,
+    /// It alone is restored from a snapshot while the others run, and is then wiped.
+    RestoreOne,
+    /// All others are restored from a snapshot. It returns with its old directory, and is then wiped.
+    RestoreOthers,
+    /// It starts with `--force-new-cluster`. The others return, and are then wiped and added again.
+    ForceNewCluster,
 }
 
 impl Fault {
+    /// Whether an operator causes it. etcd and earlier releases do not survive all of these.
+    pub fn is_operator_act(self) -> bool {
+        (Fault::Wipe..=Fault::ForceNewCluster).contains(&self)
+    }
+
+    /// The size of the smallest cluster in which it can happen and heal.
+    pub(super) fn min_members(self) -> usize {
+        match self {
+            Fault::ForceNewCluster => 1,
+            Fault::Partition
+            | Fault::OneWayPartition
+            | Fault::MoveLeader
+            | Fault::ReplaceMember => 2,
+            Fault::PartialPartition | Fault::Snapshot => 3,
+            _ if self.needs_proxies() => 2,
+            _ if self.is_operator_act() => 3,
+            _ => 1,
+        }
+    }
+
     /// Whether it needs proxies between the members. A proxy accepts connections for a dead member,
     /// which hides its death, so runs without such faults have none.
     pub(super) fn needs_proxies(self) -> bool {

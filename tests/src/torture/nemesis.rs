@@ -9,18 +9,16 @@ use rand::rngs::StdRng;
 
 use super::defect::Defect;
 use super::fault::Fault;
-use super::history::SharedHistory;
+use super::history::{History, SharedHistory};
 use super::preload::{self, WallClock};
 use super::violation::{Property, Violation};
 use crate::peer_proxies::{PeerProxies, Traffic};
-use crate::{Cluster, ClusterConfig, Member, Signal, VolatileDisk};
+use crate::{Cluster, ClusterConfig, Member, Signal, VolatileDisk, growth};
 
-const MEMBERS: [usize; 3] = [0, 1, 2];
-/// Members take a snapshot after this many entries, and keep a tenth of them.
-const SNAPSHOT_ENTRIES: i64 = 100;
 /// Far longer than a recovery takes on a busy machine.
-const TIMEOUT: Duration = Duration::from_secs(45);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(45);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const RESTART_INTERVAL: Duration = Duration::from_millis(100);
 const LOST_BYTES: Duration = Duration::from_millis(100);
 const DAY_SECONDS: i64 = 24 * 60 * 60;
 
@@ -30,6 +28,7 @@ pub(super) struct Nemesis {
     disks: Vec<VolatileDisk>,
     proxies: Option<PeerProxies>,
     clocks: Vec<WallClock>,
+    snapshot_count: u32,
     defect: Option<Defect>,
     /// The program that takes turns with the server under test.
     pub(super) earlier_release: Option<PathBuf>,
@@ -39,11 +38,17 @@ pub(super) struct Nemesis {
 
 impl Nemesis {
     /// Prepares a cluster for these faults. No member runs yet.
-    pub(super) fn new(faults: &[Fault], defect: Option<Defect>) -> Nemesis {
+    pub(super) fn new(
+        members: usize,
+        snapshot_count: u32,
+        faults: &[Fault],
+        defect: Option<Defect>,
+    ) -> Nemesis {
         let config = ClusterConfig::namespaces()
+            .size(members)
             .concurrent()
-            .flag(&format!("--snapshot-count={SNAPSHOT_ENTRIES}"))
-            .flag(&format!("--snapshot-catchup-entries={}", SNAPSHOT_ENTRIES / 10))
+            .flag(&format!("--snapshot-count={snapshot_count}"))
+            .flag(&format!("--snapshot-catchup-entries={}", snapshot_count / 10))
             .flag("--watch-progress-notify-interval=200ms");
         let mut cluster = Cluster::prepare(&config);
         let needs_proxies = faults.iter().any(|fault| fault.needs_proxies());
@@ -56,6 +61,7 @@ impl Nemesis {
             disks,
             proxies,
             clocks,
+            snapshot_count,
             defect,
             earlier_release: None,
             cluster,
@@ -71,21 +77,21 @@ impl Nemesis {
         duration: Duration,
         random: &mut StdRng,
     ) -> Result<(), Violation> {
-        let (next, last) = ((target + 1) % 3, (target + 2) % 3);
-        let inbound = [(next, target), (last, target)];
-        let outbound = [(target, next), (target, last)];
+        let others = self.others(target);
+        let inbound: Vec<_> = others.iter().map(|&other| (other, target)).collect();
+        let outbound: Vec<_> = others.iter().map(|&other| (target, other)).collect();
         match fault {
             Fault::Kill => self.stop(&[target], Signal::KILL, duration),
-            Fault::KillAll => self.stop(&MEMBERS, Signal::KILL, Duration::ZERO),
+            Fault::KillAll => self.stop(&self.all(), Signal::KILL, Duration::ZERO),
             Fault::Stop => self.stop(&[target], Signal::TERM, duration),
-            Fault::StopAll => self.stop(&MEMBERS, Signal::TERM, Duration::ZERO),
+            Fault::StopAll => self.stop(&self.all(), Signal::TERM, Duration::ZERO),
             Fault::Pause => {
                 self.cluster.members[target].process().signal(Signal::STOP);
                 sleep(duration);
                 self.cluster.members[target].process().signal(Signal::CONT);
             }
             Fault::RollingRestart => {
-                for member in [target, next, last] {
+                for member in [target].into_iter().chain(others) {
                     self.stop(&[member], Signal::TERM, Duration::ZERO);
                     self.switch_release(member);
                     self.recover()?;
@@ -112,18 +118,14 @@ impl Nemesis {
             Fault::StalledDisk => self.disks[target].freeze_for(duration),
             Fault::FailedDisk => self.fail_disk(target, duration),
             Fault::PowerCut => self.cut_power(&[target], duration),
-            Fault::PowerCutAll => self.cut_power(&MEMBERS, Duration::ZERO),
+            Fault::PowerCutAll => self.cut_power(&self.all(), Duration::ZERO),
             Fault::MoveLeader => self.move_leader()?,
             Fault::ReplaceMember => self.replace(target)?,
             Fault::Snapshot => {
                 self.stop(&[target], Signal::KILL, Duration::ZERO);
-                let last = self.history.lock().events.last();
-                // The time limit is for each write, so it does not depend on the machine's speed.
-                for revision in last..=last + SNAPSHOT_ENTRIES * 2 {
-                    let is_past = || (self.history.lock().events.last() > revision).then_some(());
-                    self.wait(Property::Recovery, "a write without one member", is_past)?;
-                }
+                self.wait_for_revisions(i64::from(self.snapshot_count) * 2)?;
             }
+            _ => unreachable!("{fault:?} is an operator's act"),
         }
         if self.defect == Some(Defect::UnsafeVote) {
             self.cluster.members[target].set_flag("--force-new-cluster", "true");
@@ -143,15 +145,63 @@ impl Nemesis {
     pub(super) fn recover(&mut self) -> Result<(), Violation> {
         let members = self.cluster.members.iter_mut();
         members.filter(|member| !member.is_started()).for_each(Member::start);
-        let (healed, first) = (Instant::now(), self.history.lock().operations.len());
-        MEMBERS.into_iter().try_for_each(|member| {
-            self.wait(Property::Recovery, &format!("a write through m{}", member + 1), || {
-                let history = self.history.lock();
+        self.wait_for_writes(&self.all())
+    }
+
+    /// Waits until each of these members has acknowledged a new write.
+    pub(super) fn wait_for_writes(&mut self, members: &[usize]) -> Result<(), Violation> {
+        self.supervise_until_writes(&[], members)
+    }
+
+    /// Waits until the watchers have seen more than `count` new revisions.
+    pub(super) fn wait_for_revisions(&self, count: i64) -> Result<(), Violation> {
+        let last = self.history.lock().events.last();
+        // The time limit is for each write, so it does not depend on the machine's speed.
+        for revision in last..=last + count {
+            let is_past = || (self.history.lock().events.last() > revision).then_some(());
+            self.wait(Property::Recovery, "a write", is_past)?;
+        }
+        Ok(())
+    }
+
+    /// Keeps `supervised` running until each of `writers` has acknowledged a new write.
+    pub(super) fn supervise_until_writes(
+        &mut self,
+        supervised: &[usize],
+        writers: &[usize],
+    ) -> Result<(), Violation> {
+        let (start, first) = (Instant::now(), self.history.lock().operations.len());
+        for &member in writers {
+            let has_written = |history: &History| {
                 let operations = history.operations[first..].iter();
-                let own = operations.filter(|it| it.member == member && it.sent > healed);
-                own.flat_map(|it| &it.response).any(|it| it.has_written).then_some(())
-            })
-        })
+                let own = operations.filter(|it| it.member == member && it.sent > start);
+                own.flat_map(|it| &it.response).any(|it| it.has_written)
+            };
+            let deadline = Instant::now() + TIMEOUT;
+            while !has_written(&self.history.lock()) {
+                let evidence = || format!("waited {TIMEOUT:?} for a write through m{}", member + 1);
+                Property::Recovery.require(Instant::now() < deadline, evidence)?;
+                self.supervise(supervised)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// One round of a supervisor: starts those of `members` that do not run, and pauses.
+    pub(super) fn supervise(&mut self, members: &[usize]) -> Result<(), Violation> {
+        members.iter().for_each(|&at| self.cluster.members[at].keep_running());
+        sleep(if members.is_empty() { POLL_INTERVAL } else { RESTART_INTERVAL });
+        self.check_all_but(members)
+    }
+
+    /// The indices of all members.
+    pub(super) fn all(&self) -> Vec<usize> {
+        (0..self.cluster.members.len()).collect()
+    }
+
+    /// All members but one, beginning with the next.
+    pub(super) fn others(&self, member: usize) -> Vec<usize> {
+        (member + 1..self.cluster.members.len()).chain(0..member).collect()
     }
 
     /// The member that leads.
@@ -169,12 +219,7 @@ impl Nemesis {
     ) -> Result<T, Violation> {
         let deadline = Instant::now() + TIMEOUT;
         loop {
-            self.history.check()?;
-            for member in self.cluster.members.iter().filter(|member| member.is_started()) {
-                Property::Recovery.require(!member.process().has_exited(), || {
-                    format!("{} has exited: {:?}", member.name, member.process().lines().last())
-                })?;
-            }
+            self.check_all_but(&[])?;
             if let Some(found) = poll() {
                 return Ok(found);
             }
@@ -182,6 +227,17 @@ impl Nemesis {
             property.require(Instant::now() < deadline, evidence)?;
             sleep(POLL_INTERVAL);
         }
+    }
+
+    /// Fails if a client has found a violation, or a member without a supervisor has exited.
+    fn check_all_but(&self, supervised: &[usize]) -> Result<(), Violation> {
+        self.history.check()?;
+        self.cluster.members.iter().enumerate().try_for_each(|(at, member)| {
+            let has_exited = member.is_started() && member.process().has_exited();
+            Property::Recovery.require(!has_exited || supervised.contains(&at), || {
+                format!("{} has exited: {:?}", member.name, member.process().lines().last())
+            })
+        })
     }
 
     fn stop(&mut self, members: &[usize], signal: Signal, downtime: Duration) {
@@ -237,7 +293,7 @@ impl Nemesis {
     fn move_leader(&self) -> Result<(), Violation> {
         self.wait(Property::Recovery, "a leadership transfer", || {
             let leader = self.leader().ok()?;
-            let (successor, _) = self.cluster.members[(leader + 1) % 3].role().ok()?;
+            let (successor, _) = self.cluster.members[self.others(leader)[0]].role().ok()?;
             self.cluster.members[leader].client().move_leader(successor).ok()
         })
     }
@@ -245,7 +301,7 @@ impl Nemesis {
     /// Changes are refused until the members have been connected for five seconds, and one that
     /// fails may still take effect. So each is repeated until the member list shows it.
     fn replace(&mut self, target: usize) -> Result<(), Violation> {
-        let client = self.cluster.members[(target + 1) % 3].client();
+        let client = self.cluster.members[self.others(target)[0]].client();
         let name = &self.cluster.members[target].name;
         let old = self.wait(Property::Recovery, "the member list", || {
             client.members().ok()?.members.into_iter().find(|member| member.name == *name)
@@ -258,15 +314,15 @@ impl Nemesis {
         };
         self.wait(Property::Recovery, "the removal", || {
             let _ = client.remove_member(old.id);
-            has_size(2).then_some(())
+            has_size(self.cluster.members.len() - 1).then_some(())
         })?;
         drop(removed);
         self.wait(Property::Recovery, "the addition", || {
             let _ = client.add_member(&old.peer_urls[0]);
-            has_size(3).then_some(())
+            has_size(self.cluster.members.len()).then_some(())
         })?;
         self.cluster.members[target].delete_data();
-        self.cluster.members[target].set_flag("--initial-cluster-state", "existing");
+        growth::set_joining_flags(&mut self.cluster, target);
         Ok(())
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use clap::builder::RangedU64ValueParser;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 use rand::{RngExt, SeedableRng};
@@ -15,11 +16,13 @@ use super::fault::Fault;
 use super::history::{Operation, Request, Response};
 use super::kv_client::{self, KvClient};
 use super::nemesis::Nemesis;
+use super::operator::Operator;
 use super::proxy::Proxy;
 use super::violation::Violation;
 use super::watch_client::{self, Progress};
 use super::{final_state, lease_client, linearizability};
-use crate::{Latencies, Resources};
+use crate::process::server_is_ours;
+use crate::{Latencies, Resources, growth};
 
 /// Clients of a single member give up soon, so that they notice when it serves again.
 const SHORT_TIMEOUT: Duration = Duration::from_millis(250);
@@ -32,7 +35,14 @@ pub struct Options {
     /// Decides the faults, their targets and durations, and the requests; random by default.
     #[arg(long, default_value_t = rand::random(), hide_default_value = true)]
     pub seed: u64,
-    /// The kinds of faults, separated by commas; all by default.
+    /// The number of members, from 1 to 7.
+    #[arg(long, default_value_t = 3, value_parser = RangedU64ValueParser::<usize>::from(1..=7))]
+    pub members: usize,
+    /// Starts one member, and adds the others one at a time under load, as kubeadm does.
+    #[arg(long)]
+    pub grown: bool,
+    /// The kinds of faults, separated by commas; all by default, but operators' acts only if all
+    /// members run this release. Those that need more members are skipped.
     #[arg(long, value_delimiter = ',')]
     pub faults: Vec<Fault>,
     /// How often each kind happens.
@@ -41,10 +51,14 @@ pub struct Options {
     /// The share of faults that hit the leader, in percent.
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u32).range(..=100))]
     pub leader_percent: u32,
+    /// Members take a snapshot after this many entries, and keep a tenth of them. With a large number,
+    /// a wiped member replays the whole log.
+    #[arg(long, default_value_t = 100)]
+    pub snapshot_count: u32,
     /// The duration of each fault; up to three seconds at random by default.
     #[arg(long)]
     pub fault_ms: Option<u64>,
-    /// The mean pause between the requests of each of six clients.
+    /// The mean pause between the requests of each client. There are two for each member, at least six.
     #[arg(long, default_value_t = 20)]
     pub pause_ms: u64,
     /// Plants a defect, which the run should find.
@@ -92,15 +106,13 @@ pub struct Report {
 /// Without root's rights.
 pub fn run(options: &Options, print: impl Fn(String)) -> Result<Report, Violation> {
     let mut random = StdRng::seed_from_u64(options.seed);
-    let all = <Fault as clap::ValueEnum>::value_variants();
-    let mut plan =
-        if options.faults.is_empty() { all } else { &options.faults }.repeat(options.rounds);
+    let mut plan = kinds_of_faults(options, &print).repeat(options.rounds);
     plan.shuffle(&mut random);
-    let mut nemesis = Nemesis::new(&plan, options.defect);
+    let mut nemesis = Nemesis::new(options.members, options.snapshot_count, &plan, options.defect);
     nemesis.cluster.members[0].program.clone_from(&options.first_member);
     nemesis.earlier_release.clone_from(&options.upgrade_from);
-    (0..3).for_each(|member| nemesis.switch_release(member));
-    nemesis.cluster.start_all();
+    (0..options.members).for_each(|member| nemesis.switch_release(member));
+    growth::found(&mut nemesis.cluster, if options.grown { 1 } else { options.members });
     run_plan(&mut nemesis, &plan, options, &mut random, print).map_err(|mut violation| {
         if options.defect.is_none() {
             nemesis.cluster.home.disable_cleanup(true);
@@ -109,6 +121,22 @@ pub fn run(options: &Options, print: impl Fn(String)) -> Result<Report, Violatio
         }
         violation
     })
+}
+
+fn kinds_of_faults(options: &Options, print: impl Fn(String)) -> Vec<Fault> {
+    let mut faults = options.faults.clone();
+    if faults.is_empty() {
+        let is_this_release =
+            server_is_ours() && options.first_member.is_none() && options.upgrade_from.is_none();
+        let all = <Fault as clap::ValueEnum>::value_variants().iter();
+        faults.extend(all.filter(|fault| is_this_release || !fault.is_operator_act()));
+    }
+    let (possible, skipped): (Vec<_>, Vec<_>) =
+        faults.into_iter().partition(|fault| fault.min_members() <= options.members);
+    if !skipped.is_empty() {
+        print(format!("skipped, since they need more members: {skipped:?}"));
+    }
+    possible
 }
 
 fn run_plan(
@@ -122,19 +150,28 @@ fn run_plan(
     let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
     let runtime = runtime.expect("a runtime");
     let (clients, compactor) = runtime.block_on(async { start_clients(nemesis, options, random) });
+    if options.grown {
+        // A member that replays a long log passes through these entries of a cluster of one.
+        nemesis.wait_for_revisions(i64::from(options.snapshot_count / 10))?;
+        growth::add_stopped(&mut nemesis.cluster, 0);
+    }
     nemesis.recover()?;
     let before = Resources::of(nemesis.cluster.members[nemesis.leader()?].process());
     let mut gaps = BTreeMap::<Fault, Gaps>::new();
     for (number, &fault) in (1..).zip(plan) {
-        let hits_leader = random.random_ratio(options.leader_percent, 100);
-        let offset = if hits_leader { 0 } else { random.random_range(1..3) };
-        let target = (nemesis.leader()? + offset) % 3;
+        let hits_leader = random.random_ratio(options.leader_percent, 100) || options.members == 1;
+        let offset = if hits_leader { 0 } else { random.random_range(1..options.members) };
+        let target = (nemesis.leader()? + offset) % options.members;
         let duration =
             Duration::from_millis(options.fault_ms.unwrap_or(random.random_range(0..3000)));
         let role = if hits_leader { "leader" } else { "follower" };
         print(format!("{number}/{}: {fault:?}, {role} m{}, {duration:?}", plan.len(), target + 1));
         let (start, first) = (Instant::now(), nemesis.history.lock().operations.len());
-        nemesis.inject(fault, target, duration, random)?;
+        if fault.is_operator_act() {
+            Operator { nemesis, target, duration }.act(fault)?;
+        } else {
+            nemesis.inject(fault, target, duration, random)?;
+        }
         gaps.entry(fault).or_default().add(start, &nemesis.history.lock().operations[first..]);
     }
     for (fault, Gaps { writes, reads }) in gaps {
@@ -175,7 +212,8 @@ fn start_clients(
     let history = || nemesis.history.clone();
     let pause = Duration::from_millis(options.pause_ms);
     let (mut clients, mut compactor) = (JoinSet::new(), JoinSet::new());
-    for progress in [Progress::Requested, Progress::Requested, Progress::NotRequested] {
+    let kinds = [Progress::Requested, Progress::Requested, Progress::NotRequested];
+    for progress in kinds.into_iter().cycle().take(options.members.max(kinds.len())) {
         let one = vec![all[0].clone()];
         for (members, timeout) in [(one.clone(), SHORT_TIMEOUT), (all.clone(), LONG_TIMEOUT)] {
             let (id, random) = (clients.len(), StdRng::from_rng(random));
