@@ -3,20 +3,38 @@
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::Signal;
 use etcd_tests::revision_files::{TEMPORARY, files, has_compressed, has_no_leftovers};
-use etcd_tests::{Client, ServerLock, member::Member};
+use etcd_tests::{ServerLock, member::Member};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// Format 1, written by the release of commit 77cd4f6 and killed: forty keys of which one was deleted
-/// and one has a lease, a compaction, a user with a role.
-const FORMAT_1: &str = "fixtures/data-format-1.tar.gz";
-/// What that release said of it.
-const REVISION: i64 = 44;
-const HASH: u32 = 1_908_693_788;
-const MEMBER: u64 = 0xcc4a_c920_d46f_f089;
+/// The directory of a killed member, and what its release said of it. It has forty keys of which one
+/// was deleted and one has a lease, a compaction, and a user with a role.
+struct Written {
+    fixture: &'static str,
+    revision: i64,
+    hash: u32,
+    member: u64,
+}
 
-/// Written by the same release: 70 MB with updates, a deletion and a compaction.
+/// Written by the release of commit 77cd4f6.
+const FORMAT_1: Written = Written {
+    fixture: "fixtures/data-format-1.tar.gz",
+    revision: 44,
+    hash: 1_908_693_788,
+    member: 0xcc4a_c920_d46f_f089,
+};
+
+/// Written by the release of commit e671777. With 70 MB of other keys it has a compressed file, index
+/// files and a purged log.
+const FORMAT_2: Written = Written {
+    fixture: "fixtures/data-format-2.tar.gz",
+    revision: 183,
+    hash: 3_388_965_474,
+    member: 0x8203_9f3e_ee02_bfb3,
+};
+
+/// Written by the release of commit 77cd4f6: 70 MB with updates, a deletion and a compaction.
 const LARGE_FORMAT_1: &str = "fixtures/data-format-1-large.tar.gz";
 const LARGE_REVISION: i64 = 142;
 const LARGE_HASH: u32 = 161_334_679;
@@ -63,23 +81,32 @@ fn data_of_format_1_are_converted_to_format_2() {
 
 #[test]
 fn data_of_format_1_open_whole() {
+    check_opens_whole(&FORMAT_1);
+}
+
+#[test]
+fn data_of_format_2_open_whole() {
+    check_opens_whole(&FORMAT_2);
+}
+
+fn check_opens_whole(written: &Written) {
     let _server_lock = ServerLock::take();
-    let home = unpack(FORMAT_1);
+    let home = unpack(written.fixture);
     let mut member = Member::standalone(home.path());
     // The second start is on what the first has made of it.
     for writes in 0..2 {
         member.start();
         member.wait_until_ready();
-        let client = Client::new(&member.client_url);
-        let hash = client.hash_kv(REVISION).expect("the revision is there");
-        assert_eq!((hash.hash, hash.compact_revision), (HASH, 12));
+        let client = member.client().with_deadline(TIMEOUT);
+        let hash = client.hash_kv(written.revision).expect("the revision is there");
+        assert_eq!((hash.hash, hash.compact_revision), (written.hash, 12));
         assert_eq!(client.get_prefix("k").expect("readable").len(), 39);
         let lease = client.time_to_live(777).expect("it lives on");
         assert_eq!(lease.granted_ttl, 1_000_000);
         assert_eq!(client.users().expect("readable"), [("someone".into(), vec!["reader".into()])]);
         let members = client.members().expect("readable").members;
-        assert_eq!(members.iter().map(|member| member.id).collect::<Vec<_>>(), [MEMBER]);
-        assert_eq!(client.put("new", "value").expect("it serves"), REVISION + 1 + writes);
+        assert_eq!(members.iter().map(|member| member.id).collect::<Vec<_>>(), [written.member]);
+        assert_eq!(client.put("new", "value").expect("it serves"), written.revision + 1 + writes);
         member.stop(Signal::KILL);
     }
 }

@@ -16,6 +16,8 @@ use crate::rocksdb;
 
 /// The commit whose interfaces every later one keeps.
 const RELEASE: &str = "77cd4f6f04cc5ae7fc3d07285102178e5eae1a73";
+/// The commits of all releases, the oldest first.
+pub(crate) const RELEASES: [&str; 2] = [RELEASE, "e6717778daef562aa4e7f9756cda9a78e5afb3bd"];
 /// The folders of a crate with programs that use it from outside.
 const PROGRAMS: [&str; 2] = ["examples", "tests"];
 const SEMVER_CHECKS: &str = "cargo-semver-checks";
@@ -74,10 +76,10 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     Ok(())
 }
 
-/// Builds the server of the first release, and returns its path.
-pub(crate) fn build_first_release(checkout: &Checkout) -> Result<PathBuf> {
+/// Builds the server of one of the [`RELEASES`], and returns its path. The next build replaces it.
+pub(crate) fn build_release(checkout: &Checkout, commit: &str) -> Result<PathBuf> {
     let worktree = Worktree::new(checkout)?;
-    git(&worktree.checkout.root, &["checkout", "--quiet", "--force", RELEASE])?;
+    git(&worktree.checkout.root, &["checkout", "--quiet", "--force", commit])?;
     rocksdb::provide(&worktree.checkout)?;
     worktree.cargo(&["build", "--locked", "--package", "etcd-server"], &[])?;
     Ok(worktree.checkout.target.join("debug/etcd-server"))

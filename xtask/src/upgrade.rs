@@ -1,7 +1,7 @@
 //! `cargo xtask upgrade`: rolling upgrades from an earlier release and rollbacks to it, under the
 //! clients and checkers of the torture run.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 
@@ -11,19 +11,27 @@ use crate::{cargo, compatibility, host, rocksdb, test_program};
 /// Options of `upgrade`.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// The server of the earlier release. By default the first release is built.
+    /// The server of the earlier release. By default each earlier release is built.
     #[arg(long, value_name = "PATH")]
     from: Option<PathBuf>,
 }
 
-/// Checks that each release installs a snapshot of the other, and that the earlier one opens decompressed files.
-/// Then upgrades a cluster and rolls it back, twice.
+/// Checks the upgrade from the given server, or from each earlier release.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     host::provide(host::BUILD)?;
-    let earlier = match &options.from {
-        Some(path) => path.canonicalize().with_context(|| format!("finding {}", path.display()))?,
-        None => compatibility::build_first_release(checkout)?,
-    };
+    if let Some(path) = &options.from {
+        let earlier = path.canonicalize().with_context(|| format!("finding {}", path.display()))?;
+        return check(checkout, &earlier);
+    }
+    compatibility::RELEASES.into_iter().try_for_each(|commit| {
+        say!("Upgrading from the release of commit {commit:.7}");
+        check(checkout, &compatibility::build_release(checkout, commit)?)
+    })
+}
+
+/// Checks that each release installs a snapshot of the other, and that the earlier one opens decompressed files.
+/// Then upgrades a cluster and rolls it back, twice.
+fn check(checkout: &Checkout, earlier: &Path) -> Result<()> {
     let earlier = format!("--upgrade-from={}", earlier.display());
     rocksdb::provide(checkout)?;
     cargo::run(&checkout.root, &["build", "--package", "etcdutl"])?;
