@@ -10,6 +10,8 @@
 //! [`mark_rejoining`] and [`mark_restored`] prepare the log of a member that has lost its data, or was restored.
 //!
 //! Never in this crate: the meaning of a command. Never in its interface: openraft's types.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod openraft_types;
 mod position;

@@ -199,8 +199,9 @@ impl<M: StateMachine> Rejoin<M> {
             )
         };
         match undecided {
-            Undecided::NoData => "no member that has its data answers; start one, or stop all \
-                                  members and restore a snapshot on each"
+            Undecided::NoData => "no member that has its data answers; check that the others run \
+                                  and can be reached; only if all have lost their data, stop all \
+                                  and restore a snapshot on each"
                 .to_owned(),
             Undecided::Silent { members, best } => format!(
                 "the others have no leader, and these members do not answer: {}; start them, or \
