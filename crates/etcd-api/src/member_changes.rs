@@ -39,11 +39,17 @@ impl Api {
         let cluster = self.views.cluster();
         let members = &cluster.members;
         if !member.is_learner && !members.is_ready_to_add_voter() {
+            tracing::warn!(local_member_id = %self.member_id, "rejecting member add request; not enough healthy members");
+
             return Err(Error::NotEnoughStartedMembers);
         }
         let voters = members.voters().count();
         // With one voter only that one has to be healthy.
         if voters > 1 && self.connected_voters(members) <= voters.div_ceil(2) {
+            tracing::warn!(local_member_id = %self.member_id,
+                "rejecting member add request; local member has not been connected to majority peers, \
+                 reconfigure breaks active quorum");
+
             return Err(Error::Unhealthy);
         }
         Ok(())
@@ -69,6 +75,8 @@ impl Api {
             return Ok(());
         }
         if !members.is_ready_to_remove_voter(id) {
+            tracing::warn!(local_member_id = %self.member_id, "rejecting member remove request; not enough healthy members");
+
             return Err(Error::NotEnoughStartedMembers);
         }
         // A member that is down is not part of the current quorum.
@@ -77,7 +85,13 @@ impl Api {
         }
         let voters = members.voters().count();
         let remaining = self.connected_voters(members).saturating_sub(1);
-        if remaining < 1 + voters.saturating_sub(1) / 2 { Err(Error::Unhealthy) } else { Ok(()) }
+        if remaining < 1 + voters.saturating_sub(1) / 2 {
+            tracing::warn!(local_member_id = %self.member_id,
+                "rejecting member remove request; local member has not been connected to all peers, \
+                 reconfigure breaks active quorum");
+            return Err(Error::Unhealthy);
+        }
+        Ok(())
     }
 
     /// The number of voters that have been connected for [`HEALTH_INTERVAL`], this member included.

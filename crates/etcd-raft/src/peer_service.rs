@@ -194,6 +194,11 @@ impl<M: StateMachine> Shared<M> {
         self.pass_gate(request).inspect_err(|status| {
             if status.code() == Code::FailedPrecondition {
                 tracing::warn!(remote_peer_id = %from, "{}", status.message());
+            } else if status.code() == Code::PermissionDenied {
+                tracing::warn!(
+                    local_member_id = %self.handler.member, removed_member_id = %from,
+                    "rejected Raft message from removed member"
+                );
             }
         })
     }
@@ -218,6 +223,10 @@ impl<M: StateMachine> Shared<M> {
         receiving: impl Future<Output = Result<(Message, Applied, SnapshotFiles), Status>>,
     ) -> Result<Message, Status> {
         let sender = from.id;
+        tracing::info!(
+            local_member_id = %self.handler.member, remote_snapshot_sender_id = %sender,
+            "receiving database snapshot"
+        );
         let peer = self.metrics.peer(sender);
         let received = peer.snapshots_received.count(receiving).await;
         let (header, applied, files) = received.inspect_err(|status| {
