@@ -199,7 +199,7 @@ spec:
       containers:
         - name: etcd
           command: [/usr/local/bin/etcd]
-          image: etcd-rust:3.7.5-0.1.1
+          image: etcd-rust:3.7.5-0.1.2
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

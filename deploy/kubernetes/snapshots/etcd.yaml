@@ -56,7 +56,7 @@ spec:
             - name: snapshot
               # etcdctl replaces the file only when the new snapshot is complete.
               command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/even-days.db]
-              image: etcd-rust:3.7.5-0.1.1
+              image: etcd-rust:3.7.5-0.1.2
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
@@ -129,7 +129,7 @@ spec:
             - name: snapshot
               # etcdctl replaces the file only when the new snapshot is complete.
               command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/hourly.db]
-              image: etcd-rust:3.7.5-0.1.1
+              image: etcd-rust:3.7.5-0.1.2
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
@@ -202,7 +202,7 @@ spec:
             - name: snapshot
               # etcdctl replaces the file only when the new snapshot is complete.
               command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/odd-days.db]
-              image: etcd-rust:3.7.5-0.1.1
+              image: etcd-rust:3.7.5-0.1.2
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
@@ -281,7 +281,7 @@ spec:
                 - --initial-cluster-token=$(POD_NAME)
                 - --bump-revision=1000000000
                 - --mark-compacted
-              image: etcd-rust:3.7.5-0.1.1
+              image: etcd-rust:3.7.5-0.1.2
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
