@@ -20,6 +20,7 @@ fn a_grown_cluster_keeps_its_guarantees_through_every_act_of_an_operator() {
 }
 
 #[track_caller]
+#[allow(clippy::print_stderr, reason = "a failure shows the faults so far")]
 fn check_faults(arguments: &[&str], is_included: fn(&Fault) -> bool) {
     let mut options = Options::parse_from(["torture", "--seed=1"].iter().chain(arguments));
     options.faults = Fault::value_variants().iter().copied().filter(is_included).collect();

@@ -260,7 +260,7 @@ mod tests {
 
     fn certificate(file: &Path) -> CertificateDer<'static> {
         let text = std::fs::read(file).expect("read");
-        crate::pem::certificates(&text).expect("PEM").remove(0)
+        crate::pem::certificates(&text).next().expect("PEM")
     }
 
     #[test]
