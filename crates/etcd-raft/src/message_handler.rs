@@ -288,7 +288,12 @@ MemberId(vote.leader_id.voted_for))))
             entries: Vec::new(),
             leader_commit: None,
         };
-        if let Err(StreamAppendError::HigherVote(higher)) = self.append_request(sync).await? {
+        // The leader keeps its log for this member until it has a response.
+        let synced =
+            tokio::time::timeout(self.peers.disk_timeout(), self.append_request(sync)).await;
+        let synced =
+            synced.map_err(|_| Status::resource_exhausted("the member's disk hangs"))??;
+        if let Err(StreamAppendError::HigherVote(higher)) = synced {
             return Ok(higher);
         }
         if self.raft.with_raft_state(move |state| has(state, last)).await.map_err(stopped)? {

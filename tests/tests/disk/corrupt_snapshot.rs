@@ -35,12 +35,13 @@ fn a_follower_keeps_its_state_when_the_leaders_snapshot_is_damaged() {
     let line = eventually(workload::TIMEOUT, "a snapshot", || {
         let mut lines = cluster.members[lagging].process().lines();
         lines.retain(|line| line.contains("database snapshot") || line.contains("ready to serve"));
-        lines.into_iter().next()
+        lines.into_iter().find(|line| !line.contains("receiving database snapshot"))
     });
     // On a slow machine another member may have become the leader by then.
     let is_rejected = line.contains("failed to receive") && line.contains("damaged");
     assert!(is_rejected || cluster.leader() != leader, "{line}");
-    cluster.members[leader].stop(Signal::KILL);
+    // It may have found the damage and exited by now.
+    drop(cluster.members[leader].take_process());
     cluster.members[lagging].wait_until_ready();
     let client = cluster.members[lagging].client();
     eventually(workload::TIMEOUT, "the keys from the other one", || {

@@ -143,7 +143,7 @@ impl Cluster {
 
     pub(crate) async fn start_with(&self, id: u64, flags: Flags) {
         tracing::info!(member = id, ?flags, "start");
-        let (disk, log) = Disk::open(&directory(id).join("log"), self.config.syncs);
+        let (disk, log) = Disk::open(&directory(id).join("log"));
         let (storage, mut member, mut bootstrap) = (open_state(id), MemberId(id), None);
         match flags {
             Flags::Original => {
@@ -185,6 +185,7 @@ impl Cluster {
         let framed = self.config.is_framed.then(|| self.network.framed_dialer(id));
         let starting = Raft::start_simulated(options, machine, framed, disk.clone().executor());
         let raft = timeout(RECOVERY, starting).await.expect("a start in time").expect("a start");
+        *disk.syncs.lock() = self.config.syncs;
         self.network
             .serve(id, raft.peer_routes().into_axum_router().merge(raft.peer_upgrade_route()));
         let member =

@@ -47,6 +47,8 @@ pub(crate) struct Disk {
     /// The log and the state may be on different devices.
     pub(crate) log_speed: watch::Sender<Speed>,
     pub(crate) state_speed: watch::Sender<Speed>,
+    /// Honest at first: a start reads back what it has written, and the files lack what is in the cache.
+    pub(crate) syncs: Mutex<Syncs>,
     /// Writes to the log that are not durable, the oldest first.
     cache: Mutex<Vec<Vec<LogOperation>>>,
     /// `None` after the crash.
@@ -55,18 +57,19 @@ pub(crate) struct Disk {
 }
 
 impl Disk {
-    pub(crate) fn open(directory: &Path, syncs: Syncs) -> (Arc<Disk>, Log) {
+    pub(crate) fn open(directory: &Path) -> (Arc<Disk>, Log) {
         let (sender, submissions) = mpsc::unbounded_channel();
         let on_submit = move |operations, done| drop(sender.send((operations, done)));
         let (log, files) = Log::open_simulated(directory, on_submit).expect("a log");
         let disk = Arc::new(Disk {
             log_speed: watch::Sender::new(Speed::Normal),
             state_speed: watch::Sender::new(Speed::Normal),
+            syncs: Mutex::new(Syncs::Honest),
             cache: Mutex::default(),
             files: Mutex::new(Some(files)),
             crashed: CancellationToken::new(),
         });
-        disk.spawn(disk.clone().write_log(submissions, syncs));
+        disk.spawn(disk.clone().write_log(submissions));
         (disk, log)
     }
 
@@ -106,18 +109,18 @@ impl Disk {
     }
 
     /// Gives only the guarantees of [`Log::submit`]: order, and a sync before each callback.
-    async fn write_log(
-        self: Arc<Disk>,
-        mut queue: mpsc::UnboundedReceiver<Submission>,
-        syncs: Syncs,
-    ) {
+    async fn write_log(self: Arc<Disk>, mut queue: mpsc::UnboundedReceiver<Submission>) {
         let mut group = Vec::new();
         while queue.recv_many(&mut group, usize::MAX).await > 0 {
             let (writes, callbacks): (Vec<_>, Vec<_>) = group.drain(..).unzip();
             self.cache.lock().extend(writes);
             if callbacks.iter().any(Option::is_some) {
                 wait(self.log_speed.subscribe()).await;
-                self.persist_all_but(if syncs == Syncs::Lying { LYING_CACHE } else { 0 });
+                self.persist_all_but(if *self.syncs.lock() == Syncs::Lying {
+                    LYING_CACHE
+                } else {
+                    0
+                });
                 callbacks.into_iter().flatten().for_each(|done| done(Ok(())));
             }
         }
