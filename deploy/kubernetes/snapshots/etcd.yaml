@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 8a1cd744576ee114
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 0648d1bf7ad27c2e
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 54d6a5139af5c919
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 4529f0e79e5ca4c5
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 0d656ff096cce3c3
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: bacb378130856f99
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 68c49aaff0c92ae3
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 7c49c5df4c2babb6
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
