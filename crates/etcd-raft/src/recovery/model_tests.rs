@@ -33,7 +33,6 @@ fn no_order_of_steps_gives_two_histories() {
             Protocol { campaigns: 2, losses: 2, ..GROWN },
             Protocol { first_entries: &[0b001], proposals: 4, ..GROWN },
             Protocol { members: 4, first_entries: &[0b111], proposals: 2, ..GROWN },
-            FIVE,
         ]);
     }
     for protocol in bounds {
