@@ -1,12 +1,8 @@
 //! An unauthorized client can neither read nor change anything, whatever token or RPC it uses.
 
-#[path = "auth_attacks/calls.rs"]
 mod calls;
-#[path = "auth_attacks/fixture.rs"]
 mod fixture;
-#[path = "auth_attacks/listeners.rs"]
 mod listeners;
-#[path = "auth_attacks/security_doc.rs"]
 mod security_doc;
 
 use calls::{ANONYMOUS_CALLS, ANY_USER_CALLS, CallResult, Calls};

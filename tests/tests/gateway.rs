@@ -12,9 +12,7 @@ use std::net::TcpStream;
 use std::path::PathBuf;
 use std::time::Duration;
 
-#[path = "gateway/tls.rs"]
 mod tls;
-#[path = "gateway/websocket.rs"]
 mod websocket;
 
 fn scripts_dir() -> PathBuf {

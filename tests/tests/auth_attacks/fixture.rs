@@ -14,7 +14,7 @@ use tokio::runtime::{Builder, Runtime};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
-use crate::calls::{CallResult, outcome, with_token};
+use super::calls::{CallResult, outcome, with_token};
 
 #[path = "jwt.rs"]
 pub(crate) mod jwt;

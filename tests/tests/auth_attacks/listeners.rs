@@ -8,10 +8,10 @@ use etcd_visitors::{Authority, Identity};
 use std::time::Duration;
 use tonic::transport::Channel;
 
-use crate::calls::{CallResult, Calls};
-use crate::fixture::{Fixture, jwt};
-use crate::security_doc::{self, CLIENTS, METRICS, PEERS, Route};
-use crate::{DENIED, EMPTY, INVALID, assert_all_rejected};
+use super::calls::{CallResult, Calls};
+use super::fixture::{Fixture, jwt};
+use super::security_doc::{self, CLIENTS, METRICS, PEERS, Route};
+use super::{DENIED, EMPTY, INVALID, assert_all_rejected};
 
 /// The request timeout.
 const TIMEOUT: Duration = Duration::from_secs(20);

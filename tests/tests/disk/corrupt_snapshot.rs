@@ -1,6 +1,6 @@
 //! One byte in the files of a running leader is corrupted before it sends a snapshot.
 
-use crate::workload;
+use super::workload;
 use etcd_tests::cluster::eventually;
 use etcd_tests::data_directory::corrupt_file;
 use etcd_tests::process::server_is_ours;

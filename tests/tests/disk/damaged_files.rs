@@ -1,7 +1,7 @@
 //! A file of a stopped member is removed, truncated, corrupted or replaced.
 
-use crate::case_selection::select;
-use crate::workload::{self, KeyValues, TIMEOUT};
+use super::case_selection::select;
+use super::workload::{self, KeyValues, TIMEOUT};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Fixture, Member, Signal};
 use rand::rngs::StdRng;

@@ -1,6 +1,6 @@
 //! A member whose data is lost or damaged recovers it from its peers and keeps its id.
 
-use crate::workload;
+use super::workload;
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::data_directory::corrupt_file;

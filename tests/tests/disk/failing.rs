@@ -1,7 +1,7 @@
 //! Injects a fault into one arbitrary file system call of a single member.
 
-use crate::case_selection::select;
-use crate::workload::{self, KeyValues, TIMEOUT};
+use super::case_selection::select;
+use super::workload::{self, KeyValues, TIMEOUT};
 use etcd_tests::faulty_disk::{Errno, Fault, FaultPlan, FaultyDisk};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Fixture, Member, Signal};

@@ -1,6 +1,6 @@
 //! A member on a full disk keeps running, rejects puts, and accepts them again once space is freed.
 
-use crate::workload;
+use super::workload;
 use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType};

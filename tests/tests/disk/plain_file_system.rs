@@ -1,6 +1,6 @@
 //! A cluster runs on a file system without hard links or `fallocate`, such as vfat.
 
-use crate::workload;
+use super::workload;
 use etcd_tests::faulty_disk::{Errno, FaultyDisk};
 use etcd_tests::{Cluster, ClusterConfig, Signal};
 use std::path::Path;

@@ -1,7 +1,7 @@
 //! The proxies and etcdctl find members by SRV records.
 
-use crate::server::{self, Server};
-use crate::{EtcOverride, TIMEOUT};
+use super::server::{self, Server};
+use super::{EtcOverride, TIMEOUT};
 use etcd_tests::cluster::{ADDRESSES, eventually};
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Member, NetworkNamespace, Signal, http_client};
 

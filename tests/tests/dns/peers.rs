@@ -1,7 +1,7 @@
 //! Members reach each other over IPv6 zones, past addresses that drop packets, and through proxies.
 
-use crate::etc_override::EtcOverride;
-use crate::{PEER_PORT, server};
+use super::etc_override::EtcOverride;
+use super::{PEER_PORT, server};
 use etcd_tests::cluster::ADDRESSES;
 use etcd_tests::{Cluster, ClusterConfig};
 use std::io::{self, BufRead, BufReader, Write};
@@ -126,7 +126,7 @@ fn a_dead_proxy_is_logged_and_no_proxy_avoids_it() {
     let first = &mut cluster.members[0];
     first.environment.push(proxy.clone());
     first.start();
-    first.process().wait_for_line("proxyconnect tcp", crate::TIMEOUT);
+    first.process().wait_for_line("proxyconnect tcp", crate::dns::TIMEOUT);
     assert!(!first.take_process().lines().concat().contains("hidden"), "the password is logged");
     first.delete_data();
     for member in &mut cluster.members {

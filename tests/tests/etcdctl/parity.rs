@@ -1,6 +1,6 @@
 //! Each line of `parity.sh` has the same output and exit code with both programs.
 
-use crate::shell::{Shell, script};
+use super::shell::{Shell, script};
 use etcd_tests::{Etcdctl, Fixture, Release, Signal};
 use std::process::Output;
 

@@ -1,6 +1,6 @@
 //! What this project's etcdctl does beyond etcd's, and how it handles failing members.
 
-use crate::shell::{Shell, script};
+use super::shell::{Shell, script};
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl};
 
 /// Runs a script, in which every command must succeed. `$URL0` and `$PID0` are the leader's.

@@ -1,6 +1,6 @@
 //! The cases in which this server's startup deliberately differs from etcd's, with the reasons.
 
-use crate::cases::{Case, path};
+use super::cases::{Case, path};
 use std::collections::BTreeMap;
 use std::fs;
 

@@ -1,6 +1,6 @@
 //! `--help` lists the flags in etcd's sections, with etcd's names and defaults.
 
-use crate::cases::path;
+use super::cases::path;
 use etcd_tests::process::{server_is_ours, server_program};
 use std::fs;
 use std::process::Command;

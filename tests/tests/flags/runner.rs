@@ -1,6 +1,6 @@
 //! Runs one case: starts a server and waits until it serves or exits.
 
-use crate::cases::Case;
+use super::cases::Case;
 use etcd_tests::process::{
     command_without_etcd_env, kill_on_parent_exit, server_is_ours, server_program,
 };

@@ -1,6 +1,6 @@
 //! Calls that carry valid messages but violate the gRPC or HTTP protocol.
 
-use crate::case::{Case, Server};
+use super::case::{Case, Server};
 use etcd_tests::{Call, wire};
 use flate2::Compression;
 use flate2::write::GzEncoder;

@@ -1,6 +1,6 @@
 //! Malformed protobuf messages, and messages with extreme values.
 
-use crate::case::{Case, Server};
+use super::case::{Case, Server};
 use etcd_tests::wire::{all, bytes, groups, key, number, varint};
 
 const MALFORMED: &str =

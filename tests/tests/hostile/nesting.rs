@@ -1,6 +1,6 @@
 //! Txns inside txns, as deep as a message can hold them.
 
-use crate::case::{Case, Server};
+use super::case::{Case, Server};
 use etcd_tests::wire::{bytes, txns};
 use etcd_tests::{Cluster, ClusterConfig, Outcome, RawClient};
 

@@ -1,6 +1,6 @@
 //! Calls that are begun and never finished.
 
-use crate::case::Server;
+use super::case::Server;
 use etcd_tests::cluster::eventually;
 use etcd_tests::raw_client::PendingCall;
 use etcd_tests::{Call, RawClient, Scrape, wire};

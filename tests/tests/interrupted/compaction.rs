@@ -8,7 +8,7 @@ use pb::request_op::Request;
 use std::time::Duration;
 use tonic::Code;
 
-use crate::{check_equal, kill_all};
+use super::{check_equal, kill_all};
 
 const KEYS: usize = 100;
 /// Each revision is one transaction over all keys. With the `SLOW` flags there is too much to

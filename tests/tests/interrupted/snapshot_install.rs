@@ -17,7 +17,7 @@ use tokio_stream::StreamExt as _;
 use tonic::Streaming;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::check_equal;
+use super::check_equal;
 
 /// How often a member is cut off, unless `ETCD_TEST_ROUNDS` says otherwise.
 const ROUNDS: usize = 2;

@@ -13,7 +13,7 @@ use etcd_tests::revision_files::has_no_leftovers;
 use etcd_tests::{Cluster, ClusterConfig, Member, Scrape, Signal, random};
 use rand::RngExt;
 
-use crate::check_equal;
+use super::check_equal;
 
 /// Kills of each side, unless `ETCD_TEST_ROUNDS` says otherwise.
 const ROUNDS: usize = 2;

@@ -5,7 +5,7 @@ use etcd_tests::{Cluster, ClusterConfig, Outcome, RawClient, random};
 use rand::RngExt as _;
 use std::time::{Duration, Instant};
 
-use crate::{check_equal, kill_all};
+use super::{check_equal, kill_all};
 
 /// The puts of one transaction, close to the operation limit. The last one is in a nested
 /// transaction, which shares the limit with its parent.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio_stream::StreamExt as _;
 use tonic::transport::Endpoint;
 
-use crate::{check_equal, kill_all};
+use super::{check_equal, kill_all};
 
 /// More than what the buffers between a server and a client hold.
 const REVISIONS: i64 = 1_200;

@@ -1,7 +1,7 @@
 //! Checks the observed events against what must have happened to each lease and its keys.
 
-use crate::history::{History, Lease};
-use crate::leader_tracker::Leadership;
+use super::history::{History, Lease};
+use super::leader_tracker::Leadership;
 use etcd_tests::lease_expiry;
 use etcd_tests::watch_recorder::RecordedEvent;
 use std::collections::{BTreeMap, BTreeSet};

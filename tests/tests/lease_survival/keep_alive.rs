@@ -1,6 +1,6 @@
 //! Clients that keep leases alive over one stream each, and fail over to another member.
 
-use crate::history::{History, Lease};
+use super::history::{History, Lease};
 use etcd_proto::etcdserverpb as pb;
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;

@@ -1,6 +1,6 @@
 //! A client that continuously checks that renewed leases and their keys exist.
 
-use crate::history::{History, Lease};
+use super::history::{History, Lease};
 use etcd_proto::etcdserverpb as pb;
 use pb::kv_client::KvClient;
 use pb::lease_client::LeaseClient;

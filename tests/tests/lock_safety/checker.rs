@@ -3,8 +3,8 @@
 //! The checks do not depend on the machine's load. The probe puts around a deletion bound its time,
 //! and a leader gets extra time according to the latency of commands in that period.
 
-use crate::history::{Hold, Lease, Record};
-use crate::probes::Timeline;
+use super::history::{Hold, Lease, Record};
+use super::probes::Timeline;
 use etcd_tests::lease_expiry::{EXTENSION, expiry_deadline};
 use etcd_tests::watch_recorder::RecordedEvent;
 use std::collections::BTreeMap;
@@ -240,8 +240,8 @@ fn generations(events: &[RecordedEvent]) -> BTreeMap<&str, Vec<Generation>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::History;
-    use crate::probes::Probe;
+    use crate::lock_safety::history::History;
+    use crate::lock_safety::probes::Probe;
 
     const TTL: Duration = Duration::from_secs(5);
 

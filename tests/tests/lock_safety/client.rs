@@ -1,8 +1,8 @@
 //! A client that runs one session after another, each with its own lease. It acquires locks or wins
 //! elections, holds them, and then releases or abandons them.
 
-use crate::connection::{Connection, Failure, Primitive, REQUEST_TIMEOUT};
-use crate::history::{History, Hold};
+use super::connection::{Connection, Failure, Primitive, REQUEST_TIMEOUT};
+use super::history::{History, Hold};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use std::ops::RangeInclusive;

@@ -1,13 +1,13 @@
 //! Runs all clients, and the watcher and probes that observe the cluster.
 
-use crate::checker::{self, Observations, Outcome};
-use crate::client::{Client, Role, Workload};
-use crate::connection::Primitive;
-use crate::go_clients::GoClients;
-use crate::grpc::Grpc;
-use crate::history::History;
-use crate::json::Json;
-use crate::probes::Probes;
+use super::checker::{self, Observations, Outcome};
+use super::client::{Client, Role, Workload};
+use super::connection::Primitive;
+use super::go_clients::GoClients;
+use super::grpc::Grpc;
+use super::history::History;
+use super::json::Json;
+use super::probes::Probes;
 use etcd_tests::cluster::eventually;
 use etcd_tests::{Cluster, WatchRecorder};
 use rand::rngs::StdRng;

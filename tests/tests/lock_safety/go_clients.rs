@@ -1,8 +1,8 @@
 //! Clients that use etcd's Go library. Their process runs in one member's network namespace,
 //! connects only to that member, and prints one event per line.
 
-use crate::client::Workload;
-use crate::history::{History, Hold};
+use super::client::Workload;
+use super::history::{History, Hold};
 use etcd_tests::process::command_without_etcd_env;
 use etcd_tests::{Cluster, MachineClock, Process, Signal, golang};
 use serde_json::Value;

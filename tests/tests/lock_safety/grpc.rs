@@ -1,6 +1,6 @@
 //! The gRPC implementation of [`Connection`].
 
-use crate::connection::{Connection, Failure, Ownership, Primitive, failure};
+use super::connection::{Connection, Failure, Ownership, Primitive, failure};
 use bytes::Bytes;
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::v3electionpb::election_client::ElectionClient;

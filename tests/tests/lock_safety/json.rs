@@ -1,6 +1,6 @@
 //! The JSON gateway implementation of [`Connection`].
 
-use crate::connection::{Connection, Failure, Ownership, Primitive, failure};
+use super::connection::{Connection, Failure, Ownership, Primitive, failure};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;

@@ -1,6 +1,6 @@
 //! Injects faults into the members and their local clients, one at a time.
 
-use crate::clients::Clients;
+use super::clients::Clients;
 use etcd_tests::cluster::eventually;
 use etcd_tests::{Cluster, Member, Signal};
 use rand::RngExt;

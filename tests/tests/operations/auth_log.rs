@@ -1,6 +1,6 @@
 //! What the log says about users, roles and logins.
 
-use crate::log_reader::{lines, wait_for};
+use super::log_reader::{lines, wait_for};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Fixture};
 

@@ -1,6 +1,6 @@
 //! The lines of etcd's log that scripts and alerts wait for.
 
-use crate::log_reader::{TIMEOUT, id, wait_for};
+use super::log_reader::{TIMEOUT, id, wait_for};
 use etcd_tests::cluster::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Fixture, Member, RawClient, Signal};
 

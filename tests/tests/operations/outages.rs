@@ -1,6 +1,6 @@
 //! The log tells of leaders, members, disks and clocks.
 
-use crate::log_reader::{TIMEOUT, id, lines, wait_for};
+use super::log_reader::{TIMEOUT, id, lines, wait_for};
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;

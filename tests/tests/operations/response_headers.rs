@@ -1,6 +1,6 @@
 //! The field `leader_id` of etcd 3.8's response headers.
 
-use crate::log_reader::TIMEOUT;
+use super::log_reader::TIMEOUT;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Cluster, ClusterConfig, Fixture, Outcome, RawClient, wire};

@@ -1,6 +1,6 @@
 //! The log, signals, URLs and HTTP endpoints of one member.
 
-use crate::log_reader::{TIMEOUT, id, lines, wait_for};
+use super::log_reader::{TIMEOUT, id, lines, wait_for};
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Etcdctl, Fixture, Member, RawClient, Release, Scrape, Signal, http_client};

@@ -2,11 +2,11 @@
 //!
 //! `ETCD_TEST_MEMORY_MIB` selects the full form, which needs an optimized server and also checks times.
 
-use crate::calls::{
+use super::calls::{
     Call, EVERYTHING_JSON, REFUSAL, TIMEOUT, connect, everything, fill, put, txn, used,
 };
-use crate::raw_floods::RawFlood;
-use crate::small_requests::SmallRequests;
+use super::raw_floods::RawFlood;
+use super::small_requests::SmallRequests;
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::leasepb::{LeaseInternalRequest, RenewAllRequest};
 use etcd_proto::raftpb::transfer_message::Step;

@@ -1,6 +1,6 @@
 //! The limits of streams, connections and watchers.
 
-use crate::calls::{
+use super::calls::{
     Call, EVERYTHING_JSON, REFUSAL, TIMEOUT, debug_page, enable_auth, everything, fill, log_in,
     used, wait_for_metric,
 };

@@ -1,6 +1,6 @@
 //! Responses that are read page by page equal those that are read whole.
 
-use crate::calls::{Call, EVERYTHING_JSON, TIMEOUT, everything, fill, put, txn, used};
+use super::calls::{Call, EVERYTHING_JSON, TIMEOUT, everything, fill, put, txn, used};
 use bytes::Bytes;
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::process::server_is_ours;

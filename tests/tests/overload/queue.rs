@@ -1,6 +1,6 @@
 //! The order in which requests are served while lists have filled their pool.
 
-use crate::calls::{
+use super::calls::{
     Call, REFUSAL, TIMEOUT, enable_auth, everything, fill, log_in, wait_for_metric,
 };
 use etcd_proto::etcdserverpb as pb;

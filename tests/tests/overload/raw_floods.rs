@@ -8,7 +8,7 @@ use prost::Message;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::calls::connect;
+use super::calls::connect;
 
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;

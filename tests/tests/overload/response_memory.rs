@@ -1,6 +1,6 @@
 //! A large response needs less than a megabyte while its client does not read it.
 
-use crate::calls::{Call, EVERYTHING_JSON, TIMEOUT, everything, fill, put, txn, used};
+use super::calls::{Call, EVERYTHING_JSON, TIMEOUT, everything, fill, put, txn, used};
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;

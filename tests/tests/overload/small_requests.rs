@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use etcd_tests::Member;
 use etcd_tests::client::Consistency;
 
-use crate::calls::TIMEOUT;
+use super::calls::TIMEOUT;
 
 pub(crate) struct SmallRequests {
     /// The thread ends when this is dropped.

@@ -1,6 +1,6 @@
 //! The rates and quotas of users and key prefixes.
 
-use crate::calls::{
+use super::calls::{
     Call, EVERYTHING_JSON, TIMEOUT, debug_page, enable_auth, everything, fill, log_in, put, txn,
     wait_for_metric,
 };

@@ -1,6 +1,6 @@
 //! The command lines are etcd's.
 
-use crate::setup::{TIMEOUT, grpc_proxy, prepare, single, start, wait_for_connections};
+use super::setup::{TIMEOUT, grpc_proxy, prepare, single, start, wait_for_connections};
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_program;
 use etcd_tests::{Cluster, ClusterConfig, Release, Scrape, Signal, http_client, ports};

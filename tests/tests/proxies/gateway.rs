@@ -1,6 +1,6 @@
 //! The gateway forwards connections to the members that are alive.
 
-use crate::setup::{TIMEOUT, prepare, start};
+use super::setup::{TIMEOUT, prepare, start};
 use etcd_tests::cluster::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Signal};
 use std::collections::BTreeSet;

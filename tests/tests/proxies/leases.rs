@@ -1,7 +1,7 @@
 //! Renewals are joined, and only the cluster confirms them.
 
-use crate::setup::{TIMEOUT, grpc_proxy, single};
-use crate::watch_stream::WatchStream;
+use super::setup::{TIMEOUT, grpc_proxy, single};
+use super::watch_stream::WatchStream;
 use etcd_proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use etcd_tests::cluster::eventually;
 use etcd_tests::{Call, Cluster, ClusterConfig, Outcome, RawClient, Scrape, Signal};

@@ -1,6 +1,6 @@
 //! The gRPC proxy responds as a member does, and as etcd's proxy does.
 
-use crate::setup::{TIMEOUT, grpc_proxy, prepare, single, start};
+use super::setup::{TIMEOUT, grpc_proxy, prepare, single, start};
 use etcd_tests::behaviour::{Script, Session};
 use etcd_tests::client::Consistency::Linearizable;
 use etcd_tests::cluster::eventually;

@@ -1,6 +1,6 @@
 //! The cache, the order of reads, and the limits of messages.
 
-use crate::setup::{
+use super::setup::{
     TIMEOUT, grpc_proxy, prepare, proxy_metric, single, start, wait_for_connections,
 };
 use etcd_proto::etcdserverpb::request_op::Request;

@@ -1,7 +1,7 @@
 //! What the gRPC proxy does when a client or a member stops responding.
 
-use crate::setup::{TIMEOUT, grpc_proxy, single, wait_for_watchers};
-use crate::watch_stream::WatchStream;
+use super::setup::{TIMEOUT, grpc_proxy, single, wait_for_watchers};
+use super::watch_stream::WatchStream;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{WatchCancelRequest, WatchProgressRequest};
 use etcd_tests::Signal;

@@ -1,6 +1,6 @@
 //! TLS on both sides of the gRPC proxy.
 
-use crate::setup::{TIMEOUT, grpc_proxy, prepare, single, start};
+use super::setup::{TIMEOUT, grpc_proxy, prepare, single, start};
 use etcd_tests::cluster::client_tls_flags;
 use etcd_tests::{Certificates, Cluster, ClusterConfig, Etcdctl, Signal};
 use etcd_visitors::{Authority, Side};

@@ -1,8 +1,8 @@
 //! Nothing that the proxy shares passes from one user to another.
 
-use crate::leases::renewals;
-use crate::setup::{TIMEOUT, grpc_proxy, proxy_metric, single, wait_for_watchers};
-use crate::watch_stream::WatchStream;
+use super::leases::renewals;
+use super::setup::{TIMEOUT, grpc_proxy, proxy_metric, single, wait_for_watchers};
+use super::watch_stream::WatchStream;
 use etcd_proto::authpb::Permission;
 use etcd_proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse, RangeRequest};
 use etcd_tests::cluster::eventually;

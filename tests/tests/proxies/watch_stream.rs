@@ -1,6 +1,6 @@
 //! A blocking call of Watch on a connection of its own, which is read only on demand.
 
-use crate::setup::TIMEOUT;
+use super::setup::TIMEOUT;
 use etcd_proto::etcdserverpb::watch_client::WatchClient;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};

@@ -1,7 +1,7 @@
 //! Watchers share watches, and each gets each event once.
 
-use crate::setup::{TIMEOUT, grpc_proxy, proxy_metric, single, wait_for_watchers};
-use crate::watch_stream::{WatchStream, revisions};
+use super::setup::{TIMEOUT, grpc_proxy, proxy_metric, single, wait_for_watchers};
+use super::watch_stream::{WatchStream, revisions};
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{CompactionRequest, WatchProgressRequest};
 use etcd_tests::cluster::eventually;

@@ -1,8 +1,8 @@
 //! The member from which a cluster has grown loses its data. Its flags and the start of the log both
 //! describe a cluster of that member alone.
 
-use crate::membership;
-use crate::recovery::{self, CAUGHT_UP, TIMEOUT, Writes};
+use super::membership;
+use super::recovery::{self, CAUGHT_UP, TIMEOUT, Writes};
 use etcd_tests::data_directory::{DataCopy, corrupt_file};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Cluster, Signal, growth};

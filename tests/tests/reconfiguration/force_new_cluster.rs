@@ -1,6 +1,6 @@
 //! `--force-new-cluster` turns the last surviving member into a single-member cluster.
 
-use crate::membership;
+use super::membership;
 use etcd_tests::{Cluster, ClusterConfig, History, Signal, process};
 use std::time::Duration;
 

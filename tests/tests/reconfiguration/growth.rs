@@ -1,6 +1,6 @@
 //! A cluster of one grows to three and five under load, and shrinks again.
 
-use crate::membership;
+use super::membership;
 use etcd_tests::cluster::eventually;
 use etcd_tests::{Cluster, ClusterConfig, History, Signal, process};
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! A new member counts as healthy five seconds after it was first reached.
 
-use crate::membership::{add, id, prepare, start};
+use super::membership::{add, id, prepare, start};
 use etcd_tests::cluster::eventually;
 use etcd_tests::{Cluster, ClusterConfig};
 use std::time::Duration;

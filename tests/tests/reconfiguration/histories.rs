@@ -1,6 +1,6 @@
 //! Members of an old cluster return after a restore or `--force-new-cluster`.
 
-use crate::recovery::{self, ELECTIONS, TIMEOUT, Writes};
+use super::recovery::{self, ELECTIONS, TIMEOUT, Writes};
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Cluster, Member, data_directory, growth};

@@ -1,6 +1,6 @@
 //! Learners are added, catch up, and are promoted.
 
-use crate::membership;
+use super::membership;
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::{Cluster, ClusterConfig, History, Signal, http_client};

@@ -1,6 +1,6 @@
 //! A member that lost data does not vote, and its repair does not cost the cluster its quorum.
 
-use crate::recovery::{self, CANNOT_REJOIN, ELECTIONS, LOST_DATA, TIMEOUT, Writes};
+use super::recovery::{self, CANNOT_REJOIN, ELECTIONS, LOST_DATA, TIMEOUT, Writes};
 use etcd_tests::cluster::eventually;
 use etcd_tests::data_directory::{DataCopy, corrupt_file};
 use etcd_tests::process::server_is_ours;

@@ -1,6 +1,6 @@
 //! A leader that keeps a follower but loses its quorum steps down.
 
-use crate::recovery::{TIMEOUT, Writes};
+use super::recovery::{TIMEOUT, Writes};
 use etcd_proto::etcdserverpb::watch_client::WatchClient;
 use etcd_tests::stalled_clients::watch_from;
 use etcd_tests::{Cluster, ClusterConfig};

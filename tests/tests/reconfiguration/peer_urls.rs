@@ -1,6 +1,6 @@
 //! Members that move to other peer URLs.
 
-use crate::membership;
+use super::membership;
 use etcd_tests::{Cluster, ClusterConfig, Signal, ports};
 use std::time::Duration;
 

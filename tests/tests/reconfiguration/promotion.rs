@@ -1,7 +1,7 @@
 //! A member that is listed as a voter has a vote.
 
-use crate::membership;
-use crate::recovery::{self, TIMEOUT, Writes};
+use super::membership;
+use super::recovery::{self, TIMEOUT, Writes};
 use etcd_tests::cluster::eventually;
 use etcd_tests::peer_latency::PeerLatency;
 use etcd_tests::process::server_is_ours;

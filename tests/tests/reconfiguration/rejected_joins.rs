@@ -1,6 +1,6 @@
 //! A misconfigured member fails to join and reports the reason.
 
-use crate::membership;
+use super::membership;
 use etcd_tests::{Cluster, ClusterConfig, ports};
 use std::time::Duration;
 

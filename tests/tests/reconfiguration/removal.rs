@@ -1,6 +1,6 @@
 //! Members are removed or replaced, and are rejected if they restart.
 
-use crate::membership;
+use super::membership;
 use etcd_tests::cluster::eventually;
 use etcd_tests::{Cluster, ClusterConfig, Signal};
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! The names, attributes and events of each call's span and its children.
 
-use crate::client::TracingClient;
-use crate::collector::{Collector, ExportedSpan};
-use crate::start;
+use super::client::TracingClient;
+use super::collector::{Collector, ExportedSpan};
+use super::start;
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::{Fixture, Member, http_client, ports};
 use opentelemetry_proto::tonic::trace::v1::span::SpanKind;

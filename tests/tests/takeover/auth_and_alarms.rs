@@ -1,7 +1,7 @@
 //! Authentication and alarms stay in force after a takeover.
 
-use crate::source_cluster::{self, ClusterSpec};
-use crate::successor;
+use super::source_cluster::{self, ClusterSpec};
+use super::successor;
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::{Client, Etcdctl, Release, Signal};
 use pb::alarm_request::AlarmAction;

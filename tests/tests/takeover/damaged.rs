@@ -1,7 +1,7 @@
 //! A damaged data directory is rejected: the error names the file, and nothing is changed.
 
-use crate::source_cluster::{self, ClusterSpec};
-use crate::{rejection, successor};
+use super::source_cluster::{self, ClusterSpec};
+use super::{rejection, successor};
 use etcd_tests::{Cluster, Release, Signal};
 use std::fs;
 

@@ -1,7 +1,7 @@
 //! Takeover of the last of three members with `--force-new-cluster`.
 
-use crate::source_cluster::{self, ClusterSpec, TIMEOUT};
-use crate::successor;
+use super::source_cluster::{self, ClusterSpec, TIMEOUT};
+use super::successor;
 use etcd_tests::{History, Release, Signal};
 
 const PREFIX: &str = "survivor/";

@@ -1,7 +1,7 @@
 //! Takeover of etcd members that were killed under load.
 
-use crate::source_cluster::{ClusterSpec, SourceCluster, TIMEOUT};
-use crate::{successor, torn_write};
+use super::source_cluster::{ClusterSpec, SourceCluster, TIMEOUT};
+use super::{successor, torn_write};
 use etcd_tests::{Release, Signal, random};
 use rand::RngExt;
 use rand::rngs::StdRng;

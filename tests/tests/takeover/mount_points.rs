@@ -1,7 +1,7 @@
 //! Takeover of a data directory whose subdirectories are mount points.
 
-use crate::source_cluster::{self, ClusterSpec};
-use crate::successor;
+use super::source_cluster::{self, ClusterSpec};
+use super::successor;
 use etcd_tests::{Release, Signal};
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,7 @@
 //! Takeover of a data directory that etcdutl restored from a snapshot.
 
-use crate::source_cluster::{ClusterSpec, SourceCluster};
-use crate::successor;
+use super::source_cluster::{ClusterSpec, SourceCluster};
+use super::successor;
 use etcd_tests::{Cluster, Contents, Etcdctl, Etcdutl, Release, Signal, random};
 
 /// The restore options that keep clients from seeing a revision twice, and the resulting increase

@@ -1,6 +1,6 @@
 //! Starts the server under test on etcd's data directories, and checks its contents.
 
-use crate::source_cluster::{self, KilledCluster, LEASE, LEASED_KEY, ORIGINAL_DIR, TIMEOUT};
+use super::source_cluster::{self, KilledCluster, LEASE, LEASED_KEY, ORIGINAL_DIR, TIMEOUT};
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::history::Record;

@@ -1,7 +1,7 @@
 //! Intact data directories that this server cannot take over.
 
-use crate::source_cluster::{self, ClusterSpec, TIMEOUT};
-use crate::{rejection, successor};
+use super::source_cluster::{self, ClusterSpec, TIMEOUT};
+use super::{rejection, successor};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Member, Release, Signal, http_client};
 

@@ -1,7 +1,7 @@
 //! Clients and peers are accepted or rejected by the issuer and the names of their certificates.
 
-use crate::client::TlsClient;
-use crate::server::Server;
+use super::client::TlsClient;
+use super::server::Server;
 
 const NOT_ALLOWED: &str = "client certificate authentication failed";
 const NO_CERTIFICATE: &str = "didn't provide a certificate";

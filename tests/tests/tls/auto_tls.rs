@@ -1,7 +1,7 @@
 //! Self-signed certificates from `--auto-tls` and `--peer-auto-tls`.
 
-use crate::client::TlsClient;
-use crate::server::Server;
+use super::client::TlsClient;
+use super::server::Server;
 use etcd_tests::process::Signal;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;

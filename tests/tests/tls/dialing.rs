@@ -1,6 +1,6 @@
 //! When a member uses TLS to reach its peers and a discovery service.
 
-use crate::server::Server;
+use super::server::Server;
 use etcd_tests::{Cluster, ClusterConfig, Member};
 
 #[test]

@@ -1,6 +1,6 @@
 //! The metric of when certificates expire.
 
-use crate::server::Server;
+use super::server::Server;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Scrape, ports};
 use etcd_visitors::{Authority, Flaw};

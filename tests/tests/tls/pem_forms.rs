@@ -1,7 +1,7 @@
 //! Keys and CA files in the unusual forms that etcd accepts.
 
-use crate::client::TlsClient;
-use crate::server::Server;
+use super::client::TlsClient;
+use super::server::Server;
 use etcd_tests::process::server_is_ours;
 use etcd_visitors::Authority;
 use std::fs;

@@ -1,7 +1,7 @@
 //! The negotiation of TLS versions, cipher suites and ALPN protocols.
 
-use crate::client::TlsClient;
-use crate::server::Server;
+use super::client::TlsClient;
+use super::server::Server;
 use rustls::CipherSuite;
 use rustls::version::{TLS12, TLS13};
 

@@ -1,6 +1,6 @@
 //! The rate of a user whom a certificate names.
 
-use crate::server::Server;
+use super::server::Server;
 use etcd_tests::process::server_is_ours;
 use std::process::Command;
 

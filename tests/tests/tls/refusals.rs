@@ -1,6 +1,6 @@
 //! Both sides log a refused certificate in etcd's words.
 
-use crate::server::Server;
+use super::server::Server;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Cluster, ClusterConfig};
 use etcd_visitors::{Authority, Identity};

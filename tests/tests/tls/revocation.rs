@@ -1,7 +1,7 @@
 //! Certificate revocation lists (CRLs).
 
-use crate::client::TlsClient;
-use crate::server::Server;
+use super::client::TlsClient;
+use super::server::Server;
 use std::fs;
 
 const REVOKED: &str = "transport: certificate serial 4d revoked";

@@ -1,7 +1,7 @@
 //! Certificate files are replaced while a member runs and clients keep connecting.
 
-use crate::client::TlsClient;
-use crate::server::Server;
+use super::client::TlsClient;
+use super::server::Server;
 use etcd_tests::process::server_is_ours;
 use etcd_visitors::{Identity, rename_over};
 use rcgen::KeyPair;

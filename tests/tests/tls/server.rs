@@ -1,6 +1,6 @@
 //! A single member with TLS on its client and peer listeners.
 
-use crate::client::TlsClient;
+use super::client::TlsClient;
 use etcd_tests::{Member, ServerLock, ports};
 use etcd_visitors::{Authority, Identity};
 use std::path::{Path, PathBuf};

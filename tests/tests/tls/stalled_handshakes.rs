@@ -1,6 +1,6 @@
 //! Thousands of connections that never finish their TLS handshakes.
 
-use crate::server::Server;
+use super::server::Server;
 use etcd_tests::process::server_is_ours;
 use etcd_visitors::{PARTIAL_HANDSHAKE, raise_open_file_limit};
 use std::io::{Read, Write};

@@ -1,0 +1,8 @@
+//! Tests of the public interface, on real files.
+
+mod log;
+mod log_crashes;
+mod maintenance;
+mod revisions;
+mod sorted_lookup;
+mod state;
