@@ -1,92 +1,74 @@
-//! `cargo xtask fuzz`: builds the request fuzzer with coverage instrumentation and runs it.
+//! `cargo xtask fuzz`: builds the fuzzer with coverage instrumentation, and runs its targets.
 
-use std::fs;
-use std::process::Command;
+use std::fs::{self, File, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::process::{Child, Command};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, ensure};
 
 use crate::checkout::Checkout;
 use crate::{cargo, host, rocksdb};
 
+const TARGETS: [&str; 7] = ["requests", "x509", "http2", "peer", "json", "bolt", "wal"];
+
 /// Options of `fuzz`.
 #[derive(clap::Args)]
 pub(crate) struct Options {
+    /// What to fuzz.
+    #[arg(value_parser = TARGETS, default_values = TARGETS)]
+    targets: Vec<String>,
     /// How long to fuzz.
     #[arg(long, default_value_t = 60)]
     seconds: u64,
 }
 
-/// Enables coverage instrumentation through LLVM, because stable Rust has no flag for it.
-const COVERAGE_FLAGS: &[&str] = &[
-    "-Cpasses=sancov-module",
-    "-Cllvm-args=-sanitizer-coverage-level=4",
-    "-Cllvm-args=-sanitizer-coverage-inline-8bit-counters",
-    "-Cllvm-args=-sanitizer-coverage-pc-table",
-    "-Cllvm-args=-sanitizer-coverage-trace-compares",
-    "--cfg=fuzzing",
-];
+/// Instruments only the workspace's crates, so that the dependencies are those of the tests. Stable
+/// Rust has no flag for coverage, but LLVM has.
+const RUSTC_WRAPPER: &str = r#"#!/bin/sh
+case $CARGO_CRATE_NAME in
+    etcd_x509 | etcd_bolt | etcd_wal | etcd_fuzz) set -- "$@" -Copt-level=1 ;;
+    etcd_* | fuzzer) ;;
+    *) exec "$@" ;;
+esac
+exec "$@" --cfg=fuzzing -Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 \
+    -Cllvm-args=-sanitizer-coverage-inline-8bit-counters -Cllvm-args=-sanitizer-coverage-pc-table \
+    -Cllvm-args=-sanitizer-coverage-trace-compares
+"#;
 
-/// Limits the input size. Deeply nested txns fit, and large values add no coverage.
-const MAX_LEN_FLAG: &str = "-max_len=4096";
-
-/// Builds the fuzzer and runs it on the seeds. The corpus is kept for the next run.
+/// Builds the fuzzer and runs the targets side by side. Each corpus is kept for the next run.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     host::provide(host::BUILD)?;
     rocksdb::provide(checkout)?;
-    let work_directory = checkout.target.join("fuzz");
-    let (corpus, seeds, findings) = (
-        work_directory.join("corpus"),
-        work_directory.join("seeds"),
-        work_directory.join("findings"),
-    );
-    for directory in [&corpus, &findings] {
-        fs::create_dir_all(directory)
-            .with_context(|| format!("creating {}", directory.display()))?;
+    let directory = checkout.target.join("fuzz");
+    fs::create_dir_all(&directory).with_context(|| format!("creating {}", directory.display()))?;
+    let wrapper = directory.join("rustc-wrapper");
+    fs::write(&wrapper, RUSTC_WRAPPER)?;
+    fs::set_permissions(&wrapper, Permissions::from_mode(0o755))?;
+    let build = [&xtask_launcher::DEV_BUILD[..], &["fuzzer", "--features=etcd-fuzz/fuzzer"]];
+    let variable = ("RUSTC_WORKSPACE_WRAPPER", wrapper.into());
+    cargo::run_with(&checkout.root, &build.concat(), &[variable].into())?;
+    let fuzzers = options.targets.iter().map(|it| start(checkout, it, options.seconds));
+    let mut failed = Vec::new();
+    for (mut fuzzer, name) in fuzzers.collect::<Result<Vec<_>>>()?.into_iter().zip(&options.targets)
+    {
+        if !fuzzer.wait()?.success() {
+            failed.push(name);
+        }
+        let log = fs::read(directory.join(name).join("log"))?;
+        say!("{name}: {}", String::from_utf8_lossy(&log).lines().last().unwrap_or_default());
     }
-    let arguments = ["run", "--quiet", "--package", "etcd-fuzz", "--example", "seeds", "--"];
-    let status = cargo::command(&checkout.root).args(arguments).arg(&seeds).status()?;
-    if !status.success() {
-        bail!("writing the seeds failed: {status}");
-    }
-    let target = cargo::host_target()?;
-    let build = work_directory.join("build");
-    build_fuzzer(checkout, &target, &build)?;
-    let mut fuzzer = Command::new(build.join(&target).join("debug/fuzz-requests"));
-    // The fuzzer starts new members every few thousand inputs, and their files need not be durable.
-    if let Some(memory) = Some("/dev/shm").filter(|path| fs::metadata(path).is_ok()) {
-        fuzzer.env("TMPDIR", memory);
-    }
-    let status = fuzzer
-        .args([&corpus, &seeds])
-        .arg(format!("-artifact_prefix={}/", findings.display()))
-        .arg(format!("-max_total_time={}", options.seconds))
-        .args([MAX_LEN_FLAG, "-print_final_stats=1"])
-        .status()
-        .context("running the fuzzer")?;
-    if !status.success() {
-        bail!("the fuzzer found something: see {}", findings.display());
-    }
+    ensure!(failed.is_empty(), "{failed:?} found something: see {}", directory.display());
     Ok(())
 }
 
-fn build_fuzzer(checkout: &Checkout, target: &str, directory: &std::path::Path) -> Result<()> {
-    // These replace the flags of `.cargo/config.toml`, which RocksDB's build relies on.
-    let mut flags = vec!["-Ctarget-cpu=x86-64-v2", "-Ctarget-feature=+pclmulqdq"];
-    if !target.starts_with("x86_64") {
-        flags.clear();
-    }
-    flags.extend(COVERAGE_FLAGS);
-    let status = cargo::command(&checkout.root)
-        .args(["build", "--package", "etcd-fuzz", "--features", "fuzzer", "--bin", "fuzz-requests"])
-        // With an explicit target, build scripts and proc macros are not instrumented.
-        .args(["--target", target])
-        .env("CARGO_TARGET_DIR", directory)
-        .env("CARGO_ENCODED_RUSTFLAGS", flags.join("\u{1f}"))
-        .env("CARGO_PROFILE_DEV_OPT_LEVEL", "1")
-        .status()
-        .context("running cargo build")?;
-    if !status.success() {
-        bail!("building the fuzzer failed: {status}");
-    }
-    Ok(())
+fn start(checkout: &Checkout, target: &str, seconds: u64) -> Result<Child> {
+    let directory = checkout.target.join("fuzz").join(target);
+    fs::create_dir_all(directory.join("corpus"))?;
+    let mut fuzzer = Command::new(checkout.target.join("debug/fuzzer"));
+    // The files of the targets need not be durable.
+    fuzzer.envs(Path::new("/dev/shm").exists().then_some(("TMPDIR", "/dev/shm")));
+    fuzzer.env("FUZZ_TARGET", target).stderr(File::create(directory.join("log"))?);
+    fuzzer.args(["corpus", "-timeout=120", &format!("-max_total_time={seconds}")]);
+    fuzzer.current_dir(directory).spawn().context("running the fuzzer")
 }

@@ -61,6 +61,8 @@ mod deprecated;
 
 #[cfg(test)]
 mod json_to_proto_tests;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 
 pub use access::Access;
 pub use app_state::{AppState, Profiling};

@@ -93,6 +93,8 @@ mod peer_service;
 mod retention;
 mod raft;
 mod deprecated;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 
 pub use applied::Applied;
 #[expect(deprecated, reason = "programs that use the earlier names still compile")]

@@ -74,6 +74,8 @@ mod upgrade;
 mod relay;
 mod shared_connection;
 mod deprecated;
+#[cfg(any(test, fuzzing))]
+pub mod fuzz;
 
 pub use connection::{Connection, Remote, TlsInfo};
 #[expect(deprecated, reason = "programs that use the earlier names still compile")]

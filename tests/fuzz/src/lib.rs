@@ -3,6 +3,7 @@
 //! - [`run`] takes an [`input`], which is a sequence of encoded requests. It checks each request's
 //!   encoding round trip, validates it, and applies it on two members if it is valid.
 //! - [`Cluster`] holds the two members. Only one of them responds to the client.
+//! - [`x509`], [`bolt`] and [`wal`] are the targets of public parsers.
 //!
 //! The fuzzer looks for panics, fatal errors and divergence between the members. Other tests check
 //! that the responses are correct.
@@ -14,6 +15,9 @@ mod member;
 mod watchers;
 mod cluster;
 pub mod seeds;
+pub mod x509;
+pub mod bolt;
+pub mod wal;
 
 use std::cell::RefCell;
 

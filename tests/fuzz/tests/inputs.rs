@@ -31,3 +31,11 @@ fn inputs_survive_a_round_trip() {
     assert_eq!(requests(&[0, 9, 0, 1]), [Request { kind: Kind::Range, message: "\x01".into() }]);
     assert_eq!(requests(&[0, 9]), []);
 }
+
+#[test]
+fn the_seeds_of_the_parsers_are_valid() {
+    use etcd_fuzz::{bolt, wal, x509};
+    assert_eq!(x509::run(&x509::seed()), 3);
+    assert_eq!(bolt::run(&bolt::seed()), 250);
+    assert_eq!(wal::run(&wal::seed()), 2);
+}
