@@ -26,11 +26,9 @@ impl Etcdctl {
     ///
     /// # Panics
     ///
-    /// When it is not installed.
+    /// When its package cannot be fetched.
     pub fn debian() -> Etcdctl {
-        let program = PathBuf::from("/usr/bin/etcdctl");
-        assert!(program.is_file(), "no /usr/bin/etcdctl: apt-get install etcd-client");
-        Etcdctl::of(program, "3.4")
+        Etcdctl::of(crate::debian::unpack("etcd-client", "etcdctl"), "3.4")
     }
 
     /// etcdctl 3.7.5, built once from Go modules.

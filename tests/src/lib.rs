@@ -46,6 +46,7 @@ pub mod raw_client;
 pub mod http_client;
 pub mod metrics;
 pub mod golang;
+mod debian;
 mod go_workload;
 pub mod release;
 pub mod etcdctl;

@@ -6,6 +6,11 @@ use rand::rngs::StdRng;
 const SEED_VARIABLE: &str = "ETCD_TEST_SEED";
 const ROUNDS_VARIABLE: &str = "ETCD_TEST_ROUNDS";
 
+/// Returns `full` under `cargo xtask test --full`, which sets `ETCD_TEST_FULL`, and else `usual`.
+pub fn usual_or_full<T>(usual: T, full: T) -> T {
+    if std::env::var_os("ETCD_TEST_FULL").is_some() { full } else { usual }
+}
+
 /// Returns the number of rounds of a random test: `ETCD_TEST_ROUNDS`, or else `default`.
 ///
 /// # Panics

@@ -1,6 +1,6 @@
 //! The releases of etcd whose data directories this project takes over.
 
-use crate::golang;
+use crate::{debian, golang};
 use std::path::PathBuf;
 
 /// A minor version of etcd, at the newest patch release that is available to the tests.
@@ -21,14 +21,12 @@ impl Release {
     ///
     /// # Panics
     ///
-    /// When the package or Go is not installed, or the build fails.
+    /// When the package or Go is missing, or the build fails.
     pub fn server(self) -> PathBuf {
         if self != Release::V3_4 {
             return self.build("server");
         }
-        let program = PathBuf::from("/usr/bin/etcd");
-        assert!(program.is_file(), "no /usr/bin/etcd: apt-get install etcd-server");
-        program
+        debian::unpack("etcd-server", "etcd")
     }
 
     /// Builds one of its commands, `server`, `etcdctl` or `etcdutl`.

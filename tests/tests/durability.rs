@@ -8,12 +8,6 @@ use etcd_tests::{Client, Cluster, ClusterConfig, History, Member, Signal, Volati
 use rand::RngExt;
 use std::time::Duration;
 
-/// How many times members are killed, unless `ETCD_TEST_ROUNDS` overrides it.
-const ROUNDS: usize = 50;
-
-/// How many times the power fails, unless `ETCD_TEST_ROUNDS` overrides it.
-const POWER_CUTS: usize = 15;
-
 /// Puts that must succeed after each round before the next begins.
 const PROGRESS: usize = 20;
 
@@ -29,7 +23,7 @@ enum Victim {
 
 #[test]
 fn every_acknowledged_put_survives_members_that_are_killed_and_restarted() {
-    let rounds = random::rounds(ROUNDS);
+    let rounds = random::rounds(random::usual_or_full(8, 50));
     let mut random = random::rng();
     let mut cluster = Cluster::start(&loopback(3));
     let history = History::start(&cluster.client_urls(), 4, PREFIX);
@@ -141,7 +135,7 @@ fn acknowledged_puts_survive_power_failures_during_snapshot_catch_up() {
     let (mut cluster, disks) = with_volatile_disks(&config.flag("--snapshot-catchup-entries=20"));
     let history = History::start(&cluster.client_urls(), 4, PREFIX);
     let mut snapshots = 0;
-    for _ in 0..random::rounds(POWER_CUTS) {
+    for _ in 0..random::rounds(random::usual_or_full(4, 15)) {
         let lagging = (cluster.leader() + 1) % 3;
         lose_power(&mut cluster, &disks, &[lagging]);
         history.wait_for_more(300, Duration::from_secs(60));
@@ -184,7 +178,7 @@ fn cut_power_repeatedly(size: usize) {
     let mut random = random::rng();
     let (mut cluster, disks) = with_volatile_disks(&loopback(size).flag("--snapshot-count=60"));
     let history = History::start(&cluster.client_urls(), 4, PREFIX);
-    for round in 0..random::rounds(POWER_CUTS) {
+    for round in 0..random::rounds(random::usual_or_full(4, 15)) {
         history.wait_for_more(PROGRESS, Duration::from_secs(20));
         overwrite(&cluster.members[random.random_range(0..size)], random.random_range(10..400));
         let victims: Vec<usize> = match round % 3 {

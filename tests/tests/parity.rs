@@ -5,7 +5,7 @@
 use etcd_tests::ServerLock;
 use etcd_tests::parity::{self, Options, Outcome, Program, Progress, Subject};
 use etcd_tests::process::server_is_ours;
-use etcd_tests::random::given_seed;
+use etcd_tests::random::{given_seed, usual_or_full};
 use std::time::Duration;
 
 /// Operations in a sequence.
@@ -67,13 +67,13 @@ fn assert_equal(outcome: &Outcome, sequences: u64) {
 
 #[test]
 fn one_member_matches_etcd() {
-    let sequences = 40;
+    let sequences = usual_or_full(12, 40);
     assert_equal(&run(Subject::Members(1), sequences), sequences);
 }
 
 #[test]
 fn each_of_three_members_matches_etcd() {
-    let sequences = 20;
+    let sequences = usual_or_full(8, 20);
     assert_equal(&run(Subject::Members(3), sequences), sequences);
 }
 
@@ -82,13 +82,14 @@ fn data_migrated_back_and_forth_matches_etcd() {
     if !server_is_ours() {
         return;
     }
-    let sequences = 20;
+    let sequences = usual_or_full(8, 20);
     assert_equal(&run(Subject::Migrated, sequences), sequences);
 }
 
 /// Tests the harness: it must tolerate all nondeterminism of etcd, and expect only what etcd does.
 #[test]
+#[ignore = "slow"]
 fn etcd_matches_itself() {
-    let sequences = 20;
+    let sequences = usual_or_full(8, 20);
     assert_equal(&run(Subject::Reference, sequences), sequences);
 }

@@ -46,13 +46,15 @@ fn snapshots_of_every_server_are_restored() {
     let sources =
         [Some(Release::V3_4), Some(Release::V3_5), Some(Release::V3_6), Some(Release::V3_7), None];
     let backups = sources.map(|source| save(source, directory.path()));
+    let (mut numbers, step) = (0.., etcd_tests::random::usual_or_full(5, 1));
     for members in [1, 3] {
         let mut cluster = Cluster::prepare(&ClusterConfig::loopback(members));
         for backup in &backups {
             for target in [None, Some(Release::V3_6), Some(Release::V3_7)] {
                 for is_bumped in [false, true] {
                     let case = Case { target, is_bumped };
-                    if is_possible(backup, case) {
+                    if is_possible(backup, case) && numbers.next().is_some_and(|it| it % step == 0)
+                    {
                         check(&mut cluster, backup, case);
                     }
                 }

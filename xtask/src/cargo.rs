@@ -149,6 +149,12 @@ pub(crate) fn run_with(
     Ok(())
 }
 
+/// Builds a binary as the tests do, and returns a command that runs it.
+pub(crate) fn build_program(root: &Path, name: &str) -> Result<Command> {
+    run(root, &[&xtask_launcher::DEV_BUILD[..], &[name]].concat())?;
+    Ok(Command::new(target_directory(root)?.join("debug").join(name)))
+}
+
 /// The profile that the server is built in.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Profile {
@@ -165,7 +171,7 @@ pub(crate) fn build_server(root: &Path, profile: Profile) -> Result<PathBuf> {
     say!("Building etcd-server ({})", format!("{profile:?}").to_lowercase());
     let mut build = command(root);
     match profile {
-        Profile::Dev => build.args(["build", "--package"]),
+        Profile::Dev => build.args(xtask_launcher::DEV_BUILD),
         // jemalloc's makefile ignores the profile, but reads this variable.
         Profile::Quick => build.args(xtask_launcher::QUICK_BUILD).env("EXTRA_CFLAGS", "-Og -g0"),
         Profile::Release => build.args(["build", "--release", "--package"]),

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, ensure};
 
 use crate::checkout::Checkout;
-use crate::{cargo, server_build};
+use crate::{cargo, server_build, subprocess};
 
 /// Options of `codegen`.
 #[derive(clap::Args)]
@@ -54,8 +54,8 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
 }
 
 /// Writes or checks only etcd-proto's code.
-pub(crate) fn proto(checkout: &Checkout, options: &Options) -> Result<()> {
-    let mut arguments = vec!["run", "--quiet", "--package", "xtask-codegen", "--"];
-    arguments.extend(options.check.then_some("--check"));
-    cargo::run(&checkout.root, &arguments)
+fn proto(checkout: &Checkout, options: &Options) -> Result<()> {
+    let mut generator = cargo::build_program(&checkout.root, "xtask-codegen")?;
+    generator.env("CARGO_MANIFEST_DIR", checkout.root.join("xtask/codegen"));
+    subprocess::run_checked(generator.args(options.check.then_some("--check")))
 }

@@ -1,4 +1,4 @@
-//! `cargo xtask compatibility`: whether programs written against the first release still compile.
+//! `cargo xtask compatibility`: whether programs written against an earlier release still compile.
 //!
 //! The release's own examples and integration tests are such programs. They take the place of today's in a
 //! copy of the last commit. Then cargo-semver-checks compares all public items.
@@ -14,10 +14,9 @@ use crate::cargo;
 use crate::checkout::Checkout;
 use crate::rocksdb;
 
-/// The commit whose interfaces every later one keeps.
-const RELEASE: &str = "77cd4f6f04cc5ae7fc3d07285102178e5eae1a73";
 /// The commits of all releases, the oldest first.
-pub(crate) const RELEASES: [&str; 2] = [RELEASE, "e6717778daef562aa4e7f9756cda9a78e5afb3bd"];
+pub(crate) const RELEASES: [&str; 2] =
+    ["77cd4f6f04cc5ae7fc3d07285102178e5eae1a73", "e6717778daef562aa4e7f9756cda9a78e5afb3bd"];
 /// The folders of a crate with programs that use it from outside.
 const PROGRAMS: [&str; 2] = ["examples", "tests"];
 const SEMVER_CHECKS: &str = "cargo-semver-checks";
@@ -38,12 +37,16 @@ pub(crate) struct Options {
     programs: bool,
 }
 
-/// Compiles the release's programs against the last commit, and compares the public items.
+/// Compiles each release's programs against the last commit, and compares the public items.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
+    RELEASES.into_iter().try_for_each(|release| check(checkout, release, options))
+}
+
+fn check(checkout: &Checkout, release: &str, options: &Options) -> Result<()> {
     let worktree = Worktree::new(checkout)?;
     rocksdb::provide(&worktree.checkout)?;
-    worktree.take_programs()?;
-    say!("Compiling the release's examples and tests");
+    worktree.take_programs(release)?;
+    say!("Compiling the examples and tests of commit {release:.7}");
     worktree.cargo(&["check", "--workspace", "--examples", "--tests", "--keep-going"], &[])?;
     if options.programs {
         return Ok(());
@@ -52,13 +55,17 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
         cargo::run(&checkout.root, &["install", "--locked", SEMVER_CHECKS])?;
     }
     say!("Comparing the public items");
-    let (current, baseline) = (worktree.document("HEAD")?, worktree.document(RELEASE)?);
+    let (current, baseline) = (worktree.document("HEAD")?, worktree.document(release)?);
     let mut broken = Vec::new();
     for package in
-        git(&checkout.root, &["ls-tree", "-d", "--name-only", &format!("{RELEASE}:crates")])?
+        git(&checkout.root, &["ls-tree", "-d", "--name-only", &format!("{release}:crates")])?
             .lines()
     {
         let file = format!("{}.json", package.replace('-', "_"));
+        // A crate may be only a program.
+        if !baseline.join(&file).exists() {
+            continue;
+        }
         let mut command = cargo::command(&checkout.root);
         // With the version 0.1 the tool would allow every break.
         command.args(["semver-checks", "--release-type", "minor"]);
@@ -103,7 +110,7 @@ struct Worktree<'c> {
 impl Worktree<'_> {
     fn new(checkout: &Checkout) -> Result<Worktree<'_>> {
         let release =
-            git(&checkout.root, &["rev-parse", "--verify", &format!("{RELEASE}^{{commit}}")]);
+            git(&checkout.root, &["rev-parse", "--verify", &format!("{}^{{commit}}", RELEASES[0])]);
         release.context("the history of this clone is too short: run `git fetch --unshallow`")?;
         let root = checkout.target.join("compatibility");
         // Cargo would mistake artifacts of other commits for those of the checkout.
@@ -143,9 +150,9 @@ impl Worktree<'_> {
     }
 
     /// Replaces today's examples and tests with those of the release.
-    fn take_programs(&self) -> Result<()> {
+    fn take_programs(&self, release: &str) -> Result<()> {
         let root = &self.checkout.root;
-        let names = git(root, &["ls-tree", "-r", "--name-only", RELEASE, "crates"])?;
+        let names = git(root, &["ls-tree", "-r", "--name-only", release, "crates"])?;
         for folder in program_folders(&names) {
             let path = root.join(&folder);
             if !path.with_file_name("Cargo.toml").is_file() {
@@ -156,7 +163,7 @@ impl Worktree<'_> {
                     .with_context(|| format!("removing {}", path.display()))?;
             }
             let folder = folder.to_str().context("git names paths in UTF-8")?;
-            git(root, &["checkout", "--quiet", RELEASE, "--", folder])?;
+            git(root, &["checkout", "--quiet", release, "--", folder])?;
         }
         Ok(())
     }

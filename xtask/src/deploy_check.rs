@@ -163,7 +163,8 @@ fn server(checkout: &Checkout, options: &Options) -> Result<PathBuf> {
     }
     host::provide(host::BUILD)?;
     rocksdb::provide(checkout)?;
-    cargo::run(&checkout.root, &["build", "--package", "etcdctl", "--package", "etcdutl"])?;
+    cargo::build_program(&checkout.root, "etcdctl")?;
+    cargo::build_program(&checkout.root, "etcdutl")?;
     cargo::build_server(&checkout.root, Profile::Dev)
 }
 

@@ -1,7 +1,6 @@
 //! The system packages that the commands need. Missing ones are installed with apt-get where that
 //! is permitted, and reported otherwise.
 
-use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -41,16 +40,7 @@ pub(crate) const BUILD: &[Prerequisite] = &[
 /// Needed to run the tests.
 pub(crate) const TESTS: &[Prerequisite] = &[
     Prerequisite { kind: Kind::Program("script"), package: "bsdutils", purpose: "as a terminal" },
-    Prerequisite {
-        kind: Kind::Program("etcdctl"),
-        package: "etcd-client",
-        purpose: "as a client in tests",
-    },
-    Prerequisite {
-        kind: Kind::Program("etcd"),
-        package: "etcd-server",
-        purpose: "to compare with",
-    },
+    Prerequisite { kind: Kind::Program("curl"), package: "curl", purpose: "as an HTTP client" },
     Prerequisite {
         kind: Kind::Program("ip"),
         package: "iproute2",
@@ -314,7 +304,7 @@ impl Installer {
 
     fn install(&self, packages: &[&str]) -> Result<()> {
         say!("Installing {}", packages.join(" "));
-        let before = running("etcd");
+
         // A fresh machine has no package lists.
         if let Err(error) = self.apt(&["update", "-qq"]) {
             say!("{error:#}; continuing with the existing package lists");
@@ -323,11 +313,6 @@ impl Installer {
         let policy = Policy::forbid_services(self)?;
         let result = self.apt(&[&arguments, packages].concat());
         policy.restore(self)?;
-        // Debian's package starts a server on systems that ignore `policy-rc.d`.
-        for process in running("etcd").difference(&before) {
-            say!("Stopping the etcd that the package started (process {process})");
-            self.run("kill", &["-TERM", &process.to_string()])?;
-        }
         result
     }
 
@@ -379,18 +364,6 @@ impl Policy {
     }
 }
 
-/// Returns the IDs of the processes with this name.
-fn running(name: &str) -> BTreeSet<u32> {
-    let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
-    processes
-        .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
-        .filter(|process| {
-            let comm = fs::read_to_string(format!("/proc/{process}/comm"));
-            comm.is_ok_and(|comm| comm.trim_end() == name)
-        })
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -433,11 +406,5 @@ mod tests {
     #[test]
     fn the_advice_names_every_package() {
         assert!(advice(&["g++", "make"]).contains("apt-get install g++ make"));
-    }
-
-    #[test]
-    fn this_process_is_among_the_running_ones() {
-        let comm = fs::read_to_string("/proc/self/comm").unwrap();
-        assert!(running(comm.trim_end()).contains(&std::process::id()));
     }
 }

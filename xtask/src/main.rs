@@ -95,9 +95,9 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Fuzz members with generated requests.
+    /// Fuzz requests and parsers.
     Fuzz(fuzz::Options),
-    /// Check that programs written against 0.1.0 still compile: before each release.
+    /// Check that programs written against earlier releases still compile: before each release.
     Compatibility(compatibility::Options),
     /// Upgrade a cluster under load from an earlier release, and roll it back: before each release.
     Upgrade(upgrade::Options),

@@ -1,89 +1,131 @@
 //! `cargo xtask test`: every check and every test, as CI runs them.
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
+mod privileges;
+mod job;
+mod programs;
+mod report;
+mod scheduler;
+mod checks;
 
-use anyhow::Result;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Result, ensure};
 
 use crate::checkout::Checkout;
 use crate::timings::Timings;
-use crate::{cargo, codegen, deploy_check, host, rocksdb, tidy};
+use crate::{cargo, host, rocksdb, subprocess};
+use job::Job;
+use privileges::Privileges;
+use programs::{CLUSTER_TESTS, TestProgram};
 
 /// Options of `test`.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Leave out the tests that run clusters of real processes.
-    #[arg(long)]
+    /// Run only the cluster tests whose names start so, such as `disk` or `tls::rotation`, and no
+    /// checks.
+    suites: Vec<String>,
+    /// Run the lints, and only the tests of the crates with uncommitted changes, or else of those
+    /// that the last commit changed.
+    #[arg(long, conflicts_with_all = ["suites", "full"])]
     quick: bool,
+    /// Run all rounds of the random tests, and the slow tests.
+    #[arg(long)]
+    full: bool,
+    /// Also run all else that a release needs. This takes hours, and needs root.
+    #[arg(long, requires = "full", conflicts_with = "suites")]
+    release: bool,
 }
 
-/// The package whose tests run real processes.
-const CLUSTER_TESTS: &str = "etcd-tests";
-/// Tells those tests which server to run.
-const SERVER: &str = "ETCD_SERVER";
+/// The commands of xtask that `--release` adds.
+const RELEASE_COMMANDS: [&str; 8] = [
+    "torture",
+    "parity",
+    "suites",
+    "compatibility",
+    "upgrade",
+    "deploy-check --control-plane",
+    "dist",
+    "dist-check",
+];
 
-/// Runs everything, stops at the first failure, and prints how long each part took.
+/// Runs the checks and then the tests, and prints how long each part took.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
-    Timings::run_and_report(|timings| parts(checkout, options, timings))
+    host::provide(host::BUILD)?;
+    if !options.quick {
+        host::provide(host::TESTS)?;
+    }
+    let privileges = Privileges::probe();
+    privileges.print_left_out();
+    let result = Timings::run_and_report(|timings| parts(checkout, options, &privileges, timings));
+    privileges.print_left_out();
+    result
 }
 
-fn parts(checkout: &Checkout, options: &Options, timings: &mut Timings) -> Result<()> {
-    timings.part("machine", || {
-        host::provide(host::BUILD)?;
-        if options.quick { Ok(()) } else { host::provide(host::TESTS) }
-    })?;
-    timings.part("format", || cargo::run(&checkout.root, &["fmt", "--all", "--check"]))?;
-    timings.part("tidy", || tidy::run(checkout))?;
-    timings.part("lock file", || cargo::check_lock(&checkout.root))?;
-    timings.part("licences and sources", || deny(checkout))?;
+fn parts(
+    checkout: &Checkout,
+    options: &Options,
+    privileges: &Privileges,
+    timings: &mut Timings,
+) -> Result<()> {
+    let has_suites = !options.suites.is_empty();
     timings.part("rocksdb", || rocksdb::provide(checkout))?;
-    timings.part("generated code", || {
-        codegen::proto(checkout, &codegen::Options { check: true, server: None })
-    })?;
-    timings.part("clippy", || {
-        cargo::run(
-            &checkout.root,
-            &["clippy", "--workspace", "--all-targets", "--", "--deny", "warnings"],
-        )
-    })?;
-    if options.quick {
-        return timings.part("tests", || {
-            cargo::run(
-                &checkout.root,
-                &["test", "--workspace", "--no-fail-fast", "--exclude", CLUSTER_TESTS],
-            )
-        });
+    if !has_suites {
+        checks::lints(checkout, timings)?;
     }
-    let server = timings.part("programs", || {
-        // With these targets cargo resolves the features of `cargo test`, so nothing compiles twice.
-        cargo::run(&checkout.root, &["build", "--workspace", "--bins", "--tests", "--examples"])?;
-        Ok(cargo::target_directory(&checkout.root)?.join("debug/etcd-server"))
+    let targets = if has_suites { "--test=cluster" } else { "--tests" };
+    let mut programs = timings.part("build", || TestProgram::build(checkout, targets))?;
+    let mut jobs = Vec::new();
+    if options.quick {
+        let changed = changed_files(&checkout.root)?;
+        programs.retain(|program| {
+            let is_in_package = |file| checkout.root.join(file).starts_with(&program.directory);
+            program.package != CLUSTER_TESTS && changed.lines().any(is_in_package)
+        });
+    } else {
+        // The tests have no network from which they could fetch these.
+        let mut fetch = Command::new(checkout.target.join("debug/fetch_programs"));
+        timings.part("etcd's programs", || subprocess::run_checked(&mut fetch))?;
+        if !has_suites {
+            jobs = checks::jobs(checkout, privileges)?;
+        }
+    }
+    for program in &programs {
+        jobs.extend(program.jobs(privileges, options.full)?);
+    }
+    if has_suites {
+        jobs.retain(|job| options.suites.iter().any(|suite| job.name.starts_with(suite)));
+        ensure!(!jobs.is_empty(), "no test has such a name; tests/tests/main.rs lists the suites");
+    }
+    jobs.retain(|job| privileges.allow(&job.name));
+    timings.part("tests", || run_jobs(checkout, jobs))?;
+    if options.release { check_release(checkout, timings) } else { Ok(()) }
+}
+
+fn run_jobs(checkout: &Checkout, jobs: Vec<Job>) -> Result<()> {
+    let outcomes = scheduler::run(jobs, &checkout.target.join("test-logs"))?;
+    say!("{}", report::summary(&outcomes));
+    let failed = outcomes.iter().filter(|outcome| outcome.failure.is_some()).count();
+    ensure!(failed == 0, "{failed} of {} tests failed", outcomes.len());
+    Ok(())
+}
+
+fn check_release(checkout: &Checkout, timings: &mut Timings) -> Result<()> {
+    timings.part("large models", || {
+        let arguments = ["test", "--profile=trial", "--package=etcd-raft", "--lib", "model"];
+        let variable = ("ETCD_TEST_LARGE_MODELS", "1".into());
+        cargo::run_with(&checkout.root, &arguments, &[variable].into())
     })?;
-    timings.part("generated pages", || {
-        codegen::run(checkout, &codegen::Options { check: true, server: Some(server.clone()) })
-    })?;
-    timings.part("tests", || test(checkout, server.clone()))?;
-    timings.part("manual", || deploy_check::run_manual(checkout, Some(server.clone())))?;
-    timings.part("deploy", || {
-        // Building an image would compile everything again.
-        let server = Some(server);
-        deploy_check::run(
-            checkout,
-            &deploy_check::Options { server, without_image: true, ..Default::default() },
-        )
+    RELEASE_COMMANDS.into_iter().try_for_each(|command| {
+        let arguments: Vec<_> = ["xtask"].into_iter().chain(command.split(' ')).collect();
+        timings.part(command, || cargo::run(&checkout.root, &arguments))
     })
 }
 
-fn test(checkout: &Checkout, server: PathBuf) -> Result<()> {
-    let environment = BTreeMap::from([(SERVER, server.into_os_string())]);
-    cargo::run_with(&checkout.root, &["test", "--workspace", "--no-fail-fast"], &environment)
-}
-
-/// Runs cargo-deny. Skips advisories, because their database is not in a package registry.
-fn deny(checkout: &Checkout) -> Result<()> {
-    if !cargo::has_command("deny") {
-        say!("skipped: `cargo install --locked cargo-deny` installs the tool");
-        return Ok(());
-    }
-    cargo::run(&checkout.root, &["deny", "check", "licenses", "bans", "sources"])
+fn changed_files(root: &Path) -> Result<String> {
+    let git = |line: &str| {
+        subprocess::output(Command::new("git").current_dir(root).args(line.split(' ')))
+    };
+    let files = git("diff --name-only HEAD")? + &git("ls-files --others --exclude-standard")?;
+    if files.is_empty() { git("show --name-only --format=") } else { Ok(files) }
 }

@@ -2,7 +2,6 @@
 //! etcd-tests with that name. `torture` also runs the simulation of etcd-raft.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
 
 use anyhow::{Result, ensure};
 
@@ -32,7 +31,7 @@ pub(crate) fn torture(checkout: &Checkout, arguments: &[String]) -> Result<()> {
     if arguments.iter().all(|argument| argument == RELEASE || argument == SIMULATION) {
         host::provide(host::BUILD)?;
         rocksdb::provide(checkout)?;
-        let mut test = vec!["test", "--package", "etcd-raft", "--test", "simulation"];
+        let mut test = vec!["test", "--workspace", "--test", "simulation"];
         test.extend(has(RELEASE).then_some(RELEASE));
         test.extend(["--", "random_faults", "--nocapture"]);
         let rounds = std::env::var_os(ROUNDS).unwrap_or_else(|| "10".into());
@@ -51,12 +50,11 @@ pub(crate) fn run(checkout: &Checkout, name: &str, arguments: &[String]) -> Resu
     let server = server_build::run(checkout, profile)?;
     // The torture run restores snapshots.
     if name == "torture" || arguments.iter().any(|argument| argument == MIGRATE) {
-        cargo::run(&checkout.root, &["build", "--package", "etcdutl"])?;
+        cargo::build_program(&checkout.root, "etcdutl")?;
     }
-    let mut cargo_arguments =
-        vec!["run", "--quiet", "--package", "etcd-tests", "--bin", name, "--"];
-    cargo_arguments
-        .extend(arguments.iter().map(String::as_str).filter(|argument| *argument != RELEASE));
-    let environment = BTreeMap::from([(SERVER, OsString::from(server))]);
-    cargo::run_with(&checkout.root, &cargo_arguments, &environment)
+    let mut program = cargo::build_program(&checkout.root, name)?;
+    program.args(arguments.iter().filter(|argument| *argument != RELEASE));
+    let status = program.env(SERVER, server).status()?;
+    ensure!(status.success(), "{name} failed: {status}");
+    Ok(())
 }

@@ -34,7 +34,7 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
 fn check(checkout: &Checkout, earlier: &Path) -> Result<()> {
     let earlier = format!("--upgrade-from={}", earlier.display());
     rocksdb::provide(checkout)?;
-    cargo::run(&checkout.root, &["build", "--package", "etcdutl"])?;
+    cargo::build_program(&checkout.root, "etcdutl")?;
     test_program::run(checkout, "upgrade_snapshots", std::slice::from_ref(&earlier))?;
     let arguments = ["--faults=rolling-restart", "--rounds=4", &earlier].map(str::to_owned);
     test_program::run(checkout, "torture", &arguments)

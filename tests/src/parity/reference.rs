@@ -1,14 +1,11 @@
 //! Finds and starts the real etcd that serves as the reference.
 
 use super::MAX_REQUEST_BYTES;
-use crate::{Member, NetworkNamespace, Signal, golang};
+use crate::{Member, NetworkNamespace, Release, Signal, golang};
 use std::fs::File;
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-
-/// Debian's etcd 3.4.23.
-const DEBIAN: &str = "/usr/bin/etcd";
 
 /// A program that is a real etcd.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,9 +26,7 @@ impl Program {
         if golang::is_installed() {
             return Program::Embedded(golang::build_in("3.7", "./reference", "reference-3.7.5"));
         }
-        let debian = PathBuf::from(DEBIAN);
-        assert!(debian.is_file(), "neither Go nor {DEBIAN}: apt-get install golang-go");
-        Program::Server(debian)
+        Program::Server(Release::V3_4.server())
     }
 
     /// The data directory of the instance `name`.

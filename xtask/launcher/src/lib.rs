@@ -1,5 +1,8 @@
 //! The build settings that the launcher and xtask must agree on.
 
+/// Cargo's arguments for a build with the features of the tests; the name of a binary follows them.
+pub const DEV_BUILD: [&str; 3] = ["build", "--workspace", "--bin"];
+
 /// Cargo's arguments for a build in the `quick` profile; the name of a binary follows them.
 ///
 /// Both packages are selected for either binary. Cargo then gives their common dependencies the

@@ -9,7 +9,7 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-use xtask_launcher::{QUICK_BUILD, cargo};
+use xtask_launcher::{DEV_BUILD, QUICK_BUILD, cargo};
 
 fn main() -> ExitCode {
     let error = match xtask() {
@@ -22,15 +22,15 @@ fn main() -> ExitCode {
 
 fn xtask() -> io::Result<Command> {
     let name = env::args_os().nth(1).unwrap_or_default();
-    if !name.to_string_lossy().starts_with("cluster-") {
-        let mut run = cargo();
-        run.args(["run", "--package=xtask", "--"]);
-        return Ok(run);
-    }
-    if !cargo().args(QUICK_BUILD).arg("xtask").status()?.success() {
+    let (build, program): (&[&str], _) = match name.to_string_lossy().starts_with("cluster-") {
+        true => (&QUICK_BUILD, "../quick/xtask"),
+        false => (&DEV_BUILD, "xtask"),
+    };
+    // The build may replace this program's file.
+    let mut xtask = Command::new(env::current_exe()?.with_file_name(program));
+    if !cargo().args(build).arg("xtask").status()?.success() {
         return Err(io::Error::other("its build failed"));
     }
-    let mut xtask = Command::new(env::current_exe()?.with_file_name("../quick/xtask"));
     // xtask finds the checkout through this variable.
     let launcher = env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default();
     xtask.envs(Path::new(&launcher).parent().map(|directory| ("CARGO_MANIFEST_DIR", directory)));

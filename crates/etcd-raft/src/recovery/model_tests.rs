@@ -24,11 +24,11 @@ fn counterexample(protocol: Protocol, defect: Defect) -> Vec<(Step, usize, usize
     checker.discovery(ONE_HISTORY).expect("the defect is found").into_actions()
 }
 
-/// `ETCD_TEST_FULL` adds the larger bounds, which need an optimized build.
+/// `ETCD_TEST_LARGE_MODELS` adds the larger bounds, which need an optimized build.
 #[test]
 fn no_order_of_steps_gives_two_histories() {
     let mut bounds = vec![GROWN];
-    if std::env::var_os("ETCD_TEST_FULL").is_some() {
+    if std::env::var_os("ETCD_TEST_LARGE_MODELS").is_some() {
         bounds.extend([
             Protocol { campaigns: 2, losses: 2, ..GROWN },
             Protocol { first_entries: &[0b001], proposals: 4, ..GROWN },

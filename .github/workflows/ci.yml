@@ -1,0 +1,42 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  schedule:
+    - cron: "17 2 * * *"
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    timeout-minutes: 180
+    container:
+      # Debian 12 has etcd 3.4.23. The tests mount file systems and make namespaces.
+      image: rust:1.95-bookworm
+      options: --privileged --init --volume /dev:/dev
+    env:
+      XDG_CACHE_HOME: /cache
+      CARGO_INCREMENTAL: 0
+    steps:
+      - uses: actions/checkout@v5
+      - run: git config --global --add safe.directory "$PWD"
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
+      - uses: actions/cache@v4
+        with:
+          path: |
+            /cache
+            /usr/local/cargo/registry
+            ~/go/pkg/mod
+          key: build-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'tests/go/**/go.sum') }}
+      - name: Install cargo-deny
+        run: |
+          cargo install --locked --root /cache/tools cargo-deny
+          echo /cache/tools/bin >> "$GITHUB_PATH"
+      - run: .ci/run ${{ github.event_name == 'schedule' && '--full' || '' }}

@@ -1,0 +1,111 @@
+//! The checks beside the tests: lints, generated files, documentation and deployments.
+
+use std::collections::BTreeMap;
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+
+use super::job::Job;
+use super::privileges::Privileges;
+use crate::checkout::Checkout;
+use crate::timings::Timings;
+use crate::{cargo, host, subprocess, tidy};
+
+/// Runs the checks that need no built program, the quickest first.
+pub(super) fn lints(checkout: &Checkout, timings: &mut Timings) -> Result<()> {
+    let root = &checkout.root;
+    timings.part("format", || cargo::run(root, &["fmt", "--all", "--check"]))?;
+    timings.part("tidy", || tidy::run(checkout))?;
+    timings.part("dependencies", || {
+        cargo::check_lock(root)?;
+        check_features(checkout)
+    })?;
+    timings.part("clippy", || {
+        cargo::run(root, &["clippy", "--workspace", "--all-targets", "--", "--deny", "warnings"])
+    })
+}
+
+/// Returns the checks that run beside the tests.
+pub(super) fn jobs(checkout: &Checkout, privileges: &Privileges) -> Result<Vec<Job>> {
+    // Two jobs could not install packages at the same time.
+    if privileges.allow("deploy-check") {
+        host::provide(host::DEPLOY)?;
+    }
+    let programs = checkout.target.join("debug");
+    let xtask = |arguments: &[&str]| {
+        let mut command = Command::new(programs.join("xtask"));
+        command.args(arguments).arg("--server").arg(programs.join("etcd-server"));
+        Job::check(arguments[0], command)
+    };
+    let cargo = |name, arguments: &[&str]| {
+        let mut command = cargo::command(&checkout.root);
+        command.args(arguments).env("RUSTDOCFLAGS", "--deny=warnings");
+        Job::check(name, command)
+    };
+    let mut proto = Command::new(programs.join("xtask-codegen"));
+    proto.arg("--check").env("CARGO_MANIFEST_DIR", checkout.root.join("xtask/codegen"));
+    let mut jobs = vec![
+        cargo("doctests", &["test", "--workspace", "--doc", "--no-fail-fast"]),
+        xtask(&["manual-check"]),
+        // Building an image would compile everything again.
+        xtask(&["deploy-check", "--without-image"]),
+        xtask(&["codegen", "--check"]),
+        Job::check("generated code", proto),
+        cargo("rustdoc", &["doc", "--workspace", "--no-deps", "--lib", "--keep-going"]),
+    ];
+    jobs.extend(deny(checkout));
+    jobs.extend(linter(checkout, "actionlint").map(|command| Job::check("actionlint", command)));
+    Ok(jobs)
+}
+
+fn deny(checkout: &Checkout) -> Option<Job> {
+    let mut check = linter(checkout, "cargo-deny")?;
+    check.args(["check", "licenses", "bans", "sources"]);
+    match subprocess::run_checked(linter(checkout, "cargo-deny")?.args(["fetch", "db"])) {
+        Ok(()) => _ = check.arg("advisories"),
+        Err(_) => say!("Left out: security advisories, since their database cannot be fetched"),
+    }
+    Some(Job::check("cargo-deny", check))
+}
+
+/// Finds a linter on the search path, or else installs conda-forge's into the target directory.
+fn linter(checkout: &Checkout, name: &str) -> Option<Command> {
+    let prefix = checkout.target.join("linters").join(name);
+    let find = || {
+        let runs = |program: &_| subprocess::run_checked(Command::new(program).arg("--version"));
+        [name.into(), prefix.join("bin").join(name)].into_iter().find(|it| runs(it).is_ok())
+    };
+    let install = || {
+        let mut install = Command::new("micromamba");
+        install.args(["create", "--yes", "--channel=conda-forge", name, "--prefix"]).arg(&prefix);
+        subprocess::run_checked(&mut install).ok().and_then(|()| find())
+    };
+    let Some(program) = find().or_else(install) else {
+        say!("Left out: {name}. Install it, or micromamba, which fetches it");
+        return None;
+    };
+    let mut command = Command::new(program);
+    command.current_dir(&checkout.root);
+    Some(command)
+}
+
+/// Fails if a dev-dependency adds a feature, since all above it would then compile twice.
+fn check_features(checkout: &Checkout) -> Result<()> {
+    let tree = |edges| {
+        let mut tree = cargo::command(&checkout.root);
+        tree.args(["tree", "--workspace", "--prefix=none", "--format={p} [{f}]", "--edges", edges]);
+        subprocess::output(&mut tree).map(|text| text.replace(" (*)", ""))
+    };
+    let (plain, with_tests) = (tree("normal,build")?, tree("normal,build,dev")?);
+    let features: BTreeMap<_, _> =
+        with_tests.lines().filter_map(|it| it.split_once(" [")).collect();
+    for line in plain.lines() {
+        let package = line.split(" [").next().unwrap_or_default();
+        ensure!(
+            with_tests.contains(line),
+            "with tests, {package} has the features [{}; enable them in tests/Cargo.toml",
+            features.get(package).unwrap_or(&"]")
+        );
+    }
+    Ok(())
+}
