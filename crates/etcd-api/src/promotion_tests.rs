@@ -83,7 +83,7 @@ async fn the_leader_checks_the_callers_token() {
     assert_eq!(decision, Some(Err(Error::MemberNotFound)));
 }
 
-/// The peer listener of the first release, which promotes learners over plain HTTP alone.
+/// The peer listener of release 0.1.0, which promotes learners over plain HTTP alone.
 async fn first_release(Path(id): Path<u64>, headers: HeaderMap) -> (StatusCode, &'static str) {
     if headers.get("authorization").is_none_or(|token| token != "root's") {
         return (StatusCode::INTERNAL_SERVER_ERROR, "{\"message\":\"Internal Server Error\"}");

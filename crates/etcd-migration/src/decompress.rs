@@ -1,4 +1,4 @@
-//! Prepares the data of a stopped member for the first release of this server.
+//! Prepares the data of a stopped member for release 0.1.0 of this server.
 
 use std::time::Duration;
 

@@ -234,7 +234,7 @@ impl ConnectionDriver {
             Some(interval) => {
                 (self.options.keep_alive_timeout.max(interval * 3), self.options.ping_interval)
             }
-            // A member of the first release counts no messages. Its responses to pings would only
+            // A member of release 0.1.0 counts no messages. Its responses to pings would only
             // keep a stream open that has lost some.
             None => (*response_timeout, None),
         };

@@ -96,7 +96,7 @@ pub(crate) async fn send(
     let checkpoint = tasks.run_blocking(move || {
         let scratch = ScratchDirectory(directory);
         from.checkpoint(&scratch.0).map_err(crate::Error::from)?;
-        // The receiver may run the first release.
+        // The receiver may run release 0.1.0.
         from.decompress_checkpoint(&scratch.0).map_err(crate::Error::from)?;
         let applied = Applied::load_checkpoint(&scratch.0)?;
         Ok::<_, SendError>((scratch, applied))

@@ -3,7 +3,7 @@
 //! Proposals and read indexes reach such a leader on the streams that it has opened. Calls outside
 //! of raft do not, so it would expire leases that their clients try to renew. Followers report that
 //! they cannot connect, and the leader transfers leadership unless a quorum still can. Members of
-//! the first release report nothing.
+//! release 0.1.0 report nothing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

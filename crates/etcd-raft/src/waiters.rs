@@ -144,7 +144,7 @@ impl<R> Waiters<R> {
     }
 
     /// Notes that the leader has committed these proposals in the entry at `index`. Zero means that it did not
-    /// say where, like every leader of the first release.
+    /// say where, like every leader of release 0.1.0.
     pub(crate) fn committed(&self, ids: impl Iterator<Item = u64>, index: u64) {
         if index == 0 {
             return;

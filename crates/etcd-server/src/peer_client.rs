@@ -77,7 +77,7 @@ pub(crate) async fn version(dialer: &Dialer, peer: &Member, timeout: Duration) -
     Some(versions(dialer, peer, timeout).await?.etcdserver)
 }
 
-/// Whether a member runs the first release of this server, which reports no version of its own.
+/// Whether a member runs release 0.1.0 of this server, which reports no version of its own.
 pub(crate) async fn runs_first_release(
     dialer: &Dialer,
     peer: &Member,

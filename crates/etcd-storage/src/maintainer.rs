@@ -35,7 +35,7 @@ const SCRUB_PERIOD: Duration = Duration::from_secs(24 * 3600);
 /// How long all work rests after an error such as a full disk.
 const RETRY_PAUSE: Duration = Duration::from_secs(30);
 
-/// Whether files may be compressed. The first release cannot read compressed files.
+/// Whether files may be compressed. Release 0.1.0 cannot read compressed files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Compression {
     /// Files are compressed unless they are young or often read.

@@ -344,7 +344,7 @@ impl Storage {
         Guard::into_inner(self.writable()?).reclaim()
     }
 
-    /// Decompresses all files, so that the first release can open the state. Returns their number.
+    /// Decompresses all files, so that release 0.1.0 can open the state. Returns their number.
     /// No [`Maintainer`](crate::Maintainer) may run.
     ///
     /// # Errors
@@ -362,7 +362,7 @@ impl Storage {
         synced.map(|()| count).map_err(|error| Error::from_io(&generation.path, &error))
     }
 
-    /// Decompresses the files of a checkpoint of this state, so that the first release can read it.
+    /// Decompresses the files of a checkpoint of this state, so that release 0.1.0 can read it.
     /// The state's own files do not change.
     ///
     /// # Errors

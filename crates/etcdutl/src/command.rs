@@ -40,7 +40,7 @@ const ROOT: Command<Task> = Command {
         Command {
             name: "decompress",
             synopsis: "decompress --data-dir {data dir} [flags]",
-            about: "Makes a data directory readable for the first release of this server",
+            about: "Makes a data directory readable for release 0.1.0 of this server",
             action: Action::Run(Task::Decompress),
             is_hidden: true,
             flags: &[Flag::new(

@@ -43,7 +43,7 @@ pub(super) async fn run(own: MemberId, views: Views, dialer: Dialer, tasks: Task
     }
 }
 
-/// Suspends compression while a member runs the first release, so that an upgrade can be rolled back
+/// Suspends compression while a member runs release 0.1.0, so that an upgrade can be rolled back
 /// halfway without converting anything.
 struct CompressionGate {
     own: MemberId,
@@ -76,7 +76,7 @@ impl CompressionGate {
                 None => tracing::info!("compression of revisions is enabled"),
                 Some(id) => tracing::info!(
                     remote_member_id = %id,
-                    "compression of revisions waits for a member that may run the first release"
+                    "compression of revisions waits for a member that may run release 0.1.0"
                 ),
             }
         }
