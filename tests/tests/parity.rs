@@ -88,7 +88,6 @@ fn data_migrated_back_and_forth_matches_etcd() {
 
 /// Tests the harness: it must tolerate all nondeterminism of etcd, and expect only what etcd does.
 #[test]
-#[ignore = "slow"]
 fn etcd_matches_itself() {
     let sequences = usual_or_full(8, 20);
     assert_equal(&run(Subject::Reference, sequences), sequences);

@@ -14,6 +14,9 @@ use crate::{cargo, subprocess};
 /// The package whose tests run real processes.
 pub(super) const CLUSTER_TESTS: &str = "etcd-tests";
 
+/// How the names of the tests start that only `--full` runs.
+const SLOW: &[&str] = &["parity::etcd_matches_itself"];
+
 /// A program with libtest's command line.
 pub(super) struct TestProgram {
     pub(super) package: String,
@@ -55,16 +58,16 @@ impl TestProgram {
         Ok(programs)
     }
 
-    /// Returns one job for each test. A full run includes those marked `#[ignore]`.
+    /// Returns one job for each test.
     pub(super) fn jobs(&self, privileges: &Privileges, is_full: bool) -> Result<Vec<Job>> {
         if self.has_cluster_tests && !privileges.has_namespaces {
             return Ok(Vec::new());
         }
-        let slow = if is_full { Vec::new() } else { self.list("--ignored")? };
-        let tests = self.list("--include-ignored")?.into_iter().filter(|it| !slow.contains(it));
+        let is_slow = |test: &String| SLOW.iter().any(|prefix| test.starts_with(prefix));
+        let tests = self.list()?.into_iter().filter(|test| is_full || !is_slow(test));
         let job = |test: String| {
             let mut command = privileges.isolate(&self.path);
-            command.args(["--exact", &test, "--include-ignored", "--nocapture"]);
+            command.args(["--exact", &test, "--nocapture"]);
             command.current_dir(&self.directory).env("CARGO_MANIFEST_DIR", &self.directory);
             command.envs(is_full.then_some(("ETCD_TEST_FULL", "1")));
             match self.has_cluster_tests {
@@ -75,8 +78,8 @@ impl TestProgram {
         Ok(tests.map(job).collect())
     }
 
-    fn list(&self, selection: &str) -> Result<Vec<String>> {
-        let text = subprocess::output(Command::new(&self.path).args(["--list", selection]))?;
+    fn list(&self) -> Result<Vec<String>> {
+        let text = subprocess::output(Command::new(&self.path).arg("--list"))?;
         Ok(text.lines().filter_map(|line| line.strip_suffix(": test")).map(str::to_owned).collect())
     }
 }
