@@ -22,7 +22,7 @@
 //! = lease /ID                 binds `$lease` to this JSON pointer's value in the response
 //! ```
 //!
-//! Responses are compared as JSON, since etcd varies the whitespace. The fields in [`VARYING`]
+//! Responses are compared as JSON, since etcd varies the whitespace. The fields in `VARYING`
 //! differ between runs and are replaced by `*`.
 
 use std::fmt::Write as _;

@@ -73,7 +73,7 @@ fn one_member_matches_etcd() {
 
 #[test]
 fn each_of_three_members_matches_etcd() {
-    let sequences = usual_or_full(8, 20);
+    let sequences = usual_or_full(12, 20);
     assert_equal(&run(Subject::Members(3), sequences), sequences);
 }
 
@@ -82,13 +82,13 @@ fn data_migrated_back_and_forth_matches_etcd() {
     if !server_is_ours() {
         return;
     }
-    let sequences = usual_or_full(8, 20);
+    let sequences = usual_or_full(12, 20);
     assert_equal(&run(Subject::Migrated, sequences), sequences);
 }
 
 /// Tests the harness: it must tolerate all nondeterminism of etcd, and expect only what etcd does.
 #[test]
 fn etcd_matches_itself() {
-    let sequences = usual_or_full(8, 20);
+    let sequences = usual_or_full(12, 20);
     assert_equal(&run(Subject::Reference, sequences), sequences);
 }

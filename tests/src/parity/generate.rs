@@ -1,6 +1,6 @@
 //! Generates random operations on a few keys, with many edge cases.
 //!
-//! It only avoids requests that crash a real etcd, see [`txns`].
+//! It only avoids requests that crash a real etcd, see `txns`.
 
 mod fields;
 mod ranges;
