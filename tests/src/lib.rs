@@ -62,6 +62,7 @@ pub mod peer_proxies;
 pub mod peer_throttle;
 pub mod revision_files;
 mod small_disk;
+mod bad_sector;
 pub mod stalled_disk;
 pub mod faulty_disk;
 pub mod volatile_disk;
@@ -80,6 +81,7 @@ pub mod behaviour;
 pub mod parity;
 pub mod torture;
 
+pub use bad_sector::BadSector;
 pub use certificates::Certificates;
 pub use churn::Churn;
 pub use client::{Client, Failure};

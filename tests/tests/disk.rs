@@ -10,3 +10,7 @@ mod plain_file_system;
 mod data_loss;
 mod corrupt_snapshot;
 mod case_selection;
+mod marked_store;
+mod local_damage;
+mod salvage;
+mod tight;

@@ -25,6 +25,9 @@ impl From<Refusal> for Error {
             Refusal::Corrupt => Error::Corrupt,
             Refusal::MemberNotFound => Error::MemberNotFound,
             Refusal::Auth(refusal) => refusal.into(),
+            Refusal::LOST_RESULT => Error::other(
+                "etcdserver: the write was applied, but a value in its response is damaged; the log names the key",
+            ),
             Refusal::PREFIX_QUOTA => Error::other(PREFIX_QUOTA_EXCEEDED),
             refusal @ (Refusal::Unsupported(_) | Refusal::Malformed) => Error::other(refusal),
         }

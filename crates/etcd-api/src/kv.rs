@@ -12,7 +12,7 @@ use etcd_proto::etcdserverpb::response_op;
 use etcd_proto::etcdserverpb::{
     CompactionRequest, CompactionResponse, Compare, DeleteRangeRequest, DeleteRangeResponse,
     InternalRaftRequest, PutRequest, PutResponse, RangeRequest, RangeResponse, RangeStreamResponse,
-    TxnRequest, TxnResponse,
+    RequestOp, TxnRequest, TxnResponse, request_op,
 };
 use futures_util::TryStreamExt as _;
 use futures_util::stream::BoxStream;
@@ -31,6 +31,7 @@ use crate::long_reads::RangeSummary;
 use crate::long_response::{LongResponse, ReadResponse};
 use crate::methods::{DELETE_RANGE, PUT, RANGE, TXN};
 use crate::metrics::RequestType;
+use crate::needed_values;
 use crate::range_stream::{self, Messages};
 use crate::reads::{is_guarded_delete, is_read_only, is_serializable};
 use crate::request_checks::{check_delete_range, check_put, check_range, check_txn};
@@ -89,6 +90,11 @@ impl KvService {
         let stats = self.stats(deadline, PUT, caller, RequestSummary::Put(request));
         self.api.check_quota(put_cost(request), caller, deadline).await?;
         check_put(request)?;
+        if request.ignore_value && needed_values::is_alone(&self.api.views) {
+            let put = RequestOp { request: Some(request_op::Request::RequestPut(request.clone())) };
+            let txn = Deep::new(TxnRequest { success: vec![put], ..TxnRequest::default() });
+            Box::pin(self.check_needed_values(caller, &txn, deadline)).await?;
+        }
         let _step = self.api.step(caller, "put", || span_attributes::put(request));
         let command = EncodedCommand::put(request);
         let (answer, ended) = if memory.is_some() || self.api.budget().has_low_rate() {
@@ -190,6 +196,7 @@ impl KvService {
         bytes: usize,
         mut deadline: Deadline,
     ) -> Result<(ExecutedTxn, Instant), Error> {
+        self.check_needed_values(caller, &request, deadline).await?;
         let mut paging = None;
         if request.visit(|txn| self.api.may_return_much(txn, bytes)) {
             let memory =
@@ -227,6 +234,23 @@ impl KvService {
         let (succeeded, bytes) = (response.succeeded, response.visit(TxnResponse::encoded_len));
         let result = ReadResponse::Short((response, self.api.count_response(caller, bytes)));
         Ok((ExecutedTxn { result, succeeded, bytes }, ended))
+    }
+
+    async fn check_needed_values(
+        &self,
+        caller: &Caller,
+        request: &Deep<TxnRequest>,
+        deadline: Deadline,
+    ) -> Result<(), Error> {
+        let views = &self.api.views;
+        let needed = request.visit(|txn| needed_values::of_txn(views, txn));
+        let check =
+            |views: &Views, user: &Identity| request.visit(|txn| views.check_txn(user, txn));
+        // A caller without the permission gets its error from the proposal.
+        if needed.is_empty() || Box::pin(self.api.permit(caller, deadline, check)).await.is_err() {
+            return Ok(());
+        }
+        needed_values::check(views, needed).await
     }
 
     /// Makes the response of a txn that was applied, and whose key-values are still on disk.

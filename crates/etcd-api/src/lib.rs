@@ -73,6 +73,7 @@ mod write_admission;
 mod counted_write;
 mod range_stream;
 mod txn_decoder;
+mod needed_values;
 mod kv;
 mod lease_leadership;
 mod lease_leader;

@@ -116,14 +116,14 @@ impl Maintenance for MaintenanceService {
         let compacted = tokio::task::spawn_blocking(move || {
             let _defragmentation = api.health.begin_defragmentation();
             tracing::info!("starting defragment");
-            let (before, started) = (api.views.storage.sizes(), Stopwatch::start());
+            let (before, started) = (api.views.storage.database_sizes(), Stopwatch::start());
             tracing::info!(
                 current_db_size_bytes = before.total,
                 current_db_size_in_use_bytes = before.in_use,
                 "defragmenting"
             );
             api.views.storage.compact().inspect(|_| {
-                let after = api.views.storage.sizes();
+                let after = api.views.storage.database_sizes();
                 tracing::info!(
                     current_db_size_bytes = after.total, current_db_size_in_use_bytes = after.in_use,
                     took = ?started.elapsed(), "finished defragmenting directory"

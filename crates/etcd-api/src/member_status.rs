@@ -10,7 +10,7 @@ pub(crate) fn status(api: &Api) -> StatusResponse {
     let raft = api.raft.status();
     let applied = api.views.applied();
     let cluster = api.views.cluster();
-    let sizes = api.views.storage.sizes();
+    let sizes = api.views.storage.database_sizes();
     let bytes = |size| i64::try_from(size).unwrap_or(i64::MAX);
     let no_leader = raft.leader.is_none().then(|| Error::NoLeader.to_string());
     let errors = no_leader.into_iter().chain(cluster.alarms.iter().map(|alarm| alarm_text(&alarm)));

@@ -369,11 +369,16 @@ impl Applier {
         change: impl FnOnce(&mut LeasedTxn<'_>) -> Result<T, Error>,
     ) -> Result<T, Error> {
         let mut keys = self.writer.begin(batch);
+        keys.omit_lost_results();
         if !self.events.is_wanted() {
             keys.skip_events();
         }
         let mut txn = LeasedTxn::new(keys, &mut self.leases, &mut self.quotas);
-        let result = change(&mut txn);
+        let mut result = change(&mut txn);
+        if let (Ok(_), Some(error)) = (&result, txn.lost_result()) {
+            tracing::error!(%error, "a write was applied, but its response is lost");
+            result = Err(Refusal::LOST_RESULT.into());
+        }
         self.events.add(txn.finish().events);
         result
     }

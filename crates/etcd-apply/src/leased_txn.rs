@@ -30,6 +30,11 @@ impl<'a> LeasedTxn<'a> {
         self.keys.finish()
     }
 
+    /// See [`WriteTxn::lost_result`].
+    pub(crate) fn lost_result(&self) -> Option<&etcd_mvcc::Error> {
+        self.keys.lost_result()
+    }
+
     /// Whether a lease exists.
     pub(crate) fn has_lease(&self, id: i64) -> bool {
         self.leases.contains(id)

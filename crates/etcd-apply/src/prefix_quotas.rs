@@ -7,7 +7,7 @@ use etcd_storage::{Batch, Storage, Table};
 use prost::Message;
 use prost::encoding::{WireType, decode_key, message};
 
-use crate::{Error, Refusal, range};
+use crate::{Error, Refusal};
 
 /// The field of the command that sets the quotas. `InternalRaftRequest` does not have it, as
 /// programs construct that with all its fields.
@@ -150,31 +150,28 @@ impl QuotaTracker {
 
 /// The keys and the bytes that a put adds.
 fn growth(reader: &Reader<'_>, key: &[u8], value: &[u8]) -> Result<(i64, i64), Error> {
-    let bytes = (key.len() + value.len()) as i64;
-    Ok(match reader.state(key)? {
-        Some(state) => (0, bytes - (key.len() + reader.value(&state)?.len()) as i64),
-        None => (1, bytes),
-    })
+    let (keys, bytes) = reader.measure(KeyRange::One(Bytes::copy_from_slice(key)))?;
+    Ok((1 - keys as i64, (key.len() + value.len()) as i64 - bytes as i64))
 }
 
 /// The live keys of a range that have a prefix, and their bytes.
 fn measure(reader: &Reader<'_>, prefix: &Bytes, range: &KeyRange) -> Result<(i64, i64), Error> {
-    let from_prefix = match range {
-        KeyRange::One(key) if key.starts_with(prefix) => range.clone(),
-        KeyRange::From(start) => KeyRange::From(start.max(prefix).clone()),
-        KeyRange::Span(start, end) if end > prefix => {
-            KeyRange::Span(start.max(prefix).clone(), end.clone())
-        }
-        KeyRange::One(_) | KeyRange::Span(..) => return Ok((0, 0)),
+    let prefix_end = || {
+        let last = prefix.iter().rposition(|byte| *byte < u8::MAX)?;
+        Some(Bytes::from([&prefix[..last], &[prefix[last] + 1]].concat()))
     };
-    let (mut keys, mut bytes) = (0, 0);
-    for state in reader.states(from_prefix) {
-        let kv = range::key_value(reader.record(&state?)?)?;
-        if !kv.key.starts_with(prefix) {
-            break;
+    let within = |start: &Bytes, end: Option<Bytes>| {
+        let start = start.max(prefix).clone();
+        match end.into_iter().chain(prefix_end()).min() {
+            Some(end) => (start < end).then_some(KeyRange::Span(start, end)),
+            None => Some(KeyRange::From(start)),
         }
-        keys += 1;
-        bytes += (kv.key.len() + kv.value.len()) as i64;
-    }
-    Ok((keys, bytes))
+    };
+    let range = match range {
+        KeyRange::One(key) => key.starts_with(prefix).then(|| range.clone()),
+        KeyRange::From(start) => within(start, None),
+        KeyRange::Span(start, end) => within(start, Some(end.clone())),
+    };
+    let (keys, bytes) = range.map_or(Ok((0, 0)), |range| reader.measure(range))?;
+    Ok((keys as i64, bytes as i64))
 }

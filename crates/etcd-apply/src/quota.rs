@@ -12,7 +12,7 @@ const DEFAULT_BYTES: i64 = 2 << 30;
 /// the size of a commit is only known approximately.
 const MEASUREMENTS_PER_QUOTA: u64 = 64;
 
-/// The quota and the approximate size of the storage. It is cheap to clone.
+/// The quota and about how much of the storage is in use. It is cheap to clone.
 ///
 /// Storages with the same contents differ in size between members. So the quota must not decide what a
 /// command changes. It only decides whether the caller gets an error, and whether the member proposes a
@@ -57,7 +57,7 @@ impl Quota {
 
     /// Whether the storage stays below the quota with `cost` more bytes. Always true for zero.
     pub fn has_room(&self, cost: u64) -> bool {
-        self.has_room_with(cost, || self.shared.storage.sizes().total)
+        self.has_room_with(cost, || self.shared.storage.sizes().in_use)
     }
 
     /// Completes once a command was applied that exceeds the quota while no NOSPACE alarm was active.

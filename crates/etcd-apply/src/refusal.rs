@@ -51,4 +51,6 @@ impl Refusal {
     /// A write would take a prefix over its quota. It is no variant of its own, as programs match
     /// on all of them.
     pub const PREFIX_QUOTA: Refusal = Refusal::Unsupported("over the quota of its prefix");
+    /// The command was executed, but this member cannot read key-values that its response needs.
+    pub const LOST_RESULT: Refusal = Refusal::Unsupported("that returns a damaged value");
 }

@@ -7,6 +7,20 @@ use tokio::time::Instant;
 use crate::AppState;
 
 impl AppState {
+    /// Fails if data are damaged. The error names no key, since probes need no authentication.
+    pub(crate) fn check_damage(&self) -> Result<(), String> {
+        self.views
+            .storage
+            .damage()
+            .map_or(Ok(()), |_| Err("data are damaged; see the log".to_owned()))
+    }
+
+    /// The same if clients have another member to go to. A lone one that failed its probes would be
+    /// restarted or get no requests, which costs all its other keys.
+    pub(crate) fn check_avoidable_damage(&self) -> Result<(), String> {
+        if self.views.cluster().members.len() > 1 { self.check_damage() } else { Ok(()) }
+    }
+
     /// Reads the locally applied state. The error is etcd's message.
     pub(crate) fn read_serializable(&self) -> Result<(), String> {
         // An empty key matches nothing; the read only proves that the store responds.

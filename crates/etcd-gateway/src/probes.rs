@@ -47,14 +47,15 @@ impl Check {
     }
 
     /// Runs the check. The error is etcd's message.
-    async fn run(self, state: &AppState) -> Result<(), String> {
+    async fn run(self, state: &AppState, is_only_check: bool) -> Result<(), String> {
         match self {
             Check::DataCorruption => {
                 let cluster = state.views.cluster();
                 let corrupt = AlarmType::Corrupt as i32;
                 match cluster.alarms.iter().any(|alarm| alarm.alarm == corrupt) {
                     true => Err("alarm activated: CORRUPT".to_owned()),
-                    false => Ok(()),
+                    false if is_only_check => state.check_damage(),
+                    false => state.check_avoidable_damage(),
                 }
             }
             Check::SerializableRead => state.read_serializable(),
@@ -144,7 +145,7 @@ async fn run_checks(probe: &Probe, checks: &[Check], state: &AppState, verbose: 
     let mut is_healthy = true;
     for check in checks {
         let name = check.name();
-        let result = check.run(state).await;
+        let result = check.run(state, checks.len() == 1).await;
         state.looks.count_check(probe.name, name, &result);
         match result {
             Ok(()) => lines.push_str(&format!("[+]{name} ok\n")),

@@ -5,6 +5,7 @@
 //! - [`SnapshotStatus`], [`KeyHistory`], [`SnapshotRestore`], [`Defragmentation`] and
 //!   [`VersionedStorage`] implement the commands of `etcdutl`.
 //! - [`Bootstrap`] creates a cluster from the data of another one.
+//! - [`verify`] and [`salvage()`] read a damaged directory.
 //! - [`DataPaths`] has the paths of a member's data.
 //!
 //! Never in this crate: a running member, the network.
@@ -36,6 +37,7 @@ mod status;
 mod snapshot_digest;
 mod v2_members;
 mod restore;
+mod salvage;
 
 pub use bootstrap::{Bootstrap, LocalMember};
 pub use decompress::decompress;
@@ -46,6 +48,7 @@ pub use hash_kv::KeyHistory;
 pub use import::EtcdDirectory;
 pub use paths::DataPaths;
 pub use restore::{BumpedRevision, NewMember, SnapshotRestore};
+pub use salvage::{DamageReport, salvage, verify};
 pub use snapshot_digest::SnapshotDigest;
 pub use status::SnapshotStatus;
 pub use storage_version::{VersionedStorage, storage_versions_between};

@@ -2,6 +2,7 @@
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use etcd_figures::Stopwatch;
@@ -56,12 +57,19 @@ impl Default for CompactorOptions {
 pub struct Compactor {
     store: Arc<Store>,
     options: CompactorOptions,
+    /// Set once an unreadable record could not be removed. If it became readable, and the tombstone after
+    /// it were gone, the next start would bring its key back.
+    keeps_tombstones: Arc<AtomicBool>,
 }
 
 impl Compactor {
     pub(crate) fn new(store: Arc<Store>, options: CompactorOptions) -> Compactor {
         let batch_limit = options.batch_limit.max(1);
-        Compactor { store, options: CompactorOptions { batch_limit, ..options } }
+        Compactor {
+            store,
+            options: CompactorOptions { batch_limit, ..options },
+            keeps_tombstones: Arc::default(),
+        }
     }
 
     /// Waits for compactions, and carries them out until [`stop`](Compactor::stop) is called. It
@@ -97,13 +105,15 @@ impl Compactor {
         tracing::debug!(revision = job.revision, "compaction begins");
         let started = Stopwatch::start();
         let hashed = self.options.hashing == Hashing::On && job.history == JobHistory::Complete;
-        if hashed && self.hash(job, epoch)? == Pause::Abandoned {
-            return Ok(());
+        match hashed.then(|| self.hash(job, epoch)) {
+            Some(Ok(Pause::Abandoned)) => return Ok(()),
+            Some(Err(error)) if !error.is_lost_row() => return Err(error),
+            _ => {}
         }
         let Some(removed) = self.remove(job, epoch)? else { return Ok(()) };
         self.store.metrics.compactions.record_duration(started.elapsed());
         self.store.metrics.record_compaction();
-        let sizes = self.store.storage().sizes();
+        let sizes = self.store.storage().database_sizes();
         tracing::info!(
             compact_revision = job.revision, took = ?started.elapsed(),
             number_of_keys_compacted = removed, current_db_size_bytes = sizes.total,
@@ -193,10 +203,21 @@ impl Compactor {
     fn delete(&self, dropped: &[(Revision, Kind)]) -> Result<(), Error> {
         let mut batch = Batch::default();
         batch.defer_reclaim();
-        for &(revision, kind) in dropped {
+        let keeps_tombstones = self.keeps_tombstones.load(Ordering::Relaxed);
+        for &(revision, kind) in dropped.iter().filter(|it| it.1 == Kind::Put || !keeps_tombstones)
+        {
             batch.delete(Table::Key, &RecordKey { revision, kind }.encode());
         }
-        Ok(self.store.storage().commit(batch)?)
+        match self.store.storage().commit(batch) {
+            Err(error) if error.is_damage() => {
+                self.keeps_tombstones.store(true, Ordering::Relaxed);
+                // The halves without the unreadable record can be removed.
+                let mut halves =
+                    dropped.chunks(dropped.len().div_ceil(2)).filter(|_| dropped.len() > 1);
+                halves.try_for_each(|half| self.delete(half))
+            }
+            committed => Ok(committed?),
+        }
     }
 
     fn pause(&self, epoch: u64) -> Pause {

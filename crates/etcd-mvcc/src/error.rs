@@ -33,6 +33,11 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether storage could not read a row. Other rows may be readable.
+    pub(crate) fn is_lost_row(&self) -> bool {
+        matches!(self, Error::Storage(error) if error.is_damage())
+    }
+
     /// Reports damage of the row with this key.
     pub(crate) fn damaged(key: &[u8], reason: impl Into<String>) -> Error {
         let key = key.iter().map(|byte| format!("{byte:02x}")).collect();

@@ -10,6 +10,7 @@ use bytes::{Bytes, BytesMut};
 use etcd_storage::{Seek, Storage, Table};
 
 use crate::fields::{FieldWriter, Fields, Run};
+use crate::lost::name_keys;
 use crate::parallel::read_parts;
 use crate::revision::{RecordKey, compare_to_put};
 use crate::{Error, Revision};
@@ -41,6 +42,12 @@ const RUN_MIN: usize = 16;
 /// A revision to load, and its index in the result.
 type Wanted = (Revision, usize);
 
+/// Loads the record of a put.
+pub(crate) fn record(storage: &Storage, revision: Revision) -> Result<Option<Bytes>, Error> {
+    let record = storage.get(Table::Key, &revision.put_key());
+    record.map_err(|error| name_keys(error.into(), storage.lost_rows(), |lost| lost == revision))
+}
+
 /// Loads the records of puts, in the order of `revisions`; `None` for a record that does not exist.
 pub(crate) fn records(
     storage: &Storage,
@@ -48,7 +55,7 @@ pub(crate) fn records(
 ) -> Result<Vec<Option<Bytes>>, Error> {
     match revisions {
         [] => return Ok(Vec::new()),
-        [only] => return Ok(vec![storage.get(Table::Key, &only.put_key())?]),
+        [only] => return Ok(vec![record(storage, *only)?]),
         _ => {}
     }
     let mut records = vec![None; revisions.len()];
@@ -161,7 +168,7 @@ fn scan<'a>(
     let (mut seeks, mut skipped) = (1, 0);
     let mut is_done = false;
     // It ends itself after the last wanted row.
-    storage.scan_with_seeks(Table::Key, &first.put_key()..&[], |key, value| {
+    let scanned = storage.scan_with_seeks(Table::Key, &first.put_key()..&[], |key, value| {
         skipped += 1;
         while let [next, rest @ ..] = left
             && let order = compare_to_put(key, next.0)
@@ -195,7 +202,12 @@ fn scan<'a>(
         }
         (seeks, skipped) = (seeks + 1, 0);
         Seek::To(next.put_key().to_vec())
-    })?;
+    });
+    match scanned {
+        // The lost row may be none of the wanted ones.
+        Err(error) if error.is_damage() => return Ok(left),
+        scanned => scanned?,
+    }
     if !is_done {
         // The scan reached its end, so the remaining records do not exist. The function returns
         // next, whether or not `take` breaks.
@@ -225,7 +237,9 @@ fn look_up(
     mut take: impl FnMut(Wanted, Option<&[u8]>) -> ControlFlow<()>,
 ) -> Result<(), Error> {
     let keys = wanted.iter().map(|(revision, _)| revision.put_key());
-    Ok(storage.look_up_revisions(keys, |index, record| take(wanted[index], record))?)
+    let is_wanted = |lost| wanted.iter().any(|(revision, _)| *revision == lost);
+    let found = storage.look_up_revisions(keys, |index, record| take(wanted[index], record));
+    found.map_err(|error| name_keys(error.into(), storage.lost_rows(), is_wanted))
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use etcd_storage::FrozenRevisions;
 use parking_lot::Mutex;
 
+use crate::lost::name_keys;
 use crate::parallel::read_parts;
 use crate::{Error, Revision, fetch};
 
@@ -48,7 +49,9 @@ fn look_up<T>(
         let Err(error) = take(*revision, record, target) else { return ControlFlow::Continue(()) };
         result = Err(error);
         ControlFlow::Break(())
-    })?;
+    });
+    let is_wanted = |lost: Revision| keys.binary_search(&lost.put_key()).is_ok();
+    let found = found.map_err(|error| name_keys(error.into(), rows.lost_rows(), is_wanted))?;
     result?;
     sorted.get(found).map_or(Ok(()), |(revision, _)| Err(Error::Missing(*revision)))
 }

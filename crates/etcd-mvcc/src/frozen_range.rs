@@ -48,12 +48,17 @@ pub struct FrozenRange {
 impl FrozenRange {
     /// The lengths in `unread` must be those of the key-values that `query` returns.
     pub(crate) fn new(
-        rows: FrozenRevisions,
+        mut rows: FrozenRevisions,
         query: &RangeQuery,
         index: Option<IndexedKeys>,
         mut unread: RecordList,
     ) -> FrozenRange {
         unread.shrink_to_fit();
+        let (least, greatest) = unread.span.unwrap_or_default();
+        rows.retain(
+            &Revision::first_of(least).put_key(),
+            &Revision::first_of(greatest + 1).put_key(),
+        );
         let RecordList { keys, jumps, field_bytes: bytes, longest_bytes, .. } = unread;
         FrozenRange {
             rows,

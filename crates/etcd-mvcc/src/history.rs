@@ -3,9 +3,10 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use etcd_storage::Table;
+use etcd_storage::{Storage, Table};
 
 use crate::event::Event;
+use crate::lost;
 use crate::reader::parse;
 use crate::revision::RecordKey;
 use crate::store::Store;
@@ -68,22 +69,13 @@ pub(crate) fn history(
     let (revisions, bytes, looked_at) = (0, 0, 0);
     let mut page =
         Page { wanted, limits, events: nothing, main: from, revisions, bytes, looked_at };
-    let mut next_revision = current + 1;
-    let mut failure = Ok(());
-    let start = Revision::first_of(from.max(0)).put_key();
-    let end = Revision::first_of(current + 1).put_key();
-    storage.scan(Table::Key, &start..&end, |key, value| match page.add_row(key, value) {
-        Ok(None) => ControlFlow::Continue(()),
-        Ok(Some(next)) => {
-            next_revision = next;
-            ControlFlow::Break(())
+    let mut start = Revision::first_of(from.max(0));
+    let next_revision = loop {
+        match page.scan(&storage, &mut start, current + 1) {
+            Err(error) if error.is_lost_row() => start = page.skip_lost(&storage, start, error)?,
+            next => break next?,
         }
-        Err(error) => {
-            failure = Err(error);
-            ControlFlow::Break(())
-        }
-    })?;
-    failure?;
+    };
     // A compaction raises the compact revision before it removes anything. So if `from` is still
     // readable, the scan has missed nothing.
     store.check_readable(from)?;
@@ -91,6 +83,44 @@ pub(crate) fn history(
 }
 
 impl Page<'_> {
+    /// Adds the rows from `start` on, which moves past each. Returns where the next page starts.
+    fn scan(&mut self, storage: &Storage, start: &mut Revision, end: i64) -> Result<i64, Error> {
+        let mut outcome = Ok(None);
+        storage.scan(
+            Table::Key,
+            &start.put_key()..&Revision::first_of(end).put_key(),
+            |key, value| {
+                outcome = self.add_row(key, value);
+                *start = RecordKey::decode(key).map_or(*start, |key| after(key.revision));
+                if matches!(outcome, Ok(None)) {
+                    ControlFlow::Continue(())
+                } else {
+                    ControlFlow::Break(())
+                }
+            },
+        )?;
+        Ok(outcome?.unwrap_or(end))
+    }
+
+    /// Returns the revision after the lost row at which a scan has failed, unless that row is wanted.
+    /// Revisions since the last compaction have no gaps, so no other row can lie before it.
+    fn skip_lost(
+        &self,
+        storage: &Storage,
+        start: Revision,
+        error: Error,
+    ) -> Result<Revision, Error> {
+        let is_absent = matches!(storage.get(Table::Key, &start.put_key()), Ok(None));
+        let next = if is_absent { Revision::first_of(start.main + 1) } else { start };
+        match lost::records(storage.lost_rows()).find(|it| [start, next].contains(&it.0)) {
+            Some((revision, key)) if !(self.wanted)(&key) => Ok(after(revision)),
+            Some((revision, _)) => {
+                Err(lost::name_keys(error, storage.lost_rows(), |it| it == revision))
+            }
+            None => Err(error),
+        }
+    }
+
     /// Adds a row. If the page is full, returns the main revision at which the next one starts
     /// instead.
     fn add_row(&mut self, key: &[u8], value: &[u8]) -> Result<Option<i64>, Error> {
@@ -120,4 +150,8 @@ impl Page<'_> {
         let Page { limits, revisions, bytes, looked_at, .. } = self;
         *revisions >= limits.revisions || *bytes >= limits.bytes || *looked_at >= limits.looked_at
     }
+}
+
+fn after(revision: Revision) -> Revision {
+    Revision { sub: revision.sub + 1, ..revision }
 }

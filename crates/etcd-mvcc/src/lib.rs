@@ -25,6 +25,7 @@ mod fields;
 mod query;
 mod event;
 mod record;
+mod lost;
 mod pending;
 mod index;
 mod record_list;

@@ -204,6 +204,12 @@ impl Mvcc {
         bytes.sum()
     }
 
+    /// The known damage of the storage, with the first of the keys that it costs.
+    pub fn damage(&self) -> Option<Error> {
+        let storage = self.store.storage();
+        Some(crate::lost::name_keys(storage.damage()?.into(), storage.lost_rows(), |_| true))
+    }
+
     /// The number of compactions that are published, but not finished.
     pub fn compaction_backlog(&self) -> usize {
         self.store.schedule.len()

@@ -1,7 +1,6 @@
 //! Reads at one revision: the states of keys, counts, and stored records.
 
 use bytes::Bytes;
-use etcd_storage::Table;
 
 use crate::cursor::Cursor;
 use crate::fields::Fields;
@@ -97,6 +96,29 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// The number of live keys in a range, and the length of these keys and their values. It reads only
+    /// the index, unless a key has changed since the reader's revision.
+    ///
+    /// # Errors
+    /// As [`Reader::lease`].
+    pub fn measure(&self, range: KeyRange) -> Result<(u64, u64), Error> {
+        let (mut cursor, mut keys, mut bytes) = (Cursor::new(range, self.current), 0, 0);
+        let mut found = Vec::new();
+        while !cursor.is_done() {
+            cursor.step(self.store, usize::MAX, |key, state| found.push((key.len(), state)))?;
+            for (key_len, state) in found.drain(..) {
+                let KeyState { revision, create_revision, version, record_bytes, .. } = state;
+                let (mod_revision, lease) = (revision.main, self.lease(&state)?);
+                let numbers =
+                    Record { create_revision, mod_revision, version, lease, ..Record::default() };
+                keys += 1;
+                bytes +=
+                    (key_len + crate::record::value_len(record_bytes, key_len, &numbers)) as u64;
+            }
+        }
+        Ok((keys, bytes))
+    }
+
     /// The value of a key that this reader has found.
     ///
     /// # Errors
@@ -119,7 +141,7 @@ impl<'a> Reader<'a> {
     pub(crate) fn record_of(&self, at: i64, revision: Revision) -> Result<Bytes, Error> {
         let record = match self.pending.contains(revision) {
             true => self.pending.get(revision),
-            false => self.store.storage().get(Table::Key, &revision.put_key())?,
+            false => fetch::record(&self.store.storage(), revision)?,
         };
         record.ok_or_else(|| self.missing(revision, at))
     }

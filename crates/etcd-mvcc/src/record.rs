@@ -83,15 +83,22 @@ pub(crate) fn encode(record: &Record<'_>, buffer: &mut Vec<u8>) {
 /// The length of an encoded record.
 pub(crate) fn encoded_len(record: &Record<'_>) -> u32 {
     let Record { key, create_revision, mod_revision, version, value, lease } = *record;
-    let bytes = |tag, bytes: &[u8]| match bytes.len() {
-        0 => 0,
-        len => key_len(tag) + encoded_len_varint(len as u64) + len,
-    };
-    let len = u32::try_from(bytes(KEY, key) + bytes(VALUE, value));
+    let len = u32::try_from(field_len(KEY, key.len()) + field_len(VALUE, value.len()));
     len.expect("a record takes less than 4 GiB")
         + generation_bytes(create_revision, version)
         + number_bytes(MOD_REVISION, mod_revision)
         + number_bytes(LEASE, lease)
+}
+
+/// The length of the value in a record of `bytes`, which has a key and these numbers.
+pub(crate) fn value_len(bytes: u32, key_bytes: usize, numbers: &Record<'_>) -> usize {
+    let field =
+        (bytes as usize).saturating_sub(encoded_len(numbers) as usize + field_len(KEY, key_bytes));
+    (0..=field).rfind(|len| field_len(VALUE, *len) <= field).unwrap_or(0)
+}
+
+fn field_len(tag: u32, len: usize) -> usize {
+    if len == 0 { 0 } else { key_len(tag) + encoded_len_varint(len as u64) + len }
 }
 
 /// What the create revision and the version add to the length of a record.
@@ -162,6 +169,21 @@ mod tests {
     use prost::Message as _;
 
     use super::*;
+
+    #[test]
+    fn the_length_of_a_value_follows_from_that_of_its_record() {
+        let numbers = Record {
+            create_revision: 2,
+            mod_revision: 300,
+            version: 1,
+            lease: -1,
+            ..Record::default()
+        };
+        for len in [0, 1, 126, 127, 128, 129, 16_383, 16_384] {
+            let bytes = encoded_len(&Record { key: b"key", value: &vec![0; len], ..numbers });
+            assert_eq!(value_len(bytes, 3, &numbers), len);
+        }
+    }
 
     /// Encodes a record, and compares it with prost's encoding.
     fn put(kv: &KeyValue) -> Bytes {

@@ -61,6 +61,8 @@ pub(crate) struct RecordList {
     /// Their length as fields of a response.
     pub(crate) field_bytes: usize,
     pub(crate) longest_bytes: usize,
+    /// The least and the greatest main revision.
+    pub(crate) span: Option<(i64, i64)>,
 }
 
 #[derive(Debug)]
@@ -87,6 +89,8 @@ impl RecordList {
         }
         self.jumps += usize::from(main.abs_diff(self.pushed_main) > 1);
         self.pushed_main = main;
+        let (least, greatest) = self.span.unwrap_or((main, main));
+        self.span = Some((least.min(main), greatest.max(main)));
         self.keys += 1;
         self.field_bytes += field_bytes(record.len());
         self.longest_bytes = self.longest_bytes.max(record.len());

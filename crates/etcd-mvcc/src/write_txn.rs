@@ -96,6 +96,9 @@ pub struct WriteTxn<'a> {
     events: Option<Vec<Event>>,
     /// Counted for the metrics.
     operations: Operations,
+    /// See [`WriteTxn::omit_lost_results`].
+    omits_lost_results: bool,
+    lost_result: Option<Error>,
 }
 
 impl Writer {
@@ -103,7 +106,15 @@ impl Writer {
     /// batch.
     pub fn begin<'a>(&'a mut self, batch: &'a mut Batch) -> WriteTxn<'a> {
         let operations = Operations::default();
-        WriteTxn { writer: self, batch, changes: 0, events: Some(Vec::new()), operations }
+        WriteTxn {
+            writer: self,
+            batch,
+            changes: 0,
+            events: Some(Vec::new()),
+            operations,
+            omits_lost_results: false,
+            lost_result: None,
+        }
     }
 }
 
@@ -111,6 +122,27 @@ impl WriteTxn<'_> {
     /// Makes the transaction collect no events, which saves copies of the records.
     pub fn skip_events(&mut self) {
         self.events = None;
+    }
+
+    /// Makes the transaction go on if damage costs key-values that it only returns. Its changes do not
+    /// depend on them. The caller must then discard the results: see [`WriteTxn::lost_result`].
+    pub fn omit_lost_results(&mut self) {
+        self.omits_lost_results = true;
+    }
+
+    /// The damage for which a result was omitted.
+    pub fn lost_result(&self) -> Option<&Error> {
+        self.lost_result.as_ref()
+    }
+
+    fn unless_lost<T>(&mut self, result: Result<T, Error>) -> Result<Option<T>, Error> {
+        match result {
+            Err(error) if self.omits_lost_results && error.is_lost_row() => {
+                self.lost_result = Some(error);
+                Ok(None)
+            }
+            result => result.map(Some),
+        }
     }
 
     /// The revision for response headers. The first change increments it.
@@ -129,7 +161,8 @@ impl WriteTxn<'_> {
     /// See [`Reader::range`].
     pub fn range(&mut self, query: &RangeQuery) -> Result<RangeResult, Error> {
         self.operations.ranges += 1;
-        self.reader().range(query)
+        let result = self.unless_lost(self.reader().range(query))?;
+        Ok(result.unwrap_or_else(|| self.reader().result(0)))
     }
 
     /// Counts reads before the first change, such as those of comparisons, in the metrics. As in
@@ -195,7 +228,8 @@ impl WriteTxn<'_> {
             if previous == Previous::Wanted {
                 let revisions: Vec<_> = found.iter().map(|(_, state)| state.revision).collect();
                 let reader = self.reader();
-                outcome.previous.extend(reader.records(reader.current, &revisions)?);
+                let records = reader.records(reader.current, &revisions);
+                outcome.previous.extend(self.unless_lost(records)?.unwrap_or_default());
             }
             for (key, state) in found {
                 self.delete(&key);
@@ -240,7 +274,7 @@ impl WriteTxn<'_> {
             events.push(event(Kind::Put, revision, record));
         }
         let old = match (previous, &changed.before) {
-            (Previous::Wanted, Some(before)) => Some(self.reader().record(before)?),
+            (Previous::Wanted, Some(before)) => self.unless_lost(self.reader().record(before))?,
             _ => None,
         };
         let previous_lease = changed.before.and_then(|before| before.lease).unwrap_or(0);

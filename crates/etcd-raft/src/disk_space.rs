@@ -18,7 +18,7 @@ const LOW: &[u8] = &[1];
 /// The free space on a member's disks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum DiskSpace {
-    /// Only a reserve is left. The member takes no entries from a leader.
+    /// Only a reserve is left. The member takes only a few more entries from a leader.
     Full,
     /// A leader takes no commands that need space ([`StateMachine::needs_disk_space`]).
     ///
@@ -38,6 +38,9 @@ pub(crate) struct DiskSpaces {
 #[derive(Default)]
 struct Shared {
     own: watch::Sender<DiskSpace>,
+    /// The bytes of entries that this member still takes while its disk is full. If all disks are, the
+    /// entries that free space must get a quorum.
+    allowance: Mutex<u64>,
     /// The other members with too little space to lead.
     others: Mutex<BTreeSet<u64>>,
     /// When the leader, this member or another, last refused a command for lack of space.
@@ -51,6 +54,19 @@ impl DiskSpaces {
 
     pub(crate) fn set_own(&self, space: DiskSpace) {
         self.shared.own.send_replace(space);
+    }
+
+    /// Renews the allowance, or only lowers it while the disk is full.
+    pub(crate) fn set_free_bytes(&self, bytes: u64) {
+        let mut allowance = self.shared.allowance.lock();
+        *allowance =
+            if self.own() == DiskSpace::Full { (bytes / 4).min(*allowance) } else { bytes / 4 };
+    }
+
+    /// Takes `bytes` from the allowance, if it has them.
+    pub(crate) fn take_allowance(&self, bytes: usize) -> bool {
+        let mut allowance = self.shared.allowance.lock();
+        allowance.checked_sub(bytes as u64).map(|left| *allowance = left).is_some()
     }
 
     /// Waits until this member may take entries from a leader.

@@ -45,11 +45,12 @@ pub(crate) struct MessageHandler<M: StateMachine> {
 }
 
 impl<M: StateMachine> MessageHandler<M> {
-    /// Whether a request has entries, and the disk is too full for them.
+    /// Whether a request has entries, and the disk is too full for them. Otherwise they count as taken.
     pub(crate) fn lacks_space_for(&self, request: &Message) -> bool {
         request.r#type == MessageType::MsgApp as i32
             && !request.entries.is_empty()
             && self.peers.disk_spaces().own() == DiskSpace::Full
+            && !self.peers.disk_spaces().take_allowance(prost::Message::encoded_len(request))
     }
 
     pub(crate) async fn respond(&self, message: Message) -> Result<Message, Status> {

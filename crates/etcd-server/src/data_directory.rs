@@ -144,6 +144,12 @@ pub(crate) fn mark_damaged(member: &Path, reason: &str) -> Result<(), Error> {
     sync_parents(&path)
 }
 
+/// Lets a member that has no peers left use what it can read.
+pub(crate) fn unmark_damaged(member: &Path) {
+    // If the file stays, the start is refused with its name.
+    let _ = fs::remove_file(member.join(DAMAGE_MARKER));
+}
+
 /// Refuses data that were marked as damaged.
 fn ensure_not_damaged(member: &Path) -> Result<(), Error> {
     match fs::read_to_string(member.join(DAMAGE_MARKER)) {

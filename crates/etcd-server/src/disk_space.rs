@@ -5,13 +5,16 @@ use std::time::Duration;
 
 use etcd_apply::Reply;
 use etcd_raft::{DiskSpace, Raft};
+use etcd_storage::{Storage, WRITE_RESERVE_BYTES};
 use rustix::fs::statvfs;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::Instant;
 
 use crate::blocking::blocking;
 use crate::logging::REMINDER_INTERVAL;
 
-/// How often the disks are checked.
+/// The pause between two checks is as long as the fastest writes take to fill the disk, within these
+/// bounds.
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout of a transfer of leadership.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -20,11 +23,7 @@ const TRANSFER_PAUSE: Duration = Duration::from_secs(10);
 
 /// Bytes that must stay free for flushes, compactions and a new segment of the raft log.
 const RESERVE: u64 = 24 << 20;
-/// A leader rejects writes if the free space is below the disk size divided by this, clamped to
-/// `LOW_MIN..=LOW_MAX` bytes.
-const LOW_DIVISOR: u64 = 16;
-const LOW_MIN: u64 = 2 * RESERVE;
-const LOW_MAX: u64 = 512 << 20;
+const FASTEST_BYTES_PER_MILLISECOND: u64 = 1 << 20;
 
 /// The free space and the size of a disk, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,20 +33,23 @@ struct Disk {
 }
 
 /// Monitors the disks of some directories. Runs until it is dropped.
-pub(crate) async fn monitor(raft: Raft<Reply>, directories: Vec<PathBuf>) {
-    let mut ticks = interval(POLL_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+pub(crate) async fn monitor(raft: Raft<Reply>, storage: Storage, directories: Vec<PathBuf>) {
+    let mut pause = Duration::ZERO;
     let mut space = DiskSpace::Enough;
     let mut next_transfer_at = Instant::now();
     let mut logged_at = Instant::now();
     loop {
-        ticks.tick().await;
+        tokio::time::sleep(std::mem::replace(&mut pause, POLL_INTERVAL)).await;
+        let borrowed = storage.borrowed_bytes();
         let paths = directories.clone();
         let disks =
             blocking(move || paths.iter().map(|path| measure(path)).collect::<Vec<_>>()).await;
+        let borrowed = borrowed.max(storage.borrowed_bytes());
         let states = directories.iter().zip(disks).filter_map(|(path, disk)| {
             let disk = disk?;
-            Some((disk.space(space), disk, path))
+            // A rewrite soon gives its space back, so it does not make the state worse.
+            let repaid = Disk { free: disk.free + borrowed, ..disk }.space(space).min(space);
+            Some((disk.space(space).max(repaid), disk, path))
         });
         let Some((current, disk, path)) = states.min_by_key(|(space, disk, _)| (*space, disk.free))
         else {
@@ -70,8 +72,10 @@ pub(crate) async fn monitor(raft: Raft<Reply>, directories: Vec<PathBuf>) {
                 "transferring leadership, since this member's disk is nearly full"
             );
         }
-        raft.set_disk_space(space);
         raft.set_free_bytes(disk.free);
+        raft.set_disk_space(space);
+        pause = Duration::from_millis(disk.free / FASTEST_BYTES_PER_MILLISECOND)
+            .clamp(MIN_POLL_INTERVAL, POLL_INTERVAL);
     }
 }
 
@@ -93,7 +97,7 @@ fn log(space: DiskSpace, disk: Disk, path: &Path) {
         ),
         DiskSpace::Full => tracing::error!(
             %path, free_mib = free, size_mib = size,
-            "the disk is full: this member takes no entries from the leader until there is room"
+            "the disk is full: this member soon takes no entries from the leader until there is room"
         ),
     }
 }
@@ -110,12 +114,11 @@ impl Disk {
     /// Classifies the free space. A better state than `before` needs an extra margin (hysteresis),
     /// so that the state does not flap.
     fn space(self, before: DiskSpace) -> DiskSpace {
-        let low_threshold = (self.size / LOW_DIVISOR).clamp(LOW_MIN, LOW_MAX);
         let at_least = |bytes: u64, space: DiskSpace| {
             let margin = if before < space { bytes / 4 } else { 0 };
             self.free >= bytes + margin
         };
-        if at_least(low_threshold, DiskSpace::Enough) {
+        if at_least(WRITE_RESERVE_BYTES, DiskSpace::Enough) {
             DiskSpace::Enough
         } else if at_least(RESERVE, DiskSpace::Low) {
             DiskSpace::Low
@@ -130,12 +133,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limit_of_free_space_depends_on_the_size_of_the_disk() {
+    fn the_limit_of_free_space_is_the_same_on_large_disks() {
         for (size_mib, free_mib, space) in [
-            (1 << 20, 512, DiskSpace::Enough),
-            (1 << 20, 511, DiskSpace::Low),
-            (1600, 100, DiskSpace::Enough),
-            (1600, 99, DiskSpace::Low),
+            (1 << 20, 48, DiskSpace::Enough),
             (100, 48, DiskSpace::Enough),
             (100, 47, DiskSpace::Low),
             (100, 24, DiskSpace::Low),

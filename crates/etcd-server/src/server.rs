@@ -133,7 +133,8 @@ impl Server {
             settings::raft_options(&member, &clustering, &tuning, bootstrapped, log, &dialer);
         let Tracers { spans, recent } = spans::start(&tracing, &logging);
         let applier = TracedApplier::new(applier, spans.as_ref());
-        let raft = Raft::start_with_dialer(options, applier, dialer.clone()).await?;
+        let started = Raft::start_with_dialer(options, applier, dialer.clone()).await;
+        let raft = damage::check_start(started, &views, &paths).await?;
         let request_timeout = BASE_REQUEST_TIMEOUT + member.election_timeout * 2;
         let state = app_state(identity, &raft, &views, request_timeout, recent, profiling);
         let metrics = Metrics::new(&state.registry, settings::detail(&monitoring));
@@ -191,7 +192,9 @@ impl Server {
     /// Completes with a fatal error, after which the process must exit.
     pub async fn failed(&self) -> Error {
         tokio::select! {
-            error = damage::wait_for_raft_failure(&self.raft, &self.paths) => error,
+            error = self.raft.failed() => {
+                damage::record_raft_failure(error, &self.views, &self.paths).await
+            }
             error = self.compactor.failed() => error,
             () = self.task_panicked.cancelled() => {
                 Error::Data("a background task panicked; see above".to_owned())

@@ -25,7 +25,7 @@ pub enum Error {
     },
     /// Data on disk is missing or is not what was written. Nothing was changed on disk.
     #[error(
-        "{path} is damaged: {reason}; nothing was changed: keep a copy, then restore this member from its peers or from a snapshot"
+        "{path} is damaged: {reason}; nothing was changed: keep a copy, then restore this member from its peers, from a snapshot, or with `etcdutl salvage`"
     )]
     Damaged {
         /// The directory or the file.
@@ -52,6 +52,11 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether it is [`Error::Damaged`].
+    pub fn is_damage(&self) -> bool {
+        matches!(self, Error::Damaged { .. })
+    }
+
     /// Translates an error of RocksDB on `path`.
     pub(crate) fn from_rocksdb(path: &Path, error: &rocksdb::Error) -> Error {
         let path = path.display().to_string();
@@ -65,7 +70,10 @@ impl Error {
             } else {
                 Error::InUse { path }
             }
-        } else if error.kind() == ErrorKind::Corruption {
+        } else if error.kind() == ErrorKind::Corruption
+            || (lower.contains("while pread") || lower.contains("while reading"))
+                && lower.contains("input/output error")
+        {
             Error::Damaged { path, reason }
         } else {
             Error::Io { path, reason }

@@ -4,6 +4,10 @@ use std::path::Path;
 
 use crate::Error;
 
+/// With less free space than this, a member must refuse writes that make its state grow. The rest is
+/// for deletions, flushes and rewrites.
+pub const WRITE_RESERVE_BYTES: u64 = 48 << 20;
+
 /// How much of the disk a write must leave free.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Reserve {
@@ -26,11 +30,21 @@ impl Reserve {
     }
 }
 
-/// Fails with `NoSpace` unless the disk of `directory` has room for `bytes` and the reserve.
-pub(crate) fn check(directory: &Path, bytes: u64, reserve: Reserve) -> Result<(), Error> {
+/// The free bytes on the disk of `directory`; the maximum if its file system reports no size.
+pub(crate) fn bytes(directory: &Path) -> Result<u64, Error> {
+    measure(directory).map(|[free, _]| free)
+}
+
+fn measure(directory: &Path) -> Result<[u64; 2], Error> {
     let disk =
         rustix::fs::statvfs(directory).map_err(|error| Error::from_io(directory, &error.into()))?;
     let [free, size] = [disk.f_bavail, disk.f_blocks].map(|it| it.saturating_mul(disk.f_frsize));
+    Ok([if size == 0 { u64::MAX } else { free }, size])
+}
+
+/// Fails with `NoSpace` unless the disk of `directory` has room for `bytes` and the reserve.
+pub(crate) fn check(directory: &Path, bytes: u64, reserve: Reserve) -> Result<(), Error> {
+    let [free, size] = measure(directory)?;
     if free < bytes + reserve.bytes(size) {
         return Err(Error::NoSpace { path: directory.display().to_string() });
     }

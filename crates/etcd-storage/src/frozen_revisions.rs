@@ -25,6 +25,16 @@ impl FrozenRevisions {
         FrozenRevisions { contents: generation.revisions.contents(), generation }
     }
 
+    /// Releases the files that have no row from `first` to `last`, so that they can leave the disk.
+    pub fn retain(&mut self, first: &[u8], last: &[u8]) {
+        self.contents.retain(first, last);
+    }
+
+    /// See [`Storage::lost_rows`](crate::Storage::lost_rows).
+    pub fn lost_rows(&self) -> Vec<crate::LostRow> {
+        self.contents.lost_rows()
+    }
+
     /// Temporary space on the same disk.
     pub fn spill(&self) -> Spill {
         self.generation.spill.clone()

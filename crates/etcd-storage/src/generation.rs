@@ -42,9 +42,6 @@ const SYNCS_MAX: usize = 4;
 /// Bytes that must stay free on the disk while RocksDB rewrites all its files.
 const FREE_BYTES_MIN: u64 = 4 << 20;
 
-/// The number of obsolete revision files at which a flush is due: only a flush can remove them.
-const OBSOLETE_FILES_MAX: usize = 8;
-
 /// All tables in one directory.
 pub(crate) struct Generation {
     pub(crate) number: u64,
@@ -62,10 +59,14 @@ pub(crate) struct Generation {
     /// The first error of a commit or a flush. What reached the disk is unknown then, so all later
     /// writes fail with the same error.
     failure: OnceLock<Error>,
-    /// The first damage that a read has found.
+    /// The first damage that a read has found outside the revision files, which keep their own.
     damage: OnceLock<Error>,
     /// About how many bytes the memtable holds.
-    unflushed_bytes: AtomicU64,
+    pub(crate) unflushed_bytes: AtomicU64,
+    /// The most that the rewrite in progress takes of the disk.
+    pub(crate) borrowed_bytes: AtomicU64,
+    /// The most bytes that were in use since the last full compaction.
+    peak_bytes: AtomicU64,
     /// The number of unflushed bytes at which a flush is due.
     unflushed_limit: u64,
     /// The options of lookups. They are reused, because creating them takes a noticeable part of a
@@ -192,6 +193,8 @@ impl Generation {
             failure: OnceLock::new(),
             damage: OnceLock::new(),
             unflushed_bytes: AtomicU64::new(0),
+            borrowed_bytes: AtomicU64::new(0),
+            peak_bytes: AtomicU64::new(0),
             unflushed_limit: options.write_buffer_bytes,
             read_options: ReadOptions::default(),
             metrics,
@@ -205,7 +208,10 @@ impl Generation {
         let Batch { rows, other_changes, mut deletions, counts, defers_reclaim, .. } = batch;
         let deletion_lock = (!deletions.is_empty()).then(|| self.revisions.lock_deletions());
         let deleted = match deletion_lock {
-            Some(_) => self.record_damage(self.revisions.find(&mut deletions))?,
+            Some(_) => {
+                self.peak_bytes.fetch_max(self.sizes().in_use, Ordering::Relaxed);
+                self.record_damage(self.revisions.find(&mut deletions))?
+            }
             None => Vec::new(),
         };
         let mut appender = self.revisions.appender();
@@ -218,7 +224,7 @@ impl Generation {
         self.in_use.count(counts);
         self.metrics.commits.record_duration(started.elapsed());
         if deletion_lock.is_some() && !defers_reclaim {
-            while self.reclaim_if_space()? {}
+            while self.reclaim_next(ReclaimPolicy::MostDeleted)? {}
         }
         Ok(match unflushed / self.unflushed_limit.max(1) {
             0 if unsynced < UNSYNCED_BYTES => Maintenance::None,
@@ -228,44 +234,11 @@ impl Generation {
         })
     }
 
-    /// See [`Storage::reclaim`](crate::Storage::reclaim).
-    pub(crate) fn reclaim(&self) -> Result<bool, Error> {
-        self.check_failure()?;
-        let _deleting = self.revisions.lock_deletions();
-        if self.reclaim_if_space()? {
-            return Ok(true);
-        }
-        if !self.revisions.appender().has_space_to_free() {
-            return Ok(false);
-        }
-        // This may also make room for a rewrite that has failed.
-        self.flush().map(|()| true)
-    }
-
-    fn reclaim_if_space(&self) -> Result<bool, Error> {
-        match self.reclaim_next(ReclaimPolicy::MostDeleted) {
-            // The old files are still in use, and the next deletion tries again.
-            Err(Error::NoSpace { path }) if self.failure.get().is_none() => {
-                tracing::warn!(path, "no space to rewrite files of revisions without deleted rows");
-                Ok(false)
-            }
-            reclaimed => reclaimed,
-        }
-    }
-
-    /// Returns whether a file was rewritten or dropped. The caller must hold the lock for deletions.
-    fn reclaim_next(&self, policy: ReclaimPolicy) -> Result<bool, Error> {
-        let is_reclaimed = self.record_damage(self.revisions.reclaim_next(policy))?;
-        if self.revisions.appender().obsolete_files() >= OBSOLETE_FILES_MAX {
-            self.flush()?;
-        }
-        Ok(is_reclaimed)
-    }
-
     /// Writes the index file of a closed file, if there is a summarizer.
     pub(crate) fn write_index(&self, file: &IndexedFile) -> Result<(), Error> {
         let Some(summarize) = self.revisions.summarizer.get() else { return Ok(()) };
         let index = file.build_index(*summarize)?;
+        free_space::check(&self.path, index.len() as u64 + FREE_BYTES_MIN, Reserve::None)?;
         self.unless_obsolete(file, || file.write_index(&index))
     }
 
@@ -334,15 +307,16 @@ impl Generation {
     pub(crate) fn compact(&self) -> Result<(), Error> {
         let started = Stopwatch::start();
         let _compacting = self.metrics.compacting.hold();
-        let deletion_lock = self.revisions.lock_deletions();
-        while self.reclaim_next(ReclaimPolicy::AnyDeleted)? {}
-        drop(deletion_lock);
+        self.reclaim_all()?;
+        // A flush that runs out of space would end the process.
+        self.check_free_space()?;
         let mut flushing = self.flushing.lock();
         self.flush_locked(&mut flushing, ActiveFile::KeepOpen)?;
         self.check_free_space()?;
         let compacted = column_families::compact(&self.db).map_err(|error| self.error(&error));
         compacted.inspect_err(|error| self.fail(error))?;
         self.in_use.reset(&self.db);
+        self.peak_bytes.store(0, Ordering::Relaxed);
         self.metrics.compactions.record_duration(started.elapsed());
         Ok(())
     }
@@ -377,18 +351,35 @@ impl Generation {
     /// Passes on the result of a read, and remembers the error if it is damage.
     pub(crate) fn record_damage<T>(&self, read: Result<T, Error>) -> Result<T, Error> {
         read.inspect_err(|error| {
-            if let Error::Damaged { path, .. } = error {
-                if self.is_writable {
-                    Revisions::remove_index(&self.path, Path::new(path));
-                }
+            if let Error::Damaged { path, .. } = error
+                && !Revisions::is_file_in(&self.path, Path::new(path))
+            {
                 // Only the first damage is kept.
                 let _ = self.damage.set(error.clone());
             }
         })
     }
 
-    pub(crate) fn damage(&self) -> Option<&Error> {
-        self.damage.get()
+    /// Passes on the result of reading a checkpoint, and looks for its damage in the linked file.
+    pub(crate) fn record_checkpoint_damage(&self, read: Result<(), Error>) -> Result<(), Error> {
+        if let Err(Error::Damaged { path, .. }) = &read
+            && let Some(name) = Path::new(path).file_name()
+            && let Some(file) =
+                self.revisions.closed().iter().find(|it| it.file.path.ends_with(name))
+        {
+            return file.verify().and(read);
+        }
+        self.record_damage(read)
+    }
+
+    pub(crate) fn damage(&self) -> Option<Error> {
+        self.damage.get().cloned().or_else(|| self.revisions.contents().first_loss())
+    }
+
+    /// See [`Storage::database_sizes`](crate::Storage::database_sizes).
+    pub(crate) fn database_sizes(&self) -> Sizes {
+        let Sizes { total, in_use } = self.sizes();
+        Sizes { total: self.peak_bytes.load(Ordering::Relaxed).clamp(in_use, total), in_use }
     }
 
     pub(crate) fn sizes(&self) -> Sizes {
@@ -483,7 +474,7 @@ impl Generation {
         self.db.cancel_all_background_work(false);
     }
 
-    fn check_failure(&self) -> Result<(), Error> {
+    pub(crate) fn check_failure(&self) -> Result<(), Error> {
         self.failure.get().map_or(Ok(()), |error| Err(error.clone()))
     }
 

@@ -13,12 +13,14 @@
 #![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod error;
+mod failing_reads;
 mod free_space;
 mod spill;
 mod conversion_pause;
 mod metrics;
 mod engine_stats;
 mod table;
+mod salvaged;
 mod options;
 mod scan;
 mod column_families;
@@ -26,13 +28,16 @@ mod revisions;
 mod sizes;
 mod batch;
 mod generation;
+mod reclamation;
 mod generations;
 mod view;
 mod summaries;
 mod frozen_revisions;
 mod state;
+mod state_damage;
 mod maintainer;
 mod log;
+mod salvage;
 mod deprecated;
 
 pub use batch::Batch;
@@ -41,12 +46,15 @@ pub use conversion_pause::ConversionPause;
 pub use deprecated::{Done, Engine, Leap, LogFigures, StateFigures};
 pub use engine_stats::EngineStats;
 pub use error::Error;
+pub use free_space::WRITE_RESERVE_BYTES;
 pub use frozen_revisions::FrozenRevisions;
 pub use log::{Log, LogOperation, LogOptions, OnWritten, SimulatedLogWriter};
 pub use maintainer::{Compression, Maintainer};
 pub use metrics::{LogMetrics, StateMetrics};
 pub use options::StorageOptions;
-pub use revisions::{RowSummary, Summarizer};
+pub use revisions::{LostRow, RowSummary, Summarizer};
+pub use salvage::salvage;
+pub use salvaged::Salvaged;
 pub use scan::Seek;
 pub use sizes::Sizes;
 pub use spill::{Spill, SpilledChunk};

@@ -71,7 +71,6 @@ struct FileState {
     read_bytes: u64,
     hot_until: Option<Instant>,
     is_incompressible: bool,
-    is_damaged: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -100,9 +99,14 @@ impl Maintainer {
         }
     }
 
-    /// Whether any file is large enough to be worked on. Does not block.
+    /// Whether any file is large or damaged enough to be worked on. Does not block.
     pub fn has_files(&self) -> bool {
-        self.storage.generation().revisions.closed().iter().any(IndexedFile::is_large)
+        self.storage
+            .generation()
+            .revisions
+            .contents()
+            .files()
+            .any(|file| file.is_large() || file.is_damaged())
     }
 
     /// Whether a file waits for [`Compression::Allowed`]. Does not block.
@@ -116,6 +120,14 @@ impl Maintainer {
         let generation = self.storage.generation();
         if !generation.is_writable {
             return POLL_INTERVAL;
+        }
+        match generation.is_reclaim_urgent().then(|| generation.reclaim()) {
+            None | Some(Ok(false)) => {}
+            Some(Ok(true)) => return Duration::ZERO,
+            Some(Err(error)) => {
+                tracing::warn!(%error, "could not rewrite a file of revisions; will retry");
+                return RETRY_PAUSE;
+            }
         }
         let Some((task, file)) = self.pick(&generation, now, compression) else {
             return if self.is_busy || now < self.next_small_index {
@@ -132,7 +144,8 @@ impl Maintainer {
         let (took, path) = (started.elapsed(), file.file.path.display());
         match done {
             Ok(()) => tracing::debug!(?task, %path, ?took, "maintained a file of revisions"),
-            Err(Error::Damaged { .. }) => state.is_damaged = true,
+            // The verification records what is lost.
+            Err(Error::Damaged { .. }) if file.verify().is_ok() && file.is_damaged() => {}
             Err(error) => {
                 tracing::warn!(?task, %error, "could not maintain a file of revisions; will retry");
                 // The failure of one file must not keep the others from being verified.
@@ -160,8 +173,7 @@ impl Maintainer {
         let find = |task, is_due: &dyn Fn(&IndexedFile, FileState) -> bool| {
             let mut large = files.iter().filter(|file| file.is_large());
             let found = large.find(|file| {
-                let state = self.state(file);
-                !state.is_damaged && is_due(file, state)
+                (task == Task::Verify || !file.is_damaged()) && is_due(file, self.state(file))
             });
             found.map(|file| (task, file.clone()))
         };
@@ -244,7 +256,7 @@ impl Maintainer {
         });
         old.find(|file| {
             let is_exempt =
-                |it: FileState| it.is_incompressible || it.is_damaged || it.hot_until.is_some();
+                |it: FileState| it.is_incompressible || file.is_damaged() || it.hot_until.is_some();
             !file.file.is_compressed()
                 && file.is_large()
                 && file.has_large_rows()

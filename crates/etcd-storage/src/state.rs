@@ -280,19 +280,13 @@ impl Storage {
         Storage { shared: Arc::new(Shared { generations, options, current, metrics, background }) }
     }
 
-    /// The first damage that a read of the current state has found. Reads that returned no error
-    /// were not affected.
-    pub fn damage(&self) -> Option<Error> {
-        self.shared.current.load().damage().cloned()
-    }
-
     /// Verifies a checkpoint of this state. As the two share their files, damage of one is
     /// remembered as [damage](Storage::damage) of the other.
     ///
     /// # Errors
     /// See [`Storage::verify_checkpoint`].
     pub fn verify_own(&self, checkpoint: &Path) -> Result<(), Error> {
-        self.shared.current.load().record_damage(Storage::verify_checkpoint(checkpoint))
+        self.generation().record_checkpoint_damage(Storage::verify_checkpoint(checkpoint))
     }
 
     /// Calls `read` with a view of all tables as they are now. Commits are not blocked. Rows that
@@ -368,7 +362,7 @@ impl Storage {
     /// # Errors
     /// `NoSpace`, `Damaged` or `Io`.
     pub fn decompress_checkpoint(&self, checkpoint: &Path) -> Result<(), Error> {
-        self.generation().record_damage(revisions::decompress_directory(checkpoint))
+        self.generation().record_checkpoint_damage(revisions::decompress_directory(checkpoint))
     }
 
     /// Keeps the [`Maintainer`](crate::Maintainer) from changing the form of files.
@@ -485,6 +479,17 @@ impl Storage {
     /// The number of files that hold [`Table::Key`](crate::Table::Key).
     pub fn revision_files(&self) -> usize {
         self.shared.current.load().revisions.files()
+    }
+
+    /// The sizes as etcd would report them: its file reuses the space of deleted rows, and so grows
+    /// only to the most that was in use since the last [defragmentation](Storage::compact).
+    pub fn database_sizes(&self) -> Sizes {
+        self.shared.current.load().database_sizes()
+    }
+
+    /// The most that the rewrite in progress takes of the disk. It gives back more when it ends.
+    pub fn borrowed_bytes(&self) -> u64 {
+        self.shared.current.load().borrowed_bytes.load(std::sync::atomic::Ordering::Relaxed)
     }
 
     /// The size of the state, and how much of it is in use.

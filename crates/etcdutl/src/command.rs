@@ -8,6 +8,8 @@ pub(crate) enum Task {
     SnapshotRestore,
     SnapshotStatus,
     HashKv,
+    Salvage,
+    Verify,
     Decompress,
     Defrag,
     Migrate,
@@ -29,6 +31,33 @@ const GLOBAL_FLAGS: &[Flag] = &[
 /// The command tree. `export` and `follow` are hidden, because etcd's program lists neither.
 pub(crate) const PROGRAM: &Program<Task> = &Program { root: ROOT };
 
+const MEMBER_WAL_DIR: Flag =
+    Flag::new("wal-dir", Kind::Text, "", "Path to the log, if the member had a --wal-dir")
+        .candidates(Candidates::Directories);
+
+const SALVAGE: Command<Task> = Command {
+    name: "salvage",
+    synopsis: "salvage <data dir> --to {snapshot file} [flags]",
+    about: "Makes a snapshot of all that is readable of a stopped member, and lists what is lost",
+    action: Action::Run(Task::Salvage),
+    flags: &[
+        Flag::new("to", Kind::Text, "", "Path to the new snapshot file").required(),
+        MEMBER_WAL_DIR,
+    ],
+    ..VERIFY
+};
+
+const VERIFY: Command<Task> = Command {
+    name: "verify",
+    synopsis: "verify <data dir> [flags]",
+    about: "Reads all files of a stopped member, and lists their damage",
+    action: Action::Run(Task::Verify),
+    arguments: Arguments::One,
+    is_hidden: true,
+    flags: &[MEMBER_WAL_DIR],
+    ..Command::EMPTY
+};
+
 const ROOT: Command<Task> = Command {
     name: "etcdutl",
     synopsis: "etcdutl",
@@ -37,6 +66,8 @@ const ROOT: Command<Task> = Command {
     subcommands: &[
         Command::COMPLETE,
         Command::COMPLETION,
+        SALVAGE,
+        VERIFY,
         Command {
             name: "decompress",
             synopsis: "decompress --data-dir {data dir} [flags]",

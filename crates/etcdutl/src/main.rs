@@ -7,6 +7,7 @@ mod log;
 mod report;
 mod snapshot;
 mod hash_kv;
+mod salvage;
 mod data_dir;
 mod export;
 mod follow;
@@ -45,6 +46,8 @@ fn run(args: &[String]) -> Result<String, Failure> {
         Task::SnapshotRestore => snapshot::restore(&parsed),
         Task::SnapshotStatus => snapshot::status(&parsed),
         Task::HashKv => hash_kv::hash_kv(&parsed),
+        Task::Salvage => salvage::salvage(&parsed),
+        Task::Verify => salvage::verify(&parsed),
         Task::Decompress => data_dir::decompress(&parsed),
         Task::Defrag => data_dir::defrag(&parsed),
         Task::Migrate => data_dir::migrate(&parsed),

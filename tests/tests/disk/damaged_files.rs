@@ -150,7 +150,7 @@ fn copy(from: &Path, to: &Path) {
     assert!(status.expect("cp is installed").success());
 }
 
-fn files(directory: &Path) -> Files {
+pub(super) fn files(directory: &Path) -> Files {
     let mut found = Files::new();
     let mut pending = vec![directory.to_owned()];
     while let Some(next) = pending.pop() {

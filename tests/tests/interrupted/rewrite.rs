@@ -170,7 +170,10 @@ fn kill_after(member: &mut Member, random: &mut StdRng, has_begun: impl Fn(&Memb
 fn check_files(member: &Member) {
     assert!(!member.data_dir.join("member.damaged").exists(), "it got its data from the others");
     eventually(TIMEOUT, "the removal of all unused files", || {
-        let (rows, size) = (files(member, ROWS), client(member).status().ok()?.db_size as u64);
+        let (rows, size) = (
+            files(member, ROWS),
+            etcd_tests::Scrape::of(&member.client_url).value("etcd_storage_state_bytes") as u64,
+        );
         let bytes = rows
             .values()
             .map(|path| compressed_len(path).or_else(|| Some(path.metadata().ok()?.len())));

@@ -43,11 +43,15 @@ fn collect_revisions(views: &Views, families: &mut Families) {
     for (name, help, value) in gauges {
         families.gauge(&format!("etcd_debugging_mvcc_{name}"), help, value);
     }
-    let sizes = views.storage.sizes();
-    let total = "Size of the state on disk, in bytes.";
+    let sizes = views.storage.database_sizes();
+    let total = "The most that was in use since the last defragmentation, in bytes.";
     families.int_gauge("etcd_mvcc_db_total_size_in_bytes", total, sizes.total);
     let in_use = "Size of the state without free space, in bytes.";
     families.int_gauge("etcd_mvcc_db_total_size_in_use_in_bytes", in_use, sizes.in_use);
+    let help = "Size of the state with compacted revisions and before compression, in bytes.";
+    families.int_gauge("etcd_storage_state_bytes", help, views.storage.sizes().total);
+    let help = "Whether this member has data that it cannot read.";
+    families.int_gauge("etcd_storage_damaged", help, u64::from(views.storage.damage().is_some()));
     let help = "Read transactions in progress.";
     let held = views.storage.engine_stats().views;
     families.int_gauge("etcd_mvcc_db_open_read_transactions", help, held);

@@ -7,5 +7,6 @@ impl<R> Raft<R> {
     /// up to 1 GiB, or else no more than these bytes and than the size of the state.
     pub fn set_free_bytes(&self, bytes: u64) {
         self.shared.log.set_free_bytes(bytes);
+        self.shared.peers.disk_spaces().set_free_bytes(bytes);
     }
 }

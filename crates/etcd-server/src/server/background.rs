@@ -101,7 +101,11 @@ impl Server {
         dialer: &Dialer,
     ) -> Result<(), Error> {
         let directories = vec![self.paths.member(), self.paths.log()];
-        self.spawn_until_stop(disk_space::monitor(self.raft.clone(), directories));
+        self.spawn_until_stop(disk_space::monitor(
+            self.raft.clone(),
+            self.views.storage.clone(),
+            directories,
+        ));
         self.spawn_until_stop(clock_drift::monitor(
             api.member_id,
             self.views.clone(),

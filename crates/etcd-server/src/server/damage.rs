@@ -13,6 +13,8 @@ use crate::data_directory::mark_damaged;
 
 /// How often the member checks whether a read has found damage.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How often lost rows are read again and logged.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// How long a leader tries to transfer its leadership before it stops.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -20,34 +22,65 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// damaged, so the next start gets them from the other members. As long as the others have no quorum, the member
 /// keeps running: all data that it can read are correct.
 pub(super) async fn wait_for_damage(raft: &Raft<Reply>, views: &Views, paths: &DataPaths) -> Error {
-    let mut is_logged = false;
+    let mut recheck_at = Instant::now();
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let Some(damage) = views.storage.damage() else { continue };
-        if !others_have_quorum(raft) {
-            if !std::mem::replace(&mut is_logged, true) {
-                tracing::warn!(
-                    %damage,
-                    "this member has damaged data, but keeps running because the quorum needs it"
-                );
-            }
+        views.storage.set_only_copy(is_alone(views));
+        if views.storage.damage().is_none() {
+            continue;
+        }
+        let can_recover = others_have_quorum(raft);
+        if !can_recover && Instant::now() < recheck_at {
+            continue;
+        }
+        let storage = views.storage.clone();
+        blocking(move || storage.recheck_damage()).await;
+        let Some(damage) = views.mvcc.damage() else { continue };
+        if !can_recover {
+            recheck_at = Instant::now() + RECHECK_INTERVAL;
+            tracing::warn!(%damage, "this member has damaged data, but keeps running because the quorum needs it");
             continue;
         }
         if let Some(successor) = raft.successor() {
             // If this fails, the others elect a new leader.
             let _ = raft.step_down(successor, Instant::now() + TRANSFER_TIMEOUT).await;
         }
-        return record(damage.into(), paths).await;
+        return record(etcd_apply::Error::from(damage).into(), paths).await;
     }
 }
 
-/// Completes when raft fails. If its log has lost entries, the data are marked as damaged: no later start could
-/// tell, and the member would vote without them.
-pub(super) async fn wait_for_raft_failure(raft: &Raft<Reply>, paths: &DataPaths) -> Error {
-    match raft.failed().await {
-        damage @ etcd_raft::Error::Damaged(_) => record(damage.into(), paths).await,
-        error => error.into(),
+/// Handles a failure of raft. If its log has lost entries, or an entry needs a lost value, the data are marked as
+/// damaged: no later start could tell before it votes. A lone member has nobody to recover from.
+pub(super) async fn record_raft_failure(
+    error: etcd_raft::Error,
+    views: &Views,
+    paths: &DataPaths,
+) -> Error {
+    match error {
+        etcd_raft::Error::Damaged(_) => record(error.into(), paths).await,
+        _ if views.storage.damage().is_some() && !is_alone(views) => {
+            record(error.into(), paths).await
+        }
+        _ => error.into(),
     }
+}
+
+/// The same for the start of raft, which applies entries.
+pub(super) async fn check_start<T>(
+    started: Result<T, etcd_raft::Error>,
+    views: &Views,
+    paths: &DataPaths,
+) -> Result<T, Error> {
+    match started {
+        Err(error) if views.storage.damage().is_some() => {
+            Err(record_raft_failure(error, views, paths).await)
+        }
+        started => Ok(started?),
+    }
+}
+
+fn is_alone(views: &Views) -> bool {
+    views.cluster().members.len() == 1
 }
 
 /// Marks the data as damaged, and returns the error with which the member ends.

@@ -12,7 +12,7 @@ use etcd_transport::Dialer;
 use crate::blocking::blocking;
 use crate::data_directory::{
     Bootstrapped, DataDirectory, DataLocation, FirstStart, ensure_no_damaged_copy,
-    has_damaged_copy, move_damaged_data, stored_members,
+    has_damaged_copy, move_damaged_data, stored_members, unmark_damaged,
 };
 use crate::import::import_etcd;
 use crate::initial_cluster::{initial_cluster, others};
@@ -48,6 +48,9 @@ impl DataLoader<'_> {
     pub(super) async fn load(&self) -> Result<LoadedData, Error> {
         // Must come after Unix sockets are bound: their permissions depend on the operator's umask.
         file_permissions::keep_new_files_private();
+        if self.force_new_cluster {
+            unmark_damaged(&self.location.paths.member());
+        }
         match self.load_own().await {
             Err(damage) if damage.is_damage() && !self.force_new_cluster => {
                 self.replace_damaged(damage).await
@@ -67,7 +70,10 @@ impl DataLoader<'_> {
                 .await?;
         }
         let DataDirectory { log, storage, .. } = data;
+        let is_forced = self.force_new_cluster;
         let open = move || {
+            let members = etcd_raft::Applied::load(&storage)?.membership.members;
+            storage.set_only_copy(is_forced || members.len() == 1);
             let opened = Applier::open(storage.clone())?;
             // Everything was read without an error, and nothing was changed yet.
             storage.begin_to_write()?;

@@ -64,18 +64,11 @@ impl Directory {
 
     /// The numbers of the segments, ascending.
     pub(super) fn segments(&self) -> Result<Vec<u64>, Error> {
-        let names = file_names(&self.path).map_err(|error| self.error(&error))?;
-        let mut numbers: Vec<_> = names
-            .iter()
-            .filter_map(|name| parse(name).filter(|(_, is_segment)| *is_segment))
-            .map(|(number, _)| number)
-            .collect();
-        numbers.sort_unstable();
-        Ok(numbers)
+        segment_numbers(&self.path)
     }
 
     pub(super) fn segment_path(&self, number: u64) -> PathBuf {
-        self.path.join(format!("{number:016x}.{SEGMENT}"))
+        segment_path(&self.path, number)
     }
 
     /// Opens an existing segment, and locks the file too. If a network file system loses the lock,
@@ -208,6 +201,19 @@ fn restrict_permissions(directory: &Path, names: &[String]) {
     }
 }
 
+pub(super) fn segment_numbers(directory: &Path) -> Result<Vec<u64>, Error> {
+    let names = file_names(directory).map_err(|error| Error::from_io(directory, &error))?;
+    let segments =
+        names.iter().filter_map(|name| parse(name).filter(|(_, is_segment)| *is_segment));
+    let mut numbers: Vec<_> = segments.map(|(number, _)| number).collect();
+    numbers.sort_unstable();
+    Ok(numbers)
+}
+
+pub(super) fn segment_path(directory: &Path, number: u64) -> PathBuf {
+    directory.join(format!("{number:016x}.{SEGMENT}"))
+}
+
 fn is_log_file(name: &str) -> bool {
     parse(name).is_some() || name == newest_frame::NAME
 }
@@ -248,6 +254,17 @@ fn lock(directory: &Path) -> Result<File, Error> {
     let file = options.open(&path).map_err(|error| Error::from_io(&path, &error))?;
     lock_file(&file, &path)?;
     Ok(file)
+}
+
+/// Keeps a member from starting, and creates no file.
+pub(crate) fn lock_to_read(directory: &Path) -> Result<Option<File>, Error> {
+    let file = File::open(directory.join(LOCK)).ok();
+    match file.as_ref().map(File::try_lock_shared) {
+        Some(Err(TryLockError::WouldBlock)) => {
+            Err(Error::InUse { path: directory.display().to_string() })
+        }
+        _ => Ok(file),
+    }
 }
 
 fn lock_file(file: &File, path: &Path) -> Result<(), Error> {

@@ -13,6 +13,7 @@ mod recovery;
 mod zero_fill;
 mod writer;
 mod simulated;
+mod salvage;
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -23,11 +24,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::RwLock;
 
+use crate::failing_reads::read_twice;
 use crate::{Error, LogMetrics};
 use directory::Directory;
+pub(crate) use directory::lock_to_read;
 use index::{EntryHandle, LogIndex};
 pub use queue::{LogOperation, OnWritten};
 use queue::{LogQueue, Submission};
+pub(crate) use salvage::salvage;
 pub use simulated::SimulatedLogWriter;
 use writer::Writer;
 
@@ -151,8 +155,8 @@ impl Log {
         drop(log_index);
         let records = found.into_iter().map(|(index, found)| {
             let damaged = |what| Error::damaged(&self.path, format!("entry {index} is {what}"));
-            let record = found.ok_or_else(|| damaged("missing"))?.read();
-            let record = record.map_err(|error| Error::from_io(&self.path, &error))?;
+            let found = found.ok_or_else(|| damaged("missing"))?;
+            let record = read_twice(&self.path, || found.read())?;
             record.ok_or_else(|| damaged("unreadable"))
         });
         records.collect()

@@ -9,6 +9,7 @@ use super::frame::{ALIGNMENT, Frame};
 use super::index::{LogIndex, Segment};
 use super::newest_frame;
 use crate::Error;
+use crate::failing_reads::read_twice;
 
 /// The unit in which unused space is searched; a multiple of [`ALIGNMENT`].
 const PAGE: usize = 4096;
@@ -67,7 +68,7 @@ pub(super) fn recover(directory: &Directory) -> Result<Recovered, Error> {
     for (segment_index, number) in numbers.iter().enumerate() {
         let (path, is_last) = (directory.segment_path(*number), segment_index + 1 == numbers.len());
         let damaged = |reason: String| Error::damaged(&path, reason);
-        let bytes = fs::read(&path).map_err(|error| Error::from_io(&path, &error))?;
+        let bytes = read_twice(&path, || fs::read(&path))?;
         let first = (segment_index > 0).then_some(end.frame + 1);
         let valid = read_segment(&mut index, *number, &bytes, first, end.frame, &mut unsynced)
             .map_err(|offset| damaged(format!("unknown operation at byte {offset}")))?;

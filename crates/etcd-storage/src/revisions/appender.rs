@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use parking_lot::RwLock;
 
@@ -41,6 +41,8 @@ pub(crate) struct Appender {
     pub(crate) appended_bytes: u64,
     /// The length of the obsolete files.
     obsolete_bytes: u64,
+    /// Replaced files, each with the number of its replacement.
+    replaced: Vec<(Weak<RowFile>, u64)>,
 }
 
 /// What was written since the last sync.
@@ -89,6 +91,7 @@ impl Appender {
             changes,
             appended_bytes: 0,
             obsolete_bytes: 0,
+            replaced: Vec::new(),
         })
     }
 
@@ -233,6 +236,8 @@ impl Appender {
             self.unsynced.directory = Some(self.directory.clone());
             self.unsynced.add(&file.file, usize::try_from(file.bytes).unwrap_or(usize::MAX));
             self.changed_files.insert(file.file.number);
+            let old = closed[first..first + numbers.len()].iter();
+            self.replaced.extend(old.map(|old| (Arc::downgrade(&old.file), file.file.number)));
         }
         for old in closed.splice(first..first + numbers.len(), rewritten) {
             self.obsolete_bytes += u64::from(old.bytes);
@@ -249,6 +254,16 @@ impl Appender {
         if let Some(old) = closed.find(|old| old.file.number == new.number) {
             old.file = new.clone();
         }
+    }
+
+    /// The numbers of the files whose earlier copies a reader keeps on disk.
+    pub(super) fn files_with_pinned_copies(&mut self) -> Vec<u64> {
+        self.replaced.retain(|(old, _)| old.strong_count() > 0);
+        let own = |old: &Weak<RowFile>| {
+            self.obsolete_files.iter().filter(|it| Arc::as_ptr(it) == old.as_ptr()).count()
+        };
+        let pinned = self.replaced.iter().filter(|(old, _)| old.strong_count() > own(old));
+        pinned.map(|(_, number)| *number).collect()
     }
 
     /// Whether the obsolete files are worth a flush.

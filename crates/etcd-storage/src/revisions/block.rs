@@ -9,6 +9,7 @@
 //! A row is the length of its key (1 byte), the length of its value (4 bytes), the key and the
 //! value. All numbers are little-endian.
 
+use super::crc_combine::POLYNOMIAL;
 use super::row_key::{RowKey, compare_keys};
 
 /// The target size of a block: a block is finished once it reaches this size. A lookup reads a
@@ -128,6 +129,25 @@ pub(super) fn verify(block: &[u8], file: u64, offset: u32) -> Option<&[u8]> {
     (is_complete && checksum(block, file, offset) == header.checksum).then_some(rows)
 }
 
+/// Flips the one bit that makes the checksum right, if there is one. Two flipped bits never pass for
+/// one. Other damage does once in 2³² for each bit of the block, so long blocks stay as they are.
+pub(super) fn correct_one_bit(block: &mut [u8], file: u64, offset: u32) {
+    let Some(header) = block.first_chunk().filter(|_| block.len() <= 2 * BLOCK_BYTES) else {
+        return;
+    };
+    let computed = checksum(block, file, offset);
+    let difference = computed ^ BlockHeader::decode(header).checksum;
+    if difference.is_power_of_two() {
+        return block[..4].copy_from_slice(&computed.to_le_bytes());
+    }
+    // What a flip of each bit does to the checksum, from the last bit backwards.
+    let effects =
+        std::iter::successors(Some(POLYNOMIAL), |it| Some((it >> 1) ^ (POLYNOMIAL * (it & 1))));
+    if let Some(bit) = effects.take((block.len() - 4) * 8).position(|it| it == difference) {
+        block[block.len() - 1 - bit / 8] ^= 0x80 >> (bit % 8);
+    }
+}
+
 /// Covers the block's location too, so that a block that was read from elsewhere does not match.
 fn checksum(block: &[u8], file: u64, offset: u32) -> u32 {
     let location =
@@ -145,6 +165,23 @@ mod tests {
         push_row(&mut bytes, b"b", b"");
         write_header(&mut bytes, 5, 2, 7, 5);
         bytes.split_off(5)
+    }
+
+    #[test]
+    fn one_flipped_bit_is_corrected_and_two_are_not() {
+        let mut intact = vec![0; HEADER_LEN];
+        push_row(&mut intact, b"key", b"value");
+        write_header(&mut intact, 0, 1, 7, 9);
+        for (one, other) in
+            (0..intact.len() * 8).flat_map(|one| (0..=one).map(move |other| (one, other)))
+        {
+            let mut block = intact.clone();
+            block[one / 8] ^= 1 << (one % 8);
+            block[other / 8] ^= u8::from(one != other) << (other % 8);
+            let expected = if one == other { intact.clone() } else { block.clone() };
+            correct_one_bit(&mut block, 7, 9);
+            assert_eq!(block, expected, "bits {one} and {other}");
+        }
     }
 
     #[test]

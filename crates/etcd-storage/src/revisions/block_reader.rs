@@ -1,9 +1,12 @@
 //! Reads blocks from files, and reads ahead for scans.
 
 use std::cell::Cell;
+use std::ops::Range;
 
 use super::block::HEADER_LEN;
+use super::damage::BlockDamage;
 use super::indexed_file::IndexedFile;
+use super::rescue::Rescued;
 use crate::Error;
 
 /// The longest read, unless a single block is longer.
@@ -32,6 +35,7 @@ pub(super) struct BlockReader {
     /// How many bytes the last read from the file covered. Each read that continues a scan doubles
     /// it.
     readahead: u32,
+    rescued: Option<Box<Rescued>>,
 }
 
 impl BlockReader {
@@ -50,12 +54,32 @@ impl BlockReader {
         Ok(&self.read_with_header(file, block)?[HEADER_LEN..])
     }
 
+    /// The rows of a block, or what is left of them. The caller must check each row against the damage.
+    pub(super) fn read_or_rescue(
+        &mut self,
+        file: &IndexedFile,
+        block: usize,
+    ) -> Result<(&[u8], Option<&BlockDamage>), Error> {
+        match self.load_verified(file, block) {
+            Ok(range) => Ok((&self.bytes[range][HEADER_LEN..], None)),
+            Err(error) => {
+                let rescued = self.rescued.insert(Box::new(file.rescue(block, error)?));
+                Ok((&rescued.rows, Some(&rescued.damage)))
+            }
+        }
+    }
+
     /// A whole block, verified.
     pub(super) fn read_with_header(
         &mut self,
         file: &IndexedFile,
         block: usize,
     ) -> Result<&[u8], Error> {
+        self.load_verified(file, block).map(|range| &self.bytes[range])
+    }
+
+    /// Returns where the block is in the buffer.
+    fn load_verified(&mut self, file: &IndexedFile, block: usize) -> Result<Range<usize>, Error> {
         let (start, end) = (file.blocks[block].offset, file.block_end(block));
         let is_same_file = self.file == file.file.number;
         let is_sequential = is_same_file && block == self.block + 1;
@@ -74,11 +98,11 @@ impl BlockReader {
         }
         self.block = block;
         let at = (start - self.offset) as usize;
-        let bytes = &self.bytes[at..at + (end - start) as usize];
-        file.file.verify_block(bytes, start).map(|_| bytes)
+        let range = at..at + (end - start) as usize;
+        file.file.verify_block(&self.bytes[range.clone()], start).map(|_| range)
     }
 
-    /// Reads the blocks from `first` to `last` into the buffer.
+    /// Reads the blocks from `first` to `last` into the buffer, or only the first if another is unreadable.
     pub(super) fn load(
         &mut self,
         file: &IndexedFile,
@@ -92,7 +116,12 @@ impl BlockReader {
         }
         // A failed read may have overwritten a part of the buffer.
         (self.file, self.len) = (0, 0);
-        file.file.read(&mut self.bytes[..len], start)?;
+        match file.file.read(&mut self.bytes[..len], start) {
+            Err(error) if error.is_damage() && last > first => {
+                return self.load(file, first, first);
+            }
+            read => read?,
+        }
         (self.file, self.offset, self.len) = (file.file.number, start, len);
         Ok(())
     }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::block::{Row, Rows, find_row};
 use super::block_reader::BlockReader;
+use super::damage::{BlockDamage, LostRow};
 use super::deletion_bitmap::DeletionBitmap;
 use super::indexed_file::IndexedFile;
 use super::row_key::RowKey;
@@ -43,9 +44,15 @@ pub(super) struct BlockRows<'r> {
     /// The number that the first of the rows has in its file.
     first_row: u32,
     deleted: Option<&'r DeletionBitmap>,
+    damage: Option<&'r BlockDamage>,
 }
 
 impl<'r> BlockRows<'r> {
+    /// Fails if the value of a row is lost.
+    pub(super) fn check(self, key: &[u8]) -> Result<(), Error> {
+        self.damage.map_or(Ok(()), |damage| damage.check(key))
+    }
+
     /// The rows that are not deleted.
     pub(super) fn live(self) -> impl Iterator<Item = Row<'r>> {
         let rows = (self.first_row..).zip(Rows::new(self.rows));
@@ -75,7 +82,7 @@ impl Contents {
             .or_else(|| self.active.as_ref().filter(|_| index == self.closed.len()))
     }
 
-    pub(super) fn files(&self) -> impl Iterator<Item = &IndexedFile> {
+    pub(crate) fn files(&self) -> impl Iterator<Item = &IndexedFile> {
         self.closed.iter().chain(&self.active)
     }
 
@@ -131,18 +138,18 @@ impl Contents {
         location: BlockLocation,
         reader: &'r mut BlockReader,
     ) -> Result<Option<BlockRows<'r>>, Error> {
-        let (file, rows, first_row) = match location {
+        let (file, (rows, damage), first_row) = match location {
             BlockLocation::Block { file, block } => {
                 let Some(file) = self.file(file) else { return Ok(None) };
-                (file, reader.read(file, block)?, file.blocks[block].first_row)
+                (file, reader.read_or_rescue(file, block)?, file.blocks[block].first_row)
             }
             BlockLocation::Buffer => {
                 let Some(active) = &self.active else { return Ok(None) };
-                (active, &self.buffer[..], active.rows)
+                (active, (&self.buffer[..], None), active.rows)
             }
             BlockLocation::End => return Ok(None),
         };
-        Ok(Some(BlockRows { rows, first_row, deleted: file.deletions() }))
+        Ok(Some(BlockRows { rows, first_row, deleted: file.deletions(), damage }))
     }
 
     /// Finds the row with this key, whether it is deleted or not.
@@ -180,14 +187,17 @@ impl Contents {
         });
         for location in std::iter::once(BlockLocation::Buffer).chain(blocks) {
             let rows = self.rows(location, &mut reader)?;
-            if let Some(Row { key, value }) = rows.and_then(|rows| rows.live().last()) {
+            if let Some(rows) = rows
+                && let Some(Row { key, value }) = rows.live().last()
+            {
+                rows.check(key)?;
                 return Ok(Some((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value))));
             }
         }
         Ok(None)
     }
 
-    /// The key of the last row, whether it is deleted or not.
+    /// The key of the last row, whether it is deleted or not; `None` if it is unreadable.
     pub(super) fn newest_key(&self) -> Result<Option<RowKey>, Error> {
         let last_block = |(index, file): (usize, &IndexedFile)| {
             let block = file.blocks.len().checked_sub(1)?;
@@ -199,7 +209,10 @@ impl Contents {
         };
         let mut reader = BlockReader::default();
         let Some(location) = location else { return Ok(None) };
-        let rows = self.rows(location, &mut reader)?;
+        let rows = match self.rows(location, &mut reader) {
+            Err(Error::Damaged { .. }) => None,
+            rows => rows?,
+        };
         let newest = rows.and_then(|rows| Rows::new(rows.rows).last());
         Ok(newest.and_then(|row| RowKey::new(row.key)))
     }
@@ -217,6 +230,47 @@ impl Contents {
             let deleted = Arc::make_mut(&mut file.deleted);
             rows.iter().for_each(|row| deleted.insert(row.row, row.len));
         }
+    }
+
+    /// Drops the files that have no row from `first` to `last`.
+    pub(crate) fn retain(&mut self, first: &[u8], last: &[u8]) {
+        let [first, last] = [first, last].map(|key| match self.seek(key) {
+            BlockLocation::Block { file, .. } => file,
+            BlockLocation::Buffer | BlockLocation::End => self.closed.len(),
+        });
+        let closed = Arc::new(self.closed.iter().take(last + 1).skip(first).cloned().collect());
+        if last < self.closed.len() {
+            *self = Contents::default();
+        }
+        self.closed = closed;
+    }
+
+    pub(crate) fn first_loss(&self) -> Option<Error> {
+        self.files().flat_map(IndexedFile::losses).next().map(|(_, damage)| damage.error)
+    }
+
+    pub(crate) fn lost_rows(&self) -> Vec<LostRow> {
+        let files = self.files().flat_map(|file| {
+            let rows = file.losses().into_iter().flat_map(|(_, damage)| damage.lost).flatten();
+            rows.filter(|row| !file.deleted.contains(row.number))
+        });
+        files.collect()
+    }
+
+    pub(crate) fn recheck_losses(&self) {
+        for file in self.files() {
+            for (block, damage) in file.losses() {
+                drop(file.rescue(block, damage.error));
+            }
+        }
+    }
+
+    pub(crate) fn is_repairable(&self) -> bool {
+        self.files().any(IndexedFile::is_repairable)
+    }
+
+    pub(crate) fn set_only_copy(&self, is_only_copy: bool) {
+        self.files().for_each(|file| file.file.damage.lock().is_only_copy = is_only_copy);
     }
 
     /// The length of all rows in bytes, and that of the deleted ones among them.

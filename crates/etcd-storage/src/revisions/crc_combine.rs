@@ -3,7 +3,7 @@
 //! `crc32c::crc32c_combine` builds matrices on each call, which takes longer than reading a row.
 
 /// The polynomial of CRC-32C. In all polynomials here the highest bit is the coefficient of x⁰.
-const POLYNOMIAL: u32 = 0x82f6_3b78;
+pub(super) const POLYNOMIAL: u32 = 0x82f6_3b78;
 const ONE: u32 = 1 << 31;
 
 /// `SHIFTS[place][digit]` is the factor that appends `digit` × 256^`place` zero bytes.

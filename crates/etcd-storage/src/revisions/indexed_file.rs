@@ -91,6 +91,10 @@ impl IndexedFile {
         self.blocks[block].first_row..end
     }
 
+    pub(super) fn has_live_rows(&self, block: usize) -> bool {
+        self.row_numbers(block).any(|number| !self.deleted.contains(number))
+    }
+
     /// The number and the encoded length of the row with this key, if it is the only one of `block`.
     pub(super) fn only_row(&self, block: usize, key: &[u8]) -> Option<(u32, usize)> {
         let BlockHandle { first_key, offset, first_row } = self.blocks[block];

@@ -12,20 +12,22 @@
 //! together with all other tables, so that after a crash all tables are of the same moment.
 
 mod row_key;
+mod crc_combine;
 mod block;
 mod file_names;
 mod compressed;
+mod damage;
 mod row_file;
 mod index_file;
 mod deletion_bitmap;
 mod indexed_file;
+mod rescue;
 mod block_builder;
 mod block_reader;
 mod block_cache;
 mod contents;
 mod scan;
 mod sorted_lookup;
-mod crc_combine;
 mod summary;
 mod conversion;
 mod appender;
@@ -33,13 +35,16 @@ mod manifest;
 mod recovery;
 mod store;
 mod reclaim;
+mod salvage;
 
 pub(crate) use appender::Appender;
 pub(crate) use block::{Rows, push_row};
 pub(crate) use contents::{Contents, RowLocation};
 pub(crate) use conversion::{Replacement, decompress_directory};
+pub use damage::LostRow;
 pub(crate) use indexed_file::IndexedFile;
-pub(crate) use reclaim::ReclaimPolicy;
+pub(crate) use reclaim::{ReclaimPolicy, rewrite_bytes};
 pub(crate) use row_key::RowKey;
+pub(crate) use salvage::salvage;
 pub(crate) use store::{Deletions, Revisions};
 pub use summary::{RowSummary, Summarizer};

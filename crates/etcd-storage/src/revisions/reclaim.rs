@@ -19,28 +19,53 @@ const WRITE_BYTES: usize = 1 << 20;
 /// Deleted rows may take this many percent of what the live ones take. To reclaim less would copy
 /// more than three bytes for each one that it frees.
 const DELETED_PERCENT_MAX: u64 = 30;
+/// What [`ReclaimPolicy::ShortOfSpace`] accepts, for each file.
+const DELETED_PERCENT_SHORT: u64 = 10;
 
-/// Which files are rewritten. Two neighbours that fit into one file are joined in any case.
+/// Which files are rewritten. Two neighbours that fit into one file are joined in any case, and
+/// a damaged file is rewritten unless it has lost live rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReclaimPolicy {
     /// Files in which at least half of the bytes are deleted, and then those with the greatest share
     /// of deleted bytes while all files together exceed `DELETED_PERCENT_MAX`.
     MostDeleted,
+    /// Files in which more than `DELETED_PERCENT_SHORT` is deleted.
+    ShortOfSpace,
     /// Files with any deleted row.
     AnyDeleted,
 }
 
 impl Revisions {
-    /// Rewrites or drops the next files that the policy selects, and returns whether there were any.
-    /// The caller must hold the lock for deletions. The next flush removes the old files.
-    pub(crate) fn reclaim_next(&self, policy: ReclaimPolicy) -> Result<bool, Error> {
+    /// Picks the next closed files to rewrite as one, in at most `room` bytes. The caller must hold the
+    /// lock for deletions until it has replaced them.
+    pub(crate) fn pick(
+        &self,
+        policy: ReclaimPolicy,
+        room: u64,
+    ) -> Result<Option<Vec<IndexedFile>>, Error> {
         self.close_active_file(policy)?;
-        let closed = self.closed();
-        let Some(files) = pick_files(&closed, policy) else { return Ok(false) };
+        let pinned = self.appender().files_with_pinned_copies();
+        // So all slow readers together keep at most one old copy of a row.
+        let must_wait = |file: &IndexedFile| {
+            policy != ReclaimPolicy::AnyDeleted && pinned.contains(&file.file.number)
+        };
+        let can_copy = |files: &[IndexedFile]| {
+            rewrite_bytes(files) <= room && !files.iter().any(|it| must_wait(it) || it.has_losses())
+        };
+        Ok(pick_files(&self.closed(), policy, can_copy).map(<[_]>::to_vec))
+    }
+
+    /// Replaces files by a copy of their live rows. The next flush removes them.
+    pub(crate) fn replace(&self, files: &[IndexedFile]) -> Result<(), Error> {
         let rewritten = self.rewrite(files)?;
         let numbers: Vec<_> = files.iter().map(|file| file.file.number).collect();
         self.appender().replace(&numbers, rewritten);
-        Ok(true)
+        Ok(())
+    }
+
+    /// Whether a rewrite could drop any row.
+    pub(crate) fn has_reclaimable_rows(&self) -> bool {
+        self.contents().files().any(|file| file.deleted.rows() > 0 && !file.has_losses())
     }
 
     /// Closes the active file if it should be rewritten, because only closed files are rewritten.
@@ -50,9 +75,18 @@ impl Revisions {
             return Ok(());
         };
         let deleted = active.deleted.rows();
-        let is_picked = deleted > 0
-            && (policy == ReclaimPolicy::AnyDeleted || deleted == active.rows + buffered_rows);
-        if is_picked { appender.close_file() } else { Ok(()) }
+        let is_picked = match policy {
+            ReclaimPolicy::AnyDeleted => true,
+            ReclaimPolicy::ShortOfSpace if active.is_large() && deleted_percent(&active) >= 50 => {
+                true
+            }
+            _ => deleted == active.rows + buffered_rows,
+        };
+        if deleted > 0 && is_picked || active.is_repairable() {
+            appender.close_file()
+        } else {
+            Ok(())
+        }
     }
 
     /// Copies the live rows of neighbouring files into one new file; `None` if there are none.
@@ -102,32 +136,57 @@ fn copy_live_rows(files: &[IndexedFile], target: Arc<RowFile>) -> Result<Indexed
     let (mut writer, mut reader) = (FileWriter::new(target), BlockReader::default());
     for file in files {
         let is_live = |number: u32| !file.deleted.contains(number);
-        for block in (0..file.blocks.len()).filter(|block| file.row_numbers(*block).any(is_live)) {
-            let rows = file.row_numbers(block).zip(Rows::new(reader.read(file, block)?));
-            rows.filter(|(number, _)| is_live(*number)).try_for_each(|(_, row)| writer.add(row))?;
+        for block in (0..file.blocks.len()).filter(|block| file.has_live_rows(*block)) {
+            let (rows, damage) = reader.read_or_rescue(file, block)?;
+            for (_, row) in file.row_numbers(block).zip(Rows::new(rows)).filter(|it| is_live(it.0))
+            {
+                damage.map_or(Ok(()), |damage| damage.check(row.key))?;
+                writer.add(row)?;
+            }
         }
     }
     writer.finish()
 }
 
+/// About how much of the disk a rewrite takes, with the index file and the compressed form.
+pub(crate) fn rewrite_bytes(files: &[IndexedFile]) -> u64 {
+    let divisor = if files.iter().any(|file| file.file.is_compressed()) { 3 } else { 8 };
+    live_bytes(files) + live_bytes(files) / divisor
+}
+
+fn live_bytes(files: &[IndexedFile]) -> u64 {
+    files.iter().map(IndexedFile::live_bytes).sum()
+}
+
+fn deleted_percent(file: &IndexedFile) -> u64 {
+    file.deleted.bytes() * 100 / u64::from(file.bytes)
+}
+
 /// Picks the next closed files to rewrite as one. Files without live rows come first, as they free
 /// space without needing any.
-fn pick_files(closed: &[IndexedFile], policy: ReclaimPolicy) -> Option<&[IndexedFile]> {
+fn pick_files(
+    closed: &[IndexedFile],
+    policy: ReclaimPolicy,
+    can_copy: impl Fn(&[IndexedFile]) -> bool,
+) -> Option<&[IndexedFile]> {
     if let Some(empty) = closed.iter().position(IndexedFile::is_all_deleted) {
         return Some(&closed[empty..=empty]);
     }
-    let live_bytes = |files: &[IndexedFile]| files.iter().map(IndexedFile::live_bytes).sum::<u64>();
-    let fit = |files: &[IndexedFile]| live_bytes(files) <= u64::from(FILE_BYTES);
-    let picked = match policy {
-        ReclaimPolicy::AnyDeleted => closed.iter().position(|file| file.deleted.rows() > 0),
-        ReclaimPolicy::MostDeleted => {
-            let percent =
-                |at: &usize| closed[*at].deleted.bytes() * 100 / u64::from(closed[*at].bytes);
-            let deleted: u64 = closed.iter().map(|file| file.deleted.bytes()).sum();
-            let is_too_much = deleted * 100 > live_bytes(closed) * DELETED_PERCENT_MAX;
-            (0..closed.len()).max_by_key(percent).filter(|at| is_too_much || percent(at) >= 50)
+    let fit = |files: &[IndexedFile]| live_bytes(files) <= u64::from(FILE_BYTES) && can_copy(files);
+    let deleted: u64 = closed.iter().map(|file| file.deleted.bytes()).sum();
+    let min_percent = match policy {
+        ReclaimPolicy::AnyDeleted => 0,
+        ReclaimPolicy::ShortOfSpace => DELETED_PERCENT_SHORT,
+        ReclaimPolicy::MostDeleted if deleted * 100 > live_bytes(closed) * DELETED_PERCENT_MAX => {
+            DELETED_PERCENT_SHORT
         }
+        ReclaimPolicy::MostDeleted => 50,
     };
+    let is_due = |file: &IndexedFile| {
+        file.deleted.rows() > 0 && deleted_percent(file) >= min_percent || file.is_damaged()
+    };
+    let due = (0..closed.len()).filter(|at| is_due(&closed[*at]) && can_copy(&closed[*at..=*at]));
+    let picked = due.max_by_key(|at| deleted_percent(&closed[*at]));
     let mut first = picked.or_else(|| closed.windows(2).position(fit))?;
     // Neighbours that fit are taken along, or a join would copy the rows a second time.
     let mut last = first;

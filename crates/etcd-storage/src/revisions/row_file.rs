@@ -7,10 +7,14 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use parking_lot::Mutex;
+
 use super::block;
 use super::compressed::{self, Compressed};
+use super::damage::FileDamage;
 use super::file_names::{self, FileKind};
 use crate::Error;
+use crate::failing_reads::read_twice;
 
 /// The target size of a file: once it is reached, the file is closed and the next one created.
 pub(super) const FILE_BYTES: u32 = 32 << 20;
@@ -26,6 +30,7 @@ pub(crate) struct RowFile {
     /// Whether it has an index file that is complete, and not known to be damaged.
     has_index: AtomicBool,
     read_bytes: AtomicU64,
+    pub(super) damage: Mutex<FileDamage>,
 }
 
 impl RowFile {
@@ -36,7 +41,21 @@ impl RowFile {
     }
 
     pub(super) fn open(directory: &Path, number: u64) -> Result<RowFile, Error> {
-        RowFile::open_with(directory, number, OpenOptions::new().read(true).write(true))
+        RowFile::open_with(directory, number, OpenOptions::new().read(true))
+    }
+
+    /// Like [`RowFile::open`], but takes a file with an unreadable start for a plain one.
+    pub(super) fn open_damaged(directory: &Path, number: u64) -> Result<RowFile, Error> {
+        RowFile::open(directory, number).or_else(|error| {
+            let path = directory.join(file_name(number));
+            let file = File::open(&path).map_err(|_| error)?;
+            Ok(RowFile::plain(number, path, file))
+        })
+    }
+
+    fn plain(number: u64, path: PathBuf, file: File) -> RowFile {
+        let (has_index, read_bytes, damage) = Default::default();
+        RowFile { number, path, file, compressed: None, has_index, read_bytes, damage }
     }
 
     fn open_with(directory: &Path, number: u64, options: &OpenOptions) -> Result<RowFile, Error> {
@@ -50,16 +69,15 @@ impl RowFile {
 
     /// Finds out which form an open file has.
     pub(super) fn new(number: u64, path: PathBuf, file: File) -> Result<RowFile, Error> {
-        let compressed = file.metadata().and_then(|metadata| {
+        let compressed = read_twice(&path, || {
+            let metadata = file.metadata()?;
             let mut header = [0; compressed::HEADER_LEN];
             if metadata.len() >= header.len() as u64 {
                 file.read_exact_at(&mut header, 0)?;
             }
             Compressed::open(&header, metadata.len())
-        });
-        let compressed = compressed.map_err(|error| read_error(&path, &error))?;
-        let (has_index, read_bytes) = Default::default();
-        Ok(RowFile { number, path, file, compressed, has_index, read_bytes })
+        })?;
+        Ok(RowFile { compressed, ..RowFile::plain(number, path, file) })
     }
 
     /// The same file, without anything that was remembered of it.
@@ -102,7 +120,7 @@ impl RowFile {
     /// Where the blocks of a compressed file are.
     pub(super) fn compressed_blocks(&self) -> Result<Vec<Range<u32>>, Error> {
         let compressed = self.compressed.as_ref().expect("the caller has checked the form");
-        compressed.blocks(&self.file).map_err(|error| read_error(&self.path, &error))
+        read_twice(&self.path, || compressed.blocks(&self.file))
     }
 
     pub(super) fn len(&self) -> Result<u64, Error> {
@@ -121,11 +139,10 @@ impl RowFile {
     /// Reads from the start of a block on.
     pub(super) fn read(&self, bytes: &mut [u8], offset: u32) -> Result<(), Error> {
         self.read_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
-        let read = match &self.compressed {
+        read_twice(&self.path, || match &self.compressed {
             Some(compressed) => compressed.read(&self.file, bytes, offset),
             None => self.file.read_exact_at(bytes, u64::from(offset)),
-        };
-        read.map_err(|error| read_error(&self.path, &error))
+        })
     }
 
     pub(super) fn sync(&self) -> Result<(), Error> {
@@ -169,7 +186,7 @@ impl RowFile {
         }
         let len = self.file.metadata().map(|metadata| metadata.len());
         let truncated = len.and_then(|len| match len > u64::from(bytes) {
-            true => self.file.set_len(u64::from(bytes)),
+            true => File::options().write(true).open(&self.path)?.set_len(u64::from(bytes)),
             false => Ok(()),
         });
         truncated.map_err(|error| Error::from_io(&self.path, &error))
@@ -198,14 +215,6 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
     let (mut from, mut to) = (File::open(from)?, File::create_new(to)?);
     io::copy(&mut from, &mut to)?;
     to.sync_all()
-}
-
-fn read_error(path: &Path, error: &io::Error) -> Error {
-    match error.kind() {
-        ErrorKind::UnexpectedEof => Error::damaged(path, "the file is truncated"),
-        ErrorKind::InvalidData => Error::damaged(path, error.to_string()),
-        _ => Error::from_io(path, error),
-    }
 }
 
 #[cfg(test)]

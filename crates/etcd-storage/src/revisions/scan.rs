@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::block_reader::BlockReader;
-use super::contents::Contents;
+use super::contents::{BlockLocation, Contents};
 use crate::{Error, Seek};
 
 /// Passes the rows of `range` to `visit` in key order. An empty end means no end.
@@ -25,7 +25,10 @@ fn scan_with(
     let mut location = contents.seek(start);
     // The key that is sought within the current block; `None` once it is reached.
     let mut target = Some(start.to_vec());
-    while let Some(rows) = contents.rows(location, reader)? {
+    let last = if end.is_empty() { BlockLocation::End } else { contents.seek(end) };
+    while location <= last
+        && let Some(rows) = contents.rows(location, reader)?
+    {
         for row in rows.live() {
             if target.as_ref().is_some_and(|target| row.key < &target[..]) {
                 continue;
@@ -34,6 +37,7 @@ fn scan_with(
             if !end.is_empty() && row.key >= end {
                 return Ok(());
             }
+            rows.check(row.key)?;
             match visit(row.key, row.value) {
                 Seek::Next => {}
                 Seek::To(key) => target = Some(key),

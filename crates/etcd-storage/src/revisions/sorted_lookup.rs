@@ -22,12 +22,14 @@ impl Contents {
                     && let Some(file) = self.file(file)
                 {
                     blocks = wanted_blocks(file, block, &keys[found..]);
-                    reader.load(file, block, block + blocks - 1)?;
+                    // After an error, the blocks are read one by one.
+                    let _ = reader.load(file, block, block + blocks - 1);
                 }
                 for _ in 0..blocks {
                     let Some(rows) = self.rows(location, reader)? else { break };
                     for row in rows.live() {
                         if row.key == keys[found] {
+                            rows.check(row.key)?;
                             found += 1;
                             if visit(found - 1, row.value).is_break() || found == keys.len() {
                                 return Ok(found);

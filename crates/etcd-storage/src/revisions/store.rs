@@ -75,12 +75,10 @@ impl Revisions {
         self.closed().iter().try_for_each(|file| file.file.truncate(file.bytes))
     }
 
-    /// Removes from `directory` the index file of a damaged revision file. The next start then reads
-    /// the values, and finds the damage before it serves.
-    pub(crate) fn remove_index(directory: &Path, damaged: &Path) {
-        if let Some((_, number)) = file_names::parse(damaged) {
-            file_names::remove(&directory.join(FileKind::Index.name(number)));
-        }
+    /// Whether `path` is a revision file in `directory`.
+    pub(crate) fn is_file_in(directory: &Path, path: &Path) -> bool {
+        path.parent() == Some(directory)
+            && matches!(file_names::parse(path), Some((FileKind::Rows, _)))
     }
 
     /// The closed files, in the order of their rows.
@@ -130,9 +128,14 @@ impl Revisions {
         let file = file.clone();
         // The appender need not wait for the disk read.
         drop(contents);
-        let rows = reader.read(&file, block)?;
-        self.cache.insert(id, rows);
-        Ok(read(file.value(block, rows, key)))
+        let (rows, damage) = reader.read_or_rescue(&file, block)?;
+        let value = file.value(block, rows, key);
+        match damage {
+            None => self.cache.insert(id, rows),
+            Some(damage) if value.is_some() => damage.check(key)?,
+            Some(_) => {}
+        }
+        Ok(read(value))
     }
 
     /// Passes the rows of `range` to `visit` in key order, as of one moment. An empty end means no

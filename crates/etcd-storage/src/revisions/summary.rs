@@ -9,10 +9,10 @@ use super::block::{Row, Rows};
 use super::block_reader::BlockReader;
 use super::compressed::len_of;
 use super::contents::Contents;
+use super::crc_combine;
 use super::file_names::FileKind;
 use super::index_file::EntryWriter;
 use super::indexed_file::IndexedFile;
-use super::{crc_combine, scan};
 use crate::Error;
 
 /// Appends the summary of a value to a buffer: the part that is needed at a start. Readers get
@@ -69,12 +69,19 @@ impl IndexedFile {
         self.index_file().write(encoded).inspect(|()| self.file.set_has_index(true))
     }
 
-    /// Verifies the checksums of all that is on disk. A damaged index file is only marked as missing.
+    /// Reads all that is on disk, and records the damage. A damaged index file is marked as missing.
     pub(crate) fn verify(&self) -> Result<(), Error> {
+        let record = |block, error: Error| match self.rescue(block, error) {
+            Ok(_) | Err(Error::Damaged { .. }) => Ok(()),
+            Err(error) => Err(error),
+        };
         // Opened anew, so that nothing comes from memory, and nothing stays there.
-        let copy = IndexedFile { file: Arc::new(self.file.reopen()?), ..self.clone() };
-        let mut reader = BlockReader::default();
-        (0..copy.blocks.len()).try_for_each(|block| reader.read(&copy, block).map(drop))?;
+        let file = self.file.reopen().map(Arc::new);
+        let file = file.or_else(|error| record(0, error).map(|()| self.file.clone()))?;
+        let (copy, mut reader) = (IndexedFile { file, ..self.clone() }, BlockReader::default());
+        for block in 0..copy.blocks.len() {
+            reader.read(&copy, block).map(drop).or_else(|error| record(block, error))?;
+        }
         if copy.index_file().read_blocks().is_none() || copy.index_file().read_rows().is_none() {
             self.file.set_has_index(false);
         }
@@ -90,9 +97,18 @@ impl Contents {
         index: usize,
         mut visit: impl FnMut(RowSummary<'_>) -> ControlFlow<()>,
     ) -> Result<(), Error> {
+        // The damaged value of a lost row stands in for its summary.
         let mut scan_values = |contents: Contents| {
-            scan::scan(&contents, &[]..&[], |key, value| {
-                visit(RowSummary::whole(key, value)).into()
+            BlockReader::with(|reader| {
+                let mut location = contents.seek(&[]);
+                while let Some(rows) = contents.rows(location, reader)?
+                    && rows
+                        .live()
+                        .all(|row| visit(RowSummary::whole(row.key, row.value)).is_continue())
+                {
+                    location = contents.next(location);
+                }
+                Ok(())
             })
         };
         let Some(file) = self.closed.get(index) else {

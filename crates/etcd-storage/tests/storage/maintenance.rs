@@ -194,7 +194,7 @@ fn the_index_file_of_another_state_with_the_same_lengths_is_ignored() {
 }
 
 #[test]
-fn damaged_values_are_found_without_a_read_and_fail_the_next_start() {
+fn damaged_values_are_found_without_a_read_and_do_not_fail_the_next_start() {
     let root = compressed();
     let [file, index] = [FIRST, FIRST_INDEX].map(|name| path(root.path(), name));
     let [original, original_index] = [&file, &index].map(|path| fs::read(path).unwrap());
@@ -206,13 +206,19 @@ fn damaged_values_are_found_without_a_read_and_fail_the_next_start() {
     for bytes in damaged(&original) {
         fs::write(&file, bytes).unwrap();
         fs::write(&index, &original_index).unwrap();
-        if let Ok(storage) = start() {
-            started += 1;
-            maintain(&storage);
-            assert!(storage.damage().is_some());
-            assert!(matches!(check(&storage, 0..OLD_ROWS), Err(Error::Damaged { .. })));
+        match start() {
+            Ok(storage) => {
+                started += 1;
+                maintain(&storage);
+                assert!(storage.damage().is_some());
+                assert!(matches!(check(&storage, 0..OLD_ROWS), Err(Error::Damaged { .. })));
+                drop(storage);
+                start().unwrap();
+            }
+            Err(error) => {
+                assert!(matches!(error, Error::Damaged { path, .. } if Path::new(&path) == file))
+            }
         }
-        assert!(matches!(start(), Err(Error::Damaged { path, .. }) if Path::new(&path) == file));
     }
     assert!(started > 0, "a start does not read the first block");
 }
@@ -335,4 +341,34 @@ fn an_install_does_not_truncate_a_file_of_the_replaced_state() {
     receiver.install(&snapshot).unwrap();
     check(&replaced, 0..20).unwrap();
     check(&receiver, 0..10).unwrap();
+}
+
+#[test]
+fn slow_readers_keep_one_old_copy_at_most_and_only_of_the_files_that_they_need() {
+    let root = tempfile::tempdir().unwrap();
+    let storage = filled(root.path());
+    let removed_but_open = || {
+        let targets =
+            fs::read_dir("/proc/self/fd").unwrap().flatten().flat_map(|it| it.path().read_link());
+        targets.filter(|it| it.starts_with(root.path()) && !it.exists()).count()
+    };
+    let mut readers = Vec::new();
+    for kept in [1200_u32, 600, 300] {
+        let mut reader = storage.freeze_revisions();
+        reader.retain(&0_u32.to_be_bytes(), &9_u32.to_be_bytes());
+        readers.push(reader);
+        let mut batch = Batch::new();
+        batch.delete_range(Table::Key, &kept.to_be_bytes()[..]..&[]);
+        storage.commit(batch).unwrap();
+        storage.flush().unwrap();
+        assert_eq!(removed_but_open(), 1);
+    }
+    assert_eq!(
+        readers[0].look_up(&[9_u32.to_be_bytes()], |_, _| ControlFlow::Continue(())).unwrap(),
+        1
+    );
+    readers.clear();
+    while storage.reclaim().unwrap() {}
+    assert!(storage.sizes().total < 4 << 20);
+    check(&storage, 0..300).unwrap();
 }

@@ -1,0 +1,62 @@
+//! Refuses writes whose outcome depends on a damaged value, before they enter the log.
+//!
+//! A member cannot apply such a write. With peers it then recovers from them, but a lone member would
+//! fail at every start.
+
+use bytes::Bytes;
+use etcd_apply::Views;
+use etcd_mvcc::KeyRange;
+use etcd_proto::etcdserverpb::TxnRequest;
+use etcd_proto::etcdserverpb::compare::CompareTarget;
+use etcd_proto::etcdserverpb::request_op::Request;
+
+use crate::Error;
+
+/// The keys and range ends of the values that a txn compares or keeps, on a lone member.
+pub(crate) fn of_txn(views: &Views, txn: &TxnRequest) -> Vec<(Bytes, Bytes)> {
+    let mut needed = Vec::new();
+    collect(txn, &mut needed);
+    if !needed.is_empty() && !is_alone(views) {
+        needed.clear();
+    }
+    needed
+}
+
+pub(crate) fn is_alone(views: &Views) -> bool {
+    views.cluster().members.len() == 1
+}
+
+fn collect(txn: &TxnRequest, needed: &mut Vec<(Bytes, Bytes)>) {
+    let compares = txn.compare.iter().filter(|it| it.target == CompareTarget::Value as i32);
+    needed.extend(compares.map(|it| (it.key.clone(), it.range_end.clone())));
+    for operation in txn.success.iter().chain(&txn.failure) {
+        match &operation.request {
+            Some(Request::RequestPut(put)) if put.ignore_value => {
+                needed.push((put.key.clone(), Bytes::new()))
+            }
+            Some(Request::RequestTxn(nested)) => collect(nested, needed),
+            _ => {}
+        }
+    }
+}
+
+/// Reads the values, and fails only for damage.
+pub(crate) async fn check(views: &Views, mut needed: Vec<(Bytes, Bytes)>) -> Result<(), Error> {
+    needed.sort_unstable();
+    needed.dedup();
+    let (is_short, mvcc) =
+        (matches!(&needed[..], [(_, end)] if end.is_empty()), views.mvcc.clone());
+    let read = move || {
+        let reader = mvcc.reader();
+        let mut states = needed.into_iter().flat_map(|it| reader.states(KeyRange::new(it.0, it.1)));
+        match states.try_for_each(|state| reader.record(&state?).map(drop)) {
+            Err(error @ etcd_mvcc::Error::Storage(_)) => Err(error.into()),
+            _ => Ok(()),
+        }
+    };
+    if is_short {
+        read()
+    } else {
+        tokio::task::spawn_blocking(read).await.map_err(|_| Error::Stopped)?
+    }
+}

@@ -1,0 +1,42 @@
+//! Reads from disks with bad sectors.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
+use rustix::io::Errno;
+
+use crate::Error;
+
+/// How disks report bad sectors, and file systems wrong checksums.
+const DAMAGE: [Errno; 4] = [Errno::IO, Errno::NODATA, Errno::BADMSG, Errno::UCLEAN];
+/// The kernel fails reads in this unit.
+const PAGE_BYTES: usize = 4096;
+
+/// Calls `read`, and again if the disk fails. A second failure is damage, as are the kinds
+/// `UnexpectedEof` and `InvalidData`.
+pub(crate) fn read_twice<T>(
+    path: &Path,
+    mut read: impl FnMut() -> io::Result<T>,
+) -> Result<T, Error> {
+    let is_damage =
+        |it: &io::Error| Errno::from_io_error(it).is_some_and(|it| DAMAGE.contains(&it));
+    let result = read().or_else(|error| if is_damage(&error) { read() } else { Err(error) });
+    result.map_err(|error| match error.kind() {
+        io::ErrorKind::UnexpectedEof => Error::damaged(path, "the file is truncated"),
+        io::ErrorKind::InvalidData => Error::damaged(path, error.to_string()),
+        _ if is_damage(&error) => Error::damaged(path, format!("reads fail: {error}")),
+        _ => Error::from_io(path, &error),
+    })
+}
+
+/// Reads a whole file, with zeros in place of unreadable pages.
+pub(crate) fn read_around_errors(path: &Path) -> Result<Vec<u8>, Error> {
+    let file = read_twice(path, || File::open(path))?;
+    let mut bytes = vec![0; read_twice(path, || file.metadata())?.len() as usize];
+    for (page, offset) in bytes.chunks_mut(PAGE_BYTES).zip((0..).step_by(PAGE_BYTES)) {
+        let _ = read_twice(path, || file.read_exact_at(page, offset));
+    }
+    Ok(bytes)
+}

@@ -1,0 +1,50 @@
+//! Reads the valid frames of a log that may be too damaged to open.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use super::directory::{segment_numbers, segment_path};
+use super::frame::{ALIGNMENT, Change, Frame};
+use super::newest_frame::NewestFrame;
+use crate::Error;
+use crate::failing_reads::read_around_errors;
+use crate::salvaged::Salvaged;
+
+/// Passes the damage to `visit`, and then the entries, which may have gaps.
+pub(crate) fn salvage(directory: &Path, visit: &mut dyn FnMut(Salvaged<'_>)) {
+    let mut report = |error| visit(Salvaged::Damage(error));
+    let (mut entries, mut last) = (BTreeMap::new(), None::<u64>);
+    for number in segment_numbers(directory).map_err(&mut report).unwrap_or_default() {
+        let path = segment_path(directory, number);
+        let bytes = read_around_errors(&path).map_err(&mut report).unwrap_or_default();
+        let (mut offset, mut end) = (0, 0);
+        while let Some(rest) = bytes.get(offset..) {
+            // A value may look like a frame, but a client does not know the numbers.
+            let is_near = |it: &Frame<'_>| {
+                last.is_none_or(|last| (1..1 << 32).contains(&it.header.number.wrapping_sub(last)))
+            };
+            let Some(frame) = Frame::read(rest, number).filter(is_near) else {
+                offset += ALIGNMENT;
+                continue;
+            };
+            if offset > end || last.is_some_and(|last| frame.header.number != last + 1) {
+                report(Error::damaged(&path, format!("records before byte {offset} are lost")));
+            }
+            for change in frame.changes().unwrap_or_default() {
+                match change {
+                    Change::Entry { index, at, .. } => _ = entries.insert(index, rest[at].to_vec()),
+                    Change::TruncateFrom(index) => _ = entries.split_off(&index),
+                    Change::PurgeThrough(index) => entries.retain(|kept, _| *kept > index),
+                    Change::Mark { .. } | Change::End => {}
+                }
+            }
+            offset += frame.padded_len();
+            (last, end) = (Some(frame.header.number), offset);
+        }
+    }
+    let newest = NewestFrame::read(directory).map_err(&mut report).map_or(0, |it| it.id().frame);
+    if last < Some(newest) {
+        report(Error::damaged(directory, "the last records of the log are lost"));
+    }
+    entries.into_iter().for_each(|(index, record)| visit(Salvaged::Entry(index, &record)));
+}

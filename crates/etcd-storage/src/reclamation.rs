@@ -1,0 +1,100 @@
+//! Decides when files of revisions are rewritten, so that a rewrite fits on the disk.
+
+use std::sync::atomic::Ordering;
+
+use crate::Error;
+use crate::free_space::{self, WRITE_RESERVE_BYTES};
+use crate::generation::Generation;
+use crate::revisions::{IndexedFile, ReclaimPolicy, rewrite_bytes};
+
+/// With less free space, rewrites begin sooner, and the replaced files are removed at once.
+const SHORT_BYTES: u64 = 4 * WRITE_RESERVE_BYTES;
+/// What a rewrite leaves free while clients may write: a segment of the raft log, and a flush.
+const BUSY_MARGIN_BYTES: u64 = 20 << 20;
+/// What it leaves free otherwise, beside the unflushed changes.
+const IDLE_MARGIN_BYTES: u64 = 1 << 20;
+/// The number of obsolete revision files at which a flush is due: only a flush can remove them.
+const OBSOLETE_FILES_MAX: usize = 8;
+
+impl Generation {
+    /// See [`Storage::reclaim`](crate::Storage::reclaim).
+    pub(crate) fn reclaim(&self) -> Result<bool, Error> {
+        self.check_failure()?;
+        let _deleting = self.revisions.lock_deletions();
+        if self.reclaim_next(ReclaimPolicy::MostDeleted)? {
+            return Ok(true);
+        }
+        let is_worth_a_flush = self.revisions.appender().has_space_to_free();
+        Ok(is_worth_a_flush && self.remove_obsolete_files()?)
+    }
+
+    /// Whether rewrites should not wait for the next deletion.
+    pub(crate) fn is_reclaim_urgent(&self) -> bool {
+        self.revisions.contents().is_repairable()
+            || free_space::bytes(&self.path).is_ok_and(|free| free < SHORT_BYTES)
+    }
+
+    /// Rewrites all files with deleted rows. Fails with `NoSpace` if any did not fit.
+    pub(crate) fn reclaim_all(&self) -> Result<(), Error> {
+        let _deleting = self.revisions.lock_deletions();
+        while self.reclaim_next(ReclaimPolicy::AnyDeleted)? {}
+        match self.revisions.has_reclaimable_rows() {
+            true => Err(Error::NoSpace { path: self.path.display().to_string() }),
+            false => Ok(()),
+        }
+    }
+
+    /// Takes one step, and returns whether another may follow. The caller must hold the lock for
+    /// deletions.
+    pub(crate) fn reclaim_next(&self, mut policy: ReclaimPolicy) -> Result<bool, Error> {
+        let free = free_space::bytes(&self.path)?;
+        let is_short = free < SHORT_BYTES;
+        if is_short && self.remove_obsolete_files()? {
+            return Ok(true);
+        }
+        if is_short && policy == ReclaimPolicy::MostDeleted {
+            policy = ReclaimPolicy::ShortOfSpace;
+        }
+        let margin = if free < WRITE_RESERVE_BYTES { 0 } else { BUSY_MARGIN_BYTES };
+        let Some(room) = free.checked_sub(margin.max(self.flush_bytes())) else { return Ok(false) };
+        let Some(files) = self.revisions.pick(policy, room)? else { return Ok(false) };
+        self.borrowed_bytes.store(rewrite_bytes(&files), Ordering::Relaxed);
+        let done = self.rewrite(files, is_short);
+        self.borrowed_bytes.store(0, Ordering::Relaxed);
+        done
+    }
+
+    fn rewrite(&self, files: Vec<IndexedFile>, is_short: bool) -> Result<bool, Error> {
+        let rewritten = self.revisions.replace(&files);
+        // Also closes the files, without which their removal would free nothing.
+        let has_losses = files.into_iter().any(|file| file.has_losses());
+        let is_due = self.revisions.appender().obsolete_files() >= OBSOLETE_FILES_MAX;
+        if is_due || is_short || rewritten.is_err() {
+            self.remove_obsolete_files()?;
+        }
+        match rewritten {
+            Ok(()) => Ok(true),
+            // The file stays, and is not picked again until its lost rows are deleted.
+            Err(Error::Damaged { .. }) if has_losses => Ok(true),
+            Err(Error::NoSpace { path }) => {
+                tracing::warn!(path, "no space to rewrite files of revisions without deleted rows");
+                Ok(false)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Flushes if that removes files and fits on the disk. Returns whether it did.
+    fn remove_obsolete_files(&self) -> Result<bool, Error> {
+        let has_files = self.revisions.appender().obsolete_files() > 0;
+        if !has_files || free_space::bytes(&self.path)? < self.flush_bytes() {
+            return Ok(false);
+        }
+        self.flush().map(|()| true)
+    }
+
+    /// About what a flush writes. Most of a memtable is overhead and replaced rows.
+    fn flush_bytes(&self) -> u64 {
+        IDLE_MARGIN_BYTES + self.unflushed_bytes.load(Ordering::Relaxed) / 4
+    }
+}

@@ -1,0 +1,44 @@
+//! What reads have found out about the damaged blocks of a file.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::Error;
+
+/// A row of [`Table::Key`](crate::Table::Key) whose value cannot be read.
+#[derive(Debug, Clone)]
+pub struct LostRow {
+    /// The key of the row.
+    pub key: Bytes,
+    /// The summary of its value. Without an index file it is the damaged value itself.
+    pub summary: Bytes,
+    /// Its number in the file.
+    pub(super) number: u32,
+}
+
+/// The damage of one file.
+#[derive(Debug, Default)]
+pub(super) struct FileDamage {
+    /// The last finding for each block that has ever failed.
+    pub(super) blocks: BTreeMap<usize, BlockDamage>,
+    /// See [`Storage::set_only_copy`](crate::Storage::set_only_copy).
+    pub(super) is_only_copy: bool,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct BlockDamage {
+    pub(super) error: Error,
+    /// Includes deleted rows. `None` if all rows are lost, and even their keys are unknown.
+    pub(super) lost: Option<Vec<LostRow>>,
+}
+
+impl BlockDamage {
+    /// Fails if the row with this key is lost.
+    pub(super) fn check(&self, key: &[u8]) -> Result<(), Error> {
+        match self.lost.iter().flatten().any(|row| row.key == key) {
+            true => Err(self.error.clone()),
+            false => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! The commands `verify` and `salvage`.
+
+use std::path::{Path, PathBuf};
+
+use etcd_cli::{Failure, ParsedArgs};
+use etcd_migration::{DamageReport, DataPaths};
+
+/// Lists the damage of a data directory, and fails if there is any.
+pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
+    match lines(&etcd_migration::verify(&paths(parsed))?) {
+        lines if lines.is_empty() => Ok("no damage found\n".to_owned()),
+        lines => Err(Failure::error(format!(
+            "the data are damaged\n{lines}A member with peers recovers from them. For a lone one, see `etcdutl salvage --help`."
+        ))),
+    }
+}
+
+/// Writes a snapshot, and lists what it lacks.
+pub(crate) fn salvage(parsed: &ParsedArgs) -> Result<String, Failure> {
+    let target = parsed.text("to");
+    let lines = lines(&etcd_migration::salvage(&paths(parsed), Path::new(&target))?);
+    Ok(format!(
+        "{lines}Snapshot saved at {target}; restore it with --bump-revision and --mark-compacted\n"
+    ))
+}
+
+fn paths(parsed: &ParsedArgs) -> DataPaths {
+    let wal_dir = Some(parsed.text("wal-dir")).filter(|text| !text.is_empty());
+    DataPaths { data_dir: PathBuf::from(&parsed.arguments[0]), wal_dir: wal_dir.map(PathBuf::from) }
+}
+
+fn lines(report: &DamageReport) -> String {
+    let lost = report.lost_values.iter().map(|(key, revision)| {
+        format!("lost: \"{}\" at revision {revision}\n", key.escape_ascii())
+    });
+    report.findings.iter().map(|finding| format!("{finding}\n")).chain(lost).collect()
+}

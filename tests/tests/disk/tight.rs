@@ -1,0 +1,152 @@
+//! Whatever etcd gets through with a small disk or quota, this server does.
+
+use super::marked_store::{compact, put};
+use super::workload::TIMEOUT;
+use etcd_proto::etcdserverpb::TxnRequest;
+use etcd_tests::cluster::eventually;
+use etcd_tests::process::server_is_ours;
+use etcd_tests::random::{self, usual_or_full};
+use etcd_tests::{Client, Cluster, ClusterConfig, Failure, Fixture, Member, Release, SmallDisk};
+use rand::rngs::StdRng;
+use rand::{Rng as _, RngExt as _, SeedableRng as _};
+use std::path::PathBuf;
+
+const MIB: usize = 1 << 20;
+
+/// Puts values that do not compress. The keys with one first letter are a tenth of each file.
+fn write(client: &Client, keys: impl Iterator<Item = usize>, bytes: usize) -> Result<(), Failure> {
+    static NOISE: std::sync::LazyLock<bytes::Bytes> = std::sync::LazyLock::new(|| {
+        let mut noise = vec![0; 2 * MIB];
+        StdRng::seed_from_u64(0).fill_bytes(&mut noise);
+        noise.into()
+    });
+    let value = |key: usize| NOISE.slice(key * bytes % MIB..).slice(..bytes);
+    let puts: Vec<_> = keys.map(|key| put(&format!("{}/{key}", key % 10), value(key))).collect();
+    puts.chunks((MIB / bytes).min(100)).try_for_each(|puts| {
+        client.txn(TxnRequest { success: puts.to_vec(), ..TxnRequest::default() }).map(drop)
+    })
+}
+
+fn patient_client(member: &Member) -> Client {
+    member.client().with_deadline(TIMEOUT * 10)
+}
+
+fn filled(members: usize, data_mib: usize) -> (Vec<SmallDisk>, Cluster, Client) {
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(members));
+    let mount = |member: &mut Member| {
+        let disk = SmallDisk::mount(cluster.home.path().join(&member.name), data_mib + 230);
+        member.set_data_dir(disk.path.join("data"));
+        disk
+    };
+    let disks = cluster.members.iter_mut().map(mount).collect();
+    cluster.start_all();
+    let client = patient_client(&cluster.members[0]);
+    write(&client, 0..data_mib * 10, MIB / 10).expect("there is room");
+    cluster.wait_for_same_revision();
+    (disks, cluster, client)
+}
+
+fn delete_tenths(client: &Client, tenths: std::ops::Range<usize>) {
+    for tenth in tenths {
+        eventually(TIMEOUT, "a delete", || client.delete_prefix(&tenth.to_string()).ok());
+    }
+    compact(client).expect("a compaction");
+}
+
+#[test]
+fn rewrites_need_the_room_of_one_file_and_refuse_no_put() {
+    if !server_is_ours() {
+        return;
+    }
+    let (disks, cluster, client) = filled(1, 130);
+    disks[0].fill(64 * MIB);
+    std::thread::scope(|scope| {
+        let cleaner = scope.spawn(|| {
+            let client = patient_client(&cluster.members[0]);
+            client.delete_prefix("0/1").expect("a delete");
+            delete_tenths(&client, 1..2);
+            client.defragment().expect("a defragmentation");
+            client.put("k", "v").expect("a put");
+            delete_tenths(&client, 2..6);
+        });
+        while !cleaner.is_finished() {
+            client.put("k", "v").expect("a put");
+        }
+    });
+    let free = rustix::fs::statvfs(&disks[0].path).map(|it| it.f_bavail * it.f_frsize);
+    assert!(free.expect("a disk") > 110 * MIB as u64, "{free:?}");
+}
+
+#[test]
+fn a_cluster_whose_disks_are_all_full_gets_out_by_deleting_and_compacting() {
+    if !server_is_ours() {
+        return;
+    }
+    let (disks, cluster, client) = filled(3, 72);
+    for (disk, member) in disks.iter().zip(&cluster.members) {
+        disk.fill(10 * MIB);
+        member.process().wait_for_line("the disk is full", TIMEOUT);
+    }
+    delete_tenths(&client, 0..9);
+    eventually(TIMEOUT, "a put", || client.put("k", "v").ok());
+    cluster.wait_for_same_revision();
+}
+
+#[derive(Debug)]
+struct Life {
+    seed: u64,
+    live_mib: usize,
+    value_bytes: usize,
+    /// The share of the keys that are overwritten between two compactions.
+    overwritten: f64,
+    defrag_probability: f64,
+}
+
+impl Life {
+    /// Returns the greatest size of the database, and the most that was used of the disk.
+    fn run(&self, program: Option<PathBuf>, quota: i64, disk_mib: usize) -> (i64, usize) {
+        let (fixture, mut random) = (Fixture::new(), StdRng::seed_from_u64(self.seed));
+        let disk = SmallDisk::mount(fixture.home().join("disk"), disk_mib);
+        let mut member = fixture.member(&[&format!("--quota-backend-bytes={quota}")]);
+        member.program = program;
+        member.set_data_dir(disk.path.join("data"));
+        member.start_serving();
+        let context = format!("{self:?} with a quota of {quota} on {disk_mib} MiB");
+        let (client, keys) = (patient_client(&member), self.live_mib * MIB / self.value_bytes);
+        write(&client, 0..keys, self.value_bytes).expect(&context);
+        let mut peak = (0, 0);
+        for _ in 0..(2.0 / self.overwritten) as usize {
+            let some = (0..keys).filter(|key| *key == 0 || random.random_bool(self.overwritten));
+            write(&client, some, self.value_bytes).expect(&context);
+            compact(&client).expect(&context);
+            let used =
+                rustix::fs::statvfs(&disk.path).map(|it| (it.f_blocks - it.f_bfree) * it.f_frsize);
+            peak.0 = client.status().expect(&context).db_size.max(peak.0);
+            peak.1 = (used.expect("a disk") as usize).div_ceil(MIB).max(peak.1);
+            if random.random_bool(self.defrag_probability) {
+                client.defragment().expect(&context);
+            }
+        }
+        peak
+    }
+}
+
+/// The quota and the disk are the smallest that etcd has needed, with room for one more request.
+#[test]
+fn a_random_life_fits_into_the_quota_and_the_disk_that_etcd_needs() {
+    let mut random = random::rng();
+    for _ in 0..random::rounds(usual_or_full(1, 5)) {
+        let life = Life {
+            seed: random.random(),
+            live_mib: random.random_range(1..usual_or_full(20, 150)),
+            value_bytes: random.random_range(2000..4000) << random.random_range(0..8),
+            overwritten: random.random_range(0.05..0.5),
+            defrag_probability: random.random_range(0.0..0.1),
+        };
+        let (size, disk_mib) = life.run(Some(Release::V3_7.server()), 0, 2000);
+        let quota = size + 2 * MIB as i64;
+        if server_is_ours() {
+            assert!(life.run(None, quota, disk_mib).0 < quota, "{life:?}");
+        }
+    }
+}
