@@ -90,7 +90,7 @@ impl KvService {
         let stats = self.stats(deadline, PUT, caller, RequestSummary::Put(request));
         self.api.check_quota(put_cost(request), caller, deadline).await?;
         check_put(request)?;
-        if request.ignore_value && needed_values::is_alone(&self.api.views) {
+        if request.ignore_value && needed_values::needs_every_voter(&self.api.views) {
             let put = RequestOp { request: Some(request_op::Request::RequestPut(request.clone())) };
             let txn = Deep::new(TxnRequest { success: vec![put], ..TxnRequest::default() });
             Box::pin(self.check_needed_values(caller, &txn, deadline)).await?;

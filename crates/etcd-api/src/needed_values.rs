@@ -12,18 +12,18 @@ use etcd_proto::etcdserverpb::request_op::Request;
 
 use crate::Error;
 
-/// The keys and range ends of the values that a txn compares or keeps, on a lone member.
+/// The keys and range ends of the values that a txn compares or keeps, if the quorum needs every voter.
 pub(crate) fn of_txn(views: &Views, txn: &TxnRequest) -> Vec<(Bytes, Bytes)> {
     let mut needed = Vec::new();
     collect(txn, &mut needed);
-    if !needed.is_empty() && !is_alone(views) {
+    if !needed.is_empty() && !needs_every_voter(views) {
         needed.clear();
     }
     needed
 }
 
-pub(crate) fn is_alone(views: &Views) -> bool {
-    views.cluster().members.len() == 1
+pub(crate) fn needs_every_voter(views: &Views) -> bool {
+    views.cluster().members.iter().filter(|member| !member.is_learner).count() < 3
 }
 
 fn collect(txn: &TxnRequest, needed: &mut Vec<(Bytes, Bytes)>) {

@@ -18,7 +18,11 @@ impl AppState {
     /// The same if clients have another member to go to. A lone one that failed its probes would be
     /// restarted or get no requests, which costs all its other keys.
     pub(crate) fn check_avoidable_damage(&self) -> Result<(), String> {
-        if self.views.cluster().members.len() > 1 { self.check_damage() } else { Ok(()) }
+        if self.views.cluster().members.iter().filter(|member| !member.is_learner).count() > 1 {
+            self.check_damage()
+        } else {
+            Ok(())
+        }
     }
 
     /// Reads the locally applied state. The error is etcd's message.

@@ -19,6 +19,8 @@ use sha2::{Digest as _, Sha256};
 use crate::{DataPaths, Error};
 
 const BATCH_BYTES: usize = 4 << 20;
+/// Stands in for a lost value while the log is applied.
+const PLACEHOLDER: Bytes = Bytes::from_static(b"\xff\0a value that salvage has lost\0\xff");
 /// The length of the row key of a put. That of a tombstone is longer.
 const PUT_KEY_LEN: usize = 17;
 
@@ -33,7 +35,7 @@ pub struct DamageReport {
 }
 
 impl DamageReport {
-    /// Notes a finding. For a lost row it returns a record with an empty value.
+    /// Notes a finding. For a lost row it returns a record with a placeholder.
     fn note(&mut self, found: &Salvaged<'_>) -> Option<KeyValue> {
         let finding = match found {
             Salvaged::Damage(etcd_storage::Error::Damaged { path, reason }) => {
@@ -46,11 +48,7 @@ impl DamageReport {
                     Ok(tombstone) if key.len() > PUT_KEY_LEN => return Some(tombstone),
                     Ok(kv) => {
                         self.lost_values.push((kv.key.clone(), revision));
-                        return Some(KeyValue {
-                            mod_revision: revision,
-                            value: Bytes::new(),
-                            ..kv
-                        });
+                        return Some(KeyValue { mod_revision: revision, value: PLACEHOLDER, ..kv });
                     }
                     Err(_) => {
                         format!("the change of an unknown key at revision {revision} is lost")
@@ -103,7 +101,7 @@ pub fn salvage(paths: &DataPaths, target: &Path) -> Result<DamageReport, Error> 
     let log = Log::open(&scratch.path().join("log"), &LogOptions { sync: false })?;
     let open = || Applier::open(storage.clone()).map_err(Error::state(&paths.data_dir));
     let mut report = copy(paths, &storage, &log)?;
-    // Lost values are still there as empty ones, so each entry gets the revision that it had.
+    // Lost values are still there as placeholders, so each entry gets the revision that it had.
     etcd_raft::replay(&log, &mut open()?.0)?;
     let deleted = delete_lost_keys(&storage, &mut report);
     deleted.map_err(|error| Error::data(target, error.to_string()))?;
@@ -147,11 +145,14 @@ fn copy(paths: &DataPaths, storage: &Storage, log: &Log) -> Result<DamageReport,
             "{left} entries of the log cannot be applied: the last writes may be lost"
         ));
     }
+    if !records.is_empty() && !report.findings.is_empty() {
+        report.findings.push(format!("{} entries of the log are applied again: a txn among them that compares a lost key may take its other branch", records.len()));
+    }
     log.write(vec![LogOperation::Append { first_index, records }])?;
     Ok(report)
 }
 
-/// Also compacts, so that no read of the history finds an empty value in place of a lost one.
+/// Also compacts, so that no read of the history finds a placeholder.
 fn delete_lost_keys(storage: &Storage, report: &mut DamageReport) -> Result<(), etcd_mvcc::Error> {
     if report.lost_values.is_empty() {
         return Ok(());
@@ -159,7 +160,9 @@ fn delete_lost_keys(storage: &Storage, report: &mut DamageReport) -> Result<(), 
     let ((mvcc, mut writer), mut batch) = (Mvcc::open(storage.clone())?, Batch::new());
     let mut txn = writer.begin(&mut batch);
     for (key, revision) in mem::take(&mut report.lost_values) {
-        if txn.reader().state(&key)?.is_some_and(|state| state.revision.main == revision) {
+        if let Some(state) = txn.reader().state(&key)?
+            && txn.reader().value(&state)? == PLACEHOLDER
+        {
             txn.delete_range(KeyRange::One(key.clone()), Previous::Ignored)?;
             report.lost_values.push((key, revision));
         }

@@ -107,7 +107,9 @@ impl Compactor {
         let hashed = self.options.hashing == Hashing::On && job.history == JobHistory::Complete;
         match hashed.then(|| self.hash(job, epoch)) {
             Some(Ok(Pause::Abandoned)) => return Ok(()),
-            Some(Err(error)) if !error.is_lost_row() => return Err(error),
+            Some(Err(error)) if !error.is_lost_row() && self.store.storage().damage().is_none() => {
+                return Err(error);
+            }
             _ => {}
         }
         let Some(removed) = self.remove(job, epoch)? else { return Ok(()) };
@@ -149,6 +151,10 @@ impl Compactor {
                 Some(Pause::Resumed) => break,
                 Some(Pause::Abandoned) => return Ok(Pause::Abandoned),
             }
+        }
+        // The summaries of lost rows may be wrong.
+        if let Some(damage) = self.store.storage().damage() {
+            return Err(damage.into());
         }
         Ok(self.store.cache_hash(hasher.finish(), epoch))
     }

@@ -47,9 +47,14 @@ pub(crate) async fn monitor(raft: Raft<Reply>, storage: Storage, directories: Ve
         let borrowed = borrowed.max(storage.borrowed_bytes());
         let states = directories.iter().zip(disks).filter_map(|(path, disk)| {
             let disk = disk?;
-            // A rewrite soon gives its space back, so it does not make the state worse.
+            // A rewrite soon gives its space back, so it is no reason to refuse puts.
             let repaid = Disk { free: disk.free + borrowed, ..disk }.space(space).min(space);
-            Some((disk.space(space).max(repaid), disk, path))
+            let current = disk.space(space);
+            Some((
+                if current == DiskSpace::Full { current } else { current.max(repaid) },
+                disk,
+                path,
+            ))
         });
         let Some((current, disk, path)) = states.min_by_key(|(space, disk, _)| (*space, disk.free))
         else {

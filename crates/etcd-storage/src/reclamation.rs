@@ -10,7 +10,7 @@ use crate::revisions::{IndexedFile, ReclaimPolicy, rewrite_bytes};
 /// With less free space, rewrites begin sooner, and the replaced files are removed at once.
 const SHORT_BYTES: u64 = 4 * WRITE_RESERVE_BYTES;
 /// What a rewrite leaves free while clients may write: a segment of the raft log, and a flush.
-const BUSY_MARGIN_BYTES: u64 = 20 << 20;
+const BUSY_MARGIN_BYTES: u64 = 26 << 20;
 /// What it leaves free otherwise, beside the unflushed changes.
 const IDLE_MARGIN_BYTES: u64 = 1 << 20;
 /// The number of obsolete revision files at which a flush is due: only a flush can remove them.
@@ -66,10 +66,11 @@ impl Generation {
 
     fn rewrite(&self, files: Vec<IndexedFile>, is_short: bool) -> Result<bool, Error> {
         let rewritten = self.revisions.replace(&files);
+        let is_damaged = files.iter().any(IndexedFile::is_damaged);
         // Also closes the files, without which their removal would free nothing.
         let has_losses = files.into_iter().any(|file| file.has_losses());
         let is_due = self.revisions.appender().obsolete_files() >= OBSOLETE_FILES_MAX;
-        if is_due || is_short || rewritten.is_err() {
+        if is_due || is_short || is_damaged || rewritten.is_err() {
             self.remove_obsolete_files()?;
         }
         match rewritten {

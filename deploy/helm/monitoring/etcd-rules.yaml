@@ -134,6 +134,15 @@ groups:
           runbook_url: 'deploy/manual/troubleshoot.md#requests-are-slow-or-fail'
   - name: etcd room
     rules:
+      - alert: EtcdDataDamaged
+        expr: 'etcd_storage_damaged > 0'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.instance }} has values that it cannot read'
+          description: 'It cannot recover them from other members. Its log names the keys.'
+          runbook_url: 'deploy/manual/operate.md#corrupt-data'
       - alert: EtcdDatabaseNearlyFull
         expr: 'etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes > 0.85'
         for: 10m

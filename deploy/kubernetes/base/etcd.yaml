@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 47de360d1a63c931
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 3b6a8238180c08ce
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 0648d1bf7ad27c2e
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 2d91aa200dc1925e
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

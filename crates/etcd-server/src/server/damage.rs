@@ -56,11 +56,11 @@ pub(super) async fn record_raft_failure(
     views: &Views,
     paths: &DataPaths,
 ) -> Error {
+    // Raft passes on only the text of an error of the state machine.
+    let is_lost_value = matches!(views.storage.damage(), Some(etcd_storage::Error::Damaged { path, .. }) if error.to_string().contains(&path));
     match error {
         etcd_raft::Error::Damaged(_) => record(error.into(), paths).await,
-        _ if views.storage.damage().is_some() && !is_alone(views) => {
-            record(error.into(), paths).await
-        }
+        _ if is_lost_value && !is_alone(views) => record(error.into(), paths).await,
         _ => error.into(),
     }
 }

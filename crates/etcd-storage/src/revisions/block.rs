@@ -130,9 +130,9 @@ pub(super) fn verify(block: &[u8], file: u64, offset: u32) -> Option<&[u8]> {
 }
 
 /// Flips the one bit that makes the checksum right, if there is one. Two flipped bits never pass for
-/// one. Other damage does once in 2³² for each bit of the block, so long blocks stay as they are.
+/// one. Other damage does once in 2³² for each bit of the block.
 pub(super) fn correct_one_bit(block: &mut [u8], file: u64, offset: u32) {
-    let Some(header) = block.first_chunk().filter(|_| block.len() <= 2 * BLOCK_BYTES) else {
+    let Some(header) = block.first_chunk() else {
         return;
     };
     let computed = checksum(block, file, offset);

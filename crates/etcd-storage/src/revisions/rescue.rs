@@ -45,18 +45,20 @@ impl IndexedFile {
         let mut bytes = vec![0; (self.block_end(block) - offset) as usize];
         let is_read = self.file.read(&mut bytes, offset).is_ok();
         let may_guess = is_read && self.file.damage.lock().is_only_copy;
-        if may_guess {
+        let is_corrected = may_guess && block::verify(&bytes, number, offset).is_none();
+        if is_corrected {
             block::correct_one_bit(&mut bytes, number, offset);
         }
         let rows = bytes.get(HEADER_LEN..)?;
         let is_well_formed = self.is_well_formed(block, rows);
+        let all_lost = || self.row_numbers(block).zip(Rows::new(rows)).map(lost_row).collect();
         if is_well_formed && block::verify(&bytes, number, offset).is_some() {
-            return Some((rows.to_vec(), Vec::new()));
+            // In a long block a wrong correction is too likely, so it only helps to identify the row.
+            let is_trusted = !is_corrected || bytes.len() <= 2 * block::BLOCK_BYTES;
+            return Some((rows.to_vec(), if is_trusted { Vec::new() } else { all_lost() }));
         }
-        self.check_rows_by_index(block, rows).or_else(|| {
-            let lost = self.row_numbers(block).zip(Rows::new(rows)).map(lost_row);
-            (may_guess && is_well_formed).then(|| (rows.to_vec(), lost.collect()))
-        })
+        self.check_rows_by_index(block, rows)
+            .or_else(|| (may_guess && is_well_formed).then(|| (rows.to_vec(), all_lost())))
     }
 
     /// Whether the rows fill the block, and their keys fit between its neighbours.

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 4529f0e79e5ca4c5
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: cce76337e953c66c
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1
@@ -165,6 +165,15 @@ spec:
         severity: warning
   - name: etcd room
     rules:
+    - alert: EtcdDataDamaged
+      annotations:
+        description: It cannot recover them from other members. Its log names the keys.
+        runbook_url: deploy/manual/operate.md#corrupt-data
+        summary: '{{ $labels.instance }} has values that it cannot read'
+      expr: etcd_storage_damaged > 0
+      for: 1m
+      labels:
+        severity: critical
     - alert: EtcdDatabaseNearlyFull
       annotations:
         description: At the quota every write is refused and the NOSPACE alarm is raised.

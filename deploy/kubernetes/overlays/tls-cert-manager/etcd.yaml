@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: bacb378130856f99
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 83636cffd0086b7d
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 7c49c5df4c2babb6
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 8be96f98487f431e
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
