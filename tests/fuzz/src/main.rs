@@ -29,4 +29,4 @@ fn requests(input: &[u8]) -> usize {
     0
 }
 
-libfuzzer_sys::fuzz_target!(init: _ = *TARGET, |input: &[u8]| _ = TARGET(input));
+libfuzzer_sys::fuzz_target!(init: { LazyLock::force(&TARGET); }, |input: &[u8]| { TARGET(input); });
