@@ -43,3 +43,8 @@ pub fn seed() -> Vec<u8> {
 fn the_seed_is_valid() {
     assert_eq!(run(&seed()), 1);
 }
+
+#[test]
+fn a_membership_without_voters_causes_no_panic() {
+    assert_eq!(run(b"\x0a\x15\x20\xf5\xcf\x07\x3a\x0d\x08\x02\x18\x10\x22\x07\x0a\x05\x20\x64\x80\x45\x02\x40\x07"), 1);
+}

@@ -51,7 +51,11 @@ pub(crate) fn entry_from_wire(entry: raftpb::Entry) -> Result<RaftEntry, Error> 
         Ok(EntryType::EntryConfChangeV2) => {
             let record = MembershipRecord::decode(entry.data)
                 .map_err(|_| damaged("unreadable membership"))?;
-            let membership: OpenraftMembership = Membership::from_record(record).to_openraft();
+            let membership = Membership::from_record(record);
+            if !membership.members.is_empty() && membership.voters().next().is_none() {
+                return Err(damaged("a membership without voters"));
+            }
+            let membership: OpenraftMembership = membership.to_openraft();
             RaftPayload::Membership(membership)
         }
         Ok(EntryType::EntryConfChange) | Err(_) => return Err(damaged("unknown kind")),
