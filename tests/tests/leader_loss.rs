@@ -253,6 +253,32 @@ fn reads_on_followers_of_a_killed_leader_fail_with_leader_changed() {
 }
 
 #[test]
+fn a_login_waits_for_the_next_leader() {
+    if !etcd_tests::process::server_is_ours() {
+        return;
+    }
+    let cluster = Cluster::start(&ClusterConfig::loopback(3).flag("--bcrypt-cost=4"));
+    let leader = cluster.leader();
+    let follower = &cluster.members[(leader + 1) % 3];
+    let client = follower.client();
+    client.add_user("root", "secret").expect("a user");
+    client.grant_role("root", "root").expect("a role");
+    client.enable_auth().expect("authentication");
+    let login = etcd_proto::etcdserverpb::AuthenticateRequest {
+        name: "root".into(),
+        password: "secret".into(),
+    };
+    cluster.members[leader].process().pause();
+    let response = runtime().block_on(async {
+        let auth = etcd_proto::etcdserverpb::auth_client::AuthClient::new;
+        let endpoint =
+            tonic::transport::Endpoint::from_shared(follower.client_url.clone()).expect("a URL");
+        auth(endpoint.connect_lazy()).authenticate(login).await
+    });
+    assert_eq!(status_text(response), OK);
+}
+
+#[test]
 fn puts_on_followers_of_a_paused_leader_time_out_and_apply_at_most_once() {
     let cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();

@@ -426,6 +426,10 @@ async fn a_watcher_is_canceled_with_the_reason_that_rejects_a_new_one() {
     let change = AuthUserChangePasswordRequest { name, password, ..Default::default() };
     harness.auth().user_change_password(with_token(root, change)).await.expect("changed");
     write("a").await;
+    assert_eq!(client.event().await, 0, "a new password ends no watch");
+    let delete = etcd_proto::etcdserverpb::AuthUserDeleteRequest { name: "ann".to_owned() };
+    harness.auth().user_delete(with_token(root, delete)).await.expect("deleted");
+    write("a").await;
     let invalid = format!("rpc error: code = Unauthenticated desc = {INVALID_TOKEN}");
     assert_eq!(client.canceled().await, (0, invalid));
 

@@ -23,7 +23,12 @@ impl Api {
     ) -> Result<AuthenticateResponse, Status> {
         let deadline = || Deadline::of(caller.metadata(), self.limits.request_timeout);
         let first = deadline();
-        self.wait_for_read_index(first).await?;
+        // etcd's Go client logs in for each new watch stream, and gives the watch up if that fails.
+        while let Err(error) = self.wait_for_read_index(first).await {
+            if !matches!(error, Error::LeaderChanged) {
+                return Err(error.into());
+            }
+        }
         loop {
             // Under load a check may wait for longer than the member's limit, so only the client's
             // applies.

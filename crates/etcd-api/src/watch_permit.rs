@@ -1,8 +1,7 @@
 //! Checks whether a client may watch a range, and whether it still may after users or roles have
 //! changed.
 
-use bytes::Bytes;
-use etcd_auth::{Identity, Refusal, Right, Store};
+use etcd_auth::{Identity, Right, Store};
 use etcd_mvcc::KeyRange;
 
 use crate::caller::Caller;
@@ -17,19 +16,13 @@ pub(crate) struct WatchPermit {
     changes: u64,
     /// The client's identity when it was last authenticated.
     identity: Identity,
-    /// The hash of the user's password at that time. A new password invalidates tokens.
-    password: Result<Bytes, Refusal>,
 }
 
 impl WatchPermit {
     /// The permit of a stream without watchers.
     pub(crate) fn new(api: &Api) -> WatchPermit {
         let identity = Identity::anonymous();
-        WatchPermit {
-            changes: api.views.auth.changes(),
-            identity,
-            password: Err(Refusal::UserEmpty),
-        }
+        WatchPermit { changes: api.views.auth.changes(), identity }
     }
 
     /// Whether users or roles have changed since the watchers were checked.
@@ -56,10 +49,7 @@ impl WatchPermit {
         range_end: &[u8],
     ) -> Result<(), String> {
         let deadline = Deadline::of(caller.metadata(), api.limits.request_timeout);
-        let store = api.views.auth.newest();
-        let identity = api.permit_read(caller, deadline, key, range_end).await.map_err(reason)?;
-        self.password = store.password_hash(&identity.user);
-        self.identity = identity;
+        self.identity = api.permit_read(caller, deadline, key, range_end).await.map_err(reason)?;
         Ok(())
     }
 
@@ -92,9 +82,7 @@ impl WatchPermit {
 
     fn covers(&self, store: &Store, key: &[u8], range_end: &[u8]) -> bool {
         let now = Identity { revision: store.revision(), ..self.identity.clone() };
-        !store.is_enabled()
-            || store.password_hash(&now.user) == self.password
-                && store.check_keys(&now, Right::Read, key, range_end).is_ok()
+        !store.is_enabled() || store.check_keys(&now, Right::Read, key, range_end).is_ok()
     }
 }
 
