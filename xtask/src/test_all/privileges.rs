@@ -29,9 +29,9 @@ struct Requirement {
 
 const REQUIREMENTS: [Requirement; 4] = [
     Requirement {
-        name: "root, to act as other users",
+        name: "root, to act as other users and lock memory",
         probe: "chown 1 /run",
-        tests: &["manual-check", "deploy-check"],
+        tests: &["manual-check", "deploy-check", "flags_effects::memory_mlock"],
     },
     Requirement {
         name: "root, to mount loop devices",
