@@ -240,7 +240,7 @@ fn a_damaged_log_is_noticed_and_the_rest_of_the_data_is_left_alone() {
 }
 
 #[test]
-fn corruption_found_by_a_compaction_stops_the_member_with_an_error() {
+fn corruption_found_by_a_compaction_is_logged_and_not_fatal() {
     if !server_is_ours() {
         // A real etcd's database has no checksums.
         return;
@@ -255,13 +255,9 @@ fn corruption_found_by_a_compaction_stops_the_member_with_an_error() {
     let (path, offset) = occurrences.first().expect("it was written");
     flip(path, *offset);
     let revision = client.put("needle", "another").expect("the member serves");
-    // The member may exit before it responds.
-    let _ = client.compact(CompactionRequest { revision, physical: false });
-    let mut process = member.take_process();
-    let status = process.wait_for_exit(Duration::from_secs(20));
-    assert_eq!(status.code(), Some(1), "the exit code");
-    check_one_message(&process);
-    let message = process.wait_for_line("a compaction failed", Duration::ZERO);
+    client.compact(CompactionRequest { revision, physical: true }).expect("a compaction");
+    assert_eq!(client.get_prefix("needle").expect("a list")[0].value, "another");
+    let message = member.process().wait_for_line("a damaged block", Duration::from_secs(20));
     assert!(message.contains(&*path.to_string_lossy()), "it names the path: {message}");
 }
 

@@ -40,11 +40,13 @@ pub(crate) async fn monitor(raft: Raft<Reply>, storage: Storage, directories: Ve
     let mut logged_at = Instant::now();
     loop {
         tokio::time::sleep(std::mem::replace(&mut pause, POLL_INTERVAL)).await;
-        let borrowed = storage.borrowed_bytes();
-        let paths = directories.clone();
-        let disks =
-            blocking(move || paths.iter().map(|path| measure(path)).collect::<Vec<_>>()).await;
-        let borrowed = borrowed.max(storage.borrowed_bytes());
+        let (paths, storage) = (directories.clone(), storage.clone());
+        let (disks, borrowed) = blocking(move || {
+            let before = storage.borrowed_bytes();
+            let disks: Vec<_> = paths.iter().map(|path| measure(path)).collect();
+            (disks, before.max(storage.borrowed_bytes()))
+        })
+        .await;
         let states = directories.iter().zip(disks).filter_map(|(path, disk)| {
             let disk = disk?;
             // A rewrite soon gives its space back, so it is no reason to refuse puts.

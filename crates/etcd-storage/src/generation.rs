@@ -64,7 +64,7 @@ pub(crate) struct Generation {
     /// About how many bytes the memtable holds.
     pub(crate) unflushed_bytes: AtomicU64,
     /// The most that the rewrite in progress takes of the disk.
-    pub(crate) borrowed_bytes: AtomicU64,
+    pub(crate) rewriting_bytes: AtomicU64,
     /// The most bytes that were in use since the last full compaction.
     peak_bytes: AtomicU64,
     /// The number of unflushed bytes at which a flush is due.
@@ -193,7 +193,7 @@ impl Generation {
             failure: OnceLock::new(),
             damage: OnceLock::new(),
             unflushed_bytes: AtomicU64::new(0),
-            borrowed_bytes: AtomicU64::new(0),
+            rewriting_bytes: AtomicU64::new(0),
             peak_bytes: AtomicU64::new(0),
             unflushed_limit: options.write_buffer_bytes,
             read_options: ReadOptions::default(),

@@ -1,6 +1,7 @@
 //! Decides when files of revisions are rewritten, so that a rewrite fits on the disk.
 
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use crate::Error;
 use crate::free_space::{self, WRITE_RESERVE_BYTES};
@@ -15,6 +16,9 @@ const BUSY_MARGIN_BYTES: u64 = 26 << 20;
 const IDLE_MARGIN_BYTES: u64 = 1 << 20;
 /// The number of obsolete revision files at which a flush is due: only a flush can remove them.
 const OBSOLETE_FILES_MAX: usize = 8;
+/// How long and how often a defragmentation waits for readers of replaced files, if it needs the space.
+const READER_PAUSE: Duration = Duration::from_millis(100);
+const READER_PAUSES_MAX: usize = 300;
 
 impl Generation {
     /// See [`Storage::reclaim`](crate::Storage::reclaim).
@@ -37,17 +41,31 @@ impl Generation {
     /// Rewrites all files with deleted rows. Fails with `NoSpace` if any did not fit.
     pub(crate) fn reclaim_all(&self) -> Result<(), Error> {
         let _deleting = self.revisions.lock_deletions();
-        while self.reclaim_next(ReclaimPolicy::AnyDeleted)? {}
-        match self.revisions.has_reclaimable_rows() {
-            true => Err(Error::NoSpace { path: self.path.display().to_string() }),
-            false => Ok(()),
+        let mut pauses = 0..READER_PAUSES_MAX;
+        loop {
+            let has_readers = self.borrowed_bytes() > 0;
+            if self.reclaim_next(ReclaimPolicy::AnyDeleted)? {
+                continue;
+            }
+            if !self.revisions.has_reclaimable_rows() {
+                return Ok(());
+            }
+            if !has_readers || pauses.next().is_none() {
+                return Err(Error::NoSpace { path: self.path.display().to_string() });
+            }
+            std::thread::sleep(READER_PAUSE);
         }
+    }
+
+    /// See [`Storage::borrowed_bytes`](crate::Storage::borrowed_bytes).
+    pub(crate) fn borrowed_bytes(&self) -> u64 {
+        self.rewriting_bytes.load(Ordering::Relaxed) + self.revisions.appender().replaced_bytes()
     }
 
     /// Takes one step, and returns whether another may follow. The caller must hold the lock for
     /// deletions.
     pub(crate) fn reclaim_next(&self, mut policy: ReclaimPolicy) -> Result<bool, Error> {
-        let free = free_space::bytes(&self.path)?;
+        let (borrowed, free) = (self.borrowed_bytes(), free_space::bytes(&self.path)?);
         let is_short = free < SHORT_BYTES;
         if is_short && self.remove_obsolete_files()? {
             return Ok(true);
@@ -55,12 +73,13 @@ impl Generation {
         if is_short && policy == ReclaimPolicy::MostDeleted {
             policy = ReclaimPolicy::ShortOfSpace;
         }
-        let margin = if free < WRITE_RESERVE_BYTES { 0 } else { BUSY_MARGIN_BYTES };
+        let margin =
+            if free.saturating_add(borrowed) < WRITE_RESERVE_BYTES { 0 } else { BUSY_MARGIN_BYTES };
         let Some(room) = free.checked_sub(margin.max(self.flush_bytes())) else { return Ok(false) };
         let Some(files) = self.revisions.pick(policy, room)? else { return Ok(false) };
-        self.borrowed_bytes.store(rewrite_bytes(&files), Ordering::Relaxed);
+        self.rewriting_bytes.store(rewrite_bytes(&files), Ordering::Relaxed);
         let done = self.rewrite(files, is_short);
-        self.borrowed_bytes.store(0, Ordering::Relaxed);
+        self.rewriting_bytes.store(0, Ordering::Relaxed);
         done
     }
 

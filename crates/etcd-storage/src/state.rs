@@ -487,9 +487,10 @@ impl Storage {
         self.shared.current.load().database_sizes()
     }
 
-    /// The most that the rewrite in progress takes of the disk. It gives back more when it ends.
+    /// What rewrites will give back to the disk: the file in progress, and replaced ones that are still
+    /// read. May block.
     pub fn borrowed_bytes(&self) -> u64 {
-        self.shared.current.load().borrowed_bytes.load(std::sync::atomic::Ordering::Relaxed)
+        self.generation().borrowed_bytes()
     }
 
     /// The size of the state, and how much of it is in use.

@@ -73,8 +73,11 @@ fn rewrites_need_the_room_of_one_file_and_refuse_no_put() {
             client.put("k", "v").expect("a put");
         }
     });
-    let free = rustix::fs::statvfs(&disks[0].path).map(|it| it.f_bavail * it.f_frsize);
-    assert!(free.expect("a disk") > 110 * MIB as u64, "{free:?}");
+    eventually(TIMEOUT, "the space of the deleted keys", || {
+        rustix::fs::statvfs(&disks[0].path)
+            .ok()
+            .filter(|it| it.f_bavail * it.f_frsize > 110 * MIB as u64)
+    });
 }
 
 #[test]

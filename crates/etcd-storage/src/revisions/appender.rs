@@ -41,8 +41,8 @@ pub(crate) struct Appender {
     pub(crate) appended_bytes: u64,
     /// The length of the obsolete files.
     obsolete_bytes: u64,
-    /// Replaced files, each with the number of its replacement.
-    replaced: Vec<(Weak<RowFile>, u64)>,
+    /// Replaced files, each with its length and the number of its replacement.
+    replaced: Vec<(Weak<RowFile>, u32, u64)>,
 }
 
 /// What was written since the last sync.
@@ -237,7 +237,8 @@ impl Appender {
             self.unsynced.add(&file.file, usize::try_from(file.bytes).unwrap_or(usize::MAX));
             self.changed_files.insert(file.file.number);
             let old = closed[first..first + numbers.len()].iter();
-            self.replaced.extend(old.map(|old| (Arc::downgrade(&old.file), file.file.number)));
+            self.replaced
+                .extend(old.map(|old| (Arc::downgrade(&old.file), old.bytes, file.file.number)));
         }
         for old in closed.splice(first..first + numbers.len(), rewritten) {
             self.obsolete_bytes += u64::from(old.bytes);
@@ -256,14 +257,20 @@ impl Appender {
         }
     }
 
+    /// The length of the replaced files that still take space.
+    pub(crate) fn replaced_bytes(&self) -> u64 {
+        let open = self.replaced.iter().filter(|(old, ..)| old.strong_count() > 0);
+        open.map(|(_, bytes, _)| u64::from(*bytes)).sum()
+    }
+
     /// The numbers of the files whose earlier copies a reader keeps on disk.
     pub(super) fn files_with_pinned_copies(&mut self) -> Vec<u64> {
-        self.replaced.retain(|(old, _)| old.strong_count() > 0);
+        self.replaced.retain(|(old, ..)| old.strong_count() > 0);
         let own = |old: &Weak<RowFile>| {
             self.obsolete_files.iter().filter(|it| Arc::as_ptr(it) == old.as_ptr()).count()
         };
-        let pinned = self.replaced.iter().filter(|(old, _)| old.strong_count() > own(old));
-        pinned.map(|(_, number)| *number).collect()
+        let pinned = self.replaced.iter().filter(|(old, ..)| old.strong_count() > own(old));
+        pinned.map(|(.., number)| *number).collect()
     }
 
     /// Whether the obsolete files are worth a flush.
