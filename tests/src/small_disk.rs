@@ -29,10 +29,13 @@ impl SmallDisk {
         let file = File::create(&ballast).expect("a file");
         let block = vec![1; 64 << 10];
         let mut length = 0;
-        while file.write_all_at(&block, length).is_ok() {
+        let has_more = || {
+            rustix::fs::fstatvfs(&file)
+                .is_ok_and(|it| it.f_bavail * it.f_frsize > spare_bytes as u64)
+        };
+        while has_more() && file.write_all_at(&block, length).is_ok() {
             length += block.len() as u64;
         }
-        file.set_len(length.saturating_sub(spare_bytes as u64)).expect("a shorter file");
         ballast
     }
 }

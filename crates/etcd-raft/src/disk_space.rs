@@ -38,13 +38,19 @@ pub(crate) struct DiskSpaces {
 #[derive(Default)]
 struct Shared {
     own: watch::Sender<DiskSpace>,
-    /// The bytes of entries that this member still takes while its disk is full. If all disks are, the
-    /// entries that free space must get a quorum.
-    allowance: Mutex<u64>,
+    allowance: Mutex<Allowance>,
     /// The other members with too little space to lead.
     others: Mutex<BTreeSet<u64>>,
     /// When the leader, this member or another, last refused a command for lack of space.
     refused: Mutex<Option<Instant>>,
+}
+
+/// The bytes of entries that a member takes while its disk is full. If all disks are, the entries that
+/// free space must get a quorum.
+#[derive(Default)]
+struct Allowance {
+    limit: u64,
+    taken: u64,
 }
 
 impl DiskSpaces {
@@ -56,17 +62,21 @@ impl DiskSpaces {
         self.shared.own.send_replace(space);
     }
 
-    /// Renews the allowance, or only lowers it while the disk is full.
+    /// Sets the allowance, which starts anew unless the disk is full.
     pub(crate) fn set_free_bytes(&self, bytes: u64) {
         let mut allowance = self.shared.allowance.lock();
-        *allowance =
-            if self.own() == DiskSpace::Full { (bytes / 4).min(*allowance) } else { bytes / 4 };
+        allowance.limit = bytes / 4;
+        if self.own() != DiskSpace::Full {
+            allowance.taken = 0;
+        }
     }
 
     /// Takes `bytes` from the allowance, if it has them.
     pub(crate) fn take_allowance(&self, bytes: usize) -> bool {
         let mut allowance = self.shared.allowance.lock();
-        allowance.checked_sub(bytes as u64).map(|left| *allowance = left).is_some()
+        let fits = allowance.taken + bytes as u64 <= allowance.limit;
+        allowance.taken += if fits { bytes as u64 } else { 0 };
+        fits
     }
 
     /// Waits until this member may take entries from a leader.
@@ -112,6 +122,16 @@ impl DiskSpaces {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_allowance_of_a_full_disk_returns_with_free_space_but_is_spent_once() {
+        let spaces = DiskSpaces::default();
+        spaces.set_own(DiskSpace::Full);
+        for (free, is_taken) in [(0, false), (400, true), (400, false), (800, true)] {
+            spaces.set_free_bytes(free);
+            assert_eq!(spaces.take_allowance(100), is_taken);
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_response_tells_whether_a_member_has_space_to_lead() {

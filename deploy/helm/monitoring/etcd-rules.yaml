@@ -135,7 +135,7 @@ groups:
   - name: etcd room
     rules:
       - alert: EtcdDataDamaged
-        expr: 'etcd_storage_damaged > 0'
+        expr: 'etcd_state_damaged > 0'
         for: 1m
         labels:
           severity: critical

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 3b6a8238180c08ce
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 19cd38a369f9755d
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

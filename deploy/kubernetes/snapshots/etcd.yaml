@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 2d91aa200dc1925e
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 982aed48a97d9397
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

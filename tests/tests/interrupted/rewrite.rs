@@ -172,7 +172,7 @@ fn check_files(member: &Member) {
     eventually(TIMEOUT, "the removal of all unused files", || {
         let (rows, size) = (
             files(member, ROWS),
-            etcd_tests::Scrape::of(&member.client_url).value("etcd_storage_state_bytes") as u64,
+            etcd_tests::Scrape::of(&member.client_url).value("etcd_state_stored_bytes") as u64,
         );
         let bytes = rows
             .values()

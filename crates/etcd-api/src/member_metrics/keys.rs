@@ -49,9 +49,9 @@ fn collect_revisions(views: &Views, families: &mut Families) {
     let in_use = "Size of the state without free space, in bytes.";
     families.int_gauge("etcd_mvcc_db_total_size_in_use_in_bytes", in_use, sizes.in_use);
     let help = "Size of the state with compacted revisions and before compression, in bytes.";
-    families.int_gauge("etcd_storage_state_bytes", help, views.storage.sizes().total);
+    families.int_gauge("etcd_state_stored_bytes", help, views.storage.sizes().total);
     let help = "Whether this member has data that it cannot read.";
-    families.int_gauge("etcd_storage_damaged", help, u64::from(views.storage.damage().is_some()));
+    families.int_gauge("etcd_state_damaged", help, u64::from(views.storage.damage().is_some()));
     let help = "Read transactions in progress.";
     let held = views.storage.engine_stats().views;
     families.int_gauge("etcd_mvcc_db_open_read_transactions", help, held);

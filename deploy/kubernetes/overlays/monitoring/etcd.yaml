@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: cce76337e953c66c
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 864e565a09565168
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1
@@ -170,7 +170,7 @@ spec:
         description: It cannot recover them from other members. Its log names the keys.
         runbook_url: deploy/manual/operate.md#corrupt-data
         summary: '{{ $labels.instance }} has values that it cannot read'
-      expr: etcd_storage_damaged > 0
+      expr: etcd_state_damaged > 0
       for: 1m
       labels:
         severity: critical

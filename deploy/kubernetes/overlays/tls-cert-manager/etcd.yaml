@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 83636cffd0086b7d
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: b84d602ace154e86
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 8be96f98487f431e
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 19f0fa91b3b074aa
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
