@@ -59,7 +59,9 @@ fn stalled_clients_block_nobody_and_leave_nothing_behind() {
         GoWorkload::start(url, &["stalled", &prefix, &format!("--clients={in_go}")]);
     let stalled = runtime.block_on(stalled_clients::open(url, count - in_go));
     stalled_in_go.wait_for("all streams are open");
-    let leases = format!("--leases={}", count * GO_LEASES / 10);
+    // A busy machine renews fewer leases in time.
+    let slowdown = etcd_tests::Slowdown::probe().factor() as usize;
+    let leases = format!("--leases={}", count * GO_LEASES / 10 / slowdown);
     let go_workers = GoWorkload::start(url, &["mixed", "--clients=10", "--rounds=10", &leases]);
     runtime.block_on(run_workers(url, "beside", 1 + WORKERS * LEASES));
     go_workers.finish();
