@@ -12,9 +12,10 @@ use super::release::Release;
 use crate::subprocess::{output, run_checked};
 
 /// Paths below `deploy`, and their places in the package.
-const FILES: [(&str, &str); 6] = [
+const FILES: [(&str, &str); 7] = [
     ("debian/etcd.conf", "etc/etcd/etcd.conf"),
     ("debian/conffiles", "DEBIAN/conffiles"),
+    ("debian/preinst", "DEBIAN/preinst"),
     ("debian/postinst", "DEBIAN/postinst"),
     ("debian/prerm", "DEBIAN/prerm"),
     ("debian/postrm", "DEBIAN/postrm"),
