@@ -1,10 +1,11 @@
 //! Applies the rest of a log to a state while no member runs.
 
+use bytes::Bytes;
 use etcd_storage::Log;
 
 use crate::log_records::{decode_entry, last_of};
 use crate::state_machine_adapter::entry_from_openraft;
-use crate::{Applied, Error, Position, StateMachine};
+use crate::{Applied, Entry, Error, HardState, Position, StateMachine};
 
 /// The most entries of a batch.
 const APPLY_ENTRIES: u64 = 64;
@@ -17,6 +18,26 @@ const APPLY_BYTES: usize = 1 << 20;
 /// # Errors
 /// The log or the state is damaged, or they do not fit each other.
 pub fn replay<M: StateMachine>(log: &Log, machine: &mut M) -> Result<Applied, Error> {
+    replay_through(log, machine, u64::MAX)
+}
+
+/// Applies the entries that are known to be committed, and returns the later ones.
+///
+/// # Errors
+/// As [`replay`].
+pub fn replay_committed<M: StateMachine>(log: &Log, machine: &mut M) -> Result<Vec<Entry>, Error> {
+    let applied = replay_through(log, machine, HardState::load(log)?.commit.index)?.position;
+    if Position::of(last_of(log)?) <= applied {
+        return Ok(Vec::new());
+    }
+    decode(log.read(applied.index..log.indexes().end)?)
+}
+
+fn replay_through<M: StateMachine>(
+    log: &Log,
+    machine: &mut M,
+    last: u64,
+) -> Result<Applied, Error> {
     let mut applied = Applied::load(machine.storage())?;
     if Position::of(last_of(log)?) <= applied.position {
         return Ok(applied);
@@ -30,13 +51,10 @@ pub fn replay<M: StateMachine>(log: &Log, machine: &mut M) -> Result<Applied, Er
             indexes.start
         )));
     }
-    while next < indexes.end {
-        let end = indexes.end.min(next + APPLY_ENTRIES);
-        let entries = log.read_up_to(next..end, APPLY_BYTES)?.into_iter().map(|record| {
-            let entry = entry_from_openraft(decode_entry(record)?);
-            entry.map_err(|error| Error::Damaged(error.to_string()))
-        });
-        let entries = entries.collect::<Result<Vec<_>, Error>>()?;
+    let last = last.min(indexes.end);
+    while next < last {
+        let end = last.min(next + APPLY_ENTRIES);
+        let entries = decode(log.read_up_to(next..end, APPLY_BYTES)?)?;
         let end = next + entries.len() as u64;
         applied.advance(&entries);
         let done = machine.apply(&entries, &applied);
@@ -44,4 +62,12 @@ pub fn replay<M: StateMachine>(log: &Log, machine: &mut M) -> Result<Applied, Er
         next = end;
     }
     Ok(applied)
+}
+
+fn decode(records: Vec<Bytes>) -> Result<Vec<Entry>, Error> {
+    let entries = records.into_iter().map(|record| {
+        let entry = entry_from_openraft(decode_entry(record)?);
+        entry.map_err(|error| Error::Damaged(error.to_string()))
+    });
+    entries.collect()
 }

@@ -77,6 +77,15 @@ pub fn mark_restored(log: &Log, revision: u64) -> Vec<LogOperation> {
     is_unused.then(|| record.save()).into_iter().collect()
 }
 
+/// Whether the member has lost data, and may still lack entries that it had acknowledged.
+///
+/// # Errors
+/// `Damaged` if its status is unreadable.
+pub fn is_recovering(log: &Log) -> Result<bool, Error> {
+    let status = StatusRecord::load(log)?.status;
+    Ok(matches!(status, MemberStatus::Rejoining { .. } | MemberStatus::CatchingUp { .. }))
+}
+
 pub(crate) fn load_addresses(log: &Log) -> Result<Addresses, Error> {
     Ok(read(log, PEERS)?.unwrap_or_default())
 }
