@@ -1,9 +1,8 @@
 //! Bootstraps a cluster of this server from the data of another cluster.
 
-use std::fs::{self, DirBuilder, File};
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
+use etcd_apply::Applier;
 use etcd_membership::{ClusterId, MemberId, Members};
 use etcd_proto::leasepb::Lease;
 use etcd_raft::{Applied, HardState, Identity, LogImport, Position};
@@ -12,15 +11,16 @@ use prost::Message as _;
 
 use crate::cluster::Cluster;
 use crate::database::Database;
-use crate::{DataPaths, Error, state};
+use crate::etcd_member::EtcdMember;
+use crate::files::{self, create, sync};
+use crate::guard::{self, UNFINISHED};
+use crate::{Error, EtcdVersion, state};
 
 /// The directory name of the first generation of a storage.
 const FIRST_GENERATION: &str = "00000001";
 /// The subdirectories of `member`.
 const STATE: &str = "state";
 const LOG: &str = "log";
-/// The name of the `member` directory until it is complete.
-const UNFINISHED: &str = "member.tmp";
 /// The term of a new cluster's first entries.
 const FIRST_TERM: u64 = 1;
 
@@ -31,6 +31,10 @@ pub struct Bootstrap {
     /// Becomes the directory `member` of a data directory.
     directory: PathBuf,
     storage: Storage,
+    /// The cluster version of the snapshot.
+    origin: Option<String>,
+    wal_dir: Option<PathBuf>,
+    etcd_version: Option<EtcdVersion>,
 }
 
 /// A member of a new cluster.
@@ -54,7 +58,33 @@ impl Bootstrap {
         let database = Database::open(snapshot)?;
         state::create(&path, &database, &Cluster::default(), &Applied::default())?;
         let storage = Storage::open(&path, StorageOptions::default())?;
-        Ok(Bootstrap { directory: directory.to_owned(), storage })
+        Ok(Bootstrap {
+            directory: directory.to_owned(),
+            storage,
+            origin: database.cluster_version()?,
+            wal_dir: None,
+            etcd_version: None,
+        })
+    }
+
+    /// Creates a data directory that every server refuses until [`Bootstrap::finish`] has filled it.
+    ///
+    /// # Errors
+    /// It has a member's data, or an I/O error occurs.
+    pub fn reserve(data_dir: &Path) -> Result<(), Error> {
+        guard::reserve(data_dir)
+    }
+
+    /// Puts the log of the only local member into a directory of its own, which must be empty.
+    #[must_use]
+    pub fn with_wal_dir(self, wal_dir: Option<PathBuf>) -> Bootstrap {
+        Bootstrap { wal_dir, ..self }
+    }
+
+    /// Makes the data directories for this etcd, or for this server with `None`.
+    #[must_use]
+    pub fn for_etcd(self, etcd_version: Option<EtcdVersion>) -> Bootstrap {
+        Bootstrap { etcd_version, ..self }
     }
 
     /// The state, for adding changes to it.
@@ -75,20 +105,35 @@ impl Bootstrap {
         leases: &[Lease],
         local_members: &[LocalMember],
     ) -> Result<(), Error> {
-        let Bootstrap { directory, storage } = self;
+        let Bootstrap { directory, storage, origin, wal_dir, etcd_version } = self;
         let position = Position { term: FIRST_TERM, index: members.len() as u64 };
         storage.commit(initial_batch(position, members, leases))?;
-        storage.flush()?;
-        let Some((last, others)) = local_members.split_last() else { return Ok(()) };
-        for local_member in others {
-            let directory = local_member.data_dir.join(UNFINISHED);
-            create(&directory.join(STATE))?;
-            storage.checkpoint(&directory.join(STATE).join(FIRST_GENERATION))?;
-            install(&directory, local_member, cluster, position)?;
+        let hard_state = HardState { term: FIRST_TERM, vote: MemberId(0), commit: position };
+        let open = |_| Applier::open(storage.clone()).map_err(Error::state(&directory));
+        let applier = etcd_version.map(open).transpose()?;
+        for LocalMember { id, data_dir } in local_members {
+            let (identity, member) = (Identity { member: *id, cluster }, data_dir.join(UNFINISHED));
+            files::remove(&member)?;
+            if let Some((_, views)) = &applier {
+                EtcdMember { identity, views, hard_state, entries: &[], version: etcd_version }
+                    .write(&member)?;
+            } else {
+                write_member(&member, &storage, identity, hard_state)?;
+                EtcdVersion::note_origin(&member, origin.as_deref())?;
+            }
+            files::copy_owner(data_dir, &member)?;
+            if let Some(wal_dir) = &wal_dir {
+                move_log(&member.join(if applier.is_some() { "wal" } else { LOG }), wal_dir)?;
+            }
         }
-        // Closing the storage completes its pending writes.
-        drop(storage);
-        install(&directory, last, cluster, position)
+        // The members share files with the storage, so it is closed before one of them can start.
+        drop((applier, storage));
+        for LocalMember { data_dir, .. } in local_members {
+            guard::replace(&data_dir.join("member"), &data_dir.join(UNFINISHED))?;
+        }
+        // The members are complete, and no server reads what may be left.
+        let _ = files::remove(&directory);
+        Ok(())
     }
 }
 
@@ -112,37 +157,29 @@ fn initial_batch(position: Position, members: &Members, leases: &[Lease]) -> Bat
     batch
 }
 
-/// Creates a log that starts after `position`, and moves state and log to the data directory.
-fn install(
-    directory: &Path,
-    local_member: &LocalMember,
-    cluster: ClusterId,
-    position: Position,
+/// Creates a state, and a log that starts after it.
+fn write_member(
+    member: &Path,
+    storage: &Storage,
+    identity: Identity,
+    hard_state: HardState,
 ) -> Result<(), Error> {
-    let path = directory.join(LOG);
-    create(&path)?;
-    let log = Log::open(&path, &LogOptions::default())?;
-    let identity = Identity { member: local_member.id, cluster };
-    LogImport::begin(&log, identity, position)?.finish(HardState {
-        term: FIRST_TERM,
-        vote: MemberId(0),
-        commit: position,
-    })?;
+    create(&member.join(STATE))?;
+    storage.checkpoint(&member.join(STATE).join(FIRST_GENERATION))?;
+    let log = Log::open(&member.join(LOG), &LogOptions::default())?;
+    LogImport::begin(&log, identity, hard_state.commit)?.finish(hard_state)?;
     drop(log);
-    for directory in [&path, &directory.join(STATE), directory] {
-        sync(directory)?;
+    [LOG, STATE].iter().try_for_each(|name| sync(&member.join(name)))?;
+    guard::guard_snap(&member.join("snap"))
+}
+
+fn move_log(log: &Path, wal_dir: &Path) -> Result<(), Error> {
+    if !files::exists(wal_dir)? {
+        create(wal_dir)?;
+        files::copy_owner(log, wal_dir)?;
+        sync(files::parent(wal_dir))?;
     }
-    create(&local_member.data_dir)?;
-    let paths = DataPaths { data_dir: local_member.data_dir.clone(), wal_dir: None };
-    fs::rename(directory, paths.member()).map_err(Error::io(&paths.member()))?;
-    sync(&local_member.data_dir)
-}
-
-fn create(directory: &Path) -> Result<(), Error> {
-    let created = DirBuilder::new().recursive(true).mode(0o700).create(directory);
-    created.map_err(Error::io(directory))
-}
-
-fn sync(directory: &Path) -> Result<(), Error> {
-    File::open(directory).and_then(|directory| directory.sync_all()).map_err(Error::io(directory))
+    files::names(log)?.iter().try_for_each(|name| files::ensure_absent(&wal_dir.join(name)))?;
+    files::copy_missing(log, wal_dir)?;
+    files::remove(log)
 }

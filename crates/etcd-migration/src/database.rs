@@ -17,6 +17,8 @@ pub(crate) const CONSISTENT_INDEX: &[u8] = b"consistent_index";
 pub(crate) const TERM: &[u8] = b"term";
 /// The key in the bucket `meta` for the storage version.
 pub(crate) const STORAGE_VERSION: &[u8] = b"storageVersion";
+/// The key of the cluster version in the bucket `cluster`.
+pub(crate) const CLUSTER_VERSION: &[u8] = b"clusterVersion";
 
 const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -76,6 +78,11 @@ impl Database {
             }
         })?;
         Database::of(path, file)
+    }
+
+    /// Opens a database without a lock.
+    pub(crate) fn inspect(path: &Path) -> Result<Database, Error> {
+        Database::of(path, File::open(path).map_err(Error::io(path))?)
     }
 
     /// Reads a file that is already open and needs no lock.
@@ -152,6 +159,16 @@ impl Database {
     pub(crate) fn storage_version(&self) -> Result<Option<String>, Error> {
         let version = self.get(Table::Meta, STORAGE_VERSION)?;
         Ok(version.map(|version| String::from_utf8_lossy(&version).into_owned()))
+    }
+
+    pub(crate) fn cluster_version(&self) -> Result<Option<String>, Error> {
+        let version = self.get(Table::Cluster, CLUSTER_VERSION)?;
+        Ok(version.map(|version| String::from_utf8_lossy(&version).into_owned()))
+    }
+
+    /// Whether nothing was applied to it, as when etcd is killed before it creates its WAL.
+    pub(crate) fn is_unused(&self) -> Result<bool, Error> {
+        Ok(self.consistent_index()? == 0 && self.rows(Table::Key).next().is_none())
     }
 
     fn number(&self, key: &[u8]) -> Result<Option<u64>, Error> {

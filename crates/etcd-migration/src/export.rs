@@ -1,22 +1,16 @@
 //! Exports this server's data as an etcd data directory.
 
-use std::fs::{self, File};
-use std::io::{BufWriter, Write as _};
 use std::path::Path;
+use std::time::Duration;
 
-use etcd_apply::{Applier, Views};
 use etcd_membership::{MemberId, Members};
-use etcd_proto::{raftpb, walpb};
-use etcd_raft::{Applied, HardState, Identity, Position, replay};
-use etcd_storage::{Log, LogOptions, Storage, StorageOptions};
-use etcd_wal::WalWriter;
+use etcd_raft::{HardState, Identity, Position};
 
-use crate::{DataPaths, Error};
-
-/// The directory of a temporary copy of the state, to which the rest of the log is applied.
-const COPY: &str = "export.tmp";
-/// The directory name of the first generation of a storage.
-const FIRST_GENERATION: &str = "00000001";
+use crate::etcd_member::{EtcdMember, ensure_no_wal};
+use crate::guard::{self, UNFINISHED};
+use crate::member_lock::MemberLock;
+use crate::working_copy::WorkingCopy;
+use crate::{DataPaths, Error, EtcdVersion, files};
 
 /// The result of an export.
 #[derive(Debug, Clone)]
@@ -29,65 +23,66 @@ pub struct Exported {
     pub members: Members,
 }
 
-/// Creates an etcd 3.7 data directory in `target` from the data of a stopped member, which stay
+/// Creates an etcd data directory in `target` from the data of a stopped member, which stay
 /// unchanged. If `member` (a name or an id) is given, the directory is for that member of the same
 /// cluster. Export all members from the data of the one with the most up-to-date log.
 ///
 /// All log entries are applied, even those not known to be committed, as with
 /// `--force-new-cluster`.
 ///
+/// etcd empties a `--wal-dir` that has no WAL, so the member's own export also puts its WAL there.
+///
 /// # Errors
 /// The data are in use or corrupt, `target` is not empty, or `member` is unknown. No partial output
 /// is left in `target`.
 pub fn export(paths: &DataPaths, target: &Path, member: Option<&str>) -> Result<Exported, Error> {
-    ensure_empty(target)?;
-    if !paths.state().exists() {
-        return Err(Error::data(&paths.state(), "it holds no data of this server"));
+    export_for(paths, target, member, None)
+}
+
+/// Like [`export`], for this version of etcd. The default is the one that the data came from.
+///
+/// # Errors
+/// As [`export`].
+pub fn export_for(
+    paths: &DataPaths,
+    target: &Path,
+    member: Option<&str>,
+    version: Option<EtcdVersion>,
+) -> Result<Exported, Error> {
+    let (unfinished, finished) = (target.join(UNFINISHED), target.join("member"));
+    let is_leftover = |name: &String| name == UNFINISHED || name == "member" && finished.is_file();
+    if !files::names(target)?.iter().all(is_leftover) {
+        return Err(Error::data(target, "it is not empty: name a new folder"));
     }
-    let log = Log::open(&paths.log(), &LogOptions::default())?;
-    let Some(own) = Identity::load(&log)? else {
-        let reason =
-            "the log belongs to no member: if it was started with --wal-dir, give the same";
-        return Err(Error::data(&paths.log(), reason));
+    let lock = MemberLock::take(paths, Some(Duration::ZERO))?;
+    let is_new = !files::exists(target)?;
+    let write = || {
+        guard::reserve(target)?;
+        files::remove(&unfinished)?;
+        files::create(&unfinished)?;
+        let mut copy = WorkingCopy::of(paths, &lock, &unfinished)?;
+        copy.apply_all()?;
+        let (position, members) = (copy.views.applied(), copy.views.cluster().members.clone());
+        let identity = identity_of(member, copy.identity, &members)?;
+        let wal_dir = paths.wal_dir.as_deref().filter(|_| identity == copy.identity);
+        wal_dir.map_or(Ok(()), ensure_no_wal)?;
+        let hard_state = HardState { vote: MemberId(0), ..HardState::load(&copy.log)? };
+        // A downgrade has set the cluster version that the operator wants.
+        let is_downgraded = copy.views.cluster().downgrade.target.is_some();
+        let version = version.or_else(|| EtcdVersion::origin(paths).filter(|_| !is_downgraded));
+        EtcdMember { identity, views: &copy.views, hard_state, entries: &[], version }
+            .write(&unfinished)?;
+        drop(copy);
+        files::copy_owner(&paths.member(), target)?;
+        wal_dir.map_or(Ok(()), |it| files::copy_missing(&unfinished.join("wal"), it))?;
+        guard::replace(&finished, &unfinished)?;
+        Ok(Exported { identity, position, members })
     };
-    let copy = paths.member().join(COPY);
-    let exported = copy_state(paths, &copy).and_then(|storage| {
-        let (mut applier, views) = Applier::open(storage).map_err(Error::state(&copy))?;
-        let applied = replay(&log, &mut applier)?;
-        let identity = identity_of(member, own, &views.cluster().members)?;
-        let term = HardState::load(&log)?.term.max(applied.position.term);
-        let written = write(target, identity, term, &applied, &views);
-        if written.is_err() {
-            // The cleanup is best effort: the original error is reported.
-            let _ = fs::remove_dir_all(target);
-        }
-        written?;
-        let members = views.cluster().members.clone();
-        Ok(Exported { identity, position: applied.position, members })
-    });
-    fs::remove_dir_all(&copy).map_err(Error::io(&copy))?;
-    exported
-}
-
-fn ensure_empty(target: &Path) -> Result<(), Error> {
-    match fs::read_dir(target).map(|mut names| names.next().is_some()) {
-        Ok(true) => Err(Error::data(target, "it is not empty: name a new folder")),
-        Ok(false) => Ok(()),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(Error::io(target)(error)),
-    }
-}
-
-/// Copies the state with hard links. Changes to the copy do not affect the original.
-fn copy_state(paths: &DataPaths, copy: &Path) -> Result<Storage, Error> {
-    if copy.exists() {
-        fs::remove_dir_all(copy).map_err(Error::io(copy))?;
-    }
-    fs::create_dir(copy).map_err(Error::io(copy))?;
-    let storage = Storage::open(&paths.state(), StorageOptions::default())?;
-    storage.checkpoint(&copy.join(FIRST_GENERATION))?;
-    drop(storage);
-    Ok(Storage::open(copy, StorageOptions::default())?)
+    write().inspect_err(|_| {
+        // The cleanup is best effort: the original error is reported.
+        let _ = (files::remove(&unfinished), std::fs::remove_file(&finished));
+        let _ = is_new.then(|| std::fs::remove_dir(target));
+    })
 }
 
 fn identity_of(member: Option<&str>, own: Identity, members: &Members) -> Result<Identity, Error> {
@@ -99,49 +94,4 @@ fn identity_of(member: Option<&str>, own: Identity, members: &Members) -> Result
         let names: Vec<_> = members.iter().map(|m| format!("{} ({})", m.id, m.name)).collect();
         Error::UnknownMember { wanted: wanted.to_owned(), members: names.join(", ") }
     })
-}
-
-fn write(
-    target: &Path,
-    identity: Identity,
-    term: u64,
-    applied: &Applied,
-    views: &Views,
-) -> Result<(), Error> {
-    let paths = DataPaths { data_dir: target.to_owned(), wal_dir: None };
-    let snap = paths.etcd_snap();
-    fs::create_dir_all(&snap).map_err(Error::io(&snap))?;
-    let database = snap.join("db");
-    write_database(&database, views)?;
-    let members = views.cluster().members.clone();
-    let ids = |learners: bool| {
-        let members = members.iter().filter(move |member| member.is_learner == learners);
-        members.map(|member| member.id.0).collect::<Vec<_>>()
-    };
-    let conf_state =
-        raftpb::ConfState { voters: ids(false), learners: ids(true), ..Default::default() };
-    let Position { term: applied_term, index } = applied.position;
-    let snapshot = walpb::Snapshot { index, term: applied_term, conf_state: Some(conf_state) };
-    // The WAL is written last, because it marks the directory as that of an existing member.
-    let metadata = walpb::Metadata { node_id: identity.member.0, cluster_id: identity.cluster.0 };
-    let mut writer = WalWriter::create(&paths.etcd_wal(), metadata)?;
-    writer.snapshot(&snapshot)?;
-    writer.hard_state(&raftpb::HardState { term, vote: 0, commit: index })?;
-    writer.finish()?;
-    for directory in [&snap, &paths.member(), &paths.data_dir] {
-        File::open(directory)
-            .and_then(|directory| directory.sync_all())
-            .map_err(Error::io(directory))?;
-    }
-    Ok(())
-}
-
-fn write_database(path: &Path, views: &Views) -> Result<(), Error> {
-    let file = File::create_new(path).map_err(Error::io(path))?;
-    let mut sink = BufWriter::with_capacity(1 << 20, file);
-    views
-        .buckets(|buckets| buckets.write(buckets.measure()?, &mut sink))
-        .map_err(Error::state(path))?;
-    sink.flush().map_err(Error::io(path))?;
-    sink.get_ref().sync_all().map_err(Error::io(path))
 }

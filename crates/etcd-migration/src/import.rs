@@ -2,7 +2,9 @@
 
 use std::fs::{self, File};
 use std::ops::Range;
+use std::path::Path;
 
+use etcd_apply::Version;
 use etcd_membership::{MemberId, Members};
 use etcd_proto::{raftpb, walpb};
 use etcd_raft::{Applied, Entry, HardState, Identity, LogImport, Position};
@@ -12,9 +14,10 @@ use etcd_wal::{Log, SnapshotFile, Wal};
 use crate::cluster::Cluster;
 use crate::database::Database;
 use crate::entry::{EtcdEntry, V2_UNSUPPORTED};
-use crate::staging::{self, BACKUP_SUFFIX, Staging};
+use crate::paths::BACKUP_SUFFIX;
+use crate::staging::{self, Staging};
 use crate::v2_store::V2Store;
-use crate::{DataPaths, Error, state};
+use crate::{DataPaths, Error, EtcdVersion, guard, state};
 
 /// Applied entries that are kept for followers that lack them (etcd: 5000, too).
 const CATCH_UP_ENTRIES: u64 = 5000;
@@ -53,17 +56,19 @@ impl EtcdDirectory {
     /// The data are in use, damaged, or mixed with this server's. Nothing was changed.
     pub fn find(paths: &DataPaths, max_learners: usize) -> Result<Option<EtcdDirectory>, Error> {
         let lock = staging::lock(&paths.member())?;
-        if staging::finish(paths)? {
+        guard::ensure_complete(paths)?;
+        if staging::recover(paths)? {
             tracing::info!(data_dir = %paths.data_dir.display(), "finished an interrupted import");
             return Ok(None);
         }
-        let path = paths.etcd_snap().join("db");
+        let path = paths.etcd_database();
         let has_log = Wal::exists(&paths.etcd_wal())?;
-        if !has_log && !path.exists() {
+        // An export leaves a WAL beside this server's log.
+        if !path.exists() && (!has_log || paths.state().exists()) {
             return reject_proxy(paths).map(|()| None);
         }
         let database = Database::open(&path)?;
-        if !has_log && is_empty(&database)? {
+        if !has_log && database.is_unused()? {
             return Ok(None);
         }
         if paths.state().exists() {
@@ -82,12 +87,13 @@ impl EtcdDirectory {
         Ok(Some(EtcdDirectory { _lock: lock, ..directory }))
     }
 
-    fn read(
+    pub(crate) fn read(
         paths: &DataPaths,
         max_learners: usize,
         database: Database,
         wal: Wal,
     ) -> Result<EtcdDirectory, Error> {
+        reject_newer(&database)?;
         let ReplayStart { snapshot: start, store } = ReplayStart::find(paths, &database, &wal)?;
         let database = database_covering(database, paths, start.index)?;
         let log = wal.log_after(&start)?;
@@ -160,13 +166,9 @@ impl EtcdDirectory {
                 "the log ends with a record that was not written completely: it is ignored");
         }
         let staging = Staging::begin(&paths)?;
-        let mut position = Applied::default();
-        position.position = applied;
-        position.membership = self.cluster.membership(self.kept_after);
-        state::create(&staging.state(), &self.database, &self.cluster, &position)?;
-        let log = etcd_storage::Log::open(&staging.log(), &LogOptions::default())?;
-        self.import_log(&log, identity)?;
-        drop(log);
+        self.convert(&staging.state(), &staging.log())?;
+        let version = self.last_cluster_version()?;
+        EtcdVersion::note_origin(&paths.member(), version.as_deref())?;
         // The database stays locked during the commit, so that no etcd starts on the old files.
         staging.commit()?;
         tracing::info!(
@@ -174,6 +176,35 @@ impl EtcdDirectory {
             "the data of the etcd are imported; its own files are kept with the suffix \
              {BACKUP_SUFFIX}: remove them when no rollback is needed");
         Ok(())
+    }
+
+    /// The cluster version at the end of the log. After a restore, only the database has one.
+    fn last_cluster_version(&self) -> Result<Option<String>, Error> {
+        let (log, mut cluster) = (self.wal.log_after(&self.start)?, self.cluster.clone());
+        for index in self.applied.index + 1..log.indexes().end {
+            let applied = cluster.apply(&read(&log, index, &self.paths)?);
+            applied.map_err(|reason| unreadable(&self.paths, index, &reason))?;
+        }
+        Ok(cluster.version.or(self.database.cluster_version()?))
+    }
+
+    /// Creates a state and a log in these directories.
+    pub(crate) fn convert(&self, state: &Path, log: &Path) -> Result<(), Error> {
+        let mut applied = Applied::default();
+        applied.position = self.applied;
+        applied.membership = self.cluster.membership(self.kept_after);
+        state::create(state, &self.database, &self.cluster, &applied)?;
+        self.import_log(&etcd_storage::Log::open(log, &LogOptions::default())?, self.identity())
+    }
+
+    /// Decodes the entries to import, and returns the bytes of their requests.
+    pub(crate) fn check_entries(&self) -> Result<u64, Error> {
+        let log = self.wal.log_after(&self.start)?;
+        let bytes = |index| match read(&log, index, &self.paths)? {
+            EtcdEntry::Request(request) => Ok(request.len() as u64),
+            EtcdEntry::Blank | EtcdEntry::Change(_) => Ok(0),
+        };
+        self.entries(&log).map(bytes).sum()
     }
 
     fn import_log(&self, log: &etcd_storage::Log, identity: Identity) -> Result<(), Error> {
@@ -282,8 +313,7 @@ fn members_in_database(database: &Database) -> Result<V2Store, Error> {
     }
     let members = Members::from_records(members, removed);
     let members = members.map_err(|error| Error::data(database.path(), error.to_string()))?;
-    let version = database.get(Table::Cluster, state::CLUSTER_VERSION)?;
-    let version = version.map(|version| String::from_utf8_lossy(&version).into_owned());
+    let version = database.cluster_version()?;
     Ok(V2Store { members, version, user_key: None })
 }
 
@@ -338,7 +368,14 @@ fn reject_proxy(paths: &DataPaths) -> Result<(), Error> {
     Ok(())
 }
 
-/// Whether the database was never used, as when etcd is killed before it creates its WAL.
-fn is_empty(database: &Database) -> Result<bool, Error> {
-    Ok(database.consistent_index()? == 0 && database.rows(Table::Key).next().is_none())
+fn reject_newer(database: &Database) -> Result<(), Error> {
+    let versions = [database.storage_version()?, database.cluster_version()?];
+    let newest = versions.iter().flatten().filter_map(|text| Version::parse(text)).max();
+    let Some(newer) = newest.filter(|it| *it > EtcdVersion::NEWEST) else { return Ok(()) };
+    let (newer, own) = (newer.short(), EtcdVersion::NEWEST.short());
+    let reason = format!(
+        "invalid downgrade; it is of etcd {newer}, and this server imports up to {own}: run \
+         `etcdctl downgrade enable {own}` with that etcd first"
+    );
+    Err(Error::data(database.path(), reason))
 }

@@ -1,6 +1,12 @@
 //! The paths of a member's data, in this server's layout and in etcd's.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+
+use crate::Error;
+use crate::files::{self, with_suffix};
+
+/// The suffix that etcd's files and directories get after the import.
+pub(crate) const BACKUP_SUFFIX: &str = ".etcd";
 
 /// The directories of one member, as `--data-dir` and `--wal-dir` name them.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,10 +42,23 @@ impl DataPaths {
     pub fn etcd_wal(&self) -> PathBuf {
         self.wal_dir.clone().unwrap_or_else(|| self.member().join("wal"))
     }
-}
 
-pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
-    let mut path = path.as_os_str().to_owned();
-    path.push(suffix);
-    path.into()
+    pub(crate) fn etcd_database(&self) -> PathBuf {
+        self.etcd_snap().join("db")
+    }
+
+    /// etcd's database from before the import, if it was kept.
+    pub(crate) fn original_database(&self) -> Option<PathBuf> {
+        let in_mount_point = with_suffix(&self.etcd_database(), BACKUP_SUFFIX);
+        let usual = with_suffix(&self.etcd_snap(), BACKUP_SUFFIX).join("db");
+        [usual, in_mount_point].into_iter().find(|path| path.is_file())
+    }
+
+    /// The names of the files of this server's log. A `--wal-dir` has others too.
+    pub(crate) fn log_files(&self) -> Result<Vec<String>, Error> {
+        let mut names = files::names(&self.log())?;
+        let endings = ["LOCK", "newest-frame", ".segment", ".spare"];
+        names.retain(|name| endings.iter().any(|ending| name.ends_with(ending)));
+        Ok(names)
+    }
 }

@@ -12,18 +12,21 @@ use etcd_membership::{ClusterId, MemberId, Members};
 use etcd_proto::raftpb::{ConfChange, ConfChangeType, ConfState, Entry, EntryType, HardState};
 use etcd_proto::walpb::Snapshot;
 use etcd_storage::Table;
-use etcd_wal::{Metadata, SnapshotFile, WalWriter};
+use etcd_wal::{Metadata, SnapshotFile, Wal, WalWriter};
 use prost::Message as _;
 
 use crate::database::{CONSISTENT_INDEX, Database, Lock, TERM};
+use crate::etcd_member::write_database;
+use crate::files::{self, parent, sync};
+use crate::guard::UNFINISHED;
 use crate::history::{SCHEDULED_COMPACTION, changes, compact_revision, encode_revision};
+use crate::member_lock::MemberLock;
 use crate::rewrite::{Edits, Rewrite};
-use crate::{DataPaths, Error, v2_members};
+use crate::working_copy::WorkingCopy;
+use crate::{DataPaths, Error, EtcdDirectory, v2_members};
 
 /// The term of a new cluster's first entries.
 const FIRST_TERM: u64 = 1;
-/// The name of the `member` directory until it is complete.
-const UNFINISHED: &str = "member.tmp";
 
 /// The member for which a snapshot is restored.
 #[derive(Debug, Clone)]
@@ -41,6 +44,8 @@ pub struct NewMember {
 pub struct SnapshotRestore {
     database: Database,
     edits: Edits,
+    /// The `member` directory that the data are from. Its owner gets the new files.
+    source: Option<PathBuf>,
 }
 
 /// The result of bumping the revision of a snapshot.
@@ -61,7 +66,38 @@ impl SnapshotRestore {
     /// The file is unreadable, not a snapshot, or still locked.
     pub fn open(snapshot: &Path, lock_timeout: Option<Duration>) -> Result<SnapshotRestore, Error> {
         let database = Database::open_with_timeout(snapshot, Lock::Shared, lock_timeout)?;
-        Ok(SnapshotRestore { database, edits: Edits::default() })
+        Ok(SnapshotRestore { database, edits: Edits::default(), source: None })
+    }
+
+    /// Opens the data directory of a stopped member of either server, with the effects of its whole log.
+    /// Temporary files go to the disk of `target`.
+    ///
+    /// # Errors
+    /// The data are missing, damaged or still locked, or the log is in a `--wal-dir`.
+    pub fn open_directory(
+        data_dir: &Path,
+        target: &Path,
+        lock_timeout: Option<Duration>,
+    ) -> Result<SnapshotRestore, Error> {
+        let paths = DataPaths { data_dir: data_dir.to_owned(), wal_dir: None };
+        let scratch = target.ancestors().find(|it| it.is_dir()).unwrap_or(Path::new("."));
+        let mut copy = if !paths.log_files()?.is_empty() {
+            WorkingCopy::of(&paths, &MemberLock::take(&paths, lock_timeout)?, scratch)?
+        } else if Wal::exists(&paths.etcd_wal())? {
+            let database =
+                Database::open_with_timeout(&paths.etcd_database(), Lock::Shared, lock_timeout)?;
+            let wal = Wal::open(&paths.etcd_wal())?;
+            WorkingCopy::of_etcd(&EtcdDirectory::read(&paths, usize::MAX, database, wal)?, scratch)?
+        } else {
+            let reason = "it is neither a snapshot nor a data directory with a log: if the member had a \
+                          --wal-dir, link that as member/log, or for etcd as member/wal";
+            return Err(Error::data(data_dir, reason));
+        };
+        copy.apply_all()?;
+        let file = tempfile::tempfile_in(scratch).map_err(Error::io(scratch))?;
+        write_database(&copy.views, &file, scratch)?;
+        let database = Database::of(data_dir, file)?;
+        Ok(SnapshotRestore { database, edits: Edits::default(), source: Some(paths.member()) })
     }
 
     /// Whether data can be written to a directory: it is missing, or holds at most what an
@@ -131,6 +167,9 @@ impl SnapshotRestore {
         directories.create(parent(&wal))?;
         write_log(&wal, &snap, member)?;
         directories.created.push(wal);
+        if let Some(source) = &self.source {
+            directories.created.iter().rev().try_for_each(|it| files::copy_owner(source, it))?;
+        }
         sync(&snap)?;
         sync(&directory)?;
         fs::rename(&directory, paths.member()).map_err(Error::io(&directory))?;
@@ -166,7 +205,7 @@ fn write_log(wal: &Path, snap: &Path, member: &NewMember) -> Result<(), Error> {
         index: commit,
         term: FIRST_TERM,
         conf_state: conf_state.clone(),
-        data: v2_members::encode(members).into(),
+        data: v2_members::encode(members, None).into(),
     };
     file.write(snap)?;
     let conf_state = Some(conf_state);
@@ -215,13 +254,4 @@ impl Drop for CreatedDirectories {
             let _ = fs::remove_dir_all(directory);
         }
     }
-}
-
-/// The parent directory; `.` for a bare name.
-fn parent(path: &Path) -> &Path {
-    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
-}
-
-fn sync(directory: &Path) -> Result<(), Error> {
-    File::open(directory).and_then(|directory| directory.sync_all()).map_err(Error::io(directory))
 }

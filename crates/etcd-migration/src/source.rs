@@ -1,16 +1,17 @@
 //! Opens the input of an `etcdutl` command: a database file, or a data directory of either server.
 
 use std::fs;
-use std::io::{BufWriter, Write as _};
-use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use etcd_apply::{Applier, Views};
-use etcd_storage::{Storage, StorageOptions};
+use etcd_storage::{Storage, StorageOptions, Table};
+use tempfile::TempDir;
 
 use crate::database::{Database, Lock, wait_for_lock};
-use crate::{DataPaths, Error};
+use crate::etcd_member::write_database;
+use crate::member_lock::MemberLock;
+use crate::{DataPaths, Error, files, working_copy};
 
 /// An etcd database, or this server's state.
 pub(crate) enum Source {
@@ -22,14 +23,17 @@ pub(crate) enum Source {
 pub(crate) struct State {
     pub(crate) views: Views,
     pub(crate) storage: Storage,
-    // Dropped last, when the files are closed.
-    owner: OwnerGuard,
+    path: PathBuf,
+    // These are dropped last, when the files are closed.
+    _owner: Option<OwnerGuard>,
+    _lock: Option<MemberLock>,
+    _copy: Option<TempDir>,
 }
 
 /// A guard that gives all files in a directory the directory's owner when it is dropped.
 ///
-/// Opening a state creates files in it. Without this guard, a member that runs as another user
-/// could not open its state after root has inspected it.
+/// Writing to a state creates files in it. Without this guard, a member that runs as another user
+/// could not open its state after root has changed it.
 struct OwnerGuard {
     directory: PathBuf,
 }
@@ -46,7 +50,7 @@ impl Source {
         }
         let paths = DataPaths { data_dir: path.to_owned(), wal_dir: None };
         if paths.state().is_dir() {
-            return State::open(&paths, lock_timeout).map(Source::State);
+            return State::open_to_read(&paths, lock_timeout).map(Source::State);
         }
         let database = paths.etcd_snap().join("db");
         if !database.exists() {
@@ -78,48 +82,45 @@ impl State {
                 opened => Ok(Some(opened?)),
             }
         })?;
-        let owner = OwnerGuard { directory: path };
-        let (_, views) = Applier::open(storage.clone()).map_err(Error::state(&owner.directory))?;
-        Ok(State { views, storage, owner })
+        let owner = OwnerGuard { directory: path.clone() };
+        let (_, views) = Applier::open(storage.clone()).map_err(Error::state(&path))?;
+        Ok(State { views, storage, path, _owner: Some(owner), _lock: None, _copy: None })
+    }
+
+    /// Like [`State::open`], but changes no file.
+    fn open_to_read(paths: &DataPaths, lock_timeout: Option<Duration>) -> Result<State, Error> {
+        let (path, lock) = (paths.state(), MemberLock::take(paths, lock_timeout)?);
+        let storage = Storage::open_to_read(&path, StorageOptions::default())?;
+        let mut storage = storage.ok_or_else(|| Error::data(&path, "it holds no data"))?;
+        let mut copy = None;
+        // The applier writes this row if it is missing, as in a state that was never flushed.
+        if storage.get(Table::Auth, b"authRevision")?.is_none() {
+            let directory =
+                copy.insert(TempDir::new().map_err(Error::io(&std::env::temp_dir()))?).path();
+            working_copy::copy(&path, directory)?;
+            storage = Storage::open(directory, StorageOptions::default())?;
+        }
+        let (_, views) = Applier::open(storage.clone()).map_err(Error::state(&path))?;
+        Ok(State { views, storage, path, _owner: None, _lock: Some(lock), _copy: copy })
     }
 
     pub(crate) fn path(&self) -> &Path {
-        &self.owner.directory
+        &self.path
     }
 
-    /// Writes the state to an anonymous temporary file on the same disk.
+    /// Writes the state to an anonymous temporary file, on the same disk if that is writable.
     fn to_database(&self) -> Result<Database, Error> {
         let path = self.path();
-        let file = tempfile::tempfile_in(path).map_err(Error::io(path))?;
-        let mut sink = BufWriter::with_capacity(1 << 20, file);
-        self.views
-            .buckets(|buckets| buckets.write(buckets.measure()?, &mut sink))
-            .map_err(Error::state(path))?;
-        sink.flush().map_err(Error::io(path))?;
-        let file = sink.into_inner().expect("it was flushed");
+        let file = tempfile::tempfile_in(path).or_else(|_| tempfile::tempfile());
+        let file = file.map_err(Error::io(path))?;
+        write_database(&self.views, &file, path)?;
         Database::of(path, file)
     }
 }
 
 impl Drop for OwnerGuard {
     fn drop(&mut self) {
-        if let Ok(directory) = fs::metadata(&self.directory) {
-            // Only root can change the owner, and only root needs to.
-            let _ = chown_all(&self.directory, (directory.uid(), directory.gid()));
-        }
+        // The member reports a file that it cannot open.
+        let _ = files::copy_owner(&self.directory, &self.directory);
     }
-}
-
-fn chown_all(directory: &Path, owner: (u32, u32)) -> std::io::Result<()> {
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        let metadata = entry.metadata()?;
-        if (metadata.uid(), metadata.gid()) != owner {
-            lchown(entry.path(), Some(owner.0), Some(owner.1))?;
-        }
-        if metadata.is_dir() {
-            chown_all(&entry.path(), owner)?;
-        }
-    }
-    Ok(())
 }

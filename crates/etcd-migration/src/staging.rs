@@ -2,24 +2,21 @@
 //!
 //! The state and the log may be on different file systems, so one rename cannot install both. They
 //! are built as `import.tmp`, in `member` and in the log directory. Then both are renamed to
-//! `import`, the state last. This is the commit point: once `member/import` exists, the next start
-//! finishes the import; until then, it repeats the import. etcd's files are untouched before the
-//! commit point, and are only renamed after it.
+//! `import`, the state last. The commit point is the rename of etcd's database that follows: from then
+//! on, the next start finishes the import. Until then it repeats the import, since etcd may have run.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
-use crate::paths::with_suffix;
-use crate::{DataPaths, Error};
+use crate::files::{self, ensure_absent, exists, names, rename, sync, sync_all, with_suffix};
+use crate::paths::BACKUP_SUFFIX;
+use crate::{DataPaths, Error, guard};
 
 /// The directory of data that are being converted.
 const UNFINISHED: &str = "import.tmp";
 /// The name of that directory once the data are complete.
 const COMPLETE: &str = "import";
-/// The suffix that etcd's files and directories get after the import.
-pub(crate) const BACKUP_SUFFIX: &str = ".etcd";
 
 /// Directories for data that are being converted. They are removed when it is dropped before
 /// [`Staging::commit`].
@@ -31,16 +28,11 @@ pub(crate) struct Staging<'p> {
 impl<'p> Staging<'p> {
     /// Makes empty directories, and removes what an interrupted conversion left.
     pub(crate) fn begin(paths: &'p DataPaths) -> Result<Staging<'p>, Error> {
-        for old in etcd_files(paths)? {
-            ensure_absent(&with_suffix(&old, BACKUP_SUFFIX))?;
-        }
-        ensure_absent(&paths.state())?;
-        own_log(&paths.log())?.map_or(Ok(()), |own| ensure_absent(&own))?;
+        ensure_names_are_free(paths)?;
         let staging = Staging { paths };
         staging.remove()?;
         for directory in [staging.state(), staging.log()] {
-            let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(&directory);
-            created.map_err(Error::io(&directory))?;
+            files::create(&directory)?;
         }
         Ok(staging)
     }
@@ -61,24 +53,14 @@ impl<'p> Staging<'p> {
         sync_all(&self.log())?;
         sync_all(&self.state())?;
         rename(&self.log(), &log.join(COMPLETE))?;
-        sync(&log)?;
         sync(&member)?;
         rename(&self.state(), &member.join(COMPLETE))?;
-        sync(&member)?;
         finish(self.paths).map(drop)
     }
 
     fn remove(&self) -> Result<(), Error> {
         let complete_log = self.paths.log().join(COMPLETE);
-        for directory in [self.state(), self.log(), complete_log] {
-            match fs::remove_dir_all(&directory) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                    return Err(Error::io(&directory)(error));
-                }
-                _ => {}
-            }
-        }
-        Ok(())
+        [self.state(), self.log(), complete_log].iter().try_for_each(|it| files::remove(it))
     }
 }
 
@@ -105,7 +87,7 @@ pub(crate) fn lock(member: &Path) -> Result<Option<File>, Error> {
     match directory.try_lock() {
         Ok(()) => Ok(Some(directory)),
         Err(TryLockError::WouldBlock) => {
-            let reason = "another process is importing the data of an etcd in it: let it finish";
+            let reason = "another process is importing the data of an etcd in it, or rolling them back: let it finish";
             Err(Error::data(member, reason))
         }
         // Network file systems do not lock directories.
@@ -113,8 +95,26 @@ pub(crate) fn lock(member: &Path) -> Result<Option<File>, Error> {
     }
 }
 
+/// Fails if a file has a name that the import needs.
+pub(crate) fn ensure_names_are_free(paths: &DataPaths) -> Result<(), Error> {
+    for old in etcd_files(paths)? {
+        ensure_absent(&with_suffix(&old, BACKUP_SUFFIX))?;
+    }
+    ensure_absent(&paths.state())?;
+    paths.log_files()?.iter().try_for_each(|name| ensure_absent(&paths.log().join(name)))
+}
+
+/// Finishes or discards an interrupted import. Returns whether it has finished one.
+pub(crate) fn recover(paths: &DataPaths) -> Result<bool, Error> {
+    let state = paths.member().join(COMPLETE);
+    if exists(&state)? && paths.etcd_database().is_file() && paths.original_database().is_none() {
+        rename(&state, &paths.member().join(UNFINISHED))?;
+    }
+    finish(paths)
+}
+
 /// Finishes an import that has passed its commit point. Returns whether there was one.
-pub(crate) fn finish(paths: &DataPaths) -> Result<bool, Error> {
+fn finish(paths: &DataPaths) -> Result<bool, Error> {
     let (member, log) = (paths.member(), paths.log());
     let state = member.join(COMPLETE);
     if !exists(&state)? {
@@ -122,13 +122,19 @@ pub(crate) fn finish(paths: &DataPaths) -> Result<bool, Error> {
     }
     let complete_log = log.join(COMPLETE);
     let has_complete_log = exists(&complete_log)?;
-    if !has_complete_log && own_log(&log)?.is_none() {
+    if !has_complete_log && paths.log_files()?.is_empty() {
         let reason = "the log that was imported with this state is elsewhere: give the --wal-dir with \
                       which the import began";
         return Err(Error::data(&state, reason));
     }
-    for old in etcd_files(paths)? {
-        rename_to_backup(&old)?;
+    // etcd bootstraps only without a WAL, so the guard comes before the WAL goes.
+    let snap = paths.etcd_snap();
+    if snap.is_dir() {
+        rename_to_backup(&snap)?;
+    }
+    guard::guard_snap(&snap)?;
+    for old in etcd_files(paths)?.iter().filter(|old| **old != snap) {
+        rename_to_backup(old)?;
     }
     if has_complete_log {
         for name in names(&complete_log)? {
@@ -140,7 +146,6 @@ pub(crate) fn finish(paths: &DataPaths) -> Result<bool, Error> {
     sync(&log)?;
     sync(&member)?;
     rename(&state, &paths.state())?;
-    sync(&member)?;
     Ok(true)
 }
 
@@ -149,7 +154,9 @@ pub(crate) fn finish(paths: &DataPaths) -> Result<bool, Error> {
 fn rename_to_backup(old: &Path) -> Result<(), Error> {
     match rename(old, &with_suffix(old, BACKUP_SUFFIX)) {
         Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::ResourceBusy => {
-            for name in names(old)?.into_iter().filter(|name| !name.ends_with(BACKUP_SUFFIX)) {
+            let is_kept = |name: &str| name.contains(BACKUP_SUFFIX);
+            // In this order the database goes before the snapshot files.
+            for name in names(old)?.into_iter().rev().filter(|name| !is_kept(name)) {
                 let path = old.join(name);
                 if path.is_file() {
                     rename(&path, &with_suffix(&path, BACKUP_SUFFIX))?;
@@ -175,55 +182,6 @@ fn etcd_files(paths: &DataPaths) -> Result<Vec<PathBuf>, Error> {
     }
     found.retain(|path| path.exists());
     Ok(found)
-}
-
-/// Returns a file of this server's log, if the directory contains one.
-fn own_log(directory: &Path) -> Result<Option<PathBuf>, Error> {
-    if !exists(directory)? {
-        return Ok(None);
-    }
-    let mut names = names(directory)?.into_iter();
-    let own = names.find(|name| name == "LOCK" || name.ends_with(".segment"));
-    Ok(own.map(|name| directory.join(name)))
-}
-
-fn names(directory: &Path) -> Result<Vec<String>, Error> {
-    let read = || {
-        let names = fs::read_dir(directory)?.map(|entry| Ok(entry?.file_name()));
-        names.collect::<io::Result<Vec<_>>>()
-    };
-    let names = read().map_err(Error::io(directory))?;
-    Ok(names.into_iter().filter_map(|name| name.into_string().ok()).collect())
-}
-
-fn exists(path: &Path) -> Result<bool, Error> {
-    path.try_exists().map_err(Error::io(path))
-}
-
-fn rename(from: &Path, to: &Path) -> Result<(), Error> {
-    ensure_absent(to)?;
-    fs::rename(from, to).map_err(Error::io(from))
-}
-
-fn ensure_absent(path: &Path) -> Result<(), Error> {
-    match exists(path)? {
-        true => Err(Error::data(path, "it is in the way: move it elsewhere and start again")),
-        false => Ok(()),
-    }
-}
-
-/// Syncs a directory recursively.
-fn sync_all(directory: &Path) -> Result<(), Error> {
-    for name in names(directory)? {
-        let path = directory.join(name);
-        if path.is_dir() { sync_all(&path)? } else { sync(&path)? }
-    }
-    sync(directory)
-}
-
-/// Syncs a file, or the entries of a directory.
-fn sync(path: &Path) -> Result<(), Error> {
-    File::open(path).and_then(|file| file.sync_all()).map_err(Error::io(path))
 }
 
 #[cfg(test)]
@@ -279,6 +237,18 @@ mod tests {
                 ("database".into(), "log".into())
             );
         }
+    }
+
+    #[test]
+    fn an_import_is_discarded_while_etcd_can_still_run() {
+        let temp_dir = tempfile::tempdir().expect("a temporary directory");
+        let paths = etcd(temp_dir.path(), None);
+        let (staging, obstacle) = (build(&paths), with_suffix(&paths.etcd_snap(), BACKUP_SUFFIX));
+        fs::create_dir(&obstacle).expect("a directory");
+        staging.commit().expect_err("something is in the way");
+        fs::remove_dir(obstacle).expect("it is empty");
+        assert!(!recover(&paths).expect("readable"));
+        build(&paths).commit().expect("the import is repeated");
     }
 
     #[test]

@@ -12,7 +12,7 @@ use etcd_storage::{Batch, Storage, StorageOptions, Table};
 
 use crate::Error;
 use crate::cluster::Cluster;
-use crate::database::Database;
+use crate::database::{CLUSTER_VERSION, Database};
 
 const BATCH_BYTES: usize = 4 << 20;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
@@ -31,8 +31,6 @@ const COPIED: [Table; 8] = [
 ];
 /// The keys of `meta` that are copied. The rest is raft metadata, which is stored elsewhere here.
 const COMPACTIONS: [&[u8]; 2] = [b"scheduledCompactRev", b"finishedCompactRev"];
-/// The key of the cluster version in the table `cluster`.
-pub(crate) const CLUSTER_VERSION: &[u8] = b"clusterVersion";
 
 /// Makes a state in an empty directory: the database's tables, with the members and the version
 /// that the cluster had at the applied position.

@@ -39,10 +39,17 @@ pub(crate) struct End {
 }
 
 impl Segment {
-    /// Opens and locks a file.
-    pub(crate) fn open(file: NumberedFile) -> Result<Segment, Error> {
+    /// Opens a file without a lock.
+    pub(crate) fn inspect(file: NumberedFile) -> Result<Segment, Error> {
         let NumberedFile { first: sequence, path, .. } = file;
         let file = File::open(&path).map_err(Error::io(&path))?;
+        let size = file.metadata().map_err(Error::io(&path))?.len();
+        Ok(Segment { sequence, path, file, size })
+    }
+
+    /// Opens and locks a file.
+    pub(crate) fn open(file: NumberedFile) -> Result<Segment, Error> {
+        let Segment { sequence, path, file, .. } = Segment::inspect(file)?;
         // Etcd holds an exclusive lock of this kind as long as it may write.
         match fcntl_lock(&file, FlockOperation::NonBlockingLockShared) {
             Err(Errno::AGAIN | Errno::ACCESS) => return Err(Error::InUse { file: path }),

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use etcd_proto::raftpb::HardState;
 use etcd_proto::walpb::{Metadata, Snapshot};
 
-use crate::file_name::{self, SEGMENT_SUFFIX};
+use crate::file_name::{self, NumberedFile, SEGMENT_SUFFIX};
 use crate::record_index::RecordIndex;
 use crate::segment::{End, Segment};
 use crate::{Error, Log};
@@ -60,13 +60,28 @@ impl Wal {
     /// # Errors
     /// `NoLog`; `InUse` if a running member has locked the log; `Damaged`; `Io`.
     pub fn open(directory: &Path) -> Result<Wal, Error> {
+        Wal::read(directory, Segment::open)
+    }
+
+    /// Like [`Wal::open`], without locks. A write of a running member may look like damage.
+    ///
+    /// # Errors
+    /// `NoLog`, `Damaged` or `Io`.
+    pub fn inspect(directory: &Path) -> Result<Wal, Error> {
+        Wal::read(directory, Segment::inspect)
+    }
+
+    fn read(
+        directory: &Path,
+        open: fn(NumberedFile) -> Result<Segment, Error>,
+    ) -> Result<Wal, Error> {
         let files = match file_name::list(directory, SEGMENT_SUFFIX) {
             Err(Error::Io { source, .. }) if source.kind() == std::io::ErrorKind::NotFound => {
                 vec![]
             }
             files => files?,
         };
-        let segments = files.into_iter().map(Segment::open).collect::<Result<Vec<_>, _>>()?;
+        let segments = files.into_iter().map(open).collect::<Result<Vec<_>, _>>()?;
         let mut record_index = RecordIndex::default();
         let mut end = End::default();
         for (number, segment) in segments.iter().enumerate() {

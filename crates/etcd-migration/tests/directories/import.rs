@@ -195,3 +195,11 @@ fn leftovers_of_an_interrupted_import_are_discarded() {
     import(&paths);
     assert_eq!(keys(&open(&paths).0), ["a=logged@2"]);
 }
+
+#[test]
+fn data_of_a_newer_etcd_are_refused_by_name() {
+    let mut etcd = EtcdBuilder::bootstrapped();
+    etcd.set("meta", b"storageVersion", b"3.8.0");
+    let error = find(&etcd.write(1)).expect_err("too new").to_string();
+    assert!(error.contains("etcd 3.8"), "{error}");
+}

@@ -70,13 +70,17 @@ impl DataLoader<'_> {
                 .await?;
         }
         let DataDirectory { log, storage, .. } = data;
-        let is_forced = self.force_new_cluster;
+        let (is_forced, paths) = (self.force_new_cluster, self.location.paths.clone());
         let open = move || {
             let members = etcd_raft::Applied::load(&storage)?.membership.members;
             storage.set_only_copy(is_forced || members.len() == 1);
             let opened = Applier::open(storage.clone())?;
             // Everything was read without an error, and nothing was changed yet.
             storage.begin_to_write()?;
+            // A full disk must not keep the member from starting.
+            if let Err(error) = etcd_migration::guard_against_etcd(&paths) {
+                tracing::warn!(%error, "failed to guard the data directory; never start etcd on it");
+            }
             if is_restored(&opened.1) {
                 log.write(etcd_raft::mark_restored(&log, opened.1.mvcc.revision().unsigned_abs()))?;
             }

@@ -1,0 +1,45 @@
+//! Keeps a member of this server from running, without a change of its files.
+
+use std::fs::{File, TryLockError};
+use std::time::Duration;
+
+use rustix::fs::{FlockOperation, fcntl_lock};
+use rustix::io::Errno;
+
+use crate::database::wait_for_lock;
+use crate::{DataPaths, Error, files};
+
+/// The name of the lock files of the log and of the state.
+pub(crate) const LOCK: &str = "LOCK";
+
+/// The locks of a member's log and state. The process loses that of the state if it opens and closes
+/// the lock file elsewhere.
+pub(crate) struct MemberLock {
+    _files: Vec<File>,
+}
+
+impl MemberLock {
+    /// Waits up to `timeout` for the member to stop, or forever with `None`.
+    pub(crate) fn take(paths: &DataPaths, timeout: Option<Duration>) -> Result<MemberLock, Error> {
+        if !files::exists(&paths.state())? {
+            return Err(Error::data(&paths.state(), "it holds no data of this server"));
+        }
+        wait_for_lock(&paths.state(), timeout, || MemberLock::try_take(paths))
+    }
+
+    fn try_take(paths: &DataPaths) -> Result<Option<MemberLock>, Error> {
+        let mut held = Vec::from_iter(File::open(paths.log().join(LOCK)));
+        if held.iter().any(|log| matches!(log.try_lock(), Err(TryLockError::WouldBlock))) {
+            return Ok(None);
+        }
+        // This finds a member whose log is in a `--wal-dir` that was not given.
+        for generation in files::names(&paths.state())? {
+            let Ok(file) = File::open(paths.state().join(generation).join(LOCK)) else { continue };
+            match fcntl_lock(&file, FlockOperation::NonBlockingLockShared) {
+                Err(Errno::AGAIN | Errno::ACCESS) => return Ok(None),
+                _ => held.push(file),
+            }
+        }
+        Ok(Some(MemberLock { _files: held }))
+    }
+}
