@@ -4,14 +4,17 @@ use std::mem;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use etcd_migration::{Bootstrap, EtcdVersion};
 use etcd_proto::leasepb::Lease;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
+use crate::auth::AuthChange;
 use crate::cluster::ClusterPlan;
 use crate::download::download;
+use crate::fence::Fence;
 use crate::leases::leases;
 use crate::local_copy::{LocalCopy, verify_checkpoint};
-use crate::output_dir::OutputDir;
+use crate::output_dir::{OutputDir, check_wal_dir};
 use crate::progress::Progress;
 use crate::signals::Signals;
 use crate::source::Source;
@@ -24,7 +27,9 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The polling interval while the cut-over is pending.
 const CUT_OVER_INTERVAL: Duration = Duration::from_millis(50);
-/// After this time without a change, the writers of the source are assumed to have stopped.
+/// The longest time for which the copy may lag behind a fenced source.
+const FENCE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Without a fence: after this time without a change, the writers are assumed to have stopped.
 const QUIET_TIME: Duration = Duration::from_millis(200);
 
 /// The options of [`follow`].
@@ -42,6 +47,19 @@ pub struct Options {
     pub verify: bool,
     /// Keeps a copy though users or roles were changed since its snapshot.
     pub ignore_auth_changes: bool,
+}
+
+/// The further options of [`follow_with`].
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct CutOverOptions {
+    /// Makes the source refuse writes from the cut-over on. All processes that follow it with a fence
+    /// for the same new cluster cut over together.
+    pub fence: bool,
+    /// The directory for the log of the only local member. It must be empty or missing.
+    pub wal_dir: Option<PathBuf>,
+    /// Makes the data directories for this etcd instead of this server.
+    pub etcd_version: Option<EtcdVersion>,
 }
 
 /// The result of a cut-over.
@@ -62,7 +80,19 @@ pub struct CutOver {
 /// An option is invalid, the source is unreachable at the start or rejects a request, or an I/O
 /// error occurs. If the source becomes unreachable later, this function waits for it.
 pub fn follow(options: &Options) -> Result<CutOver, Error> {
+    follow_with(options, &CutOverOptions::default())
+}
+
+/// Like [`follow`], with further options.
+///
+/// # Errors
+/// As [`follow`]. A fence is lifted, unless a data directory was made.
+pub fn follow_with(options: &Options, cut_over: &CutOverOptions) -> Result<CutOver, Error> {
     let plan = options.cluster.plan(&options.data_dir)?;
+    if cut_over.wal_dir.is_some() && plan.local_members.len() > 1 {
+        return Err(Error::Options("a --wal-dir is for one member: give --name".to_owned()));
+    }
+    cut_over.wal_dir.as_deref().map_or(Ok(()), check_wal_dir)?;
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime =
@@ -72,10 +102,13 @@ pub fn follow(options: &Options) -> Result<CutOver, Error> {
         // Check that the source is reachable before the directory is created.
         source.revision().await?;
         let output_dir = OutputDir::lock(&options.data_dir)?;
+        plan.local_members.iter().try_for_each(|member| Bootstrap::reserve(&member.data_dir))?;
         let signals = Signals::listen().map_err(Error::io(&options.data_dir))?;
         let progress = Progress::new();
         let follower = Follower {
             options,
+            cut_over,
+            fence: cut_over.fence.then(|| Fence::new(&source, plan.cluster)),
             plan,
             source: &source,
             output_dir: &output_dir,
@@ -84,8 +117,11 @@ pub fn follow(options: &Options) -> Result<CutOver, Error> {
         };
         let aborted = async {
             signals.reached(1).await;
-            progress
-                .print("cutting over once nothing writes to the source; a second signal aborts");
+            let when = match cut_over.fence {
+                true => "the copy has caught up",
+                false => "nothing writes to the source, which only --fence can ensure",
+            };
+            progress.print(&format!("cutting over once {when}; a second signal aborts"));
             signals.reached(2).await;
         };
         let outcome = tokio::select! {
@@ -94,6 +130,7 @@ pub fn follow(options: &Options) -> Result<CutOver, Error> {
             () = aborted => Err(Error::Aborted),
         };
         if outcome.is_err() {
+            follower.lift_fence().await;
             // The next copy removes what is left, too.
             let _ = output_dir.clear();
         }
@@ -106,6 +143,8 @@ pub fn follow(options: &Options) -> Result<CutOver, Error> {
 
 struct Follower<'f> {
     options: &'f Options,
+    cut_over: &'f CutOverOptions,
+    fence: Option<Fence<'f>>,
     plan: ClusterPlan,
     source: &'f Source,
     output_dir: &'f OutputDir,
@@ -121,6 +160,8 @@ impl Follower<'_> {
                 Err(error) => Err(error),
             };
             match outcome {
+                // The clients must not wait for another copy.
+                outcome if self.raised_fence().is_some() => return outcome,
                 Err(Error::Outdated(reason)) => {
                     self.progress.print(&format!("{reason}: restarting the copy"));
                 }
@@ -128,6 +169,34 @@ impl Follower<'_> {
                 outcome => return outcome,
             }
             sleep(RESTART_DELAY).await;
+        }
+    }
+
+    fn raised_fence(&self) -> Option<&Fence<'_>> {
+        self.fence.as_ref().filter(|fence| fence.is_raised())
+    }
+
+    async fn lift_fence(&self) {
+        let Some(fence) = self.raised_fence() else { return };
+        let advice = "run this command again, or give the move up with `etcdctl alarm disarm`";
+        self.progress.print(&match (fence.lift().await, fence.has_begun().await) {
+            (Ok(()), Ok(false)) => "the fence is lifted: the source takes writes again".to_owned(),
+            (Ok(()), Ok(true)) => format!("another host keeps the source fenced: {advice}"),
+            (Err(error), _) | (_, Err(error)) => {
+                format!("the source may still be fenced ({error}): {advice}")
+            }
+        });
+    }
+
+    /// Completes when another host has fenced the source. The caller drops it at each event, so a busy
+    /// source is not asked.
+    async fn fenced_by_another_host(&self) {
+        let Some(fence) = &self.fence else { return std::future::pending().await };
+        loop {
+            sleep(CUT_OVER_INTERVAL).await;
+            if matches!(fence.has_begun().await, Ok(true)) {
+                return;
+            }
         }
     }
 
@@ -164,12 +233,15 @@ impl Follower<'_> {
                 }
                 () = sleep_until(next_poll) => {}
                 () = self.signals.reached(1), if !is_signalled => is_signalled = true,
+                () = self.fenced_by_another_host(), if !is_signalled => is_signalled = true,
             }
             let is_due = is_signalled || (self.options.cut_over && catch_up.has_caught_up);
             match self.compare(&mut copy, &mut watch, &mut catch_up, is_due).await {
                 Ok(Some(leases)) => return self.cut_over(copy, &leases).await,
                 Ok(None) => {}
-                Err(Error::Unreachable(reason)) => self.report_unreachable(&reason),
+                Err(Error::Unreachable(reason)) if self.raised_fence().is_none() => {
+                    self.report_unreachable(&reason)
+                }
                 Err(error) => return Err(error),
             }
             let interval = if is_due { CUT_OVER_INTERVAL } else { POLL_INTERVAL };
@@ -187,7 +259,7 @@ impl Follower<'_> {
         is_due: bool,
     ) -> Result<Option<Vec<Lease>>, Error> {
         let revision = self.poll_source(copy).await?;
-        self.progress.show(catch_up.describe(copy, revision, is_due));
+        self.progress.show(catch_up.describe(copy, revision, is_due && self.fence.is_none()));
         // The source may have advanced during the poll, so the copy only has to reach the revision
         // of the previous poll.
         let expected_revision = revision.min(mem::replace(&mut catch_up.source_revision, revision));
@@ -199,6 +271,14 @@ impl Follower<'_> {
                 self.progress.print(&format!("caught up at revision {}", copy.revision()));
             }
         }
+        if let Some(fence) = &self.fence {
+            let is_ready = is_due && copy.revision() >= expected_revision;
+            return if is_ready {
+                self.drain(fence, copy, watch).await.map(Some)
+            } else {
+                Ok(None)
+            };
+        }
         if !is_due || copy.revision() < revision || copy.last_change.elapsed() < QUIET_TIME {
             return Ok(None);
         }
@@ -208,6 +288,34 @@ impl Follower<'_> {
         Ok(is_last.then_some(leases))
     }
 
+    /// Fences the source, copies its last changes, and returns its leases.
+    async fn drain(
+        &self,
+        fence: &Fence<'_>,
+        copy: &mut LocalCopy,
+        watch: &mut Watch<'_>,
+    ) -> Result<Vec<Lease>, Error> {
+        // This leaves little to sync while the clients wait.
+        copy.flush()?;
+        fence.raise().await?;
+        let (last, deadline) = (self.source.revision().await?, Instant::now() + FENCE_TIMEOUT);
+        self.progress.print(&format!("the source is fenced at revision {last}"));
+        while copy.revision() < last {
+            let late = |_| Error::Unreachable("its last changes have not arrived".to_owned());
+            copy.add(
+                &timeout_at(deadline, watch.next(copy.watch_revision())).await.map_err(late)??,
+            )?;
+        }
+        let leases = leases(self.source).await?;
+        if self.poll_source(copy).await? != last {
+            return Err(Error::Outdated(
+                "the source has taken a write in spite of the fence".to_owned(),
+            ));
+        }
+        fence.ensure_active().await?;
+        Ok(leases)
+    }
+
     /// Polls the source's revision, auth revision and compact revision. Returns the first.
     async fn poll_source(&self, copy: &mut LocalCopy) -> Result<i64, Error> {
         let revision = self.source.revision().await?;
@@ -215,11 +323,15 @@ impl Follower<'_> {
             let reason = "the source has lost changes that it had already sent";
             return Err(Error::Outdated(reason.to_owned()));
         }
-        let auth_revision = self.source.auth_revision().await?;
-        let has_other_users = auth_revision.is_some_and(|revision| revision != copy.auth_revision);
-        if has_other_users && !self.options.ignore_auth_changes {
-            let reason = "users or roles of the source were changed since the snapshot";
-            return Err(Error::Outdated(reason.to_owned()));
+        let change = match copy.auth.compare(self.source).await? {
+            Some(AuthChange::Switched) => Some("authentication was enabled or disabled"),
+            Some(AuthChange::UsersOrRoles) if !self.options.ignore_auth_changes => {
+                Some("users or roles of the source were changed")
+            }
+            _ => None,
+        };
+        if let Some(change) = change {
+            return Err(Error::Outdated(format!("{change} since the snapshot")));
         }
         copy.compact(self.source.compact_revision(copy.compact_revision(), revision).await?)?;
         Ok(revision)
@@ -270,13 +382,14 @@ impl Follower<'_> {
 
     fn create_data_dirs(&self, copy: LocalCopy, leases: &[Lease]) -> Result<Vec<PathBuf>, Error> {
         let ClusterPlan { cluster, members, local_members } = &self.plan;
-        let created = copy.into_bootstrap().finish(*cluster, members, leases, local_members);
-        if created.is_err() {
-            // A partial cluster is useless. The cleanup is best effort: the original error is
-            // reported.
-            for local_member in local_members {
-                let _ = std::fs::remove_dir_all(local_member.data_dir.join("member"));
-            }
+        let CutOverOptions { wal_dir, etcd_version, .. } = self.cut_over.clone();
+        let bootstrap = copy.into_bootstrap().with_wal_dir(wal_dir).for_etcd(etcd_version);
+        let created = bootstrap.finish(*cluster, members, leases, local_members);
+        // A supervisor may start a member as soon as its directory is there.
+        if let Some(fence) = &self.fence
+            && local_members.iter().any(|it| it.data_dir.join("member").is_dir())
+        {
+            fence.keep();
         }
         created?;
         Ok(local_members.iter().map(|local_member| local_member.data_dir.clone()).collect())

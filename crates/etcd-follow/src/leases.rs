@@ -1,4 +1,4 @@
-//! Fetches the leases of the source with their remaining TTLs.
+//! Fetches the leases of the source.
 
 use std::time::Duration;
 
@@ -44,9 +44,9 @@ async fn time_to_live(source: &Source, id: i64) -> Result<LeaseTimeToLiveRespons
 
 /// Returns `None` if the lease was revoked. An expired lease and its keys exist until then.
 fn lease(response: &LeaseTimeToLiveResponse) -> Option<Lease> {
-    let LeaseTimeToLiveResponse { id, ttl, granted_ttl, .. } = *response;
-    // A stored remaining TTL of 0 would mean the full TTL.
-    (granted_ttl > 0).then(|| Lease { id, ttl: granted_ttl, remaining_ttl: ttl.max(1) })
+    let LeaseTimeToLiveResponse { id, granted_ttl, .. } = *response;
+    // It starts with its full TTL, as after an election. So no renewal is missed, and all hosts store the same.
+    (granted_ttl > 0).then_some(Lease { id, ttl: granted_ttl, remaining_ttl: 0 })
 }
 
 #[cfg(test)]
@@ -55,14 +55,14 @@ mod tests {
 
     #[test]
     fn a_lease_lives_until_it_is_revoked() {
-        let remaining = |ttl, granted_ttl| {
+        let stored = |ttl, granted_ttl| {
             let response =
                 LeaseTimeToLiveResponse { id: 7, ttl, granted_ttl, ..Default::default() };
-            lease(&response).map(|lease| lease.remaining_ttl)
+            lease(&response).map(|lease| (lease.ttl, lease.remaining_ttl))
         };
-        assert_eq!(remaining(42, 60), Some(42));
-        assert_eq!(remaining(0, 60), Some(1));
-        assert_eq!(remaining(-3, 60), Some(1), "its time was over three seconds ago");
-        assert_eq!(remaining(-1, 0), None);
+        assert_eq!(stored(42, 60), Some((60, 0)));
+        assert_eq!(stored(0, 60), Some((60, 0)));
+        assert_eq!(stored(-3, 60), Some((60, 0)), "its time was over three seconds ago");
+        assert_eq!(stored(-1, 0), None);
     }
 }

@@ -4,7 +4,7 @@
 //! keys, and stores each event as the same row that the source has. At the cut-over it creates the
 //! data directories of a new cluster, whose revisions continue those of the source.
 //!
-//! Never in this crate: a listener, a change of the source.
+//! Never in this crate: a listener, a change of the source's keys.
 //!
 #![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
@@ -14,6 +14,8 @@ mod signals;
 mod cluster;
 mod output_dir;
 mod source;
+mod auth;
+mod fence;
 mod watch;
 mod download;
 mod event_converter;
@@ -23,5 +25,5 @@ mod follower;
 
 pub use cluster::NewCluster;
 pub use error::Error;
-pub use follower::{CutOver, Options, follow};
+pub use follower::{CutOver, CutOverOptions, Options, follow, follow_with};
 pub use source::{Credentials, SourceOptions};

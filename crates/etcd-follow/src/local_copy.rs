@@ -6,17 +6,14 @@ use std::time::Instant;
 use etcd_migration::Bootstrap;
 use etcd_mvcc::{Mvcc, Replica};
 use etcd_proto::etcdserverpb::{HashKvResponse, WatchResponse};
-use etcd_storage::{Batch, Storage, StorageOptions, Table};
+use etcd_storage::{Batch, Storage, StorageOptions};
 
 use crate::Error;
+use crate::auth::AuthState;
 use crate::event_converter::EventConverter;
 
-/// The key of the auth revision in the table `auth`.
-const AUTH_REVISION: &[u8] = b"authRevision";
 /// The directory name of the first generation of a storage.
 const FIRST_GENERATION: &str = "00000001";
-/// The auth revision of a state whose users and roles were never changed.
-const FIRST_AUTH_REVISION: u64 = 1;
 
 /// A state in this server's format: the snapshot, and the changes received since.
 #[derive(Debug)]
@@ -27,8 +24,7 @@ pub(crate) struct LocalCopy {
     pub(crate) changes: u64,
     /// The time of the last added change, or of the creation of the copy.
     pub(crate) last_change: Instant,
-    /// The auth revision of the snapshot. A watch does not report changes of users and roles.
-    pub(crate) auth_revision: u64,
+    pub(crate) auth: AuthState,
 }
 
 impl LocalCopy {
@@ -36,12 +32,9 @@ impl LocalCopy {
     pub(crate) fn create(directory: &Path, snapshot: &Path) -> Result<LocalCopy, Error> {
         let bootstrap = Bootstrap::begin(directory, snapshot)?;
         let converter = EventConverter::new(Replica::load(bootstrap.storage())?);
-        let auth_revision = bootstrap.storage().get(Table::Auth, AUTH_REVISION)?;
-        let auth_revision =
-            auth_revision.and_then(|bytes| Some(u64::from_be_bytes(bytes[..].try_into().ok()?)));
-        let auth_revision = auth_revision.unwrap_or(FIRST_AUTH_REVISION);
+        let auth = AuthState::load(bootstrap.storage())?;
         let last_change = Instant::now();
-        Ok(LocalCopy { bootstrap, converter, changes: 0, last_change, auth_revision })
+        Ok(LocalCopy { bootstrap, converter, changes: 0, last_change, auth })
     }
 
     /// The last revision whose changes have all arrived.
@@ -74,6 +67,10 @@ impl LocalCopy {
         let mut batch = Batch::new();
         self.converter.compact(&mut batch, revision);
         self.commit(batch)
+    }
+
+    pub(crate) fn flush(&self) -> Result<(), Error> {
+        Ok(self.bootstrap.storage().flush()?)
     }
 
     fn commit(&self, batch: Batch) -> Result<(), Error> {

@@ -37,7 +37,7 @@ impl OutputDir {
         }
         for entry in fs::read_dir(path).map_err(Error::io(path))? {
             let name = entry.map_err(Error::io(path))?.file_name();
-            if name != UNFINISHED && name != CHECKPOINT {
+            if name != UNFINISHED && name != CHECKPOINT && !is_reserved(&path.join(&name)) {
                 let found = path.join(name);
                 let reason = "it is in the way: give an empty --data-dir";
                 return Err(Error::Options(format!("{}: {reason}", found.display())));
@@ -77,6 +77,24 @@ impl OutputDir {
             }
         }
         Ok(())
+    }
+}
+
+/// Whether an entry belongs to a data directory that was reserved and never completed, or is one.
+fn is_reserved(path: &Path) -> bool {
+    let is_own = path.ends_with("member") || path.ends_with("member.tmp");
+    if is_own { path.with_file_name("member") } else { path.join("member") }.is_file()
+}
+
+/// Creates no directory, and fails unless the log can go there.
+pub(crate) fn check_wal_dir(path: &Path) -> Result<(), Error> {
+    let entries = match fs::read_dir(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        entries => entries.map_err(Error::io(path))?,
+    };
+    match entries.flatten().all(|entry| entry.file_name() == "lost+found") {
+        true => Ok(()),
+        false => Err(Error::Options(format!("{}: give an empty --wal-dir", path.display()))),
     }
 }
 

@@ -8,9 +8,7 @@ use std::time::Duration;
 use etcd_proto::etcdserverpb::auth_client::AuthClient;
 use etcd_proto::etcdserverpb::kv_client::KvClient;
 use etcd_proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use etcd_proto::etcdserverpb::{
-    AuthStatusRequest, AuthenticateRequest, HashKvRequest, HashKvResponse, RangeRequest,
-};
+use etcd_proto::etcdserverpb::{AuthenticateRequest, HashKvRequest, HashKvResponse, RangeRequest};
 use etcd_transport::{ClientTls, DialOptions, Dialer, ServerVerification, Tls};
 use tokio::time::timeout;
 use tonic::metadata::{Ascii, MetadataValue};
@@ -20,7 +18,7 @@ use tonic::{Code, Request, Status};
 use crate::Error;
 
 /// The timeout of small requests.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout of `HashKV`, which reads all keys.
 const HASH_TIMEOUT: Duration = Duration::from_secs(120);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -172,7 +170,9 @@ impl Source {
             let endpoint = self.endpoints[connection.index].clone();
             let reason = Dialer::reason(&status);
             self.fail_over(&connection);
-            if !is_retryable(&status) {
+            // Authentication may have been enabled between the two requests.
+            let lacks_token = self.credentials.is_some() && reason.contains("user name is empty");
+            if !is_retryable(&status) && !lacks_token {
                 return Err(Error::Rejected { endpoint, reason });
             }
             reasons.push(format!("{endpoint}: {reason}"));
@@ -281,19 +281,6 @@ impl Source {
             match client.hash_kv(connection.request(HashKvRequest { revision })).await {
                 Ok(response) => Ok(Some(response.into_inner())),
                 Err(status) if is_compacted(&status) => Ok(None),
-                Err(status) => Err(status),
-            }
-        })
-        .await
-    }
-
-    /// The auth revision, which grows with every change of users and roles. `None` before etcd 3.5.
-    pub(crate) async fn auth_revision(&self) -> Result<Option<u64>, Error> {
-        self.call(REQUEST_TIMEOUT, async |connection| {
-            let mut client = AuthClient::new(connection.channel.clone());
-            match client.auth_status(connection.request(AuthStatusRequest {})).await {
-                Ok(response) => Ok(Some(response.into_inner().auth_revision)),
-                Err(status) if status.code() == Code::Unimplemented => Ok(None),
                 Err(status) => Err(status),
             }
         })

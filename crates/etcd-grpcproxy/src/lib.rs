@@ -13,6 +13,7 @@ mod caller;
 mod metrics;
 mod connector;
 mod pool;
+mod fence;
 mod upstream;
 mod key_range;
 mod namespace;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use etcd_transport::SharedConnection;
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
 use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
@@ -27,12 +27,19 @@ pub(crate) struct Pool {
     connected: Connected,
     tasks: Mutex<BTreeMap<String, AbortOnDropHandle<()>>>,
     turn: AtomicUsize,
+    redial: Arc<Notify>,
 }
 
 impl Pool {
     pub(crate) fn new(connector: Arc<Connector>) -> Pool {
         let connected = watch::Sender::new(BTreeMap::new());
-        Pool { connector, connected, tasks: Mutex::default(), turn: AtomicUsize::new(0) }
+        Pool {
+            connector,
+            connected,
+            tasks: Mutex::default(),
+            turn: AtomicUsize::new(0),
+            redial: Arc::default(),
+        }
     }
 
     /// Replaces the endpoints. Calls in progress go on.
@@ -42,11 +49,20 @@ impl Pool {
         self.connected.send_modify(|connected| connected.retain(|url, _| urls.contains(url)));
         for url in urls {
             tasks.entry(url.clone()).or_insert_with(|| {
-                let task =
-                    keep_connected(self.connector.clone(), url.clone(), self.connected.clone());
+                let task = keep_connected(
+                    self.connector.clone(),
+                    url.clone(),
+                    self.connected.clone(),
+                    self.redial.clone(),
+                );
                 AbortOnDropHandle::new(tokio::spawn(task))
             });
         }
+    }
+
+    /// Ends the pauses between attempts to connect.
+    pub(crate) fn redial(&self) {
+        self.redial.notify_waiters();
     }
 
     /// The URL of a reachable member. It stays the same while no member comes or goes.
@@ -68,7 +84,12 @@ impl Pool {
     }
 }
 
-async fn keep_connected(connector: Arc<Connector>, url: String, connected: Connected) {
+async fn keep_connected(
+    connector: Arc<Connector>,
+    url: String,
+    connected: Connected,
+    redial: Arc<Notify>,
+) {
     let mut backoff = MIN_BACKOFF;
     let mut logged = None;
     loop {
@@ -87,6 +108,9 @@ async fn keep_connected(connector: Arc<Connector>, url: String, connected: Conne
                 backoff = (backoff * 2).min(MAX_BACKOFF);
             }
         }
-        sleep(backoff).await;
+        tokio::select! {
+            () = sleep(backoff) => {}
+            () = redial.notified() => {}
+        }
     }
 }

@@ -16,11 +16,16 @@ use tonic::{Code, Status, Streaming};
 use crate::caller::Caller;
 use crate::codec::{BytesCodec, Messages};
 use crate::connector::Connector;
+use crate::fence::Fence;
 use crate::pool::Pool;
 
 /// What limits of zero or less mean: the defaults of etcd's client.
 const FALLBACK_SEND_BYTES: usize = 2 << 20;
 const MAX_MESSAGE_BYTES: usize = i32::MAX as usize;
+
+/// The services whose calls have no effect if a fence refuses them.
+const FENCED_SERVICES: [&str; 2] = ["/etcdserverpb.KV/", "/etcdserverpb.Lease/"];
+const ALARM: &str = "/etcdserverpb.Maintenance/Alarm";
 
 /// The cluster behind the proxy.
 pub(crate) struct Upstream {
@@ -36,6 +41,7 @@ pub(crate) struct Upstream {
     streaming_pool: Pool,
     pub(crate) max_send_bytes: usize,
     max_recv_bytes: usize,
+    fence: Fence,
 }
 
 impl Upstream {
@@ -51,26 +57,47 @@ impl Upstream {
             renewal_pool: Pool::new(connector.clone()),
             streaming_pool: Pool::new(connector.clone()),
             connector,
+            fence: Fence::default(),
             max_send_bytes: limit(flags.max_send_bytes, FALLBACK_SEND_BYTES),
             max_recv_bytes: limit(flags.max_recv_bytes, MAX_MESSAGE_BYTES),
         }
     }
 
     pub(crate) fn set_urls(&self, urls: &[String]) {
-        for pool in [&self.pool, &self.watch_pool, &self.renewal_pool, &self.streaming_pool] {
+        for pool in self.pools() {
             pool.set_urls(urls);
         }
     }
 
-    /// Makes a unary call. It is never repeated, since it may have taken effect.
+    /// Makes a unary call. It is never repeated if it may have taken effect.
     pub(crate) async fn call(
         &self,
         caller: &Caller,
         path: &str,
         message: &[u8],
     ) -> Result<Bytes, Status> {
-        let request = self.request(caller, path, message)?;
-        self.unary(&self.pool.connections().await?[0], request).await
+        let send = || async {
+            let request = self.request(caller, path, message)?;
+            self.unary(&self.pool.connections().await?[0], request).await
+        };
+        match FENCED_SERVICES.iter().any(|service| path.starts_with(service)) {
+            true => self.fence.pass(send, || self.alarms(caller)).await,
+            false => send().await,
+        }
+    }
+
+    /// Lists the alarms, or none if the caller may not; `None` while no member is available.
+    async fn alarms(&self, caller: &Caller) -> Option<Bytes> {
+        self.pools().into_iter().for_each(Pool::redial);
+        self.pool.first_url()?;
+        match self.read(caller, ALARM, &[]).await {
+            Err(status) if is_unavailable(&status) || status.code() == Code::Unknown => None,
+            listed => Some(listed.unwrap_or_default()),
+        }
+    }
+
+    fn pools(&self) -> [&Pool; 4] {
+        [&self.pool, &self.watch_pool, &self.renewal_pool, &self.streaming_pool]
     }
 
     /// Makes a unary call that changes nothing. While members are unavailable, it tries the next.

@@ -1,0 +1,81 @@
+//! Keeps the source from taking writes, with a CORRUPT alarm. NOSPACE would let deletions, expiries
+//! and compactions through.
+//!
+//! Each process raises an alarm of its own, and lifts it only if it has made no data directory. So
+//! the source stays unchanged from the first directory on, and all hosts get the same data.
+
+use std::cell::Cell;
+use std::hash::{BuildHasher as _, RandomState};
+
+use etcd_membership::ClusterId;
+use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
+use etcd_proto::etcdserverpb::maintenance_client::MaintenanceClient;
+use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType};
+
+use crate::Error;
+use crate::source::{REQUEST_TIMEOUT, Source};
+
+/// The member id of an alarm has these three bytes, by which the gRPC proxy knows a fence. Two bytes
+/// of the new cluster's id and three random ones follow.
+const MARK: u64 = 0xfe_9ced;
+const RANDOM_BITS: u32 = 24;
+
+/// This process's alarm at the source.
+pub(crate) struct Fence<'s> {
+    source: &'s Source,
+    id: u64,
+    /// Set while the alarm may be active and must be lifted after a failure.
+    is_raised: Cell<bool>,
+}
+
+impl<'s> Fence<'s> {
+    pub(crate) fn new(source: &'s Source, cluster: ClusterId) -> Fence<'s> {
+        let random = RandomState::new().hash_one(()) >> (u64::BITS - RANDOM_BITS);
+        let id = (MARK << 16 | cluster.0 >> 48) << RANDOM_BITS | random;
+        Fence { source, id, is_raised: Cell::new(false) }
+    }
+
+    pub(crate) async fn raise(&self) -> Result<(), Error> {
+        // A request that fails or is dropped may still take effect.
+        self.is_raised.set(true);
+        self.alarm(AlarmAction::Activate).await.map(drop)
+    }
+
+    pub(crate) fn is_raised(&self) -> bool {
+        self.is_raised.get()
+    }
+
+    /// Whether any host of the same new cluster has raised an alarm.
+    pub(crate) async fn has_begun(&self) -> Result<bool, Error> {
+        let ids = self.alarm(AlarmAction::Get).await?;
+        Ok(ids.iter().any(|id| id >> RANDOM_BITS == self.id >> RANDOM_BITS))
+    }
+
+    /// Fails if an operator has disarmed the alarm.
+    pub(crate) async fn ensure_active(&self) -> Result<(), Error> {
+        match self.alarm(AlarmAction::Get).await?.contains(&self.id) {
+            true => Ok(()),
+            false => Err(Error::Outdated("the alarm was disarmed during the cut-over".to_owned())),
+        }
+    }
+
+    /// Leaves the alarm active, whatever fails later.
+    pub(crate) fn keep(&self) {
+        self.is_raised.set(false);
+    }
+
+    pub(crate) async fn lift(&self) -> Result<(), Error> {
+        self.alarm(AlarmAction::Deactivate).await.map(drop)
+    }
+
+    async fn alarm(&self, action: AlarmAction) -> Result<Vec<u64>, Error> {
+        let alarm = AlarmType::Corrupt.into();
+        let request = AlarmRequest { action: action.into(), member_id: self.id, alarm };
+        let response = self.source.call(REQUEST_TIMEOUT, async |connection| {
+            MaintenanceClient::new(connection.channel.clone())
+                .alarm(connection.request(request))
+                .await
+        });
+        Ok(response.await?.into_inner().alarms.iter().map(|alarm| alarm.member_id).collect())
+    }
+}
