@@ -15,6 +15,8 @@ pub(crate) enum Task {
     Migrate,
     Export,
     Follow,
+    Preflight,
+    Rollback,
 }
 
 /// The flags that every command has.
@@ -28,7 +30,7 @@ const GLOBAL_FLAGS: &[Flag] = &[
     Format::FLAG,
 ];
 
-/// The command tree. `export` and `follow` are hidden, because etcd's program lists neither.
+/// The command tree. Commands that etcd's program lacks are hidden.
 pub(crate) const PROGRAM: &Program<Task> = &Program { root: ROOT };
 
 const MEMBER_WAL_DIR: Flag =
@@ -58,6 +60,41 @@ const VERIFY: Command<Task> = Command {
     ..Command::EMPTY
 };
 
+const PREFLIGHT: Command<Task> = Command {
+    name: "preflight",
+    synopsis: "preflight [--manifest {file}] [-- {etcd's flags}]",
+    about: "Checks beside a running etcd whether this server can take its place",
+    action: Action::Run(Task::Preflight),
+    is_hidden: true,
+    flags: &[Flag::new("manifest", Kind::Text, "", "Static pod with etcd's flags and variables")],
+    ..Command::EMPTY
+};
+
+const TARGET_VERSION: Flag = Flag::new(
+    "target-version",
+    Kind::Text,
+    "",
+    "The etcd to write for, 3.4 to 3.7 (default the one that the data came from)",
+);
+
+const ROLLBACK: Command<Task> = Command {
+    name: "rollback",
+    synopsis: "rollback --data-dir {data dir} [flags]",
+    about: "Turns the data directory of a stopped member into one of etcd",
+    action: Action::Run(Task::Rollback),
+    is_hidden: true,
+    flags: &[
+        Flag::new("data-dir", Kind::Text, "", "Path to the data directory")
+            .required()
+            .candidates(Candidates::Directories),
+        Flag::new("dry-run", Kind::Bool, "false", "Only check that it would succeed"),
+        TARGET_VERSION,
+        Flag::new("to-original", Kind::Bool, "false", "Drop all writes since the move from etcd"),
+        MEMBER_WAL_DIR,
+    ],
+    ..Command::EMPTY
+};
+
 const ROOT: Command<Task> = Command {
     name: "etcdutl",
     synopsis: "etcdutl",
@@ -68,6 +105,8 @@ const ROOT: Command<Task> = Command {
         Command::COMPLETION,
         SALVAGE,
         VERIFY,
+        PREFLIGHT,
+        ROLLBACK,
         Command {
             name: "decompress",
             synopsis: "decompress --data-dir {data dir} [flags]",
@@ -180,6 +219,7 @@ const EXPORT_FLAGS: &[Flag] = &[
         .required()
         .candidates(Candidates::Directories),
     Flag::new("member", Kind::Text, "", "Name or ID of the member to export (default its own)"),
+    TARGET_VERSION,
     Flag::new("to", Kind::Text, "", "Path to the output data directory")
         .required()
         .candidates(Candidates::Directories),
@@ -194,6 +234,7 @@ const FOLLOW_FLAGS: &[Flag] = &[
     Flag::new("data-dir", Kind::Text, "", "Path to the output data directory")
         .required()
         .candidates(Candidates::Directories),
+    Flag::new("fence", Kind::Bool, "false", "Make the source refuse writes from the cut-over on"),
     Flag::new("from", Kind::Text, "", "Client URLs of the etcd to follow").required(),
     Flag::new(
         "ignore-auth-changes",
@@ -223,8 +264,17 @@ const FOLLOW_FLAGS: &[Flag] = &[
     Flag::new("key", Kind::Text, "", "Identify to the source using this TLS key file"),
     Flag::new("name", Kind::Text, "", "The only member that gets a data directory (default all)"),
     Flag::new("password", Kind::Text, "", "Password of the user, if --user has none"),
+    Flag::new(
+        "password-file",
+        Kind::Text,
+        "",
+        "File with the password (default $ETCDCTL_PASSWORD)",
+    ),
+    Flag::new("target-version", Kind::Text, "", "Write for this etcd, 3.4 to 3.7, not this server"),
     Flag::new("user", Kind::Text, "", "username[:password] with the role root"),
     Flag::new("verify", Kind::Bool, "false", "Compare the hash of all keys with the source's"),
+    Flag::new("wal-dir", Kind::Text, "", "Path to the output log, if the member gets a --wal-dir")
+        .candidates(Candidates::Directories),
 ];
 
 const MIGRATE_FLAGS: &[Flag] = &[

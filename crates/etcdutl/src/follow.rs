@@ -1,14 +1,13 @@
 //! The command `follow`.
 
-use std::path::PathBuf;
-
 use etcd_cli::{Failure, ParsedArgs};
-use etcd_follow::{Credentials, NewCluster, Options, SourceOptions};
+use etcd_follow::{Credentials, CutOverOptions, NewCluster, Options, SourceOptions};
+
+use crate::arguments;
 
 /// Copies a running etcd and follows it, until a new cluster takes its place.
 pub(crate) fn follow(parsed: &ParsedArgs) -> Result<String, Failure> {
-    let path = |name: &str| Some(parsed.text(name)).filter(|path| !path.is_empty());
-    let path = |name: &str| path(name).map(PathBuf::from);
+    let path = |flag| arguments::path(parsed, flag);
     let source = SourceOptions {
         endpoints: parsed.text("from").split(',').map(str::to_owned).collect(),
         cacert: path("cacert"),
@@ -31,7 +30,11 @@ pub(crate) fn follow(parsed: &ParsedArgs) -> Result<String, Failure> {
         verify: parsed.is_true("verify"),
         ignore_auth_changes: parsed.is_true("ignore-auth-changes"),
     };
-    let done = etcd_follow::follow(&options).map_err(Failure::error)?;
+    let mut cut_over = CutOverOptions::default();
+    cut_over.fence = parsed.is_true("fence");
+    cut_over.wal_dir = path("wal-dir");
+    cut_over.etcd_version = arguments::target_version(parsed)?;
+    let done = etcd_follow::follow_with(&options, &cut_over).map_err(Failure::error)?;
     let (revision, leases) = (done.revision, done.leases);
     let mut text = format!("cut over at revision {revision} with {leases} leases\n");
     for data_dir in done.data_dirs {
@@ -40,16 +43,22 @@ pub(crate) fn follow(parsed: &ParsedArgs) -> Result<String, Failure> {
     Ok(text)
 }
 
-/// Reads `--user name:password`, or `--user` and `--password`.
+/// Reads `--user name:password`, or `--user` and a password from elsewhere.
 fn credentials(parsed: &ParsedArgs) -> Result<Option<Credentials>, Failure> {
-    let (user, password) = (parsed.text("user"), parsed.text("password"));
+    let (user, mut password) = (parsed.text("user"), parsed.text("password"));
     if user.is_empty() {
         return Ok(None);
+    }
+    if let Some(path) = arguments::path(parsed, "password-file") {
+        let text = std::fs::read_to_string(&path).map_err(|it| Failure::io("open", &path, &it))?;
+        password = text.lines().next().unwrap_or_default().to_owned();
+    } else if password.is_empty() && !user.contains(':') {
+        password = std::env::var("ETCDCTL_PASSWORD").unwrap_or_default();
     }
     let (name, password) = match user.split_once(':') {
         Some((name, rest)) if password.is_empty() => (name.to_owned(), rest.to_owned()),
         None if password.is_empty() => {
-            let message = "no password: give --user name:password, or --password";
+            let message = "no password: give --password-file, or set ETCDCTL_PASSWORD";
             return Err(Failure::bad_arguments(message));
         }
         _ => (user, password),

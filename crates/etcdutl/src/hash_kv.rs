@@ -1,12 +1,12 @@
 //! The command `hashkv`.
 
 use std::fs;
-use std::path::Path;
 
 use etcd_cli::{Failure, Format, ParsedArgs};
 use etcd_migration::KeyHistory;
 use serde::Serialize;
 
+use crate::arguments::snapshot_source;
 use crate::report::{Report, print};
 
 #[derive(Serialize)]
@@ -38,7 +38,7 @@ impl Report for HashKv {
 /// Hashes the changes of all keys up to a revision.
 pub(crate) fn hash_kv(parsed: &ParsedArgs) -> Result<String, Failure> {
     let format = Format::parse(&parsed.text("write-out"))?;
-    let path = Path::new(&parsed.arguments[0]);
+    let path = snapshot_source(&parsed.arguments[0]);
     fs::metadata(path).map_err(|error| Failure::io("stat", path, &error))?;
     let history = KeyHistory::open(path, parsed.time_limit("timeout"))?;
     let requested = parsed.int("rev");

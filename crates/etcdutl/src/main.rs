@@ -3,6 +3,7 @@
 //! It has the same arguments and output as etcd's own program.
 
 mod command;
+mod arguments;
 mod log;
 mod report;
 mod snapshot;
@@ -11,6 +12,9 @@ mod salvage;
 mod data_dir;
 mod export;
 mod follow;
+mod rollback;
+mod manifest;
+mod preflight;
 
 use std::io::Write as _;
 use std::process::ExitCode;
@@ -52,6 +56,8 @@ fn run(args: &[String]) -> Result<String, Failure> {
         Task::Defrag => data_dir::defrag(&parsed),
         Task::Migrate => data_dir::migrate(&parsed),
         Task::Export => export::export(&parsed),
+        Task::Rollback => rollback::rollback(&parsed),
+        Task::Preflight => preflight::preflight(&parsed),
         Task::Follow => follow::follow(&parsed),
     }
 }

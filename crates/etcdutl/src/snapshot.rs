@@ -10,6 +10,7 @@ use etcd_migration::{DataPaths, NewMember, SnapshotDigest, SnapshotRestore, Snap
 use serde::Serialize;
 use serde_json::json;
 
+use crate::arguments::snapshot_source;
 use crate::log;
 use crate::report::{Report, print};
 
@@ -50,7 +51,7 @@ pub(crate) fn status(parsed: &ParsedArgs) -> Result<String, Failure> {
     let [path] = &parsed.arguments[..] else {
         return Err(Failure::bad_arguments("snapshot status requires exactly one argument"));
     };
-    let path = Path::new(path);
+    let path = snapshot_source(path);
     fs::metadata(path).map_err(|error| Failure::io("stat", path, &error))?;
     let format = Format::parse(&parsed.text("write-out"))?;
     let status = SnapshotStatus::read(path, parsed.time_limit("timeout"))?;
@@ -71,7 +72,7 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
     let [snapshot] = &parsed.arguments[..] else {
         return Err(Failure::bad_arguments("snapshot restore requires exactly one argument"));
     };
-    let snapshot = Path::new(snapshot);
+    let snapshot = snapshot_source(snapshot);
     let bump = parsed.uint("bump-revision");
     if (bump > 0) != parsed.is_true("mark-compacted") {
         let message = "--mark-compacted required if --revision-bump > 0";
@@ -89,10 +90,15 @@ pub(crate) fn restore(parsed: &ParsedArgs) -> Result<String, Failure> {
     ];
     log::info("restoring snapshot", &fields);
     fs::File::open(snapshot).map_err(|error| Failure::io("open", snapshot, &error))?;
-    if !parsed.is_true("skip-hash-check") {
-        check_digest(snapshot)?;
-    }
-    let mut restore = SnapshotRestore::open(snapshot, parsed.time_limit("timeout"))?;
+    let timeout = parsed.time_limit("timeout");
+    let mut restore = if snapshot.is_dir() {
+        SnapshotRestore::open_directory(snapshot, &paths.data_dir, timeout)?
+    } else {
+        if !parsed.is_true("skip-hash-check") {
+            check_digest(snapshot)?;
+        }
+        SnapshotRestore::open(snapshot, timeout)?
+    };
     log::info("Trimming membership information from the backend...", &[]);
     if bump > 0 {
         let revision = restore.bump_revision(bump)?;

@@ -1,6 +1,6 @@
 //! Tests of the commands on a data directory of this project's server.
 
-use etcd_migration::{DataPaths, EtcdDirectory, KeyHistory};
+use etcd_migration::{DataPaths, Defragmentation, EtcdDirectory};
 
 use crate::program::{assert_fails, fixture_dir, restore_two, succeed};
 
@@ -14,7 +14,7 @@ fn this_servers_data_are_read_like_those_of_an_etcd() {
     let before = (hashes(), keys());
 
     let data_dir = directory.path().join("d");
-    let paths = DataPaths { data_dir: data_dir.clone(), wal_dir: None };
+    let paths = DataPaths { data_dir, wal_dir: None };
     let found = EtcdDirectory::find(&paths, 1).expect("the data are valid");
     found.expect("there are data of an etcd").import().expect("the import succeeds");
     assert_eq!((hashes(), keys()), before);
@@ -23,7 +23,7 @@ fn this_servers_data_are_read_like_those_of_an_etcd() {
 
     let args = "migrate --data-dir d --target-version 3.6";
     assert_fails(directory.path(), args, "there is nothing to migrate");
-    let _member = KeyHistory::open(&data_dir, None).expect("the data are not locked");
+    let _member = Defragmentation::open(&paths, None).expect("the data are not locked");
     for args in ["hashkv d --timeout 1ms", "defrag --data-dir d --timeout 1ms"] {
         assert_fails(directory.path(), args, "d/member/state is in use by a running etcd");
     }

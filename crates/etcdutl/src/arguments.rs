@@ -1,0 +1,27 @@
+//! Arguments that several commands have.
+
+use std::path::{Path, PathBuf};
+
+use etcd_cli::{Failure, ParsedArgs};
+use etcd_migration::{DataPaths, EtcdVersion};
+
+pub(crate) fn path(parsed: &ParsedArgs, flag: &str) -> Option<PathBuf> {
+    Some(parsed.text(flag)).filter(|text| !text.is_empty()).map(PathBuf::from)
+}
+
+pub(crate) fn data_paths(parsed: &ParsedArgs) -> DataPaths {
+    DataPaths { data_dir: parsed.text("data-dir").into(), wal_dir: path(parsed, "wal-dir") }
+}
+
+pub(crate) fn target_version(parsed: &ParsedArgs) -> Result<Option<EtcdVersion>, Failure> {
+    let version = parsed.is_set("target-version").then(|| parsed.text("target-version").parse());
+    version.transpose().map_err(|it| Failure::bad_arguments(format!("--target-version: {it}")))
+}
+
+/// A snapshot or a data directory. In one of this server, `member/snap/db` means the directory.
+pub(crate) fn snapshot_source(argument: &str) -> &Path {
+    let data_dir = argument.strip_suffix("member/snap/db");
+    let data_dir = data_dir.map(|it| Path::new(if it.is_empty() { "." } else { it }));
+    let path = Path::new(argument);
+    data_dir.filter(|it| !path.exists() && it.join("member/state").is_dir()).unwrap_or(path)
+}

@@ -1,0 +1,207 @@
+//! The command `preflight`: would this server start in the place of an etcd?
+
+use std::fs;
+use std::path::Path;
+use std::time::Instant;
+
+use chrono::{DateTime, Utc};
+use etcd_auth::{Jwt, JwtOptions};
+use etcd_cli::{Failure, ParsedArgs, size};
+use etcd_config::{AuthToken, Config, Loaded, TlsSettings, Url, WarningLevel};
+use etcd_migration::{DataPaths, Inspection};
+use etcd_transport::Tls;
+
+use crate::manifest::Invocation;
+
+/// The speed of a modest disk, for the estimate.
+const IMPORT_BYTES_PER_SECOND: u64 = 100_000_000;
+/// Room for the first segments of the log, and the reserve without which a member refuses puts.
+const SPARE_BYTES: u64 = 128 << 20;
+/// What the builds assume, by the names in `/proc/cpuinfo`.
+const PROCESSOR_FEATURES: &[&str] = match cfg!(target_arch = "x86_64") {
+    true => &["sse4_2", "popcnt", "pclmulqdq"],
+    false => &["crc32", "pmull"],
+};
+
+#[derive(Default)]
+struct Checks {
+    lines: String,
+    has_failed: bool,
+}
+
+/// Prints one line for each check, and fails if any does.
+pub(crate) fn preflight(parsed: &ParsedArgs) -> Result<String, Failure> {
+    let mut checks = Checks::default();
+    checks.add("processor", processor());
+    if let Some(config) = checks.flags(invocation(parsed)?) {
+        let Config { member, security, .. } = &config;
+        checks.add(
+            "client certificates",
+            certificates(&config, &security.client, &member.listen_client_urls),
+        );
+        checks.add(
+            "peer certificates",
+            certificates(&config, &security.peer, &member.listen_peer_urls),
+        );
+        checks.add("tokens", tokens(&config));
+        checks.data(&config);
+    }
+    match checks.has_failed {
+        true => {
+            Err(Failure::error(format!("this member cannot move yet\n{}", checks.lines.trim_end())))
+        }
+        false => Ok(checks.lines),
+    }
+}
+
+fn invocation(parsed: &ParsedArgs) -> Result<Invocation, Failure> {
+    let (manifest, arguments) = (parsed.text("manifest"), parsed.arguments.clone());
+    if manifest.is_empty() {
+        let environment = std::env::vars_os()
+            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+        return Ok(Invocation { arguments, environment: environment.collect() });
+    }
+    let yaml = fs::read_to_string(&manifest);
+    let yaml = yaml.map_err(|error| Failure::io("open", Path::new(&manifest), &error))?;
+    let mut invocation =
+        Invocation::of_manifest(&yaml).map_err(|it| Failure::error(format!("{manifest}: {it}")))?;
+    invocation.arguments.extend(arguments);
+    Ok(invocation)
+}
+
+impl Checks {
+    fn add(&mut self, subject: &str, outcome: Result<String, String>) {
+        self.has_failed |= outcome.is_err();
+        self.lines += &match outcome {
+            Ok(text) => format!("ok    {subject}: {text}\n"),
+            Err(text) => format!("FAIL  {subject}: {text}\n"),
+        };
+    }
+
+    fn note(&mut self, text: &str) {
+        self.lines += &format!("note  {text}\n");
+    }
+
+    fn flags(&mut self, Invocation { arguments, environment }: Invocation) -> Option<Config> {
+        let environment = environment.into_iter().map(|(name, value)| (name.into(), value.into()));
+        let reason = match Config::load_with_limits(
+            arguments.into_iter().map(Into::into),
+            environment,
+            || None,
+        ) {
+            Ok((Loaded::Run { config, warnings }, _)) => {
+                self.add("flags", Ok("accepted".to_owned()));
+                for warning in warnings.iter().filter(|it| it.level == WarningLevel::Warn) {
+                    let fields = warning.fields.iter().map(|(name, it)| format!(" {name}={it}"));
+                    self.note(&format!("{}{}", warning.message, fields.collect::<String>()));
+                }
+                return Some(*config);
+            }
+            Ok(_) => "they start no server".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        let reason = reason.split("Usage:").next().unwrap_or_default().trim_end();
+        self.add("flags", Err(format!("{reason} (this server has the flags of etcd 3.7)")));
+        None
+    }
+
+    fn data(&mut self, Config { member, tuning, .. }: &Config) {
+        let paths =
+            DataPaths { data_dir: member.data_dir.clone(), wal_dir: member.wal_dir.clone() };
+        let started = Instant::now();
+        let Inspection { cluster_version, members, database_bytes, log_bytes, .. } =
+            match Inspection::of(&paths, tuning.max_learners) {
+                Ok(found) => found,
+                Err(error) => return self.add("data", Err(error.to_string())),
+            };
+        let bytes = database_bytes + log_bytes;
+        let seconds = started.elapsed().as_secs() + bytes.div_ceil(IMPORT_BYTES_PER_SECOND);
+        let version = cluster_version.as_deref().unwrap_or("unknown");
+        self.add("data", Ok(format!("{}, cluster version {version}", size(bytes))));
+        self.add("free space", free_space(&paths.member(), bytes));
+        if let Some(wal_dir) = &paths.wal_dir {
+            self.add("free space", free_space(wal_dir, log_bytes));
+        }
+        if let Err(reason) = free_space(&paths.member(), 3 * bytes) {
+            self.note(&format!("too little space to roll back with the later writes: {reason}"));
+        }
+        self.note(&format!(
+            "the import takes about {seconds} s at {}/s",
+            size(IMPORT_BYTES_PER_SECOND)
+        ));
+        if members > 1 {
+            self.note(&format!(
+                "stop all {members} members of etcd before one of this server starts"
+            ));
+        }
+        self.note("the cluster will report version 3.7, and have no file member/snap/db; the manual lists all differences");
+    }
+}
+
+fn processor() -> Result<String, String> {
+    let info = fs::read_to_string("/proc/cpuinfo").map_err(|it| format!("/proc/cpuinfo: {it}"))?;
+    match PROCESSOR_FEATURES
+        .iter()
+        .find(|feature| !info.split_whitespace().any(|it| it == **feature))
+    {
+        Some(feature) => Err(format!("it lacks {feature}: choose a newer model for this machine")),
+        None => Ok(format!("it has {}", PROCESSOR_FEATURES.join(", "))),
+    }
+}
+
+fn certificates(config: &Config, given: &TlsSettings, urls: &[Url]) -> Result<String, String> {
+    if given.cert_file.is_none() && given.key_file.is_none() {
+        return match urls.iter().find(|url| url.scheme().is_tls() && !given.auto_tls) {
+            Some(url) => Err(format!("{} needs a certificate and a key", url.as_str())),
+            None => Ok("no files are needed".to_owned()),
+        };
+    }
+    let TlsSettings {
+        cert_file,
+        key_file,
+        client_cert_file,
+        client_key_file,
+        trusted_ca_file,
+        crl_file,
+        client_cert_auth,
+        ..
+    } = given.clone();
+    let cipher_suites = config.security.cipher_suites.clone();
+    let tls = Tls {
+        cert_file,
+        key_file,
+        client_cert_file,
+        client_key_file,
+        trusted_ca_file,
+        crl_file,
+        client_cert_auth,
+        cipher_suites,
+        ..Tls::default()
+    };
+    let server = tls.clone().server().map_err(|error| error.to_string())?.expiry();
+    let client = tls.client().map_err(|error| error.to_string())?.expiry();
+    let end = [server.certificate, client.certificate].into_iter().flatten().min();
+    match end.and_then(|seconds| DateTime::from_timestamp(seconds, 0)) {
+        Some(end) if end < Utc::now() => Err(format!("expired at {end}: renew them")),
+        Some(end) => Ok(format!("valid until {end}")),
+        None => Ok("readable".to_owned()),
+    }
+}
+
+fn tokens(config: &Config) -> Result<String, String> {
+    let AuthToken::Jwt(options) = config.auth.token()? else {
+        return Ok("no keys are needed".to_owned());
+    };
+    let etcd_config::JwtOptions { sign_method, public_key, private_key, ttl, .. } = options;
+    let opened = Jwt::open(&JwtOptions { sign_method, public_key, private_key, ttl });
+    opened.map(|_| "the keys are readable".to_owned()).map_err(|error| error.to_string())
+}
+
+fn free_space(directory: &Path, bytes: u64) -> Result<String, String> {
+    let path = directory.display();
+    let disk = rustix::fs::statvfs(directory).map_err(|error| format!("{path}: {error}"))?;
+    let (free, needed) = (disk.f_bavail.saturating_mul(disk.f_frsize), bytes + SPARE_BYTES);
+    let text = format!("{path} needs {}, and has {}", size(needed), size(free));
+    // Some file systems report no size.
+    if free >= needed || disk.f_blocks == 0 { Ok(text) } else { Err(text) }
+}

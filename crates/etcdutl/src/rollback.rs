@@ -1,0 +1,40 @@
+//! The command `rollback`.
+
+use etcd_cli::{Failure, ParsedArgs};
+use etcd_migration::{RollbackOptions, RollbackPlan};
+
+use crate::arguments;
+
+/// Turns this server's data directory into one of etcd, and says what to start.
+pub(crate) fn rollback(parsed: &ParsedArgs) -> Result<String, Failure> {
+    let paths = arguments::data_paths(parsed);
+    let mut options = RollbackOptions::default();
+    options.to_original = parsed.is_true("to-original");
+    options.version = arguments::target_version(parsed)?;
+    options.is_dry_run = parsed.is_true("dry-run");
+    options.lock_timeout = parsed.time_limit("timeout");
+    if options.to_original && options.version.is_some() {
+        return Err(Failure::bad_arguments(
+            "--to-original converts nothing: leave --target-version out",
+        ));
+    }
+    let data_dir = paths.data_dir.display();
+    let Some(RollbackPlan { version, revision, suffix, .. }) =
+        etcd_migration::rollback(&paths, &options)?
+    else {
+        return Ok(format!("{data_dir} has etcd's format already; nothing was changed\n"));
+    };
+    let etcd = version.map_or("the earlier etcd".to_owned(), |it| format!("etcd {it}"));
+    let data = revision
+        .map_or("without the writes since the move".to_owned(), |it| format!("at revision {it}"));
+    if options.is_dry_run {
+        return Ok(format!("{data_dir} can be rolled back to {etcd}, {data}\n"));
+    }
+    let wal_dir = paths.wal_dir.as_ref().map(|it| format!(" --wal-dir {}", it.display()));
+    Ok(format!(
+        "{data_dir} is rolled back, {data}\n\
+         Do the same for all members. Then start {etcd} with its usual flags and --data-dir {data_dir}{}\n\
+         The earlier data are kept as *{suffix}: remove them when etcd works\n",
+        wal_dir.unwrap_or_default()
+    ))
+}
