@@ -39,7 +39,9 @@ impl DataCopy {
     pub fn install(self, member: &Member) {
         wipe(member);
         run(Command::new("mv").args([&self.path, &member.data_dir]));
-        run(Command::new("find").arg(&member.data_dir).args(["-exec", "sync", "{}", "+"]));
+        run(Command::new("find")
+            .arg(&member.data_dir)
+            .args(["!", "-type", "l", "-exec", "sync", "{}", "+"]));
     }
 }
 

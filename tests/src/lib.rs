@@ -56,6 +56,7 @@ pub mod cluster;
 pub mod growth;
 pub mod data_directory;
 pub mod fixture;
+pub mod operator;
 mod peer_proxy;
 pub mod peer_latency;
 pub mod peer_proxies;

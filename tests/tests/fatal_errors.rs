@@ -266,6 +266,9 @@ fn find(directory: &Path, needle: &[u8]) -> Vec<(PathBuf, u64)> {
     let mut occurrences = Vec::new();
     for entry in fs::read_dir(directory).expect("a directory") {
         let path = entry.expect("an entry").path();
+        if path.is_symlink() {
+            continue;
+        }
         if path.is_dir() {
             occurrences.extend(find(&path, needle));
             continue;

@@ -3,13 +3,14 @@
 use etcd_proto::etcdserverpb as pb;
 use etcd_proto::mvccpb::Event;
 use etcd_tests::cluster::eventually;
+use etcd_tests::data_directory::DataCopy;
 use etcd_tests::process::{built_program, command_without_etcd_env, server_is_ours};
 use etcd_tests::{
     Churn, Client, Cluster, ClusterConfig, Fixture, Member, Process, Release, Signal,
 };
 use pb::watch_client::WatchClient;
 use pb::watch_request::RequestUnion;
-use std::fs::{self, File};
+use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 use tokio_stream::StreamExt as _;
@@ -119,8 +120,7 @@ fn a_restored_source_is_copied_again() {
     let mut source = start_source(&fixture, None);
     source.client().put("kept", "1").expect("a put");
     source.stop(Signal::KILL);
-    let backup = fixture.home().join("backup");
-    copy_directory(&source.data_dir, &backup);
+    let backup = DataCopy::of(&source);
     source.start();
     source.wait_until_ready();
     let lost = source.client().put("lost", "2").expect("a put");
@@ -128,8 +128,7 @@ fn a_restored_source_is_copied_again() {
     follow.wait_for_line(&format!("caught up at revision {lost}"), TIMEOUT);
 
     source.stop(Signal::KILL);
-    fs::remove_dir_all(&source.data_dir).expect("the newest data");
-    fs::rename(&backup, &source.data_dir).expect("the backup");
+    backup.install(&source);
     source.start();
     source.wait_until_ready();
     let client = source.client();
@@ -243,17 +242,4 @@ fn events(url: &str, first: i64, last: i64) -> Vec<Event> {
 
 fn revision(event: &Event) -> i64 {
     event.kv.as_ref().expect("an event has a key").mod_revision
-}
-
-fn copy_directory(from: &Path, to: &Path) {
-    fs::create_dir(to).expect("a new directory");
-    for entry in fs::read_dir(from).expect("a directory") {
-        let (entry, to) = (entry.expect("an entry"), to);
-        let to = to.join(entry.file_name());
-        if entry.file_type().expect("a type").is_dir() {
-            copy_directory(&entry.path(), &to);
-        } else {
-            fs::copy(entry.path(), to).expect("a copy");
-        }
-    }
 }

@@ -28,6 +28,7 @@ mod leases;
 mod lock_safety;
 mod locks;
 mod metrics;
+mod moving;
 mod operations;
 mod overload;
 mod parity;

@@ -17,6 +17,10 @@ fn modes(directory: &Path) -> Vec<(PathBuf, u32)> {
         let entry = entry.expect("an entry");
         // RocksDB may have replaced a file meanwhile.
         let Ok(metadata) = entry.metadata() else { continue };
+        // The mode of a link means nothing.
+        if metadata.is_symlink() {
+            continue;
+        }
         found.push((entry.path(), metadata.mode() & 0o777));
         if metadata.is_dir() {
             found.extend(modes(&entry.path()));

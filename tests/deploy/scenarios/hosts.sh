@@ -62,8 +62,15 @@ static_pod &
 has "from etcd" "${client[@]}"
 [ -d /var/lib/etcd/member/wal.etcd ]
 put "for etcd" "${client[@]}"
-rm /etc/kubernetes/manifests/etcd.yaml
-wait
+touch /etc/kubernetes/manifests/kube-apiserver.yaml
+documented migrate/kubeadm-2
+for program in go-etcd etcd; do
+  static_pod $program &
+  has "for etcd" "${client[@]}"
+  mv /etc/kubernetes/manifests/etcd.yaml .
+  wait
+  mv etcd.yaml /etc/kubernetes/manifests
+done
 
 documented migrate/back-to-etcd-1
 go-etcd --data-dir /var/lib/etcd.back &> back.log &

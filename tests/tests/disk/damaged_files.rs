@@ -156,6 +156,9 @@ pub(super) fn files(directory: &Path) -> Files {
     while let Some(next) = pending.pop() {
         for entry in fs::read_dir(next).expect("a directory") {
             let path = entry.expect("an entry").path();
+            if path.is_symlink() {
+                continue;
+            }
             if path.is_dir() {
                 pending.push(path);
                 continue;

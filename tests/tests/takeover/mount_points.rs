@@ -2,7 +2,7 @@
 
 use super::source_cluster::{self, ClusterSpec};
 use super::successor;
-use etcd_tests::{Release, Signal};
+use etcd_tests::{Release, Signal, operator};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -38,6 +38,21 @@ fn directories_that_cannot_be_renamed_are_taken_over() {
         successor::start(&mut cluster, Release::V3_7);
         assert_eq!(cluster.members[0].client().get_prefix("k").expect("it serves").len(), 1);
         cluster.members[0].stop(Signal::KILL);
+    }
+    let member = &mut cluster.members[0];
+    for flags in [&["--target-version=3.7"], &["--to-original"]] {
+        if !etcd_tests::process::server_is_ours() {
+            break;
+        }
+        operator::assert_refuses(member, Some(Release::V3_7), "snap/db");
+        operator::succeed(operator::etcdutl("rollback", member).args(flags));
+        for release in [Some(Release::V3_7), None] {
+            assert_eq!(
+                operator::serve(member, release).get_prefix("k").expect("it serves").len(),
+                1
+            );
+            member.kill();
+        }
     }
     drop(mounts);
 }

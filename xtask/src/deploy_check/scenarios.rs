@@ -15,7 +15,8 @@ use crate::host;
 use crate::timings::Timings;
 
 /// The files of `tests/deploy/scenarios`, except the tour and the one that needs a release.
-pub(crate) const NAMES: [&str; 5] = ["procedures", "hosts", "helm", "manifests", "scaling"];
+pub(crate) const NAMES: [&str; 6] =
+    ["procedures", "hosts", "moving", "helm", "manifests", "scaling"];
 /// Ends a scenario in which a documented loop never does.
 const TIMEOUT: &str = "30m";
 

@@ -31,7 +31,12 @@ const REQUIREMENTS: [Requirement; 4] = [
     Requirement {
         name: "root, to act as other users and lock memory",
         probe: "chown 1 /run",
-        tests: &["manual-check", "deploy-check", "flags_effects::memory_mlock"],
+        tests: &[
+            "manual-check",
+            "deploy-check",
+            "moving::as_root::",
+            "flags_effects::memory_mlock",
+        ],
     },
     Requirement {
         name: "root, to mount loop devices",

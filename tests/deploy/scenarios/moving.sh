@@ -1,0 +1,96 @@
+# Three members move from etcd and back under a Kubernetes API server, live and by stopping. KEYS
+# sets the number of other keys.
+cluster=$(printf 'm%s=http://127.0.0.1:238%s,' 1 1 2 2)m3=http://127.0.0.1:2383
+endpoints=http://127.0.0.1:2371,http://127.0.0.1:2372,http://127.0.0.1:2373
+identity() { echo --name m$1 --initial-cluster $cluster --initial-advertise-peer-urls http://127.0.0.1:238$1; }
+
+# start PROGRAM DIRECTORY
+start() {
+  members=()
+  for n in 1 2 3; do
+    $1 $(identity $n) --data-dir $2$n --listen-peer-urls http://127.0.0.1:238$n --max-txn-ops 1000 \
+      --{listen,advertise}-client-urls=http://127.0.0.1:237$n &>> m$n.log &
+    members+=($!)
+  done
+}
+stop() { kill -KILL "$@"; wait "$@" || true; }
+
+start go-etcd old
+etcd grpc-proxy start --endpoints $endpoints --listen-addr 127.0.0.1:2379 &> proxy.log &
+proxy=$!
+eventually etcdctl put first key
+for ((key = 0; key < ${KEYS:-1000}; key += 1000)); do
+  # Eight digits are valid base64.
+  echo "{\"success\":[$(seq -s, -f '{"request_put":{"key":"%08.0f","value":"AAAA"}}' $key $((key + 999)))]}" |
+    curl --silent --fail --data @- --output /dev/null http://127.0.0.1:2371/v3/kv/txn
+done
+issue admin /O=system:masters/CN=admin IP:127.0.0.1
+kube-apiserver --etcd-servers http://127.0.0.1:2379 --advertise-address 192.0.2.1 \
+  --tls-cert-file admin/tls.crt --tls-private-key-file admin/tls.key --client-ca-file ca.crt \
+  --service-account-issuer check --service-account-key-file admin/tls.crt \
+  --service-account-signing-key-file admin/tls.key --service-cluster-ip-range 10.96.0.0/24 &> kube-apiserver.log &
+api() { curl --silent --fail --cacert ca.crt --cert admin/tls.crt --key admin/tls.key "https://127.0.0.1:6443/$1" "${@:2}"; }
+eventually api readyz
+maps=api/v1/namespaces/default/configmaps
+api "$maps?watch" --no-buffer > events &
+touch written failed
+for ((n = 0; ; n++)); do
+  [ ! -e enough ] || break
+  api $maps --json "{\"metadata\":{\"name\":\"c$n\"}}" --write-out '%{stderr}%{time_total}\n' >> written 2>> seconds || echo $n >> failed
+done &
+writer=$!
+
+count() { grep --count '"uid"' written || true; }
+reaches() { (($(count) >= $1)); }
+lists() { api metrics | grep ^apiserver_watch_cache_initializations_total; }
+goes_on() {
+  eventually reaches $(($(count) + 20))
+  say "$1: the slowest write took $(sort --numeric-sort seconds | tail --lines 1) s; $(wc --lines < failed) have failed"
+  : > seconds
+}
+
+# live PROGRAM DIRECTORY [FLAG]
+live() {
+  local hosts=()
+  for n in 1 2 3; do
+    etcdutl follow --fence --from $endpoints $(identity $n) --data-dir $2$n "${@:3}" &> $2$n.log &
+    hosts+=($!)
+  done
+  for n in 1 2 3; do eventually grep "caught up" $2$n.log; done
+  goes_on following
+  kill $!
+  for host in "${hosts[@]}"; do wait $host; done
+  stop "${members[@]}"
+  start $1 $2
+  goes_on "live to $1"
+}
+
+goes_on "on etcd"
+listed=$(lists)
+live etcd new
+live go-etcd back --target-version=3.7
+[ ! -s failed ]
+prints "$listed" lists
+
+stop "${members[@]}"
+start etcd back
+goes_on "in place"
+# The manual stops the clients first. Here they only lose their way to the members.
+kill -STOP $proxy
+etcdctl endpoint health --endpoints $endpoints
+stop "${members[@]}"
+for n in 1 2 3; do etcdutl rollback --data-dir back$n; done
+start go-etcd back
+kill -CONT $proxy
+goes_on "rolled back"
+
+touch enough
+wait $writer
+versions() { jq --raw-output "$1"'.metadata | .resourceVersion + " " + .name' "${@:2}"; }
+missing() { comm -23 <(versions "" written | sort) <(versions "$@" | sort); }
+api $maps > listed
+prints "" missing '.items[]' listed
+eventually prints "" missing .object events
+versions "" written | sort --check --numeric-sort --unique
+versions .object events | sort --check --numeric-sort --unique
+say "$(count) writes are stored, and were watched in order"

@@ -1,0 +1,130 @@
+//! `etcdutl follow` with a fence, and with changes that no watch reports.
+
+use etcd_proto::authpb::Permission;
+use etcd_tests::Release::{V3_4, V3_7};
+use etcd_tests::cluster::eventually;
+use etcd_tests::operator::{TIMEOUT, add_wal_dir, assert_refuses, bootstrap, lone_member, serve};
+use etcd_tests::{
+    Client, Cluster, ClusterConfig, Contents, Fixture, History, Member, Process, Release, Signal,
+};
+use std::fs::{self, File};
+use tonic::Code;
+
+fn follow(source: &Member, target: &Member, flags: &[&str]) -> Process {
+    let mut command = bootstrap("follow", target);
+    command.args(["--from", &source.client_url]).args(flags);
+    let log = File::create(target.data_dir.with_extension("follow")).expect("a log file");
+    Process::start("follow", &command, log)
+}
+
+fn source_and_target(fixture: &Fixture, release: Release) -> (Member, Member) {
+    let (mut source, mut target) = (lone_member(fixture), lone_member(fixture));
+    serve(&mut source, Some(release)).put("k", "v").expect("a put");
+    target.set_data_dir(fixture.home().join("new"));
+    add_wal_dir(&mut target);
+    (source, target)
+}
+
+#[test]
+fn three_hosts_move_and_return_without_a_failed_write_behind_the_proxy() {
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    cluster.members.iter_mut().for_each(|member| member.program = Some(V3_7.server()));
+    cluster.start_all();
+    let mut proxy = Member::standalone(cluster.home.path());
+    proxy.arguments = vec!["grpc-proxy".to_owned(), "start".to_owned()];
+    proxy.set_flag("--endpoints", &cluster.client_urls().join(","));
+    proxy.set_flag("--listen-addr", &proxy.client_url.replace("http://", ""));
+    proxy.start();
+    let client = proxy.client();
+    let lease = eventually(TIMEOUT, "the proxy", || client.grant(0, 3600).ok());
+    let history = History::with_deadline(std::slice::from_ref(&proxy.client_url), 4, "k/", TIMEOUT);
+    for (name, release, flag) in
+        [("new", None, "--verify"), ("back", Some(V3_7), "--target-version=3.7")]
+    {
+        for member in &mut cluster.members {
+            member.set_data_dir(member.data_dir.with_file_name(format!("{}-{name}", member.name)));
+            add_wal_dir(member);
+            member.program = release.map(Release::server);
+        }
+        let mut hosts: Vec<_> =
+            cluster.members.iter().map(|it| follow(it, it, &["--fence", flag])).collect();
+        hosts.iter().for_each(|host| drop(host.wait_for_line("caught up", TIMEOUT)));
+        hosts[0].signal(Signal::TERM);
+        hosts.iter_mut().for_each(|host| assert!(host.wait_for_exit(TIMEOUT).success()));
+        let old = cluster.members[0].client();
+        assert_eq!(old.delete_prefix("k/").expect_err("the fence").code, Code::DataLoss);
+        assert_eq!(old.revoke(lease).expect_err("the fence").code, Code::DataLoss);
+        cluster.members.iter_mut().for_each(Member::kill);
+        cluster.start_all();
+        history.wait_for_more(50, TIMEOUT);
+    }
+    let record = history.finish();
+    assert_eq!(record.failures, []);
+    Contents::of(&cluster, cluster.wait_for_same_revision());
+    record.check("etcd", &cluster.members[0].client().get_prefix("k/").expect("a range"));
+    assert_eq!(client.leases(), Ok(vec![lease]));
+}
+
+#[test]
+fn a_failed_cut_over_lifts_the_fence_and_no_server_starts_on_its_directory() {
+    let fixture = Fixture::new();
+    let (source, mut target) = source_and_target(&fixture, V3_4);
+    let mut host = follow(&source, &target, &["--fence"]);
+    host.wait_for_line("caught up", TIMEOUT);
+    fs::write(target.flag("--wal-dir"), "in the way").expect("a file");
+    host.signal(Signal::TERM);
+    assert!(!host.wait_for_exit(TIMEOUT).success());
+    host.wait_for_line("the fence is lifted", TIMEOUT);
+    source.client().put("k2", "v").expect("a put");
+    fs::remove_file(target.flag("--wal-dir")).expect("the file");
+    assert_refuses(&mut target, None, "run it again");
+    assert_refuses(&mut target, Some(V3_7), "member");
+    let mut host = follow(&source, &target, &["--fence", "--cut-over", "--target-version=3.4"]);
+    assert!(host.wait_for_exit(TIMEOUT).success());
+    assert_eq!(serve(&mut target, Some(V3_4)).get_prefix("k").expect("a range").len(), 2);
+}
+
+/// Makes a change at the source just before the cut-over, and checks the new member.
+fn check_change(release: Release, change: fn(&Client), check: fn(&Client)) {
+    let fixture = Fixture::new();
+    let (source, mut target) = source_and_target(&fixture, release);
+    let (client, password) = (source.client(), fixture.home().join("password"));
+    client.add_user("root", "secret").expect("a user");
+    for role in ["root", "reader"] {
+        client
+            .add_role(role, Permission { key: "k".into(), ..Default::default() })
+            .expect("a role");
+    }
+    client.grant_role("root", "root").expect("a grant");
+    fs::write(&password, "secret\n").expect("a file");
+    let mut host = follow(
+        &source,
+        &target,
+        &["--fence", "--user=root", "--password-file", &password.to_string_lossy()],
+    );
+    host.wait_for_line("caught up", TIMEOUT);
+    change(&client);
+    host.signal(Signal::TERM);
+    assert!(host.wait_for_exit(TIMEOUT).success());
+    check(&serve(&mut target, None));
+}
+
+#[test]
+fn enabling_authentication_is_followed() {
+    for release in [V3_4, V3_7] {
+        check_change(
+            release,
+            |old| old.enable_auth().expect("there is a root"),
+            |new| assert_eq!(new.get_prefix("k").expect_err("no user").code, Code::InvalidArgument),
+        );
+    }
+}
+
+#[test]
+fn a_grant_in_etcd_3_4_is_followed() {
+    check_change(
+        V3_4,
+        |old| old.grant_role("root", "reader").expect("a grant"),
+        |new| assert_eq!(new.users().expect("the users")[0].1, ["reader", "root"]),
+    );
+}

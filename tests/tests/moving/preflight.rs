@@ -1,0 +1,39 @@
+//! `etcdutl preflight` beside a running etcd.
+
+use etcd_tests::operator::{assert_fails, command, listing, serve, succeed};
+use etcd_tests::{Cluster, ClusterConfig, Release};
+use std::process::Command;
+
+#[test]
+fn it_changes_nothing_and_names_each_obstacle() {
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(1).tls());
+    let member = &mut cluster.members[0];
+    serve(member, Some(Release::V3_5)).defragment().expect("the database is written");
+    member.process().pause();
+    let before = listing(member);
+    let preflight = || {
+        let mut command = command("preflight --");
+        command.args(&member.arguments);
+        command
+    };
+    let report = succeed(preflight().arg("--max-wals=9"));
+    for part in ["cluster version 3.5.0", "valid until", "max-wals", "takes about"] {
+        assert!(report.contains(part), "{part}: {report}");
+    }
+    for (flag, subject) in [
+        ("--enable-v2", "flags"),
+        ("--data-dir=missing", "data"),
+        ("--wal-dir=missing", "data"),
+        ("--peer-key-file=/dev/null", "peer certificates"),
+        ("--auth-token=jwt,sign-method=RS256,priv-key=/dev/null", "tokens"),
+    ] {
+        assert_fails(preflight().arg(flag), &format!("FAIL  {subject}"));
+    }
+    assert_eq!(listing(member), before);
+
+    let script = r#"mkdir small; mount -t tmpfs -o size=100m tmpfs small; cp -r --sparse=always "$2/member" small
+        "$1" preflight -- --data-dir small"#;
+    let mut shell = Command::new("unshare");
+    shell.args(["--mount", "sh", "-ec", script, "sh"]).arg(preflight().get_program());
+    assert_fails(shell.arg(&member.data_dir).current_dir(cluster.home.path()), "FAIL  free space");
+}
