@@ -1,5 +1,5 @@
-# Three members move from etcd and back under a Kubernetes API server, live and by stopping. KEYS
-# sets the number of other keys.
+# Three members move from etcd and back under a Kubernetes API server, live and by stopping.
+# ETCD_TEST_KEYS, which arrives as KEYS, sets the number of other keys.
 cluster=$(printf 'm%s=http://127.0.0.1:238%s,' 1 1 2 2)m3=http://127.0.0.1:2383
 endpoints=http://127.0.0.1:2371,http://127.0.0.1:2372,http://127.0.0.1:2373
 identity() { echo --name m$1 --initial-cluster $cluster --initial-advertise-peer-urls http://127.0.0.1:238$1; }

@@ -124,6 +124,7 @@ fn write_blocks(deploy: &Path, directory: &Path) -> Result<BTreeSet<String>> {
 fn run_scenario(directory: &Path, name: &str) -> Result<()> {
     let mut command = Command::new("setpriv");
     command.env_clear().env("PATH", "/usr/sbin:/usr/bin:/sbin:/bin");
+    command.envs(std::env::var_os("ETCD_TEST_KEYS").map(|keys| ("KEYS", keys)));
     // Each program dies with its parent, and the namespaces with the last of them.
     command.args(["--pdeathsig=KILL", "timeout", "--foreground", "--signal=KILL", TIMEOUT]);
     command.args(["setpriv", "--pdeathsig=KILL"]);

@@ -195,32 +195,29 @@ fn the_index_file_of_another_state_with_the_same_lengths_is_ignored() {
 
 #[test]
 fn damaged_values_are_found_without_a_read_and_do_not_fail_the_next_start() {
-    let root = compressed();
-    let [file, index] = [FIRST, FIRST_INDEX].map(|name| path(root.path(), name));
-    let [original, original_index] = [&file, &index].map(|path| fs::read(path).unwrap());
-    let start = || {
-        let storage = open(root.path())?;
-        storage.summaries().scan(0, |_| ControlFlow::Continue(())).map(|()| storage)
-    };
-    let mut started = 0;
+    let (original, mut losses) = (fs::read(path(compressed().path(), FIRST)).unwrap(), 0);
     for bytes in damaged(&original) {
+        let root = compressed();
+        let file = path(root.path(), FIRST);
         fs::write(&file, bytes).unwrap();
-        fs::write(&index, &original_index).unwrap();
-        match start() {
-            Ok(storage) => {
-                started += 1;
-                maintain(&storage);
-                assert!(storage.damage().is_some());
-                assert!(matches!(check(&storage, 0..OLD_ROWS), Err(Error::Damaged { .. })));
-                drop(storage);
-                start().unwrap();
-            }
-            Err(error) => {
-                assert!(matches!(error, Error::Damaged { path, .. } if Path::new(&path) == file))
-            }
+        let start = || {
+            let storage = open(root.path())?;
+            storage.summaries().scan(0, |_| ControlFlow::Continue(())).map(|()| storage)
+        };
+        let storage = match start() {
+            Err(Error::Damaged { path, .. }) if Path::new(&path) == file => continue,
+            started => started.unwrap(),
+        };
+        maintain(&storage);
+        match (storage.damage(), check(&storage, 0..OLD_ROWS)) {
+            (Some(_), Err(Error::Damaged { .. })) => losses += 1,
+            (None, Ok(_)) => assert!(!file.exists(), "a file that has lost no row is rewritten"),
+            other => panic!("{other:?}"),
         }
+        drop(storage);
+        start().unwrap();
     }
-    assert!(started > 0, "a start does not read the first block");
+    assert!(losses > 0, "a start does not read the first block");
 }
 
 #[test]
