@@ -360,15 +360,26 @@ impl Follower<'_> {
         if self.options.verify {
             copy.checkpoint(&checkpoint_dir)?;
         }
-        let data_dirs = self.create_data_dirs(copy, leases)?;
-        self.progress.print(&format!("the data are ready at revision {revision}"));
-        if self.options.verify {
+        let verify = async || {
             let hash = self.source.hash_kv(revision, compact_revision).await;
             let hash = hash.map_err(|error| Error::Unverified(error.to_string()))?;
             let compacted = || Error::Unverified("the source was compacted meanwhile".to_owned());
             let hash = hash.ok_or_else(compacted)?;
             verify_checkpoint(&checkpoint_dir, &hash, revision)?;
             self.print_verified(hash.hash, revision);
+            Ok::<_, Error>(())
+        };
+        // Once a directory exists, the fence cannot be lifted.
+        let verifies_first = self.options.verify && self.raised_fence().is_some();
+        if verifies_first {
+            verify().await?;
+        }
+        let data_dirs = self.create_data_dirs(copy, leases)?;
+        self.progress.print(&format!("the data are ready at revision {revision}"));
+        if self.options.verify {
+            if !verifies_first {
+                verify().await?;
+            }
             self.output_dir.clear()?;
         }
         match self.source.revision().await {

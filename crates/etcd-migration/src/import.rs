@@ -65,6 +65,9 @@ impl EtcdDirectory {
         let has_log = Wal::exists(&paths.etcd_wal())?;
         // An export leaves a WAL beside this server's log.
         if !path.exists() && (!has_log || paths.state().exists()) {
+            if has_log {
+                ensure_export_is_unused(&paths.etcd_wal())?;
+            }
             return reject_proxy(paths).map(|()| None);
         }
         let database = Database::open(&path)?;
@@ -355,6 +358,18 @@ fn term_of(log: &Log<'_>, start: &walpb::Snapshot, index: u64) -> Option<u64> {
 fn major_minor(version: &str) -> Option<(u64, u64)> {
     let mut major_minor = version.split('.').map(str::parse);
     Some((major_minor.next()?.ok()?, major_minor.next()?.ok()?))
+}
+
+/// Fails if etcd has run on the WAL of an export: this server's data would lack its writes.
+fn ensure_export_is_unused(directory: &std::path::Path) -> Result<(), Error> {
+    let wal = Wal::open(directory)?;
+    let state = wal.hard_state();
+    if state.vote == 0 && wal.snapshots().last().is_some_and(|it| it.index == state.commit) {
+        return Ok(());
+    }
+    let reason = "an etcd has run on an export of these data, and may have newer ones: to go on \
+                  without those, move the files *.wal elsewhere";
+    Err(Error::data(directory, reason))
 }
 
 /// etcd up to 3.5 can be a proxy, which has no data.

@@ -18,7 +18,7 @@ use prost::Message as _;
 use crate::database::{CONSISTENT_INDEX, Database, Lock, TERM};
 use crate::etcd_member::write_database;
 use crate::files::{self, parent, sync};
-use crate::guard::UNFINISHED;
+use crate::guard::{self, UNFINISHED};
 use crate::history::{SCHEDULED_COMPACTION, changes, compact_revision, encode_revision};
 use crate::member_lock::MemberLock;
 use crate::rewrite::{Edits, Rewrite};
@@ -105,7 +105,11 @@ impl SnapshotRestore {
     pub fn can_write_to(data_dir: &Path) -> bool {
         match fs::read_dir(data_dir) {
             Ok(mut entries) => {
-                entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == UNFINISHED))
+                let is_guard =
+                    |it: &fs::DirEntry| it.file_name() == "member" && it.path().is_file();
+                entries.all(|entry| {
+                    entry.is_ok_and(|it| it.file_name() == UNFINISHED || is_guard(&it))
+                })
             }
             Err(error) => error.kind() == ErrorKind::NotFound,
         }
@@ -172,7 +176,7 @@ impl SnapshotRestore {
         }
         sync(&snap)?;
         sync(&directory)?;
-        fs::rename(&directory, paths.member()).map_err(Error::io(&directory))?;
+        guard::replace(&paths.member(), &directory)?;
         directories.created.clear();
         sync(&paths.data_dir)
     }

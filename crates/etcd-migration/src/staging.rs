@@ -9,6 +9,7 @@ use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use crate::database::Database;
 use crate::files::{self, ensure_absent, exists, names, rename, sync, sync_all, with_suffix};
 use crate::paths::BACKUP_SUFFIX;
 use crate::{DataPaths, Error, guard};
@@ -107,6 +108,17 @@ pub(crate) fn ensure_names_are_free(paths: &DataPaths) -> Result<(), Error> {
 /// Finishes or discards an interrupted import. Returns whether it has finished one.
 pub(crate) fn recover(paths: &DataPaths) -> Result<bool, Error> {
     let state = paths.member().join(COMPLETE);
+    let database = paths.etcd_database();
+    if exists(&state)?
+        && paths.original_database().is_some()
+        && database.is_file()
+        && Database::open(&database)?.is_unused()?
+    {
+        // An etcd was started before the guard was in place, and has failed.
+        fs::remove_file(&database).map_err(Error::io(&database))?;
+        // A mount point stays.
+        let _ = fs::remove_dir(paths.etcd_snap());
+    }
     if exists(&state)? && paths.etcd_database().is_file() && paths.original_database().is_none() {
         rename(&state, &paths.member().join(UNFINISHED))?;
     }

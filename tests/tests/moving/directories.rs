@@ -31,6 +31,9 @@ fn a_killed_members_directory_serves_as_a_snapshot_and_stays_unchanged() {
         let fixture = Fixture::new();
         let (mut member, mut restored) = (lone_member(&fixture), lone_member(&fixture));
         restored.set_data_dir(fixture.home().join("restored"));
+        // What an aborted `follow` leaves.
+        std::fs::create_dir(&restored.data_dir).expect("a directory");
+        std::fs::write(restored.data_dir.join("member"), "").expect("a guard");
         let mut restore = bootstrap("snapshot restore --timeout 1ms", &restored);
         restore.arg(&member.data_dir);
         let client = serve(&mut member, release);
@@ -51,7 +54,7 @@ fn a_killed_members_directory_serves_as_a_snapshot_and_stays_unchanged() {
 }
 
 #[test]
-fn an_export_and_its_source_both_start_with_the_same_wal_dir() {
+fn the_source_of_an_export_starts_until_etcd_has_used_their_wal_dir() {
     let fixture = Fixture::new();
     let mut member = lone_member(&fixture);
     add_wal_dir(&mut member);
@@ -64,9 +67,11 @@ fn an_export_and_its_source_both_start_with_the_same_wal_dir() {
     for words in ["export --to again", "rollback"] {
         assert_fails(etcdutl(words, &member).current_dir(fixture.home()), "WAL of an etcd");
     }
-    for (directory, release) in [(back, Some(V3_4)), (source, None)] {
+    for (directory, release) in [(source.clone(), None), (back, Some(V3_4))] {
         member.set_data_dir(directory);
         assert_eq!(serve(&mut member, release).get_prefix("k").expect("a range").len(), 2);
         member.kill();
     }
+    member.set_data_dir(source);
+    assert_refuses(&mut member, None, "may have newer ones");
 }
