@@ -71,21 +71,26 @@ impl DiskSpaces {
         }
     }
 
-    /// Takes `bytes` from the allowance, if it has them.
-    pub(crate) fn take_allowance(&self, bytes: usize) -> bool {
+    /// Whether this member may take entries of this length. On a full disk they then count as taken.
+    pub(crate) fn admit(&self, bytes: impl FnOnce() -> usize) -> bool {
+        self.own() != DiskSpace::Full
+            || match bytes() {
+                0 => true,
+                bytes => self.take_allowance(bytes),
+            }
+    }
+
+    fn take_allowance(&self, bytes: usize) -> bool {
         let mut allowance = self.shared.allowance.lock();
         let fits = allowance.taken + bytes as u64 <= allowance.limit;
         allowance.taken += if fits { bytes as u64 } else { 0 };
         fits
     }
 
-    /// Waits until this member may take entries from a leader.
-    pub(crate) async fn wait_for_space(&self) {
-        if self.own() == DiskSpace::Full {
-            let mut own = self.shared.own.subscribe();
-            // The sender exists as long as `self`.
-            let _ = own.wait_for(|own| *own > DiskSpace::Full).await;
-        }
+    /// Waits until the entries are [admitted](DiskSpaces::admit). Each measurement tries again.
+    pub(crate) async fn wait_for_space(&self, bytes: impl Fn() -> usize) {
+        let mut own = self.shared.own.subscribe();
+        while !self.admit(&bytes) && own.changed().await.is_ok() {}
     }
 
     /// The `context` of a heartbeat's response.
@@ -151,11 +156,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn entries_wait_while_the_disk_is_full() {
         let disk_spaces = DiskSpaces::default();
-        disk_spaces.wait_for_space().await;
+        disk_spaces.wait_for_space(|| 1).await;
         disk_spaces.set_own(DiskSpace::Full);
         let waiting = tokio::spawn({
             let disk_spaces = disk_spaces.clone();
-            async move { disk_spaces.wait_for_space().await }
+            async move { disk_spaces.wait_for_space(|| 1).await }
         });
         tokio::time::sleep(Duration::from_secs(60)).await;
         assert!(!waiting.is_finished());

@@ -120,7 +120,8 @@ impl<M: StateMachine> IncomingStream<M> {
                     }
                     None => (is_open, self.reverse) = (false, None),
                 },
-                () = self.handler.peers.disk_spaces().wait_for_space(), if self.held.is_some() => {
+                () = self.handler.wait_for_space(self.held.as_ref().map_or(&[], |it| &it.messages)),
+                    if self.held.is_some() => {
                     let held = self.held.take();
                     held.into_iter().for_each(|batch| self.handle(batch));
                 }
@@ -142,7 +143,7 @@ impl<M: StateMachine> IncomingStream<M> {
         if let Some(reverse) = &self.reverse {
             reverse.record_received();
         }
-        match batch.messages.iter().any(|message| self.handler.lacks_space_for(message)) {
+        match self.handler.lacks_space_for(&batch.messages) {
             true => self.held = Some(batch),
             false => self.handle(batch),
         }

@@ -26,7 +26,7 @@ use crate::report::{self, ReportResponse};
 use crate::snapshot::Snapshot;
 use crate::state_machine_adapter::OpenRaft;
 use crate::tasks::Tasks;
-use crate::{DiskSpace, Position, StateMachine, codec, reconfiguration};
+use crate::{Position, StateMachine, codec, reconfiguration};
 
 /// Handles the messages of other members.
 pub(crate) struct MessageHandler<M: StateMachine> {
@@ -45,12 +45,22 @@ pub(crate) struct MessageHandler<M: StateMachine> {
 }
 
 impl<M: StateMachine> MessageHandler<M> {
-    /// Whether a request has entries, and the disk is too full for them. Otherwise they count as taken.
-    pub(crate) fn lacks_space_for(&self, request: &Message) -> bool {
-        request.r#type == MessageType::MsgApp as i32
-            && !request.entries.is_empty()
-            && self.peers.disk_spaces().own() == DiskSpace::Full
-            && !self.peers.disk_spaces().take_allowance(prost::Message::encoded_len(request))
+    /// Whether the disk is too full for the entries of these requests. Otherwise they count as taken.
+    pub(crate) fn lacks_space_for(&self, requests: &[Message]) -> bool {
+        !self.peers.disk_spaces().admit(|| self.new_bytes(requests))
+    }
+
+    /// Waits until the disk has space for the entries of these requests.
+    pub(crate) async fn wait_for_space(&self, requests: &[Message]) {
+        self.peers.disk_spaces().wait_for_space(|| self.new_bytes(requests)).await;
+    }
+
+    /// A new leader probes with entries that this member has already, which take no space.
+    fn new_bytes(&self, requests: &[Message]) -> usize {
+        let applied = self.applied.borrow().index;
+        let appends = requests.iter().filter(|it| it.r#type == MessageType::MsgApp as i32);
+        let new = appends.flat_map(|it| &it.entries).filter(|entry| entry.index > applied);
+        new.map(prost::Message::encoded_len).sum()
     }
 
     pub(crate) async fn respond(&self, message: Message) -> Result<Message, Status> {

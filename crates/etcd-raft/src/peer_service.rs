@@ -101,7 +101,7 @@ impl<M: StateMachine> PeerService<M> {
                 let from = Remote { id: MemberId(request.from), record: None };
                 handler.peers.gate().check_incoming(&from).ok()?;
                 // The leader sends the entries again when its call has timed out.
-                if handler.lacks_space_for(&request) {
+                if handler.lacks_space_for(std::slice::from_ref(&request)) {
                     return None;
                 }
                 handler.respond(request).await.ok()

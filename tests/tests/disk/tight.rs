@@ -86,7 +86,9 @@ fn a_cluster_whose_disks_are_all_full_gets_out_by_deleting_and_compacting() {
         return;
     }
     let (disks, cluster, client) = filled(3, 72);
-    for (disk, member) in disks.iter().zip(&cluster.members) {
+    // The leader is first, so that a new one has to find out what the full member has.
+    for (disk, member) in disks.iter().zip(&cluster.members).cycle().skip(cluster.leader()).take(3)
+    {
         disk.fill(10 * MIB);
         member.process().wait_for_line("the disk is full", TIMEOUT);
     }
@@ -131,6 +133,21 @@ impl Life {
             }
         }
         peak
+    }
+}
+
+#[test]
+fn compacted_revisions_do_not_count_against_the_quota() {
+    let life = Life {
+        seed: 1,
+        live_mib: 4,
+        value_bytes: 100_000,
+        overwritten: 0.1,
+        defrag_probability: 0.0,
+    };
+    let quota = 7 * MIB as i64;
+    if server_is_ours() {
+        assert!(life.run(None, quota, 2000).0 < quota);
     }
 }
 
