@@ -159,6 +159,8 @@ fn a_metrics_listener_serves_probes_even_without_a_quorum() {
     for member in &mut cluster.members[1..] {
         member.start();
     }
+    // The last member to start may cause another election.
+    cluster.members.iter().for_each(etcd_tests::Member::wait_until_ready);
     eventually(TIMEOUT, "a quorum", || (send(&url, "GET", "/readyz").0 == 200).then_some(()));
     let metrics = http_client::request("GET", &format!("{url}/metrics"), &[]).expect("a response");
     assert!(metrics.status == 200 && metrics.body.contains("\n# TYPE "), "{metrics:?}");
