@@ -6,7 +6,7 @@ use std::process::Command;
 
 use crate::golang::target_folder;
 
-/// Needs no root. A machine with missing or old package lists gets lists of its own.
+/// Needs no root. If the package lists of apt are missing or old, it downloads a private copy.
 const UNPACK: &str = r#"
 apt-get download "$1" || {
     mkdir -p lists/partial

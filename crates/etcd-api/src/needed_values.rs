@@ -23,7 +23,7 @@ pub(crate) fn of_txn(views: &Views, txn: &TxnRequest) -> Vec<(Bytes, Bytes)> {
 }
 
 pub(crate) fn needs_every_voter(views: &Views) -> bool {
-    views.cluster().members.iter().filter(|member| !member.is_learner).count() < 3
+    views.cluster().members.voters().count() < 3
 }
 
 fn collect(txn: &TxnRequest, needed: &mut Vec<(Bytes, Bytes)>) {

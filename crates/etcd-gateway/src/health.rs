@@ -77,7 +77,7 @@ async fn check(state: &AppState, options: &HealthQuery) -> Result<(), String> {
         tracing::warn!("serving /health false; no leader");
         return Err("RAFT NO LEADER".to_owned());
     } else {
-        state.read_linearizable().await.and_then(|()| state.check_avoidable_damage())
+        state.read_linearizable().await.and_then(|()| state.check_damage_unless_alone())
     };
     read.map_err(|error| {
         tracing::warn!(error, "serving /health false; Range fails");

@@ -15,14 +15,10 @@ impl AppState {
             .map_or(Ok(()), |_| Err("data are damaged; see the log".to_owned()))
     }
 
-    /// The same if clients have another member to go to. A lone one that failed its probes would be
+    /// Ignores damage on the only voter of a cluster. A lone member that failed its probes would be
     /// restarted or get no requests, which costs all its other keys.
-    pub(crate) fn check_avoidable_damage(&self) -> Result<(), String> {
-        if self.views.cluster().members.iter().filter(|member| !member.is_learner).count() > 1 {
-            self.check_damage()
-        } else {
-            Ok(())
-        }
+    pub(crate) fn check_damage_unless_alone(&self) -> Result<(), String> {
+        if self.views.cluster().members.voters().count() > 1 { self.check_damage() } else { Ok(()) }
     }
 
     /// Reads the locally applied state. The error is etcd's message.

@@ -55,7 +55,7 @@ impl Check {
                 match cluster.alarms.iter().any(|alarm| alarm.alarm == corrupt) {
                     true => Err("alarm activated: CORRUPT".to_owned()),
                     false if is_only_check => state.check_damage(),
-                    false => state.check_avoidable_damage(),
+                    false => state.check_damage_unless_alone(),
                 }
             }
             Check::SerializableRead => state.read_serializable(),

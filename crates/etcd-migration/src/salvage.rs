@@ -16,7 +16,7 @@ use etcd_storage::{
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 
-use crate::{DataPaths, Error};
+use crate::{DataPaths, Error, files};
 
 const BATCH_BYTES: usize = 4 << 20;
 /// Stands in for a lost value while the log is applied.
@@ -108,7 +108,7 @@ pub fn salvage(paths: &DataPaths, target: &Path) -> Result<DamageReport, Error> 
     let file = tempfile::NamedTempFile::new_in(&scratch).map_err(Error::io(target))?;
     write_snapshot(&open()?.1, file.as_file(), target)?;
     file.persist_noclobber(target).map_err(|failed| Error::io(target)(failed.error))?;
-    File::open(&parent).and_then(|it| it.sync_all()).map_err(Error::io(&parent))?;
+    files::sync(&parent)?;
     Ok(report)
 }
 

@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use etcd_cli::{Failure, ParsedArgs};
 use etcd_migration::{DamageReport, DataPaths};
 
+use crate::arguments::path;
+
 /// Lists the damage of a data directory, and fails if there is any.
 pub(crate) fn verify(parsed: &ParsedArgs) -> Result<String, Failure> {
     match lines(&etcd_migration::verify(&paths(parsed))?) {
@@ -25,8 +27,7 @@ pub(crate) fn salvage(parsed: &ParsedArgs) -> Result<String, Failure> {
 }
 
 fn paths(parsed: &ParsedArgs) -> DataPaths {
-    let wal_dir = Some(parsed.text("wal-dir")).filter(|text| !text.is_empty());
-    DataPaths { data_dir: PathBuf::from(&parsed.arguments[0]), wal_dir: wal_dir.map(PathBuf::from) }
+    DataPaths { data_dir: PathBuf::from(&parsed.arguments[0]), wal_dir: path(parsed, "wal-dir") }
 }
 
 fn lines(report: &DamageReport) -> String {

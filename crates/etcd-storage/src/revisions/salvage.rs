@@ -146,7 +146,7 @@ fn valid_runs(whole: &IndexedFile, len: u32) -> Result<Vec<IndexedFile>, Error> 
 
 fn block_at(bytes: &[u8], file: u64, offset: u32) -> Option<(BlockHeader, RowKey)> {
     let header = BlockHeader::decode(bytes.first_chunk()?);
-    // Spares nearly all wrong offsets the checksum.
+    // This rejects nearly all wrong offsets before the costly checksum.
     if !(1..=block::BLOCK_BYTES as u32).contains(&header.rows) {
         return None;
     }
