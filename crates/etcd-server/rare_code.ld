@@ -15,7 +15,7 @@ SECTIONS {
     /* Debug output and backtraces */
     *(.text.*core..fmt..Debug* .text.*gimli* .text.*backtrace* .text.*demangle* .text.*miniz_oxide* .text.*pprof*)
     /* Snapshots */
-    *(.text.*snapshot_transfer* .text.*install_snapshot*)
+    *(.text.*etcd_raft*snapshot*transfer* .text.*install_snapshot*)
     /* RocksDB's unused features */
     *(.text.*rocksdb*External* .text.*rocksdb*Import* .text.*rocksdb*Secondary* .text.*rocksdb*Trace*)
     *(.text.*rocksdb*WideColumn* .text.*rocksdb*Attribute* .text.*rocksdb*Blob* .text.*rocksdb*trie_index*)

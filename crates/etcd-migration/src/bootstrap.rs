@@ -9,12 +9,13 @@ use etcd_raft::{Applied, HardState, Identity, LogImport, Position};
 use etcd_storage::{Batch, Log, LogOptions, Storage, StorageOptions, Table};
 use prost::Message as _;
 
-use crate::cluster::Cluster;
 use crate::database::Database;
-use crate::etcd_member::EtcdMember;
+use crate::directory::guard::{self, UNFINISHED};
+use crate::export::etcd_member::EtcdMember;
 use crate::files::{self, create, sync};
-use crate::guard::{self, UNFINISHED};
-use crate::{Error, EtcdVersion, state};
+use crate::import::cluster::Cluster;
+use crate::import::state;
+use crate::{Error, EtcdVersion};
 
 /// The directory name of the first generation of a storage.
 const FIRST_GENERATION: &str = "00000001";

@@ -1,15 +1,21 @@
 //! Exports this server's data as an etcd data directory.
 
+pub(crate) mod working_copy;
+pub(crate) mod v2_members;
+pub(crate) mod etcd_member;
+mod uncommitted;
+pub(crate) mod rollback;
+
 use std::path::Path;
 use std::time::Duration;
 
 use etcd_membership::{MemberId, Members};
 use etcd_raft::{HardState, Identity, Position};
 
-use crate::etcd_member::{EtcdMember, ensure_no_wal};
-use crate::guard::{self, UNFINISHED};
-use crate::member_lock::MemberLock;
-use crate::working_copy::WorkingCopy;
+use crate::directory::guard::{self, UNFINISHED};
+use crate::directory::member_lock::MemberLock;
+use crate::export::etcd_member::{EtcdMember, ensure_no_wal};
+use crate::export::working_copy::WorkingCopy;
 use crate::{DataPaths, Error, EtcdVersion, files};
 
 /// The result of an export.

@@ -1,5 +1,12 @@
 //! Imports an etcd data directory, keeping the identity of its member.
 
+pub(crate) mod v2_store;
+mod password;
+mod entry;
+pub(crate) mod cluster;
+pub(crate) mod state;
+pub(crate) mod inspection;
+
 use std::fs::{self, File};
 use std::ops::Range;
 use std::path::Path;
@@ -11,13 +18,14 @@ use etcd_raft::{Applied, Entry, HardState, Identity, LogImport, Position};
 use etcd_storage::{LogOptions, Table};
 use etcd_wal::{Log, SnapshotFile, Wal};
 
-use crate::cluster::Cluster;
 use crate::database::Database;
-use crate::entry::{EtcdEntry, V2_UNSUPPORTED};
-use crate::paths::BACKUP_SUFFIX;
-use crate::staging::{self, Staging};
-use crate::v2_store::V2Store;
-use crate::{DataPaths, Error, EtcdVersion, guard, state};
+use crate::directory::guard;
+use crate::directory::paths::BACKUP_SUFFIX;
+use crate::directory::staging::{self, Staging};
+use crate::import::cluster::Cluster;
+use crate::import::entry::{EtcdEntry, V2_UNSUPPORTED};
+use crate::import::v2_store::V2Store;
+use crate::{DataPaths, Error, EtcdVersion};
 
 /// Applied entries that are kept for followers that lack them (etcd: 5000, too).
 const CATCH_UP_ENTRIES: u64 = 5000;

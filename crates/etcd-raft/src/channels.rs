@@ -1,9 +1,9 @@
 //! The channels to the tasks of a member's consensus.
 
+use crate::leadership::unreachable_leader::UnreachableReports;
+use crate::member_change::reconfiguration::MemberChanges;
 use crate::proposer::Submissions;
 use crate::read_index::ReadRequests;
-use crate::reconfiguration::MemberChanges;
-use crate::unreachable_leader::UnreachableReports;
 
 /// For commands, for reads and for changes of the members. Cheap to clone.
 #[derive(Clone)]

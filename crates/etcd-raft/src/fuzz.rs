@@ -6,9 +6,10 @@ use etcd_proto::raftpb::{Entry, Message, MessageBatch};
 use prost::Message as _;
 use tokio_util::codec::Decoder as _;
 
-use crate::framing::FrameCodec;
-use crate::report::ReportResponse;
-use crate::{codec, member_change_codec};
+use crate::member_change::encoding;
+use crate::member_change::report::ReportResponse;
+use crate::peer::codec;
+use crate::peer::framing::FrameCodec;
 
 /// Decodes the input as the payload of a frame with right checksums, and then as raw frames. Reads
 /// each message as every kind, and returns their number.
@@ -22,8 +23,8 @@ pub fn run(input: &[u8]) -> usize {
             let _ = codec::vote_request_from_wire(&message);
             let _ = codec::vote_response_from_wire(&message);
             let _ = codec::transfer_from_wire(&message);
-            let _ = member_change_codec::request_from_wire(&message.context);
-            let _ = member_change_codec::result_from_wire(&message);
+            let _ = encoding::request_from_wire(&message.context);
+            let _ = encoding::result_from_wire(&message);
             let _ = ReportResponse::from_wire(&message);
             let _ = codec::append_from_wire(message);
             count += 1;

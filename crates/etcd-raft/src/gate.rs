@@ -1,5 +1,7 @@
 //! The gate that every stream, vote, campaign and client request passes. It keeps the member's status and history.
 
+pub(crate) mod handshake;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -10,11 +12,11 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tonic::{Code, Status};
 
-use crate::handshake::Handshake;
-use crate::log_store::LogView;
+use crate::gate::handshake::Handshake;
+use crate::log::status_record::{Addresses, StatusRecord, encode};
+use crate::log::store::LogView;
 use crate::recovery::history::{History, Origin};
 use crate::recovery::member_status::{Event, MemberStatus};
-use crate::status_record::{Addresses, StatusRecord, encode};
 use crate::tasks::Tasks;
 
 /// The message for removed members, as in etcd.

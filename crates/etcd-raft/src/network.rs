@@ -1,5 +1,9 @@
 //! The connections to the other members.
 
+mod acknowledged_log;
+mod confirmations;
+mod thrifty;
+mod append_stream;
 mod client;
 
 use std::collections::{BTreeMap, HashMap};
@@ -15,15 +19,15 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::Metrics;
-use crate::acknowledged_log::AcknowledgedLog;
-use crate::confirmations::Confirmations;
-use crate::connection_driver::{ConnectionOptions, RequestHandler};
 use crate::disk_space::DiskSpaces;
 use crate::gate::Gate;
-use crate::message_stream::Connector;
-use crate::peer_connection::PeerConnection;
-use crate::peer_route::{PeerUrls, Route};
-use crate::reverse_calls::ReverseCalls;
+use crate::network::acknowledged_log::AcknowledgedLog;
+use crate::network::confirmations::Confirmations;
+use crate::peer::connection::PeerConnection;
+use crate::peer::connection_driver::{ConnectionOptions, RequestHandler};
+use crate::peer::message_stream::Connector;
+use crate::peer::reverse_calls::ReverseCalls;
+use crate::peer::route::{PeerUrls, Route};
 use crate::tasks::Tasks;
 use crate::timing::Timing;
 

@@ -6,7 +6,7 @@ use openraft::{OptionalSend, RaftMetrics};
 
 use crate::StateMachine;
 use crate::openraft_types::{MetricsReceiver, TypeConfig};
-use crate::state_machine_adapter::OpenRaft;
+use crate::state_machine::adapter::OpenRaft;
 
 /// All metrics. They change several times with every entry, so a task that waits for changes is woken as often.
 pub(crate) type OpenRaftMetrics = Latest<RaftMetrics<TypeConfig>>;

@@ -1,5 +1,8 @@
 //! The service for the messages of other members.
 
+pub(crate) mod message_handler;
+mod incoming_stream;
+
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,19 +22,20 @@ use tonic::metadata::MetadataMap;
 use tonic::service::Routes;
 use tonic::{Code, Extensions, Request, Response, Status, Streaming};
 
-use crate::connection_driver::RequestHandler;
-use crate::framing::UPGRADE;
 use crate::gate::Remote;
-use crate::handshake::Handshake;
-use crate::incoming_stream::IncomingStream;
-use crate::message_handler::MessageHandler;
-use crate::message_stream::MessageStream;
+use crate::gate::handshake::Handshake;
 use crate::openraft_types::SnapshotMeta;
-use crate::peer_route::{MAX_MESSAGE_BYTES, header};
-use crate::reverse_calls::ReverseCalls;
+use crate::peer::codec;
+use crate::peer::connection_driver::RequestHandler;
+use crate::peer::framing::UPGRADE;
+use crate::peer::message_stream::MessageStream;
+use crate::peer::reverse_calls::ReverseCalls;
+use crate::peer::route::{MAX_MESSAGE_BYTES, header};
+use crate::peer_service::incoming_stream::IncomingStream;
+use crate::peer_service::message_handler::MessageHandler;
+use crate::snapshot::transfer::{self, Duplex, SnapshotReceiver};
 use crate::snapshot::{self, SnapshotFiles};
-use crate::snapshot_transfer::{self, Duplex, SnapshotReceiver};
-use crate::{Applied, DiskSpace, Metrics, Position, StateMachine, codec};
+use crate::{Applied, DiskSpace, Metrics, Position, StateMachine};
 
 /// The limit of a message of a snapshot transfer. The largest lists the files, with about 100 bytes for each.
 const MAX_OFFER_BYTES: usize = 16 << 20;
@@ -299,7 +303,7 @@ impl<M: StateMachine> Snapshots for PeerService<M> {
         let shared = self.shared()?;
         let sender = shared.check_metadata(&request)?;
         let permit = shared.admit_snapshot()?;
-        let (sent, responses) = snapshot_transfer::outgoing();
+        let (sent, responses) = transfer::outgoing();
         let duplex = Duplex::new(sent, request.into_inner());
         // A complete snapshot is installed even if the connection breaks.
         shared.handler.tasks.clone().spawn_connection(async move {

@@ -1,5 +1,9 @@
 //! Proposes commands in batches: appends them to the log if this member leads, else forwards them to the leader.
 
+mod queue;
+pub(crate) mod state_proposal;
+mod batch_window;
+
 use std::collections::VecDeque;
 use std::future::Future;
 use std::pin::Pin;
@@ -15,17 +19,17 @@ use prost::Message as _;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use crate::batch_window::BatchWindow;
 use crate::disk_space::{DiskSpace, DiskSpaces};
-use crate::leader::{Leader, LeaderWatch};
+use crate::leadership::leader::{Leader, LeaderWatch};
 use crate::network::{Peers, Purpose};
 use crate::openraft_types::Commands;
-use crate::peer_call::{CallError, DEFERRABLE};
-use crate::proposal_queue::ProposalQueue;
-use crate::state_machine_adapter::OpenRaft;
-use crate::state_proposal::StateProposal;
+use crate::peer::call::{CallError, DEFERRABLE};
+use crate::proposer::batch_window::BatchWindow;
+use crate::proposer::queue::ProposalQueue;
+use crate::proposer::state_proposal::StateProposal;
+use crate::state_machine::adapter::OpenRaft;
+use crate::state_machine::waiters::Waiters;
 use crate::tasks::Tasks;
-use crate::waiters::Waiters;
 use crate::{Position, ProposeError, StateMachine};
 
 /// A batch with this many commands is full.

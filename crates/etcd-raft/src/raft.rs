@@ -25,24 +25,24 @@ use tonic::service::Routes;
 use crate::channels::Channels;
 use crate::first_error::FirstError;
 use crate::gate::Gate;
-use crate::leader::LeaderWatch;
-use crate::leader_confirmation::confirm_leader;
-use crate::leader_loss::LeaderLoss;
-use crate::log_store::LogView;
-use crate::message_stream::{ConnectFramed, Connector, connect_framed};
+use crate::leadership::leader::LeaderWatch;
+use crate::leadership::leader_loss::LeaderLoss;
+use crate::leadership::transfer::{Fallback, transfer_leader};
+use crate::log::status_record::{StatusRecord, load_addresses};
+use crate::log::store::LogView;
+use crate::member_change::reconfiguration::Context;
 use crate::network::{NetworkFactory, Peers};
 use crate::openraft_types::TypeConfig;
-use crate::peer_route::Connect;
+use crate::peer::message_stream::{ConnectFramed, Connector, connect_framed};
+use crate::peer::route::Connect;
 use crate::peer_service::PeerService;
 use crate::proposer::Submission;
-use crate::reconfiguration::Context;
+use crate::proposer::state_proposal::StateProposal;
+use crate::read_index::leader_confirmation::confirm_leader;
 use crate::retention::purge_log;
-use crate::state_machine_adapter::{Applier, OpenRaft, PublishedState, StateMachineAdapter};
-use crate::state_proposal::StateProposal;
-use crate::status_record::{StatusRecord, load_addresses};
+use crate::state_machine::adapter::{Applier, OpenRaft, PublishedState, StateMachineAdapter};
+use crate::state_machine::waiters::Waiters;
 use crate::tasks::{BlockingExecutor, Failure, Tasks, Thread};
-use crate::transfer::{Fallback, transfer_leader};
-use crate::waiters::Waiters;
 use crate::{
     Applied, DiskSpace, Error, LogStats, Membership, Metrics, Position, ProposeError, ReadError,
     StateMachine, Status, TransferError,

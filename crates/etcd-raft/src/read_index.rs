@@ -1,5 +1,7 @@
 //! Linearizable reads: one read index for all reads that wait (Raft thesis, section 6.4).
 
+pub(crate) mod leader_confirmation;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,13 +10,13 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::{mpsc, watch};
 
-use crate::leader::{Leader, LeaderWatch};
-use crate::leader_confirmation::confirm_leader;
+use crate::leadership::leader::{Leader, LeaderWatch};
 use crate::network::{Peers, Purpose};
-use crate::pending_reads::{ReadRequest, respond};
-use crate::state_machine_adapter::OpenRaft;
+use crate::read_index::leader_confirmation::confirm_leader;
+use crate::state_machine::adapter::OpenRaft;
+use crate::state_machine::pending_reads::{ReadRequest, respond};
+use crate::state_machine::waiters::Waiters;
 use crate::tasks::Tasks;
-use crate::waiters::Waiters;
 use crate::{Position, ReadError, StateMachine};
 
 /// The leader is asked again if it has not answered for this long (etcd: 500 ms). The first response counts,

@@ -1,13 +1,15 @@
 //! Purges the log behind the state.
 
+mod lagging_followers;
+
 use std::time::Duration;
 
 use crate::StateMachine;
-use crate::lagging_followers::LaggingFollowers;
-use crate::log_store::LogStore;
+use crate::log::store::LogStore;
 use crate::network::Peers;
 use crate::openraft_metrics::OpenRaftMetrics;
-use crate::state_machine_adapter::OpenRaft;
+use crate::retention::lagging_followers::LaggingFollowers;
+use crate::state_machine::adapter::OpenRaft;
 
 /// The most bytes of entries that are kept for slow members, however few entries they are. A snapshot is cheaper than
 /// more of them.

@@ -1,6 +1,8 @@
 //! The files of a snapshot, and the transfer of all of them in one stream, to and from members of earlier releases.
 //! Other members use the module `snapshot_transfer`.
 
+pub(crate) mod transfer;
+
 use std::io::{ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,11 +18,12 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Status, Streaming};
 
+use crate::log::retention_pins::RetentionPin;
 use crate::openraft_types::{TypeConfig, Vote};
-use crate::peer_route::{Connect, Route, client, with_metadata};
-use crate::retention_pins::RetentionPin;
+use crate::peer::codec;
+use crate::peer::route::{Connect, Route, client, with_metadata};
 use crate::tasks::Tasks;
-use crate::{Applied, Metrics, codec};
+use crate::{Applied, Metrics};
 
 /// Bytes of a file in one message.
 const CHUNK_BYTES: usize = 256 << 10;

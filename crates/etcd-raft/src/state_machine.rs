@@ -1,5 +1,10 @@
 //! The interface of the replicated state.
 
+pub(crate) mod pending_reads;
+pub(crate) mod waiters;
+pub(crate) mod adapter;
+pub(crate) mod replay;
+
 use etcd_budget::Budget;
 use etcd_membership::Members;
 use etcd_storage::Storage;

@@ -22,16 +22,16 @@ use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use tokio::time::Instant;
 
 use super::{Peers, Purpose};
-use crate::acknowledged_log::AcknowledgedLog;
-use crate::append_stream::{AppendStream, SentAppend};
-use crate::backoff::{pause_after, snapshot_pause};
-use crate::codec;
+use crate::network::acknowledged_log::AcknowledgedLog;
+use crate::network::append_stream::{AppendStream, SentAppend};
 use crate::openraft_types::{Node, StreamAppendResult, TypeConfig, Vote};
-use crate::peer_call::CallError;
-use crate::peer_connection::PeerConnection;
-use crate::peer_route::{Connect, Route};
+use crate::peer::backoff::{pause_after, snapshot_pause};
+use crate::peer::call::CallError;
+use crate::peer::codec;
+use crate::peer::connection::PeerConnection;
+use crate::peer::route::{Connect, Route};
+use crate::snapshot::transfer;
 use crate::snapshot::{Snapshot, SnapshotFiles};
-use crate::snapshot_transfer;
 use crate::tasks::TaskGuard;
 use crate::{Metrics, PeerMetrics};
 
@@ -260,8 +260,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         }
         let started = Instant::now();
         let tasks = &self.peers.shared.tasks;
-        let sending =
-            snapshot_transfer::send(&self.storage, &vote, &self.route, &self.connect, tasks);
+        let sending = transfer::send(&self.storage, &vote, &self.route, &self.connect, tasks);
         let sending = self.peer.snapshots_sent.count(sending);
         let sent = async {
             let error = match sending.await {

@@ -9,12 +9,14 @@ use openraft::metrics::RaftServerMetrics;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::leader::{Leader, LeaderWatch};
-use crate::member_change_codec::{ChangeRequest, ChangeResult, request_to_wire, result_from_wire};
+use crate::leadership::leader::{Leader, LeaderWatch};
+use crate::member_change::encoding::{
+    ChangeRequest, ChangeResult, request_to_wire, result_from_wire,
+};
+use crate::member_change::reconfiguration::PendingChange;
 use crate::network::Purpose;
 use crate::openraft_types::TypeConfig;
-use crate::peer_call::CallError;
-use crate::reconfiguration::PendingChange;
+use crate::peer::call::CallError;
 use crate::recovery::member_status::MemberStatus;
 use crate::{ChangeError, Position, Raft, ReadError};
 

@@ -6,9 +6,9 @@ use tokio::time::Instant;
 
 use super::Raft;
 use crate::TransferError;
-use crate::leader::Leader;
+use crate::leadership::leader::Leader;
+use crate::leadership::transfer::Fallback;
 use crate::openraft_types::TypeConfig;
-use crate::transfer::Fallback;
 
 impl<R: Send + 'static> Raft<R> {
     /// Transfers leadership to `target`, and waits until this member knows it as the leader. If the target does not

@@ -1,0 +1,261 @@
+//! Turns a data directory of this server into one of etcd, in place.
+//!
+//! etcd's files and a plan are built in `member/rollback.tmp`. Renaming that to `rollback` is the
+//! commit point: from then on this server refuses the directory, and another call finishes the plan.
+//! etcd refuses it until its database arrives, which is the last step. No data are removed.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use etcd_raft::HardState;
+use serde::{Deserialize, Serialize};
+
+use crate::directory::etcd_version::ORIGIN;
+use crate::directory::guard::{self, ROLLBACK};
+use crate::directory::member_lock::MemberLock;
+use crate::directory::paths::BACKUP_SUFFIX;
+use crate::directory::staging;
+use crate::export::etcd_member::{EtcdMember, ensure_no_wal};
+use crate::export::uncommitted;
+use crate::export::working_copy::WorkingCopy;
+use crate::files::with_suffix;
+use crate::{DataPaths, Error, EtcdVersion, files};
+
+const UNFINISHED: &str = "rollback.tmp";
+const PLAN: &str = "plan";
+
+/// The options of [`rollback()`].
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct RollbackOptions {
+    /// Returns to etcd's files from before the import, without the later writes.
+    pub to_original: bool,
+    /// The etcd to write for; by default the one that the data came from.
+    pub version: Option<EtcdVersion>,
+    /// Converts the data, and discards the result.
+    pub is_dry_run: bool,
+    /// How long to wait for the member to stop; forever with `None`.
+    pub lock_timeout: Option<Duration>,
+}
+
+/// What a rollback does.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RollbackPlan {
+    /// The etcd to start, such as "3.5", if it is known.
+    pub version: Option<String>,
+    /// The last committed revision; `None` for the files from before the import.
+    pub revision: Option<i64>,
+    /// The suffix of the files that etcd does not need.
+    pub suffix: String,
+    wal_dir: Option<PathBuf>,
+}
+
+/// Rolls a stopped member back, or finishes an interrupted rollback. Returns `None` if the directory
+/// is etcd's already. The members of a cluster may have stopped at different positions.
+///
+/// # Errors
+/// The data are in use or damaged, the log ends with entries that etcd cannot take, or the disk has
+/// no room for two more copies of the data.
+pub fn rollback(
+    paths: &DataPaths,
+    options: &RollbackOptions,
+) -> Result<Option<RollbackPlan>, Error> {
+    let _import_lock = staging::lock(&paths.member())?;
+    let [unfinished, committed] = [UNFINISHED, ROLLBACK].map(|name| paths.member().join(name));
+    if files::exists(&committed)? {
+        return resume(paths, options).map(Some);
+    }
+    staging::recover(paths)?;
+    if files::exists(&paths.etcd_database())? && !files::exists(&paths.state())? {
+        return Ok(None);
+    }
+    let lock = MemberLock::take(paths, options.lock_timeout)?;
+    files::ensure_absent(&paths.etcd_database())?;
+    ensure_no_wal(&paths.etcd_wal())?;
+    files::remove(&unfinished)?;
+    files::create(&unfinished)?;
+    let plan = match prepare(paths, options, &lock, &unfinished) {
+        Ok(plan) if !options.is_dry_run => plan,
+        outcome => {
+            // The next rollback removes what is left, too.
+            let _ = files::remove(&unfinished);
+            return outcome.map(Some);
+        }
+    };
+    guard::guard_snap(&paths.etcd_snap())?;
+    files::rename(&unfinished, &committed)?;
+    finish(paths, &plan).map(|()| Some(plan))
+}
+
+fn resume(paths: &DataPaths, options: &RollbackOptions) -> Result<RollbackPlan, Error> {
+    let path = paths.member().join(ROLLBACK).join(PLAN);
+    let plan = serde_json::from_slice(&fs::read(&path).map_err(Error::io(&path))?);
+    let plan: RollbackPlan = plan.map_err(|error| Error::data(&path, error.to_string()))?;
+    if plan.wal_dir != wal_dir(paths)? || plan.revision.is_none() != options.to_original {
+        let mut flags = format!("--data-dir {}", paths.data_dir.display());
+        flags.extend(plan.wal_dir.map(|it| format!(" --wal-dir {}", it.display())));
+        flags.extend(plan.revision.is_none().then_some(" --to-original"));
+        let reason = format!("a rollback was interrupted: run `etcdutl rollback {flags}`");
+        return Err(Error::data(&paths.member(), reason));
+    }
+    if !options.is_dry_run {
+        finish(paths, &plan)?;
+    }
+    Ok(plan)
+}
+
+fn wal_dir(paths: &DataPaths) -> Result<Option<PathBuf>, Error> {
+    paths.wal_dir.as_ref().map(|it| it.canonicalize().map_err(Error::io(it))).transpose()
+}
+
+fn prepare(
+    paths: &DataPaths,
+    options: &RollbackOptions,
+    lock: &MemberLock,
+    directory: &Path,
+) -> Result<RollbackPlan, Error> {
+    let version = options.version.or_else(|| EtcdVersion::origin(paths));
+    let revision = if options.to_original {
+        ensure_originals(paths)?;
+        None
+    } else if version.is_none() {
+        let reason = "it does not tell which etcd the data came from: give --target-version, the \
+                      same for all members";
+        return Err(Error::data(&paths.data_dir, reason));
+    } else {
+        Some(convert(paths, WorkingCopy::of(paths, lock, directory)?, version, directory)?)
+    };
+    let taken = [paths.member(), paths.etcd_wal(), paths.etcd_snap()].map(|it| files::names(&it));
+    let taken = taken.into_iter().collect::<Result<Vec<_>, _>>()?.concat();
+    let mut suffixes = (1..=taken.len() + 1).map(|number| format!(".rollback-{number}"));
+    let suffix = suffixes.find(|suffix| !taken.iter().any(|name| name.ends_with(suffix)));
+    let suffix = suffix.expect("there are more suffixes than names");
+    let version = version.map(|version| version.to_string());
+    let plan = RollbackPlan { version, revision, suffix, wal_dir: wal_dir(paths)? };
+    let text = serde_json::to_string(&plan).map_err(|it| Error::data(directory, it.to_string()))?;
+    files::write(&directory.join(PLAN), &text)?;
+    files::copy_owner(&paths.member(), directory)?;
+    files::sync_all(directory)?;
+    Ok(plan)
+}
+
+fn ensure_originals(paths: &DataPaths) -> Result<(), Error> {
+    let wal = paths.etcd_wal();
+    let has_wal = paths.wal_dir.is_none()
+        && etcd_wal::Wal::exists(&with_suffix(&wal, BACKUP_SUFFIX))?
+        || files::names(&wal)?.iter().any(|name| name.ends_with(".wal.etcd"));
+    if has_wal && paths.original_database().is_some() {
+        return Ok(());
+    }
+    let reason = "etcd's original files are missing: give the --wal-dir that the member had, or \
+                  leave --to-original out";
+    Err(Error::data(&paths.data_dir, reason))
+}
+
+/// Writes etcd's files to `directory`, and returns the last committed revision.
+fn convert(
+    paths: &DataPaths,
+    mut copy: WorkingCopy,
+    version: Option<EtcdVersion>,
+    directory: &Path,
+) -> Result<i64, Error> {
+    let refused = |why: &str| {
+        let advice = "start the cluster without clients, stop it once it is healthy, and try again; \
+                      or, if a majority is rolled back, replace this member in etcd; or make all \
+                      members from one with `etcdutl export`";
+        Error::data(&paths.log(), format!("{why}: {advice}"))
+    };
+    let mut rest = etcd_raft::replay_committed(&copy.log, &mut copy.applier)?;
+    let cluster = copy.views.cluster();
+    if cluster.members.voters().map(|it| it.id).eq([copy.identity.member])
+        && !rest.iter().any(|entry| matches!(entry.payload, etcd_raft::Payload::Membership(_)))
+    {
+        // The log of the only voter is a quorum.
+        copy.apply_all()?;
+        rest.clear();
+    }
+    if cluster.members.is_empty() || etcd_raft::is_recovering(&copy.log)? {
+        return Err(refused("the member has not received its cluster's data"));
+    }
+    let WorkingCopy { identity, views, log, .. } = &copy;
+    let entries = rest.iter().map(|entry| uncommitted::convert(entry, views));
+    let entries = &entries
+        .collect::<Option<Vec<_>>>()
+        .ok_or_else(|| refused("the member stopped amid requests that etcd's log cannot hold"))?;
+    let hard_state = HardState::load(log)?;
+    EtcdMember { identity: *identity, views, hard_state, entries, version }.write(directory)?;
+    Ok(views.mvcc.revision())
+}
+
+/// Every step can be repeated, even after etcd has run.
+fn finish(paths: &DataPaths, plan: &RollbackPlan) -> Result<(), Error> {
+    let (member, snap, wal) = (paths.member(), paths.etcd_snap(), paths.etcd_wal());
+    let staged = member.join(ROLLBACK);
+    let original = |name: &str| with_suffix(&member.join(name), BACKUP_SUFFIX);
+    if !files::exists(&paths.etcd_database())? {
+        // The WAL comes first: release 0.1.1 refuses a directory with a WAL and no database.
+        match plan.revision {
+            Some(_) if paths.wal_dir.is_some() => files::copy_missing(&staged.join("wal"), &wal)?,
+            Some(_) => install(&staged.join("wal"), &wal)?,
+            None if paths.wal_dir.is_none() && original("wal").is_dir() => {
+                install(&original("wal"), &wal)?
+            }
+            None => restore_names(&wal)?,
+        }
+        set_aside(paths, plan)?;
+        match plan.revision {
+            Some(_) => install(&staged.join("snap"), &snap)?,
+            None if original("snap").is_dir() => install(&original("snap"), &snap)?,
+            None => restore_names(&snap)?,
+        }
+    }
+    // A crash may have left the guard there.
+    if guard::is_guard(&original("snap")) {
+        files::remove(&original("snap"))?;
+    }
+    files::remove(&member.join(guard::NOTE))?;
+    files::rename(&staged, &member.join(UNFINISHED))?;
+    files::remove(&member.join(UNFINISHED))
+}
+
+/// Moves a directory to `to`, which may be a guard, an empty directory or a mount point.
+fn install(from: &Path, to: &Path) -> Result<(), Error> {
+    if !from.is_dir() {
+        Ok(())
+    } else if to.is_dir() && fs::remove_dir(to).is_err() {
+        files::copy_missing(from, to)
+    } else {
+        guard::replace(to, from)
+    }
+}
+
+/// Takes the import's suffix off the files of a directory. `db` sorts after the snapshot files.
+fn restore_names(directory: &Path) -> Result<(), Error> {
+    for name in files::names(directory)? {
+        if let Some(original) = name.strip_suffix(BACKUP_SUFFIX) {
+            files::rename(&directory.join(&name), &directory.join(original))?;
+        }
+    }
+    Ok(())
+}
+
+/// Renames all that would be in the way of a later import.
+fn set_aside(paths: &DataPaths, plan: &RollbackPlan) -> Result<(), Error> {
+    let names = ["state", "log", "peers", "damaged", ORIGIN];
+    let mut unused = Vec::from(names.map(|name| paths.member().join(name)));
+    if let Some(wal_dir) = &paths.wal_dir {
+        unused.extend(paths.log_files()?.iter().map(|name| wal_dir.join(name)));
+    }
+    if plan.revision.is_some() {
+        for directory in [paths.member(), paths.etcd_wal(), paths.etcd_snap()] {
+            let names = files::names(&directory)?.into_iter();
+            unused.extend(
+                names.filter(|it| it.ends_with(BACKUP_SUFFIX)).map(|it| directory.join(it)),
+            );
+        }
+    }
+    unused.retain(|path| path.exists() && Some(path) != paths.wal_dir.as_ref());
+    unused.iter().try_for_each(|path| files::rename(path, &with_suffix(path, &plan.suffix)))
+}

@@ -1,0 +1,262 @@
+//! Restores a snapshot to the data directory of a member of a new cluster, as etcd does.
+//!
+//! Keys, leases and users are the snapshot's. The members are new, and so is their log.
+
+use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
+use std::io::ErrorKind;
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use etcd_membership::{ClusterId, MemberId, Members};
+use etcd_proto::raftpb::{ConfChange, ConfChangeType, ConfState, Entry, EntryType, HardState};
+use etcd_proto::walpb::Snapshot;
+use etcd_storage::Table;
+use etcd_wal::{Metadata, SnapshotFile, Wal, WalWriter};
+use prost::Message as _;
+
+use crate::database::{CONSISTENT_INDEX, Database, Lock, TERM};
+use crate::directory::guard::{self, UNFINISHED};
+use crate::directory::member_lock::MemberLock;
+use crate::export::etcd_member::write_database;
+use crate::export::v2_members;
+use crate::export::working_copy::WorkingCopy;
+use crate::files::{self, parent, sync};
+use crate::tools::history::{SCHEDULED_COMPACTION, changes, compact_revision, encode_revision};
+use crate::tools::rewrite::{Edits, Rewrite};
+use crate::{DataPaths, Error, EtcdDirectory};
+
+/// The term of a new cluster's first entries.
+const FIRST_TERM: u64 = 1;
+
+/// The member for which a snapshot is restored.
+#[derive(Debug, Clone)]
+pub struct NewMember {
+    /// The member's id.
+    pub id: MemberId,
+    /// The id of its cluster.
+    pub cluster: ClusterId,
+    /// All members of the cluster. They are all voters.
+    pub members: Members,
+}
+
+/// A snapshot that was opened to be restored.
+#[derive(Debug)]
+pub struct SnapshotRestore {
+    database: Database,
+    edits: Edits,
+    /// The `member` directory that the data are from. Its owner gets the new files.
+    source: Option<PathBuf>,
+}
+
+/// The result of bumping the revision of a snapshot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BumpedRevision {
+    /// The last revision of the snapshot.
+    pub from: i64,
+    /// The revision of the restored data. All earlier revisions count as compacted.
+    pub to: i64,
+}
+
+impl SnapshotRestore {
+    /// Opens a snapshot without checking its digest. The file may also be the database of a member,
+    /// which must not change while it is read. Waits up to `lock_timeout` for a running member to
+    /// release its lock, or forever with `None`.
+    ///
+    /// # Errors
+    /// The file is unreadable, not a snapshot, or still locked.
+    pub fn open(snapshot: &Path, lock_timeout: Option<Duration>) -> Result<SnapshotRestore, Error> {
+        let database = Database::open_with_timeout(snapshot, Lock::Shared, lock_timeout)?;
+        Ok(SnapshotRestore { database, edits: Edits::default(), source: None })
+    }
+
+    /// Opens the data directory of a stopped member of either server, with the effects of its whole log.
+    /// Temporary files go to the disk of `target`.
+    ///
+    /// # Errors
+    /// The data are missing, damaged or still locked, or the log is in a `--wal-dir`.
+    pub fn open_directory(
+        data_dir: &Path,
+        target: &Path,
+        lock_timeout: Option<Duration>,
+    ) -> Result<SnapshotRestore, Error> {
+        let paths = DataPaths { data_dir: data_dir.to_owned(), wal_dir: None };
+        let scratch = target.ancestors().find(|it| it.is_dir()).unwrap_or(Path::new("."));
+        let mut copy = if !paths.log_files()?.is_empty() {
+            WorkingCopy::of(&paths, &MemberLock::take(&paths, lock_timeout)?, scratch)?
+        } else if Wal::exists(&paths.etcd_wal())? {
+            let database =
+                Database::open_with_timeout(&paths.etcd_database(), Lock::Shared, lock_timeout)?;
+            let wal = Wal::open(&paths.etcd_wal())?;
+            WorkingCopy::of_etcd(&EtcdDirectory::read(&paths, usize::MAX, database, wal)?, scratch)?
+        } else {
+            let reason = "it is neither a snapshot nor a data directory with a log: if the member had a \
+                          --wal-dir, link that as member/log, or for etcd as member/wal";
+            return Err(Error::data(data_dir, reason));
+        };
+        copy.apply_all()?;
+        let file = tempfile::tempfile_in(scratch).map_err(Error::io(scratch))?;
+        write_database(&copy.views, &file, scratch)?;
+        let database = Database::of(data_dir, file)?;
+        Ok(SnapshotRestore { database, edits: Edits::default(), source: Some(paths.member()) })
+    }
+
+    /// Whether data can be written to a directory: it is missing, or holds at most what an
+    /// interrupted restore left.
+    pub fn can_write_to(data_dir: &Path) -> bool {
+        match fs::read_dir(data_dir) {
+            Ok(mut entries) => {
+                let is_guard =
+                    |it: &fs::DirEntry| it.file_name() == "member" && it.path().is_file();
+                entries.all(|entry| {
+                    entry.is_ok_and(|it| it.file_name() == UNFINISHED || is_guard(&it))
+                })
+            }
+            Err(error) => error.kind() == ErrorKind::NotFound,
+        }
+    }
+
+    /// Raises the last revision, so that clients that have seen later ones than the snapshot's
+    /// never see one twice.
+    ///
+    /// # Errors
+    /// The snapshot is corrupt, or the revision would overflow.
+    pub fn bump_revision(&mut self, amount: u64) -> Result<BumpedRevision, Error> {
+        let last = changes(&self.database).last().transpose()?;
+        let last = last.map_or(0, |change| change.revision.0);
+        // The last changes may have been deletions that a compaction removed.
+        let from = last.max(compact_revision(&self.database)?.unwrap_or_default());
+        let to = from.checked_add_unsigned(amount).ok_or_else(|| {
+            let reason = format!("its revision {from} cannot be raised by {amount}");
+            Error::data(self.database.path(), reason)
+        })?;
+        self.edits.put(Table::Key, &encode_revision(to), Vec::new());
+        self.edits.put(Table::Meta, SCHEDULED_COMPACTION, encode_revision(to));
+        Ok(BumpedRevision { from, to })
+    }
+
+    /// Writes the data of `member`. The `member` directory appears only when it is complete.
+    ///
+    /// # Errors
+    /// The snapshot is corrupt, or an I/O error occurs. Partial output is removed.
+    pub fn write(mut self, paths: &DataPaths, member: &NewMember) -> Result<(), Error> {
+        let SnapshotRestore { edits, .. } = &mut self;
+        edits.clear(Table::Members);
+        edits.clear(Table::MembersRemoved);
+        for member in member.members.iter() {
+            edits.put(Table::Members, &member.key(), member.encode());
+        }
+        let index = member.members.len() as u64;
+        edits.put(Table::Meta, CONSISTENT_INDEX, index.to_be_bytes().to_vec());
+        edits.put(Table::Meta, TERM, FIRST_TERM.to_be_bytes().to_vec());
+        // This detects a corrupt snapshot before any file is created.
+        let rewrite = Rewrite::measure(self.database, self.edits)?;
+
+        let mut directories = CreatedDirectories::default();
+        directories.create(&paths.data_dir)?;
+        let _lock = lock(&paths.data_dir)?;
+        let directory = paths.data_dir.join(UNFINISHED);
+        let snap = directory.join("snap");
+        directories.create(&snap)?;
+        let database = snap.join("db");
+        let mut options = OpenOptions::new();
+        let file = options.write(true).create_new(true).mode(0o600).open(&database);
+        rewrite.write(&database, file.map_err(Error::io(&database))?)?;
+        // etcd does not start with a WAL but no database. With a database but no WAL it would
+        // bootstrap again.
+        let wal = match &paths.wal_dir {
+            // Strip a trailing slash: the writer derives the name of a sibling directory from it.
+            Some(wal_dir) => wal_dir.components().collect(),
+            None => directory.join("wal"),
+        };
+        directories.create(parent(&wal))?;
+        write_log(&wal, &snap, member)?;
+        directories.created.push(wal);
+        if let Some(source) = &self.source {
+            directories.created.iter().rev().try_for_each(|it| files::copy_owner(source, it))?;
+        }
+        sync(&snap)?;
+        sync(&directory)?;
+        guard::replace(&paths.member(), &directory)?;
+        directories.created.clear();
+        sync(&paths.data_dir)
+    }
+}
+
+/// Writes the WAL and the snapshot file of a new cluster. Its only entries add the members.
+fn write_log(wal: &Path, snap: &Path, member: &NewMember) -> Result<(), Error> {
+    let NewMember { id, cluster, members } = member;
+    let mut writer = WalWriter::create(wal, Metadata { node_id: id.0, cluster_id: cluster.0 })?;
+    writer.snapshot(&Snapshot { index: 0, term: 0, conf_state: None })?;
+    for (index, member) in (1..).zip(members.iter()) {
+        let change = ConfChange {
+            id: 0,
+            r#type: ConfChangeType::ConfChangeAddNode.into(),
+            node_id: member.id.0,
+            context: Some(member.encode().into()),
+        };
+        writer.entry(&Entry {
+            r#type: EntryType::EntryConfChange.into(),
+            term: FIRST_TERM,
+            index,
+            data: change.encode_to_vec().into(),
+        })?;
+    }
+    let voters: Vec<u64> = members.iter().map(|member| member.id.0).collect();
+    let (vote, commit) = (voters.first().copied().unwrap_or_default(), voters.len() as u64);
+    writer.hard_state(&HardState { term: FIRST_TERM, vote, commit })?;
+    let conf_state = ConfState { voters, ..ConfState::default() };
+    let file = SnapshotFile {
+        index: commit,
+        term: FIRST_TERM,
+        conf_state: conf_state.clone(),
+        data: v2_members::encode(members, None).into(),
+    };
+    file.write(snap)?;
+    let conf_state = Some(conf_state);
+    writer.snapshot(&Snapshot { index: commit, term: FIRST_TERM, conf_state })?;
+    Ok(writer.finish()?)
+}
+
+/// Locks a directory against concurrent restores, and removes what an interrupted restore left.
+fn lock(data_dir: &Path) -> Result<File, Error> {
+    let lock = File::open(data_dir).map_err(Error::io(data_dir))?;
+    // On a file system without locks, a concurrent restore cannot be detected.
+    if let Err(TryLockError::WouldBlock) = lock.try_lock() {
+        return Err(Error::data(data_dir, "another process restores to it"));
+    }
+    let unfinished = data_dir.join(UNFINISHED);
+    match fs::remove_dir_all(&unfinished) {
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(Error::io(&unfinished)(error)),
+        _ => Ok(lock),
+    }
+}
+
+/// A guard that removes the created directories in reverse order when it is dropped.
+#[derive(Debug, Default)]
+struct CreatedDirectories {
+    created: Vec<PathBuf>,
+}
+
+impl CreatedDirectories {
+    /// Creates a directory and its missing parents.
+    fn create(&mut self, directory: &Path) -> Result<(), Error> {
+        let missing =
+            directory.ancestors().take_while(|it| !it.as_os_str().is_empty() && !it.exists());
+        for directory in missing.collect::<Vec<_>>().into_iter().rev() {
+            DirBuilder::new().mode(0o700).create(directory).map_err(Error::io(directory))?;
+            self.created.push(directory.to_owned());
+            sync(parent(directory))?;
+        }
+        Ok(())
+    }
+}
+
+impl Drop for CreatedDirectories {
+    fn drop(&mut self) {
+        for directory in self.created.iter().rev() {
+            // The cleanup is best effort: the original error is reported.
+            let _ = fs::remove_dir_all(directory);
+        }
+    }
+}

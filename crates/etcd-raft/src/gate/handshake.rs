@@ -1,0 +1,32 @@
+//! What two members tell each other when one opens a stream to the other.
+
+use serde::{Deserialize, Serialize};
+use tonic::metadata::{MetadataMap, MetadataValue};
+
+use crate::Position;
+use crate::log::status_record::{StatusRecord, encode};
+
+const HEADER: &str = "x-raft-handshake-bin";
+
+/// Sent with the request and with the response. Releases up to 0.1.1 send none.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Handshake {
+    pub(crate) record: StatusRecord,
+    pub(crate) is_leader: bool,
+    /// The end of the sender's log.
+    pub(crate) last: Position,
+    /// The sender's peer URLs. A member without data may know no others.
+    pub(crate) urls: Vec<String>,
+    /// Whether the sender knows that the receiver has run before.
+    pub(crate) receiver_ran: bool,
+}
+
+impl Handshake {
+    pub(crate) fn read(metadata: &MetadataMap) -> Option<Handshake> {
+        serde_json::from_slice(&metadata.get_bin(HEADER)?.to_bytes().ok()?).ok()
+    }
+
+    pub(crate) fn write(&self, metadata: &mut MetadataMap) {
+        metadata.insert_bin(HEADER, MetadataValue::from_bytes(&encode(self)));
+    }
+}

@@ -1,0 +1,66 @@
+//! Starts a new cluster with the data of one member, when the others are lost (`--force-new-cluster`).
+
+use etcd_membership::MemberId;
+use etcd_storage::{Log, Storage};
+
+use crate::log::divergence::purge_if_diverged;
+use crate::log::records::{
+    LogEnd, committed_operation, membership_operation, vote_operations, write,
+};
+use crate::log::status_record::StatusRecord;
+use crate::openraft_types::Vote;
+use crate::recovery::history::{History, Origin};
+use crate::recovery::member_status::MemberStatus;
+use crate::{Applied, Error, HardState, Membership, Position, RaftMember};
+
+/// Removes all other members from the data of a member that does not run, by an entry at the end of its log. All
+/// entries of the log stay, committed or not: no other member is left that knows which are. Has no effect if the
+/// member is alone already, or its log is empty.
+///
+/// The member begins a new history. It tells the others that they were removed when they reach it; until then they
+/// may go on as a second cluster with the same id.
+///
+/// # Errors
+/// The log or the state cannot be read or written, or the member has applied its own removal.
+pub async fn force_new_cluster(
+    log: &Log,
+    storage: &Storage,
+    member: MemberId,
+) -> Result<(), Error> {
+    let Applied { position, membership: applied, .. } = Applied::load(storage)?;
+    purge_if_diverged(log, position).await?;
+    let Some(end) = LogEnd::read(log)? else { return Ok(()) };
+    let StatusRecord { status, history } = StatusRecord::load(log)?;
+    let own = applied.members.get(&member).cloned();
+    if status == MemberStatus::Removed && own.is_none() {
+        let reason = "this member has applied its own removal; force a new cluster on another one";
+        return Err(Error::Stopped(reason.to_owned()));
+    }
+    let latest = match end.membership {
+        Some(latest) if latest.position.index > applied.position.index => latest,
+        _ => applied,
+    };
+    let known = latest.members.get(&member).cloned().or(own).unwrap_or_default();
+
+    if latest.members.keys().eq([&member]) && known.votes() && status.may_campaign() {
+        return Ok(());
+    }
+    let voter = RaftMember { peer_urls: known.peer_urls, ..RaftMember::default() };
+    // The entry is committed from the start, so no leader of the others can replace it.
+    let last = Position::of(Some(end.last));
+    let term = HardState::load(log)?.term.max(last.term) + 1;
+    let position = Position { term, index: last.index + 1 };
+    let history = history.following(History::of(Origin::Bootstrap));
+    let history = History { fork: rand::random_range(1..=u64::MAX), is_mixed: false, ..history };
+    let mut operations = vote_operations(&Vote::new(term, member.0));
+    operations.extend([
+        StatusRecord { status: MemberStatus::Active, history }.save(),
+        membership_operation(&Membership { position, members: [(member, voter)].into() }),
+        committed_operation(position.log_id()),
+    ]);
+    write(log, operations).await?;
+    for id in latest.members.keys().filter(|id| **id != member) {
+        tracing::warn!(removed = %id, "removed a member to force a new cluster");
+    }
+    Ok(())
+}

@@ -1,0 +1,476 @@
+//! Changes of the members. The leader makes one after the other, each with one entry.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use etcd_membership::{Change, MemberId, Members};
+use etcd_proto::raftpb::{Message, MessageType};
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
+use openraft::{ChangeMembers, Precondition};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::Instant;
+use tonic::Status;
+
+use crate::gate::Gate;
+use crate::leadership::leader::{Leader, LeaderWatch};
+use crate::leadership::transfer::{Fallback, transfer_leader};
+use crate::member_change::encoding::{
+    ChangeRequest, ChangeResult, request_from_wire, result_to_wire,
+};
+use crate::network::Peers;
+use crate::openraft_types::{LogId, Membership, Node, StoredMembership, TypeConfig, addresses};
+use crate::state_machine::adapter::OpenRaft;
+use crate::tasks::Tasks;
+use crate::timing::Timing;
+use crate::{Position, StateMachine};
+
+/// Changes that wait for the ones before them. More callers wait for room in the queue.
+const QUEUE: usize = 64;
+/// The pause before a change is tried again that cannot be made now.
+const RETRY_PAUSE: Duration = Duration::from_millis(20);
+/// How often the leader checks whether a new member has caught up and gets its vote.
+const CATCH_UP_INTERVAL: Duration = Duration::from_millis(50);
+/// How often disconnected members are pinged.
+const PING_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The queue of a member's [`Reconfiguration`].
+pub(crate) type MemberChanges = mpsc::Sender<PendingChange>;
+
+/// A request, and the sender of its result. It is dropped if the result is unknown.
+pub(crate) struct PendingChange {
+    pub(crate) request: ChangeRequest,
+    pub(crate) result: oneshot::Sender<ChangeResult>,
+}
+
+/// The result of an attempt to append the entry of a change.
+enum Attempt {
+    /// The entry at this index is applied.
+    Applied(u64),
+    /// No entry was appended. A later attempt may succeed.
+    Retry,
+    /// The entry may be in a log.
+    Unknown,
+}
+
+/// What the tasks beside openraft share. Cheap to clone.
+pub(crate) struct Context<M: StateMachine> {
+    pub(crate) member: MemberId,
+    pub(crate) raft: OpenRaft<M>,
+    pub(crate) peers: Peers,
+    pub(crate) applied: watch::Receiver<Position>,
+    pub(crate) members: watch::Receiver<Arc<Members>>,
+    pub(crate) max_learners: usize,
+    pub(crate) timing: Timing,
+}
+
+impl<M: StateMachine> Clone for Context<M> {
+    fn clone(&self) -> Context<M> {
+        Context {
+            member: self.member,
+            raft: self.raft.clone(),
+            peers: self.peers.clone(),
+            applied: self.applied.clone(),
+            members: self.members.clone(),
+            max_learners: self.max_learners,
+            timing: self.timing,
+        }
+    }
+}
+
+/// Makes changes while this member leads, and gives new members their vote when they have caught up.
+pub(crate) struct Reconfiguration<M: StateMachine> {
+    context: Context<M>,
+    leader: LeaderWatch,
+    tasks: Tasks,
+    changes: mpsc::Receiver<PendingChange>,
+    /// The end of the log at some moment. A new member that has it within an election timeout has caught up (Raft
+    /// thesis, section 4.2.1).
+    catch_up_round: Option<(Option<u64>, Instant)>,
+}
+
+impl<M: StateMachine> Reconfiguration<M> {
+    pub(crate) fn start(context: Context<M>, leader: LeaderWatch, tasks: &Tasks) -> MemberChanges {
+        let (sender, changes) = mpsc::channel(QUEUE);
+        tasks.spawn(update_peers(leader.clone(), context.peers.clone()));
+        let (tasks, spawner) = (tasks.clone(), tasks);
+        let reconfiguration =
+            Reconfiguration { context, leader, tasks, changes, catch_up_round: None };
+        spawner.spawn(reconfiguration.run());
+        sender
+    }
+
+    async fn run(mut self) {
+        let mut servers = self.leader.servers.clone();
+        loop {
+            let awaits_vote = servers.read_and_update(|metrics| {
+                awaiting_vote(&metrics.membership_config).next().is_some()
+            });
+            if !awaits_vote {
+                self.catch_up_round = None;
+            }
+            tokio::select! {
+                change = self.changes.recv() => match change {
+                    Some(change) => self.handle(change).await,
+                    None => return,
+                },
+                changed = servers.changed() => if changed.is_err() {
+                    return;
+                },
+                () = tokio::time::sleep(CATCH_UP_INTERVAL), if awaits_vote => self.promote_to_voter().await,
+            }
+        }
+    }
+
+    /// Makes a change, unless its caller gives up before.
+    async fn handle(&mut self, change: PendingChange) {
+        let PendingChange { request, mut result } = change;
+        let changed = async {
+            match &request {
+                ChangeRequest::Change(change) => self.change(change).await,
+                ChangeRequest::Rejoin(id) => self.rejoin(*id).await,
+                ChangeRequest::Fence(id) => self.fence(*id).await,
+            }
+        };
+        let changed = tokio::select! {
+            biased;
+            () = result.closed() => return,
+            changed = changed => changed,
+        };
+        if let Some(changed) = changed {
+            // The caller may be gone by now.
+            let _ = result.send(changed);
+        }
+    }
+
+    /// Makes a change of the members. `None` if its result is unknown.
+    async fn change(&mut self, change: &Change) -> Option<ChangeResult> {
+        let mut removes_leader = *change == Change::Remove(self.context.member);
+        loop {
+            if self.leader.current() != Leader::This {
+                return Some(ChangeResult::NotLeader);
+            }
+            let Some(current) = self.applied_membership().await else {
+                return Some(ChangeResult::NotLeader);
+            };
+            let mut members = Members::clone(&self.context.members.borrow());
+            if let Err(error) = members.change(change, self.context.max_learners) {
+                return Some(ChangeResult::Rejected(error));
+            }
+            if std::mem::take(&mut removes_leader) && self.transfer_leadership().await {
+                return Some(ChangeResult::NotLeader);
+            }
+            if leaves_no_voter(&current, change) {
+                if awaiting_vote(&current).next().is_none() {
+                    return Some(ChangeResult::Rejected(etcd_membership::Error::LastVoter));
+                }
+                self.promote_to_voter().await;
+            } else {
+                match self.append(change, &current).await {
+                    Attempt::Applied(index) => {
+                        return Some(ChangeResult::Applied(
+                            self.give_free_vote(Gate::was_demoted).await.unwrap_or(index),
+                        ));
+                    }
+                    Attempt::Unknown => return None,
+                    Attempt::Retry => {}
+                }
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Commits an entry that a member which has lost data cannot have acknowledged. Then none of its forgotten votes
+    /// can elect a leader.
+    async fn fence(&mut self, id: MemberId) -> Option<ChangeResult> {
+        let current = self.leader.metrics.with(|metrics| metrics.membership_config.clone());
+        if self.leader.current() != Leader::This {
+            return Some(ChangeResult::NotLeader);
+        }
+        if let Some(error) = self.check_rejoin(id, &current) {
+            return Some(ChangeResult::Rejected(error));
+        }
+        if !self.reaches_quorum_of(&current.voter_ids().collect()) {
+            return None;
+        }
+        let mut leader = self.leader.clone();
+        let written = tokio::select! {
+                    written = self.context.raft.write_blank() => written.ok()?,
+                    _ = leader.changed_from(&Leader::This) => return None,
+        };
+        Some(ChangeResult::Applied(Position::of(Some(written.log_id)).index))
+    }
+
+    fn is_connected(&self, id: u64) -> bool {
+        id == self.context.member.0 || self.context.peers.is_connected_since(id, Instant::now())
+    }
+
+    fn reaches_quorum_of(&self, voters: &BTreeSet<u64>) -> bool {
+        voters.iter().filter(|id| self.is_connected(**id)).count() > voters.len() / 2
+    }
+
+    /// Takes the vote of a member that has lost its data, as members of release 0.1.1 ask before they start. It gets
+    /// the vote back as a new member does: when it has caught up.
+    async fn rejoin(&mut self, id: MemberId) -> Option<ChangeResult> {
+        loop {
+            if self.leader.current() != Leader::This {
+                return Some(ChangeResult::NotLeader);
+            }
+            let Some(current) = self.applied_membership().await else {
+                return Some(ChangeResult::NotLeader);
+            };
+            if let Some(error) = self.check_rejoin(id, &current) {
+                return Some(ChangeResult::Rejected(error));
+            }
+            self.context.peers.gate().record_demotion(id);
+            let (mut voters, nodes) = voters_and_nodes(&current);
+            let attempt = match voters.remove(&id.0) {
+                // The entry takes effect at once, so the member's own data could not restore the quorum.
+                true if !self.reaches_quorum_of(&voters) => Attempt::Retry,
+                // This leader has promoted it, and would make it a learner again.
+                true if nodes[&id.0].is_learner => {
+                    let node = Node { is_learner: false, ..nodes[&id.0].clone() };
+                    self.set_node(id.0, node, &current).await;
+                    Attempt::Retry
+                }
+                true => self.append_membership(voters, nodes, &current).await,
+                false => Attempt::Applied(Position::of(*current.log_id()).index),
+            };
+            match attempt {
+                Attempt::Applied(index) => {
+                    // Openraft must forget the entries that the member had acknowledged.
+                    self.catch_up_round = None;
+                    self.context.peers.acknowledged(id.0).allow_revert();
+                    return Some(ChangeResult::Applied(index));
+                }
+                Attempt::Unknown => return None,
+                Attempt::Retry => tokio::time::sleep(RETRY_PAUSE).await,
+            }
+        }
+    }
+
+    /// The error if a member may not rejoin.
+    fn check_rejoin(
+        &self,
+        id: MemberId,
+        current: &StoredMembership,
+    ) -> Option<etcd_membership::Error> {
+        use etcd_membership::Error;
+        if self.context.members.borrow().is_removed(id) {
+            Some(Error::IdRemoved)
+        } else if current.get_node(&id.0).is_none() {
+            Some(Error::IdNotFound)
+        } else if self.is_connected(id.0) {
+            Some(Error::IdExists)
+        } else if current.voter_ids().all(|voter| voter == id.0) {
+            Some(Error::LastVoter)
+        } else {
+            None
+        }
+    }
+
+    /// The latest membership of the log, once it is applied. `None` if this member no longer leads.
+    async fn applied_membership(&mut self) -> Option<Arc<StoredMembership>> {
+        let metrics = &self.leader.metrics;
+        let current = metrics.with(|metrics| metrics.membership_config.clone());
+        let index = Position::of(*current.log_id()).index;
+        let mut leader = self.leader.clone();
+        tokio::select! {
+            reached = self.context.applied.wait_for(|applied| applied.index >= index) => {
+                reached.is_ok().then_some(current)
+            }
+            _ = leader.changed_from(&Leader::This) => None,
+        }
+    }
+
+    /// Transfers leadership before this member is removed, so that the cluster is never without a leader.
+    async fn transfer_leadership(&mut self) -> bool {
+        let Some(successor) = self.leader.successor(self.context.member) else {
+            return false;
+        };
+        let (raft, limit) = (&self.context.raft, self.context.timing.election_timeout);
+        transfer_leader(
+            raft,
+            &self.leader,
+            successor,
+            Fallback::TransferToAnother,
+            limit,
+            &self.tasks,
+        )
+        .await
+        .is_ok()
+    }
+
+    /// Appends the entry of a change, if the membership is still `current`.
+    async fn append(&self, change: &Change, current: &StoredMembership) -> Attempt {
+        let (mut voters, mut nodes) = voters_and_nodes(current);
+        match change {
+            Change::Add(member) => {
+                let peer_urls = member.peer_urls.clone();
+                nodes.insert(member.id.0, Node { peer_urls, is_learner: member.is_learner });
+            }
+            Change::Remove(id) => {
+                voters.remove(&id.0);
+                nodes.remove(&id.0);
+            }
+            Change::UpdatePeerUrls(id, peer_urls) => {
+                let is_learner = nodes.get(&id.0).is_some_and(|node| node.is_learner);
+                let node = Node { peer_urls: peer_urls.clone(), is_learner };
+                return self.set_node(id.0, node, current).await;
+            }
+            // A voter is no learner, whatever its node says: see `Membership::from_openraft`.
+            Change::Promote(id) if self.is_connected(id.0) => {
+                voters.insert(id.0);
+            }
+            Change::Promote(id) => {
+                let Some(node) = nodes.remove(&id.0) else { return Attempt::Retry };
+                return self.set_node(id.0, Node { is_learner: false, ..node }, current).await;
+            }
+        }
+        self.append_membership(voters, nodes, current).await
+    }
+
+    async fn append_membership(
+        &self,
+        voters: BTreeSet<u64>,
+        nodes: BTreeMap<u64, Node>,
+        current: &StoredMembership,
+    ) -> Attempt {
+        let Ok(membership) = Membership::new(vec![voters], nodes) else { return Attempt::Retry };
+        let blank = openraft::EntryPayload::Blank;
+        let written = self.context.raft.append_membership(membership, blank, if_unchanged(current));
+        attempt(written.await.map(|response| response.log_id))
+    }
+
+    /// Changes the properties of a member, and no vote. Openraft has no other way to change them.
+    async fn set_node(&self, id: u64, node: Node, current: &StoredMembership) -> Attempt {
+        let set = ChangeMembers::SetNodes(BTreeMap::from([(id, node)]));
+        let written = self.context.raft.change_membership_if(set, true, if_unchanged(current));
+        attempt(written.await.map(|response| response.log_id))
+    }
+
+    /// Gives a new member its vote, if it is connected and has caught up.
+    async fn promote_to_voter(&mut self) {
+        // An earlier leader may have taken the vote of a member that has run.
+        if self.leader.current() != Leader::This
+            || self.give_free_vote(Gate::has_run).await.is_some()
+        {
+            self.catch_up_round = None;
+            return;
+        }
+        let (current, replication, last) = self.leader.metrics.with(|metrics| {
+            let current = metrics.membership_config.clone();
+            (current, metrics.replication.clone().unwrap_or_default(), metrics.last_log_index)
+        });
+        self.catch_up_round
+            .take_if(|(_, start)| start.elapsed() > self.context.timing.election_timeout);
+        let (end, _) = *self.catch_up_round.get_or_insert((last, Instant::now()));
+        let has_caught_up = |id: &u64| {
+            let matched = replication.get(id).copied().flatten();
+            matched.map(|matched| matched.index) >= end && self.is_connected(*id)
+        };
+        let Some(id) = awaiting_vote(&current).find(has_caught_up) else { return };
+        if self.give_vote(id, &current).await.is_some() {
+            tracing::info!(member = %MemberId(id), "a member has caught up and is now a voter");
+        }
+    }
+
+    /// Gives a new member its vote at once if the number of voters is even. The quorum stays the same, and the member
+    /// can stand in for a voter that fails. Returns the index of the entry.
+    async fn give_free_vote(&self, is_excluded: fn(&Gate, MemberId) -> bool) -> Option<u64> {
+        let current = self.leader.metrics.with(|metrics| metrics.membership_config.clone());
+        let gate = self.context.peers.gate();
+
+        let id = awaiting_vote(&current).find(|id| !is_excluded(gate, MemberId(*id)))?;
+        current.voter_ids().count().is_multiple_of(2).then_some(())?;
+        self.give_vote(id, &current).await
+    }
+
+    async fn give_vote(&self, id: u64, current: &StoredMembership) -> Option<u64> {
+        let (mut voters, nodes) = voters_and_nodes(current);
+        voters.insert(id);
+        match self.append_membership(voters, nodes, current).await {
+            Attempt::Applied(index) => Some(index),
+            Attempt::Retry | Attempt::Unknown => None,
+        }
+    }
+}
+
+/// Handles a request of another member.
+pub(crate) async fn respond(changes: &MemberChanges, message: &Message) -> Result<Message, Status> {
+    let request = request_from_wire(&message.context);
+    let request = request.ok_or_else(|| Status::invalid_argument("an unreadable request"))?;
+    let (sender, result) = oneshot::channel();
+    let queued = changes.send(PendingChange { request, result: sender }).await;
+    queued.map_err(|_| Status::unavailable("the member is stopping"))?;
+    Ok(Message {
+        r#type: MessageType::MsgMemberChangeResp.into(),
+        ..result_to_wire(result.await.ok())
+    })
+}
+
+/// Keeps the connections as the members are, and pings disconnected members.
+async fn update_peers(leader: LeaderWatch, peers: Peers) {
+    let mut servers = leader.servers.clone();
+    let mut ticks = tokio::time::interval(PING_INTERVAL);
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    loop {
+        let (is_leader, members) = servers.read_and_update(|metrics| {
+            (metrics.current_leader == Some(metrics.id), addresses(&metrics.membership_config))
+        });
+        peers.gate().set_role(is_leader, &members);
+        peers.set_members(&members);
+        // Only the connections matter, not the responses.
+        drop(peers.ping(&members));
+        tokio::select! {
+            changed = servers.changed() => if changed.is_err() {
+                return;
+            },
+            _ = ticks.tick() => {}
+        }
+    }
+}
+
+fn voters_and_nodes(current: &StoredMembership) -> (BTreeSet<u64>, BTreeMap<u64, Node>) {
+    let nodes = current.nodes().map(|(id, node)| (*id, node.clone()));
+    (current.voter_ids().collect(), nodes.collect())
+}
+
+/// The members that get a vote when they have caught up.
+fn awaiting_vote(current: &StoredMembership) -> impl Iterator<Item = u64> {
+    let voters: BTreeSet<u64> = current.voter_ids().collect();
+    let nodes = current.nodes().filter(|(_, node)| !node.is_learner).map(|(id, _)| *id);
+    nodes.filter(move |id| !voters.contains(id))
+}
+
+fn leaves_no_voter(current: &StoredMembership, change: &Change) -> bool {
+    let Change::Remove(removed) = change else { return false };
+    current.voter_ids().all(|id| id == removed.0)
+}
+
+fn if_unchanged(current: &StoredMembership) -> [Precondition<TypeConfig>; 1] {
+    [Precondition::LastMembershipLogId { last_membership_log_id: *current.log_id() }]
+}
+
+fn attempt(written: Result<LogId, RaftError<TypeConfig, WriteError>>) -> Attempt {
+    use ChangeMembershipError as E;
+    match written {
+        Ok(log_id) => Attempt::Applied(Position::of(Some(log_id)).index),
+        Err(RaftError::APIError(error)) => match error {
+            // Openraft returns these only before it appends.
+            ClientWriteError::ForwardToLeader(_) | ClientWriteError::PreconditionFailed(_) => {
+                Attempt::Retry
+            }
+            ClientWriteError::ChangeMembershipError(
+                E::InProgress(_) | E::UncommittedLeaderLog(_) | E::NodeMetadataChanged(_),
+            ) => Attempt::Retry,
+            error => {
+                tracing::error!(%error, "failed to change the members");
+                Attempt::Unknown
+            }
+        },
+        Err(RaftError::Fatal(_)) => Attempt::Unknown,
+    }
+}
+
+type WriteError = ClientWriteError<TypeConfig>;

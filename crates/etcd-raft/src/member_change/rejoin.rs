@@ -1,0 +1,221 @@
+//! Takes a member that has lost data back into its cluster. The membership does not change, so a rejoin that is
+//! given up costs the cluster nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use etcd_membership::MemberId;
+use etcd_proto::raftpb::{Message, MessageType};
+use futures_util::future::join_all;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::StateMachine;
+use crate::leadership::check_quorum::abstain;
+use crate::log::store::LogView;
+use crate::member_change::encoding::{
+    ChangeRequest, ChangeResult, request_to_wire, result_from_wire,
+};
+use crate::member_change::reconfiguration::Context;
+use crate::member_change::report::{self, ReportResponse};
+use crate::openraft_metrics::OpenRaftMetrics;
+use crate::peer::connection::PeerConnection;
+use crate::recovery::history::{History, Origin};
+use crate::recovery::member_status::{Event, MemberStatus};
+use crate::recovery::survey::{self, Fence, Undecided};
+
+/// So many election timeouts pass before a member logs why it cannot rejoin. The others may be electing a leader.
+const QUIET_TIMEOUTS: u32 = 3;
+/// The interval of these log lines.
+const REMINDER_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The members that have answered.
+type Responses = BTreeMap<u64, (PeerConnection, ReportResponse)>;
+
+/// The task.
+pub(crate) struct Rejoin<M: StateMachine> {
+    pub(crate) context: Context<M>,
+    pub(crate) log: LogView,
+}
+
+impl<M: StateMachine> Rejoin<M> {
+    /// Rejoins whenever the member has lost data, until it is removed or raft stops.
+    pub(crate) async fn run(self) {
+        let gate = self.context.peers.gate();
+        loop {
+            gate.wait_for(|status| !status.may_campaign()).await;
+            let step = match gate.status() {
+                MemberStatus::Rejoining { .. } => self.fence().await,
+                MemberStatus::CatchingUp { .. } => self.catch_up().await,
+                _ => None,
+            };
+            if step.is_none() {
+                return;
+            }
+        }
+    }
+
+    /// Asks the other members until they bound what this one has forgotten.
+    async fn fence(&self) -> Option<()> {
+        let Context { member, raft, peers, timing, .. } = &self.context;
+        tracing::warn!(
+            local_member_id = %member,
+            "this member has lost data; it neither votes nor serves until it has rejoined"
+        );
+        let mut log_at = Instant::now() + timing.election_timeout * QUIET_TIMEOUTS;
+        let (Fence { term, floor }, history) = loop {
+            match self.attempt().await {
+                Ok(found) => break found,
+                Err(_) if peers.gate().is_closed() => return None,
+                Err(reason) if Instant::now() >= log_at => {
+                    tracing::error!(local_member_id = %member, "cannot rejoin: {reason}");
+                    log_at = Instant::now() + REMINDER_INTERVAL;
+                }
+                Err(_) => {}
+            }
+            sleep(timing.election_timeout / 2).await;
+        };
+        abstain(raft, term).await.ok()?;
+        peers.gate().update(|own| {
+            own.history = own.history.following(history);
+            own.status = own.status.after(Event::Fenced { floor });
+        });
+        tracing::info!(term, %floor, "rejoined the cluster; catching up");
+        Some(())
+    }
+
+    async fn catch_up(&self) -> Option<()> {
+        let gate = self.context.peers.gate();
+        let mut metrics = OpenRaftMetrics::of(&self.context.raft);
+        loop {
+            gate.observe(Event::LogReached(self.log.last()));
+            tokio::select! {
+                () = gate.wait_for(|it| !matches!(it, MemberStatus::CatchingUp { .. })) => break,
+                changed = metrics.changed() => changed.ok()?,
+            }
+        }
+        if gate.status() == MemberStatus::Active {
+            tracing::info!("this member has caught up, and has its full vote again");
+        }
+        Some(())
+    }
+
+    /// Gets a fence from the leader, or else from all members. The error tells an operator what to do.
+    async fn attempt(&self) -> Result<(Fence, History), String> {
+        let peers = &self.context.peers;
+        let asked = peers.gate().contacts().into_iter().map(|(id, urls)| async move {
+            let connection = peers.temporary_connection(id, &urls);
+            let response = self.ask(&connection).await?;
+            Some((id, (connection, response)))
+        });
+        let responses: Responses = join_all(asked).await.into_iter().flatten().collect();
+        // The addresses of the longest log come last, and stay.
+        let mut details: Vec<_> = responses.values().flat_map(|(_, it)| &it.details).collect();
+        details.sort_by_key(|details| details.report.last);
+        peers.gate().add_contacts(details.iter().flat_map(|details| details.addresses.clone()));
+        let leaders = responses
+            .iter()
+            .filter(|(id, (_, it))| it.vote.committed && it.vote.leader_id.voted_for == **id);
+        for (_, (leader, _)) in leaders {
+            if let Some(found) = self.ask_leader(leader).await? {
+                return Ok(found);
+            }
+        }
+        self.survey(responses).await
+    }
+
+    async fn ask(&self, connection: &PeerConnection) -> Option<ReportResponse> {
+        let limit = self.context.timing.election_timeout * 2;
+        let response = timeout(limit, connection.call(report::request())).await.ok()?.ok()?;
+        Some(ReportResponse::from_wire(&response))
+    }
+
+    /// Has the leader commit an entry without this member. `None` if it does not.
+    async fn ask_leader(
+        &self,
+        leader: &PeerConnection,
+    ) -> Result<Option<(Fence, History)>, String> {
+        let response = leader.call(Message {
+            r#type: MessageType::MsgMemberChange.into(),
+            context: request_to_wire(&ChangeRequest::Fence(self.context.member)),
+            ..Message::default()
+        });
+        let response = timeout(self.context.peers.disk_timeout(), response).await;
+        let index = match response.ok().and_then(|response| result_from_wire(&response.ok()?)) {
+            Some(ChangeResult::Applied(index)) => index,
+            Some(ChangeResult::Rejected(etcd_membership::Error::IdExists)) => {
+                return Err("another process runs with the id of this member; stop one".to_owned());
+            }
+            Some(ChangeResult::Rejected(error)) => return Err(format!("the leader says: {error}")),
+            Some(ChangeResult::NotLeader) | None => return Ok(None),
+        };
+        let response = self.ask(leader).await.filter(|response| response.last.index >= index);
+        Ok(response.map(|ReportResponse { vote, last, details }| {
+            let history = details.map_or(History::of(Origin::Unknown), |details| details.history);
+            (Fence { term: vote.leader_id.term, floor: last }, history)
+        }))
+    }
+
+    async fn survey(&self, responses: Responses) -> Result<(Fence, History), String> {
+        let Context { member, raft, peers, .. } = &self.context;
+        let own = ReportResponse::own(raft, peers.gate()).await.ok_or("raft has stopped")?;
+        // Old data name old members. A member without data was given the current ones.
+        let expected =
+            if own.last.index == 0 { peers.gate().known_members() } else { BTreeSet::new() };
+        let (mut reports, mut history) = (BTreeMap::new(), peers.gate().record().history);
+        let others = responses.into_iter().map(|(id, (_, response))| (id, response));
+        for (id, response) in others.chain([(member.0, own)]) {
+            let Some(details) = response.details else {
+                return Err(
+                    "no leader takes this member back, and others run an earlier release; \
+                            start all members, or remove this one and add it again"
+                        .to_owned(),
+                );
+            };
+            if !history.matches(details.history) {
+                return Err("the other members have different histories; stop those whose data \
+                            are not wanted"
+                    .to_owned());
+            }
+            if details.history.origin != Origin::None {
+                history = history.following(details.history);
+            }
+            reports.insert(id, details.report);
+        }
+        match survey::fence(&reports, &expected) {
+            Ok(fence) => Ok((fence, history)),
+            Err(undecided) => Err(self.advice(&undecided)),
+        }
+    }
+
+    fn advice(&self, undecided: &Undecided) -> String {
+        let contacts = self.context.peers.gate().contacts();
+        let name = |id: &u64| {
+            let urls = contacts.get(id).map(|urls| urls.join(",")).unwrap_or_default();
+            format!("{} ({urls})", MemberId(*id))
+        };
+        let force = |best| {
+            format!(
+                "restart member {}, which has the longest log, with --force-new-cluster, and add \
+                 the others again",
+                name(best)
+            )
+        };
+        match undecided {
+            Undecided::NoData => "no member that has its data answers; check that the others run \
+                                  and can be reached; only if all have lost their data, stop all \
+                                  and restore a snapshot on each"
+                .to_owned(),
+            Undecided::Silent { members, best } => format!(
+                "the others have no leader, and these members do not answer: {}; start them, or \
+                 give this member its data back; if both are lost, {}",
+                members.iter().map(name).collect::<Vec<_>>().join(", "),
+                force(best)
+            ),
+            Undecided::QuorumLost { best } => format!(
+                "a quorum of the members has lost data, so acknowledged writes may be gone; give \
+                 them their data back, or {}",
+                force(best)
+            ),
+        }
+    }
+}

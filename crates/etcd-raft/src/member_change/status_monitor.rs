@@ -1,0 +1,37 @@
+//! Passes to the gate what a member learns from its own consensus.
+
+use openraft::ServerState;
+
+use crate::StateMachine;
+use crate::member_change::reconfiguration::Context;
+use crate::openraft_metrics::ServerMetrics;
+use crate::recovery::member_status::{Event, MemberStatus};
+use crate::tasks::Tasks;
+
+pub(crate) fn start<M: StateMachine>(context: &Context<M>, tasks: &Tasks) {
+    if context.peers.gate().status() == MemberStatus::Joining {
+        tasks.spawn(draw_history_id(context.clone()));
+    }
+    let Context { member, peers, mut members, .. } = context.clone();
+    tasks.spawn(async move {
+        if members.wait_for(|members| members.is_removed(member)).await.map(drop).is_ok() {
+            peers.gate().observe(Event::Removed);
+        }
+    });
+}
+
+/// Draws the id of a new history if this member commits its first entry. At most one member does: it has followed no
+/// leader, so that entry is its own.
+async fn draw_history_id<M: StateMachine>(mut context: Context<M>) {
+    let (gate, mut servers) = (context.peers.gate(), ServerMetrics::of_servers(&context.raft));
+    let first_leader = servers.wait_for(|metrics| {
+        let leads = metrics.state == ServerState::Leader;
+        metrics.vote.committed.then_some((leads, metrics.vote.leader_id.term))
+    });
+    let Ok((true, term)) = first_leader.await else { return };
+    gate.lead();
+    let applied = context.applied.wait_for(|applied| applied.term >= term).await.map(|it| it.term);
+    if applied.is_ok_and(|applied| applied == term) {
+        gate.update(|own| own.history.id = rand::random_range(1..=u64::MAX));
+    }
+}

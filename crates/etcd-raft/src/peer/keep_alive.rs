@@ -1,0 +1,118 @@
+//! When a member pings a stream that it has opened, and when it gives the stream up.
+
+use std::time::Duration;
+
+use etcd_proto::raftpb::{Message, MessageBatch};
+use tokio::time::Instant;
+
+use crate::peer::call::{PeerCall, ping_request};
+use crate::peer::framing::IDLE_PING_INTERVAL;
+use crate::peer::pending_calls::PendingCalls;
+
+/// The slowest network on which a stream does not time out, in bytes a second.
+const MIN_BANDWIDTH: u64 = 200_000;
+/// The most pings in a row without any response. A member with a full disk reads none for hours.
+const MAX_UNANSWERED_PINGS: u32 = 10;
+
+/// What to do if the stream stays silent.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Action {
+    None,
+    Ping,
+    /// It has been silent for this long.
+    Close(Duration),
+}
+
+/// The timers of one stream.
+pub(crate) struct KeepAlive {
+    response_timeout: Duration,
+    /// The interval of pings while calls are pending.
+    ping_interval: Option<Duration>,
+    pings_while_idle: bool,
+    last_response: Instant,
+    last_ping: Instant,
+    unanswered_pings: u32,
+}
+
+impl KeepAlive {
+    pub(crate) fn new(
+        response_timeout: Duration,
+        ping_interval: Option<Duration>,
+        pings_while_idle: bool,
+    ) -> KeepAlive {
+        let now = Instant::now();
+        KeepAlive {
+            response_timeout,
+            ping_interval,
+            pings_while_idle,
+            last_response: now,
+            last_ping: now,
+            unanswered_pings: 0,
+        }
+    }
+
+    /// The next action, and when it is due.
+    pub(crate) fn next(&self, pending: &PendingCalls) -> (Instant, Action) {
+        if pending.is_empty() {
+            let action = if self.pings_while_idle { Action::Ping } else { Action::None };
+            return (self.last_response + IDLE_PING_INTERVAL, action);
+        }
+        // A large request needs its time on the network.
+        let transfer =
+            Duration::from_millis(pending.bytes_before_response() as u64 * 1000 / MIN_BANDWIDTH);
+        let timeout = self.response_timeout + transfer;
+        let deadline = self.last_response + timeout;
+        match self.ping_interval.map(|interval| self.last_ping + interval) {
+            Some(at) if at < deadline && self.unanswered_pings < MAX_UNANSWERED_PINGS => {
+                (at, Action::Ping)
+            }
+            _ => (deadline, Action::Close(timeout)),
+        }
+    }
+
+    /// Starts the timers anew, for the first call after a pause.
+    pub(crate) fn restart(&mut self) {
+        self.last_response = Instant::now();
+        self.last_ping = self.last_response;
+    }
+
+    pub(crate) fn last_response(&self) -> Instant {
+        self.last_response
+    }
+
+    pub(crate) fn received(&mut self, batch: &MessageBatch) {
+        self.last_response = Instant::now();
+        if !batch.messages.is_empty() {
+            self.unanswered_pings = 0;
+        }
+    }
+
+    /// The next ping. On an idle stream it is a call, so that the stream times out without a response.
+    pub(crate) fn ping(&mut self, pending: &mut PendingCalls) -> Message {
+        if pending.is_empty() {
+            self.restart();
+            return pending.insert(PeerCall::new(ping_request()).0).0;
+        }
+        self.last_ping = Instant::now();
+        self.unanswered_pings += 1;
+        ping_request()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn an_idle_stream_is_pinged_and_closed_without_a_response() {
+        let (timeout, mut pending) = (Duration::from_secs(1), PendingCalls::new(1));
+        assert_eq!(KeepAlive::new(timeout, None, false).next(&pending).1, Action::None);
+        let mut keep_alive = KeepAlive::new(timeout, None, true);
+        tokio::time::advance(IDLE_PING_INTERVAL).await;
+        assert_eq!(keep_alive.next(&pending), (Instant::now(), Action::Ping));
+        let ping = keep_alive.ping(&mut pending);
+        assert_eq!(keep_alive.next(&pending), (Instant::now() + timeout, Action::Close(timeout)));
+        pending.complete(ping);
+        assert_eq!(keep_alive.next(&pending).1, Action::Ping);
+    }
+}

@@ -1,0 +1,385 @@
+//! Handles the messages of other members.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use etcd_budget::Pool;
+use etcd_membership::MemberId;
+use etcd_proto::raftpb::{Entry, Message, MessageType, ProposalBatch};
+use openraft::raft::{StreamAppendError, TransferLeaderRequest, VoteResponse};
+use prost::Message as _;
+use tokio::sync::{Semaphore, oneshot, watch};
+use tonic::Status;
+
+use crate::channels::Channels;
+use crate::leadership::leader_liveness::LeaderLiveness;
+use crate::log::store::LogView;
+use crate::member_change::reconfiguration;
+use crate::member_change::report::{self, ReportResponse};
+use crate::network::Peers;
+use crate::openraft_metrics::ServerMetrics;
+use crate::openraft_types::{
+    AppendEntriesRequest, LogId, RaftState, StreamAppendResult, Vote, vote_and_last_log_id,
+};
+use crate::peer::codec;
+use crate::proposer::{ForwardResult, NO_DISK_SPACE, Submission};
+use crate::read_index::leader_confirmation::confirm_leader;
+use crate::recovery::member_status::{Event, MemberStatus};
+use crate::snapshot::Snapshot;
+use crate::state_machine::adapter::OpenRaft;
+use crate::tasks::Tasks;
+use crate::{Position, StateMachine};
+
+/// Handles the messages of other members.
+pub(crate) struct MessageHandler<M: StateMachine> {
+    pub(crate) member: MemberId,
+    pub(crate) raft: OpenRaft<M>,
+    pub(crate) channels: Channels,
+    pub(crate) applied: watch::Receiver<Position>,
+    pub(crate) servers: ServerMetrics,
+    pub(crate) liveness: LeaderLiveness,
+    pub(crate) peers: Peers,
+    pub(crate) heartbeat_interval: Duration,
+    /// One permit, which is held while a snapshot is installed.
+    pub(crate) installing: Semaphore,
+    pub(crate) log: LogView,
+    pub(crate) tasks: Tasks,
+}
+
+impl<M: StateMachine> MessageHandler<M> {
+    /// Whether the disk is too full for the entries of these requests. Otherwise they count as taken.
+    pub(crate) fn lacks_space_for(&self, requests: &[Message]) -> bool {
+        !self.peers.disk_spaces().admit(|| self.new_bytes(requests))
+    }
+
+    /// Waits until the disk has space for the entries of these requests.
+    pub(crate) async fn wait_for_space(&self, requests: &[Message]) {
+        self.peers.disk_spaces().wait_for_space(|| self.new_bytes(requests)).await;
+    }
+
+    /// A new leader probes with entries that this member has already, which take no space.
+    fn new_bytes(&self, requests: &[Message]) -> usize {
+        let applied = self.applied.borrow().index;
+        let appends = requests.iter().filter(|it| it.r#type == MessageType::MsgApp as i32);
+        let new = appends.flat_map(|it| &it.entries).filter(|entry| entry.index > applied);
+        new.map(prost::Message::encoded_len).sum()
+    }
+
+    pub(crate) async fn respond(&self, message: Message) -> Result<Message, Status> {
+        let sequence = message.sequence;
+        let from = message.from;
+        let kind = MessageType::try_from(message.r#type).unwrap_or(MessageType::MsgHup);
+        // Large futures are boxed, so that they do not enlarge that of every append.
+        let response = match kind {
+            MessageType::MsgApp => self.append(message).await?,
+            MessageType::MsgHeartbeat => Box::pin(self.heartbeat(message)).await?,
+            MessageType::MsgPreVote if report::is_request(&message) => {
+                Box::pin(self.report()).await?
+            }
+            MessageType::MsgVote | MessageType::MsgPreVote if !self.may_vote(&message) => {
+                Box::pin(self.refuse_vote(kind)).await?
+            }
+            MessageType::MsgVote => {
+                let response =
+                    Box::pin(self.raft.vote(codec::vote_request_from_wire(&message))).await;
+                codec::vote_response_to_wire(MessageType::MsgVoteResp, &response.map_err(stopped)?)
+            }
+            MessageType::MsgPreVote => Box::pin(self.pre_vote(&message)).await?,
+            MessageType::MsgTimeoutNow => Box::pin(self.transfer(&message)).await?,
+            MessageType::MsgReadIndex => Box::pin(self.read_index()).await,
+            MessageType::MsgProp => self.propose(message.entries).await?,
+            MessageType::MsgMemberChange => {
+                Box::pin(reconfiguration::respond(&self.channels.member_changes, &message)).await?
+            }
+            MessageType::MsgGreeting => {
+                if message.reject {
+                    // If the queue is full, the follower reports again.
+                    let _ = self.channels.unreachable_reports.try_send(from);
+                }
+                Message { r#type: MessageType::MsgGreeting.into(), ..Message::default() }
+            }
+            _ => return Err(Status::unimplemented(format!("message type {kind:?}"))),
+        };
+        Ok(Message { sequence, to: from, from: self.member.0, ..response })
+    }
+
+    async fn report(&self) -> Result<Message, Status> {
+        let response = ReportResponse::own(&self.raft, self.peers.gate()).await;
+        Ok(response.ok_or_else(|| stopped("the member is stopping"))?.to_wire())
+    }
+
+    fn may_vote(&self, request: &Message) -> bool {
+        let last = Position::of(codec::vote_request_from_wire(request).last_log_id);
+        self.peers.gate().status().may_vote_for(last)
+    }
+
+    async fn refuse_vote(&self, request: MessageType) -> Result<Message, Status> {
+        let (vote, last) =
+            self.raft.with_raft_state(vote_and_last_log_id).await.map_err(stopped)?;
+        let kind = match request {
+            MessageType::MsgVote => MessageType::MsgVoteResp,
+            _ => MessageType::MsgPreVoteResp,
+        };
+        Ok(codec::vote_response_to_wire(kind, &VoteResponse::new(vote, last, false)))
+    }
+
+    /// If the candidate reports that the leader has failed, and this member agrees, the leader's lease ends: else
+    /// openraft would refuse other candidates for an election timeout.
+    async fn pre_vote(&self, message: &Message) -> Result<Message, Status> {
+        let request = codec::vote_request_from_wire(message);
+        if codec::reports_failed_leader(message) && self.is_leader_silent() {
+            let (vote, last) =
+                self.raft.with_raft_state(vote_and_last_log_id).await.map_err(stopped)?;
+            let candidate = request.vote.leader_id.voted_for;
+            // Of two members that could lead, only one campaigns: else each could get half of the votes.
+            if (request.last_log_id, candidate) > (last, self.member.0) {
+                let end_lease = TransferLeaderRequest::new(vote, candidate, last);
+                let ended = self.raft.handle_transfer_leader(end_lease).await.map_err(stopped)?;
+                // It is for the target of a transfer to fail, which this member is not.
+                drop(ended);
+            }
+        }
+        let response = self.raft.pre_vote(request).await.map_err(stopped)?;
+        Ok(codec::vote_response_to_wire(MessageType::MsgPreVoteResp, &response))
+    }
+
+    /// Whether the last heartbeat is overdue. The candidate has waited for two intervals.
+    fn is_leader_silent(&self) -> bool {
+        let last = self.liveness.last_heartbeat();
+        last.is_some_and(|last| last.elapsed() > self.heartbeat_interval * 3 / 2)
+    }
+
+    /// The leader sends its history until a request of its stream has matched this member's log.
+    async fn append(&self, message: Message) -> Result<Message, Status> {
+        let gate = self.peers.gate();
+        let has_history = !message.context.is_empty();
+        if has_history {
+            gate.follow_encoded(&message.context)?;
+        } else if gate.status() == MemberStatus::Joining || !gate.status().may_follow() {
+            return Err(Status::unavailable("the member does not follow this leader yet"));
+        }
+        let request = append_request(message)?;
+        let applied = *self.applied.borrow();
+        let ids = request.entries.iter().map(|entry| entry.log_id);
+        let overlap = Position::of(
+            ids.take_while(|id| id.index < applied.index).last().or(request.prev_log_id),
+        );
+        if has_history || overlap.term > applied.term {
+            self.check_divergence(&request.vote, overlap)?;
+        }
+        if self.installing.available_permits() == 0 {
+            return Err(Status::unavailable("the member installs a snapshot"));
+        }
+        self.log.set_leader_commit(request.leader_commit);
+        let result = self.append_request(request).await?;
+        Ok(self.append_response(MessageType::MsgAppResp, &result, Bytes::new()))
+    }
+
+    fn append_response(
+        &self,
+        kind: MessageType,
+        result: &StreamAppendResult,
+        context: Bytes,
+    ) -> Message {
+        let is_reverted = matches!(result, Err(StreamAppendError::Conflict(_)))
+            && matches!(self.peers.gate().status(), MemberStatus::CatchingUp { .. });
+        let context = if is_reverted { Bytes::from_static(codec::REVERTED) } else { context };
+        Message { context, ..codec::append_result_to_wire(kind, result) }
+    }
+
+    /// Openraft responds when all earlier entries are synced. A heartbeat, and with it every read index, only asks
+    /// whether this member follows the leader, which needs no disk.
+    async fn heartbeat(&self, message: Message) -> Result<Message, Status> {
+        self.peers.gate().follow_encoded(&message.context)?;
+        let is_earlier_release = message.context.is_empty();
+        let request = append_request(message)?;
+        let (vote, previous) = (request.vote, request.prev_log_id);
+        self.check_divergence(&vote, Position::of(request.leader_commit))?;
+        let follows = async {
+            let (sender, follows) = oneshot::channel();
+            let check = move |state: &RaftState| {
+                // If entries are missing, openraft responds with a conflict.
+                let follows = *state.vote_ref() == vote && has(state, previous);
+                // Openraft may have responded by now.
+                let _ = sender.send(follows);
+            };
+            self.raft.external_request(check).await.ok()?;
+            follows.await.ok()
+        };
+        let result = tokio::select! {
+            // Polled in this order, so openraft has handled the heartbeat before it runs the check.
+            biased;
+            result = self.append_request(request) => result?,
+            Some(true) = follows => {
+                self.record_leader(&vote);
+                Ok(previous)
+            }
+        };
+        // The previous entry of a heartbeat is the last one that this member has acknowledged.
+        if matches!(result, Err(StreamAppendError::Conflict(_))) {
+            let (gate, entry) = (self.peers.gate(), Position::of(previous));
+            // Only the leader's history would show that this log is an older copy of the leader's.
+            if is_earlier_release
+                && gate.status() == MemberStatus::Active
+                && self.log.last().index > 0
+            {
+                return Err(gate.report_damage(self.out_of_range(entry)));
+            }
+            gate.observe(Event::LostEntry { leader: vote.leader_id.voted_for, entry });
+            gate.check_may_follow()
+                .inspect_err(|_| tracing::warn!("{}", self.out_of_range(entry)))?;
+        }
+        let disk_spaces = self.peers.disk_spaces().to_wire();
+        Ok(self.append_response(MessageType::MsgHeartbeatResp, &result, disk_spaces))
+    }
+
+    fn out_of_range(&self, acknowledged: Position) -> String {
+        format!(
+            "tocommit({}) is out of range [lastIndex({})]: the raft log has lost entries that this member had \
+             acknowledged, as if its disk had been replaced by an old copy",
+            acknowledged.index,
+            self.log.last().index
+        )
+    }
+
+    /// Fails this member if `entry`, which is in the log of the leader with `vote`, shows that the two have committed
+    /// different entries. Openraft takes any entry below its commit index for its own.
+    fn check_divergence(&self, vote: &Vote, entry: Position) -> Result<(), Status> {
+        let (gate, applied) = (self.peers.gate(), *self.applied.borrow());
+        let (term, only_voter_since) = self.servers.with(|metrics| {
+            let membership = &metrics.membership_config;
+            let since = Position::of(*membership.log_id());
+            let is_only_voter = since <= applied && membership.voter_ids().eq([metrics.id]);
+            (
+                metrics.vote.leader_id.term,
+                (is_only_voter && metrics.vote != *vote).then_some(since.term),
+            )
+        });
+        // A leader has all entries that were committed in earlier terms.
+        let is_replaced = vote.leader_id.term >= term
+            && entry.term > applied.term
+            && entry.index <= applied.index;
+        // No other member can be elected, and append entries, without the only voter.
+        let is_bypassed = only_voter_since.is_some_and(|since| vote.leader_id.term > since)
+            && entry.index > self.log.last().index
+            && gate.status() == MemberStatus::Active;
+        if !is_replaced && !is_bypassed {
+            return Ok(());
+        }
+        Err(gate.report_damage(format!(
+            "this member has applied entry {applied}, which does not fit entry {entry} of the leader {}: one of \
+             them has run on an old copy of its data",
+MemberId(vote.leader_id.voted_for))))
+    }
+
+    async fn append_request(
+        &self,
+        request: AppendEntriesRequest,
+    ) -> Result<StreamAppendResult, Status> {
+        let (vote, previous) = (request.vote, request.prev_log_id);
+        let last = request.entries.last().map(|entry| entry.log_id).or(previous);
+        let response = self.raft.append_entries(request).await.map_err(stopped)?;
+        let result = response.into_stream_result(previous, last);
+        // A conflict is a response to the current leader, too. Only a higher vote means that it is outdated.
+        if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
+            self.record_leader(&vote);
+        }
+        Ok(result)
+    }
+
+    /// Installs a snapshot, and returns this member's vote.
+    ///
+    /// A snapshot may come late, or twice. Openraft would acknowledge it before the entries that it covers are synced,
+    /// and could apply entries before it. So no append runs beside it, and all earlier ones are synced first.
+    pub(crate) async fn install(&self, vote: Vote, snapshot: Snapshot) -> Result<Vote, Status> {
+        let last = snapshot.meta.last_log_id;
+        self.check_divergence(&vote, Position::of(last))?;
+        let _permit = self.installing.acquire().await.map_err(stopped)?;
+        let sync = AppendEntriesRequest {
+            vote,
+            prev_log_id: None,
+            entries: Vec::new(),
+            leader_commit: None,
+        };
+        // The leader keeps its log for this member until it has a response.
+        let synced =
+            tokio::time::timeout(self.peers.disk_timeout(), self.append_request(sync)).await;
+        let synced =
+            synced.map_err(|_| Status::resource_exhausted("the member's disk hangs"))??;
+        if let Err(StreamAppendError::HigherVote(higher)) = synced {
+            return Ok(higher);
+        }
+        if self.raft.with_raft_state(move |state| has(state, last)).await.map_err(stopped)? {
+            return Ok(vote);
+        }
+        Ok(self.raft.install_full_snapshot(vote, snapshot).await.map_err(stopped)?.vote)
+    }
+
+    /// Notes a message of the leader of this vote.
+    fn record_leader(&self, vote: &Vote) {
+        self.liveness.heartbeat(vote.leader_id.voted_for, vote.leader_id.term);
+    }
+
+    async fn transfer(&self, message: &Message) -> Result<Message, Status> {
+        let request = codec::transfer_from_wire(message);
+        let is_unfit =
+            *request.to_node_id() == self.member.0 && !self.peers.gate().status().may_campaign();
+        let reject =
+            is_unfit || self.raft.handle_transfer_leader(request).await.map_err(stopped)?.is_err();
+        let kind = MessageType::MsgTimeoutNow.into();
+        Ok(Message { r#type: kind, reject, ..Message::default() })
+    }
+
+    async fn read_index(&self) -> Message {
+        let kind = MessageType::MsgReadIndexResp.into();
+        match confirm_leader(&self.raft, &self.peers).await {
+            Some(Position { index, .. }) => Message { r#type: kind, index, ..Message::default() },
+            None => Message { r#type: kind, reject: true, ..Message::default() },
+        }
+    }
+
+    async fn propose(&self, entries: Vec<Entry>) -> Result<Message, Status> {
+        // The member that forwards them bounds their bytes.
+        let bytes = entries.iter().map(|entry| entry.data.len()).sum();
+        let _memory = self.peers.budget().charge(Pool::Replication, bytes);
+        let mut proposals = Vec::new();
+        for entry in entries {
+            let batch = ProposalBatch::decode(entry.data)
+                .map_err(|error| Status::invalid_argument(error.to_string()))?;
+            proposals.extend(batch.proposals);
+        }
+        let (sender, result) = oneshot::channel();
+        let submission = Submission::Forwarded { proposals, result: sender };
+        let queued = self.channels.submissions.send(submission).await;
+        queued.map_err(|_| Status::unavailable("the member is stopping"))?;
+        let kind = MessageType::MsgPropResp.into();
+        match result.await {
+            Ok(ForwardResult::Refused) => {
+                Ok(Message { r#type: kind, reject: true, ..Message::default() })
+            }
+            Ok(ForwardResult::NoDiskSpace) => {
+                let context = Bytes::from_static(NO_DISK_SPACE);
+                Ok(Message { r#type: kind, reject: true, context, ..Message::default() })
+            }
+            // The result is unknown. The other member may retry only commands that are in no log.
+            Err(_) => Ok(Message { r#type: kind, ..Message::default() }),
+            Ok(ForwardResult::Appended(index)) => {
+                Ok(Message { r#type: kind, index, ..Message::default() })
+            }
+        }
+    }
+}
+
+fn append_request(message: Message) -> Result<AppendEntriesRequest, Status> {
+    codec::append_from_wire(message).map_err(|error| Status::invalid_argument(error.to_string()))
+}
+
+/// Whether an entry is in the log, or was purged from it.
+fn has(state: &RaftState, entry: Option<LogId>) -> bool {
+    let log = &state.log_ids;
+    entry.is_none_or(|entry| log.get(entry.index) == Some(entry) || log.purged() >= Some(&entry))
+}
+
+fn stopped(error: impl std::fmt::Display) -> Status {
+    Status::unavailable(error.to_string())
+}

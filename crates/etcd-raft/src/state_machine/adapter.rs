@@ -1,0 +1,371 @@
+//! Adapts a [`StateMachine`] to openraft.
+
+use std::io;
+use std::sync::Arc;
+
+use etcd_membership::Members;
+use etcd_proto::raftpb::ProposalBatch;
+use futures_util::{Stream, StreamExt};
+use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
+use prost::Message as _;
+use tokio::sync::watch;
+
+use crate::first_error::FirstError;
+use crate::log::retention_pins::RetentionPins;
+use crate::openraft_types::{
+    LogId, RaftEntry, RaftPayload, SnapshotMeta, StoredMembership, TypeConfig,
+};
+use crate::snapshot::{ScratchDirectory, Snapshot, SnapshotFiles};
+use crate::state_machine::waiters::{ReplySender, Waiters};
+use crate::tasks::{TaskGuard, Tasks};
+use crate::{Applied, Entry, Membership, Metrics, Payload, Position, Proposal, StateMachine};
+
+/// The most entries of a batch.
+const APPLY_ENTRIES: usize = 64;
+/// The most brief commands that are applied on the thread of the consensus.
+const INLINE_APPLY_COMMANDS: usize = 16;
+/// The most bytes of these commands.
+const INLINE_APPLY_BYTES: usize = 64 << 10;
+
+/// Openraft with this adapter.
+pub(crate) type OpenRaft<M> = openraft::Raft<TypeConfig, StateMachineAdapter<M>>;
+
+/// Applies openraft's entries to a [`StateMachine`], and sends the replies to their callers.
+pub(crate) struct StateMachineAdapter<M: StateMachine> {
+    /// Invariant: `None` only while a batch is applied or a snapshot installed on another thread, or if that
+    /// panicked.
+    applier: Option<Box<Applier<M>>>,
+    tasks: Tasks,
+    /// Whether openraft has asked for the current snapshot before.
+    was_snapshot_requested: bool,
+}
+
+/// The state machine with what it takes to apply entries. It moves to other threads as a whole.
+pub(crate) struct Applier<M: StateMachine> {
+    pub(crate) machine: M,
+    pub(crate) applied: Applied,
+    pub(crate) waiters: Arc<Waiters<M::Reply>>,
+    pub(crate) published: PublishedState,
+    pub(crate) retention_pins: RetentionPins,
+    pub(crate) first_error: FirstError,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) guard: TaskGuard,
+}
+
+/// The applied position and members, for the other tasks.
+pub(crate) struct PublishedState {
+    position: watch::Sender<Position>,
+    /// Sent before the position of the entry that changes them.
+    members: watch::Sender<Arc<Members>>,
+}
+
+impl PublishedState {
+    /// Publishes the state at the start. Returns the receivers of what follows.
+    pub(crate) fn new(
+        applied: &Applied,
+        members: Members,
+    ) -> (PublishedState, watch::Receiver<Position>, watch::Receiver<Arc<Members>>) {
+        let (position, position_receiver) = watch::channel(applied.position);
+        let (members, members_receiver) = watch::channel(Arc::new(members));
+        (PublishedState { position, members }, position_receiver, members_receiver)
+    }
+}
+
+impl<M: StateMachine> StateMachineAdapter<M> {
+    pub(crate) fn new(applier: Applier<M>, tasks: Tasks) -> StateMachineAdapter<M> {
+        StateMachineAdapter {
+            applier: Some(Box::new(applier)),
+            tasks,
+            was_snapshot_requested: false,
+        }
+    }
+
+    fn applier(&mut self) -> &mut Applier<M> {
+        self.applier
+            .as_mut()
+            .expect("openraft makes one call after the other, and none after an error")
+    }
+
+    /// Applies a few brief commands on this thread, which sends heartbeats, and many on the runtime of the callers
+    /// that they wake. What may take long or wait for the disk runs on a thread of its own, so no request waits for
+    /// it.
+    async fn apply_batch(&mut self, entries: Vec<EntryResponder<TypeConfig>>) -> io::Result<()> {
+        let applier = self.applier();
+        let batch = ApplyBatch::new(entries).map_err(|error| applier.first_error.record(error))?;
+        let is_brief = batch.is_brief(&applier.machine) && !applier.machine.storage().is_flushing();
+        if is_brief && batch.is_small() {
+            return applier.apply(batch).map_err(|error| applier.first_error.record(error));
+        }
+        let mut applier = self.take_applier();
+        let work = move || {
+            let result = applier.apply(batch);
+            if !is_brief {
+                applier.publish_started_members();
+            }
+            (applier, result)
+        };
+        let (applier, result) = match is_brief {
+            true => self.tasks.run_on_callers(work).await?,
+            false => self.tasks.run_blocking(work).await?,
+        };
+        self.put_applier_back(applier, result)
+    }
+
+    fn take_applier(&mut self) -> Box<Applier<M>> {
+        self.applier.take().expect("openraft makes one call after the other")
+    }
+
+    /// Takes the applier back from another thread, with the result of its work there.
+    fn put_applier_back(
+        &mut self,
+        applier: Box<Applier<M>>,
+        result: io::Result<()>,
+    ) -> io::Result<()> {
+        let applier = self.applier.insert(applier);
+        result.map_err(|error| applier.first_error.record(error))
+    }
+}
+
+impl<M: StateMachine> Applier<M> {
+    fn meta(&self) -> SnapshotMeta {
+        SnapshotMeta {
+            last_log_id: self.applied.position.log_id(),
+            last_membership: self.applied.membership.to_stored(),
+        }
+    }
+
+    /// Publishes the applied position, and completes the reads that waited for it.
+    fn publish_position(&self) {
+        self.published.position.send_replace(self.applied.position);
+        self.waiters.reads.complete(self.applied.position.index);
+    }
+
+    /// Publishes the members if one has published its client URLs for the first time, which shows that it has run.
+    fn publish_started_members(&self) {
+        let unstarted =
+            |members: &Members| members.iter().filter(|it| it.client_urls.is_empty()).count();
+        let before = unstarted(&self.published.members.borrow());
+        if before > 0
+            && let members = self.machine.members()
+            && unstarted(&members) < before
+        {
+            self.published.members.send_replace(Arc::new(members));
+        }
+    }
+
+    fn apply(&mut self, batch: ApplyBatch) -> io::Result<()> {
+        let ApplyBatch { mut entries, responders } = batch;
+        self.applied.advance(&entries);
+        let callers = self.waiters.take(proposals(&entries).map(|proposal| proposal.id));
+        mark_awaited(&mut entries, &callers);
+        let replies = self.machine.apply(&entries, &self.applied).map_err(io::Error::other)?;
+        let expected = callers.len();
+        if replies.len() != expected {
+            let message = format!("{} replies to {expected} commands", replies.len());
+            return Err(io::Error::other(message));
+        }
+        if self.applied.membership.position.index > self.applied.previous.index {
+            self.published.members.send_replace(Arc::new(self.machine.members()));
+        }
+        self.publish_position();
+        for (caller, reply) in callers.into_iter().zip(replies) {
+            // The caller may be gone.
+            caller.map(|caller| caller.send(Ok(reply)));
+        }
+        for responder in responders {
+            responder.send(());
+        }
+        Ok(())
+    }
+
+    fn install(&mut self, meta: &SnapshotMeta, directory: &ScratchDirectory) -> io::Result<()> {
+        let metrics = self.metrics.clone();
+        let _installing = metrics.installing.hold();
+        tracing::info!(
+            current_applied_index = self.applied.position.index,
+            incoming_leader_snapshot_index = Position::of(meta.last_log_id).index,
+            "applying snapshot"
+        );
+        self.machine.hold();
+        self.machine.storage().install(directory.path())?;
+        self.machine.reload().map_err(io::Error::other)?;
+        self.applied = Applied::load(self.machine.storage()).map_err(io::Error::other)?;
+        if self.applied.position.log_id() != meta.last_log_id {
+            let message = format!("a snapshot of {:?} holds {}", meta, self.applied.position);
+            return Err(io::Error::other(message));
+        }
+        self.published.members.send_replace(Arc::new(self.machine.members()));
+        self.publish_position();
+        let index = self.applied.position.index;
+        self.waiters.snapshot_installed(index);
+        tracing::info!(index, term = self.applied.position.term, "applied snapshot");
+        Ok(())
+    }
+}
+
+/// Entries that are applied together, with openraft's responders for some of them.
+struct ApplyBatch {
+    entries: Vec<Entry>,
+    responders: Vec<ApplyResponder<TypeConfig>>,
+}
+
+impl ApplyBatch {
+    fn new(entries: Vec<EntryResponder<TypeConfig>>) -> io::Result<ApplyBatch> {
+        let mut batch =
+            ApplyBatch { entries: Vec::with_capacity(entries.len()), responders: Vec::new() };
+        for (entry, responder) in entries {
+            batch.responders.extend(responder);
+            batch.entries.push(entry_from_openraft(entry)?);
+        }
+        Ok(batch)
+    }
+
+    /// Whether it has only commands that are applied within microseconds.
+    fn is_brief<M: StateMachine>(&self, machine: &M) -> bool {
+        let is_commands = |entry: &Entry| matches!(entry.payload, Payload::Commands(_));
+        self.entries.iter().all(is_commands)
+            && proposals(&self.entries).all(|proposal| machine.is_brief(&proposal.command))
+    }
+
+    /// Whether it has few commands of few bytes.
+    fn is_small(&self) -> bool {
+        let bytes = proposals(&self.entries).map(|proposal| proposal.command.len());
+        proposals(&self.entries).nth(INLINE_APPLY_COMMANDS).is_none()
+            && bytes.sum::<usize>() <= INLINE_APPLY_BYTES
+    }
+}
+
+fn proposals(entries: &[Entry]) -> impl Iterator<Item = &Proposal> {
+    entries.iter().flat_map(|entry| match &entry.payload {
+        Payload::Commands(proposals) => proposals.as_slice(),
+        Payload::Blank | Payload::Membership(_) => &[],
+    })
+}
+
+fn mark_awaited<R>(entries: &mut [Entry], callers: &[Option<ReplySender<R>>]) {
+    let mut callers = callers.iter();
+    for entry in entries {
+        if let Payload::Commands(proposals) = &mut entry.payload {
+            for (proposal, caller) in proposals.iter_mut().zip(&mut callers) {
+                proposal.awaited = caller.is_some();
+            }
+        }
+    }
+}
+
+/// Converts an entry for the state machine.
+pub(crate) fn entry_from_openraft(entry: RaftEntry) -> io::Result<Entry> {
+    let position = Position::of(Some(entry.log_id));
+    let payload = match entry.payload {
+        RaftPayload::Blank => Payload::Blank,
+        RaftPayload::Membership(membership) => {
+            Payload::Membership(Membership::from_openraft(position, &membership))
+        }
+        RaftPayload::Normal(commands) => {
+            let batch = ProposalBatch::decode(commands.0).map_err(io::Error::other)?;
+            let proposals = batch.proposals.into_iter().map(|proposal| Proposal {
+                id: proposal.id,
+                command: proposal.command,
+                awaited: false,
+            });
+            Payload::Commands(proposals.collect())
+        }
+    };
+    Ok(Entry { position, payload })
+}
+
+impl<M: StateMachine> RaftStateMachine<TypeConfig> for StateMachineAdapter<M> {
+    type SnapshotData = SnapshotFiles;
+    type SnapshotBuilder = Builder;
+
+    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), io::Error> {
+        let applied = &self.applier().applied;
+        Ok((applied.position.log_id(), applied.membership.to_stored()))
+    }
+
+    async fn apply<Strm>(&mut self, entries: Strm) -> Result<(), io::Error>
+    where
+        Strm: Stream<Item = Result<EntryResponder<TypeConfig>, io::Error>> + Unpin + Send,
+    {
+        let mut batches = entries.ready_chunks(APPLY_ENTRIES);
+        while let Some(batch) = batches.next().await {
+            let batch = batch.into_iter().collect::<Result<Vec<_>, _>>()?;
+            self.apply_batch(batch).await?;
+        }
+        Ok(())
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Builder {
+        let applier = self.applier();
+        Builder {
+            storage: applier.machine.storage().clone(),
+            meta: applier.meta(),
+            retention_pins: applier.retention_pins.clone(),
+            first_error: applier.first_error.clone(),
+            _guard: applier.guard.clone(),
+            tasks: self.tasks.clone(),
+        }
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta,
+        snapshot: SnapshotFiles,
+    ) -> Result<(), io::Error> {
+        // At the start openraft installs this member's own snapshot: its state is in place already.
+        let SnapshotFiles::Received(directory) = snapshot else { return Ok(()) };
+        let mut applier = self.take_applier();
+        let meta = meta.clone();
+        // Loading a large state takes seconds. Meanwhile this member must respond to heartbeats.
+        let working = self.tasks.run_blocking(move || {
+            let result = applier.install(&meta, &directory);
+            (applier, result)
+        });
+        let (applier, result) = working.await?;
+        self.put_applier_back(applier, result)
+    }
+
+    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
+        // At a start openraft first looks for a snapshot that is newer than the state. There is none,
+        // and a flush would delay the start by several syncs.
+        let is_first = !std::mem::replace(&mut self.was_snapshot_requested, true);
+        if is_first || self.applier().applied.position.index == 0 {
+            return Ok(None);
+        }
+        // Openraft may purge the log up to this snapshot, so the state must be flushed first: after a start it has
+        // replayed entries that are in no file yet.
+        self.get_snapshot_builder().await.build_snapshot().await.map(Some)
+    }
+}
+
+/// Takes a snapshot: it flushes the state as it was when the builder was created. The state itself is the snapshot,
+/// so the log before it may be purged.
+pub(crate) struct Builder {
+    storage: etcd_storage::Storage,
+    meta: SnapshotMeta,
+    retention_pins: RetentionPins,
+    first_error: FirstError,
+    tasks: Tasks,
+    _guard: TaskGuard,
+}
+
+impl RaftSnapshotBuilder<TypeConfig> for Builder {
+    type SnapshotData = SnapshotFiles;
+
+    async fn build_snapshot(&mut self) -> Result<Snapshot, io::Error> {
+        // Before the flush, which may take long.
+        let last = self.meta.last_log_id.map_or(0, |log_id| log_id.index);
+        let pin = self.retention_pins.pin(last);
+        tracing::info!(local_member_applied_index = last, "triggering snapshot");
+        let storage = self.storage.clone();
+        // The flush goes on if openraft's task is cancelled.
+        let flushed =
+            self.tasks.run_blocking(move || storage.flush().map(|()| storage.sizes())).await?;
+        let sizes = flushed.map_err(|error| self.first_error.record(error))?;
+        self.retention_pins.set_state_bytes(sizes.total);
+        let position = Position::of(self.meta.last_log_id);
+        let (index, term) = (position.index, position.term);
+        tracing::info!(snapshot_index = index, index, term, "saved snapshot to disk");
+        Ok(Snapshot { meta: self.meta.clone(), snapshot: SnapshotFiles::Deferred(pin) })
+    }
+}
