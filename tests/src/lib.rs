@@ -9,10 +9,10 @@
 //! - [`random`] provides random numbers from a printed seed.
 //! - [`revision_files`] lists the files of a member's store.
 //! - [`SmallDisk`] can be filled, [`StalledDisk`] blocks syncs, [`VolatileDisk`] simulates a power failure, and
-//!   [`FaultyDisk`](faulty_disk::FaultyDisk) fails one chosen call.
-//! - [`PeerLatency`](peer_latency::PeerLatency) adds latency between members;
-//!   [`PeerProxies`](peer_proxies::PeerProxies) stall or drop the traffic to one member, and
-//!   [`PeerThrottle`](peer_throttle::PeerThrottle) breaks a connection after a number of bytes.
+//!   [`FaultyDisk`](disks::faulty_disk::FaultyDisk) fails one chosen call.
+//! - [`PeerLatency`](network_faults::peer_latency::PeerLatency) adds latency between members;
+//!   [`PeerProxies`](network_faults::peer_proxies::PeerProxies) stall or drop the traffic to one member, and
+//!   [`PeerThrottle`](network_faults::peer_throttle::PeerThrottle) breaks a connection after a number of bytes.
 //! - [`History`] runs writers and records which puts were acknowledged; [`Churn`] changes keys and
 //!   leases at random.
 //! - [`WatchRecorder`] records watch events across member failures; [`lease_expiry`] bounds the
@@ -35,76 +35,74 @@
 pub mod random;
 pub mod ports;
 pub mod process;
-mod resources;
-mod send_queues;
-mod slowdown;
 pub mod certificates;
 pub mod namespace;
 pub mod client;
-pub mod wire;
-pub mod raw_client;
-pub mod http_client;
-pub mod metrics;
-pub mod golang;
-mod debian;
-mod go_workload;
-pub mod release;
-pub mod etcdctl;
-pub mod etcdutl;
 pub mod member;
 pub mod cluster;
 pub mod growth;
-pub mod data_directory;
 pub mod fixture;
+mod clients;
+mod programs;
 pub mod operator;
-mod peer_proxy;
-pub mod peer_latency;
-pub mod peer_proxies;
-pub mod peer_throttle;
-pub mod revision_files;
-mod small_disk;
-mod bad_sector;
-pub mod stalled_disk;
-pub mod faulty_disk;
-pub mod volatile_disk;
-pub mod history;
-pub mod churn;
-pub mod contents;
-pub mod watch_recorder;
-pub mod lease_expiry;
-pub mod machine_clock;
-pub mod stalled_clients;
-pub mod latency;
-mod transcript;
-pub mod script;
-pub mod http_script;
 pub mod behaviour;
 pub mod parity;
+mod disks;
+mod measurement;
+mod network_faults;
 pub mod torture;
+mod workloads;
+mod scripts;
 
-pub use bad_sector::BadSector;
 pub use certificates::Certificates;
-pub use churn::Churn;
 pub use client::{Client, Failure};
+pub use clients::http_client;
+pub use clients::raw_client;
+pub use clients::raw_client::{Call, Outcome, RawClient};
+pub use clients::stalled_clients;
+pub use clients::wire;
 pub use cluster::{Cluster, ClusterConfig, ServerLock};
-pub use contents::Contents;
-pub use etcdctl::Etcdctl;
-pub use etcdutl::Etcdutl;
+pub use disks::bad_sector::BadSector;
+pub use disks::data_directory;
+pub use disks::faulty_disk;
+pub use disks::revision_files;
+pub use disks::small_disk::SmallDisk;
+pub use disks::stalled_disk;
+pub use disks::stalled_disk::StalledDisk;
+pub use disks::volatile_disk;
+pub use disks::volatile_disk::VolatileDisk;
 pub use fixture::Fixture;
-pub use go_workload::GoWorkload;
-pub use history::History;
-pub use latency::Latencies;
-pub use machine_clock::MachineClock;
+pub use measurement::latency;
+pub use measurement::latency::Latencies;
+pub use measurement::machine_clock;
+pub use measurement::machine_clock::MachineClock;
+pub use measurement::metrics;
+pub use measurement::metrics::Scrape;
+pub use measurement::resources::Resources;
+pub use measurement::send_queues::send_queues;
+pub use measurement::slowdown::Slowdown;
 pub use member::{Member, NetworkNamespace};
-pub use metrics::Scrape;
 pub use namespace::Network;
+pub use network_faults::peer_latency;
+pub use network_faults::peer_proxies;
+pub use network_faults::peer_throttle;
 pub use process::{Process, Signal};
-pub use raw_client::{Call, Outcome, RawClient};
-pub use release::Release;
-pub use resources::Resources;
-pub use send_queues::send_queues;
-pub use slowdown::Slowdown;
-pub use small_disk::SmallDisk;
-pub use stalled_disk::StalledDisk;
-pub use volatile_disk::VolatileDisk;
-pub use watch_recorder::WatchRecorder;
+pub use programs::etcdctl;
+pub use programs::etcdctl::Etcdctl;
+pub use programs::etcdutl;
+pub use programs::etcdutl::Etcdutl;
+pub use programs::go_workload::GoWorkload;
+pub use programs::golang;
+pub use programs::release;
+pub use programs::release::Release;
+pub use scripts::http_script;
+pub use scripts::script;
+pub use workloads::churn;
+pub use workloads::churn::Churn;
+pub use workloads::contents;
+pub use workloads::contents::Contents;
+pub use workloads::history;
+pub use workloads::history::History;
+pub use workloads::lease_expiry;
+pub use workloads::watch_recorder;
+pub use workloads::watch_recorder::WatchRecorder;

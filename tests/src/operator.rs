@@ -26,8 +26,11 @@ pub fn serve(member: &mut Member, release: Option<Release>) -> Client {
     member.program = release.map(Release::server);
     let client = member.start_serving();
     crate::cluster::eventually(TIMEOUT, "a cluster version", || {
-        let version =
-            crate::http_client::request("GET", &format!("{}/version", member.client_url), &[]);
+        let version = crate::clients::http_client::request(
+            "GET",
+            &format!("{}/version", member.client_url),
+            &[],
+        );
         (!version?.body.contains("not_decided")).then_some(())
     });
     client

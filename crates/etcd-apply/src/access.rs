@@ -4,7 +4,7 @@ use bytes::Bytes;
 use etcd_auth::Identity;
 use etcd_proto::etcdserverpb::TxnRequest;
 
-use crate::permission_checks::PermissionChecks;
+use crate::command::permission_checks::PermissionChecks;
 use crate::{Refusal, Views};
 
 /// All checks pass while authentication is disabled. They use the committed users and roles.

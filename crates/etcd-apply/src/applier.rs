@@ -1,5 +1,17 @@
 //! The state machine, which executes committed commands in batches.
 
+mod slow_log;
+#[cfg(test)]
+mod lease_tests;
+#[cfg(test)]
+mod auth_tests;
+#[cfg(test)]
+mod txn_tests;
+#[cfg(test)]
+mod watch_tests;
+#[cfg(test)]
+mod nesting_tests;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,17 +33,16 @@ use etcd_raft::{
 use etcd_storage::{Batch, Storage};
 use etcd_watch::{EventBatch, Hub};
 
-use crate::alarm_checks::check_alarms;
-use crate::auth_log::AuthLog;
+use crate::auth::log::AuthLog;
 use crate::command::Command;
-use crate::execute::{self, ResponseUse};
-use crate::leased_txn::LeasedTxn;
-use crate::paged_results::{Delivery, PagedResults, Selections};
-use crate::permission_checks::PermissionChecks;
-use crate::prefix_quotas::QuotaTracker;
-use crate::{
-    Cluster, CommandResponse, Error, Kind, Outcome, Refusal, Reply, Views, leases, range, slow,
-};
+use crate::command::alarm_checks::check_alarms;
+use crate::command::permission_checks::PermissionChecks;
+use crate::kv::execute::{self, ResponseUse};
+use crate::kv::leased_txn::LeasedTxn;
+use crate::kv::prefix_quotas::QuotaTracker;
+use crate::kv::range;
+use crate::kv::result_pages::{Delivery, PagedResults, Selections};
+use crate::{Cluster, CommandResponse, Error, Kind, Outcome, Refusal, Reply, Views, leases};
 
 /// About how many bytes a put takes in a batch beside its command.
 const RECORD_OVERHEAD_BYTES: usize = 64;
@@ -162,7 +173,7 @@ impl Applier {
     }
 
     fn log_slow<'c>(&self, took: Duration, proposals: impl Iterator<Item = &'c Proposal> + Clone) {
-        slow::log(took, self.views.figures.slow_threshold(), proposals);
+        slow_log::log(took, self.views.figures.slow_threshold(), proposals);
     }
 
     fn reconcile(&mut self, membership: &Membership, batch: &mut Batch) -> Result<(), Error> {
@@ -427,13 +438,13 @@ impl StateMachine for Applier {
         // The time since the last command was spent on committing and publishing the batch.
         let took = stopwatch.lap();
         if took > self.views.figures.slow_threshold() {
-            self.log_slow(took, entries.iter().flat_map(slow::commands));
+            self.log_slow(took, entries.iter().flat_map(slow_log::commands));
         }
         Ok(replies)
     }
 
     fn is_brief(&self, command: &[u8]) -> bool {
-        crate::brief::is_brief(command)
+        crate::command::brevity::is_brief(command)
     }
 
     /// A command needs disk space if it counts against the quota.
@@ -443,7 +454,7 @@ impl StateMachine for Applier {
     }
 
     fn may_overtake(command: &[u8]) -> bool {
-        crate::overtaking::may_overtake(command)
+        crate::command::overtaking::may_overtake(command)
     }
 
     fn members(&self) -> Members {

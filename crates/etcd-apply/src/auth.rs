@@ -1,5 +1,7 @@
 //! Executes commands on users, roles and tokens.
 
+pub(crate) mod log;
+
 use std::sync::Arc;
 
 use etcd_auth::{Identity, SimpleTokens, Store, Token};
@@ -12,7 +14,7 @@ use etcd_proto::etcdserverpb::{
 };
 use etcd_storage::Batch;
 
-use crate::execute::ResponseUse;
+use crate::kv::execute::ResponseUse;
 use crate::{Kind, Refusal};
 
 /// A command on users, roles and tokens. As in etcd, reads are commands too, so that they are

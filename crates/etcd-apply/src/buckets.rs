@@ -1,5 +1,7 @@
 //! The whole state in etcd's format: ten buckets, byte for byte.
 
+mod key_pages;
+
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::OnceLock;
@@ -8,8 +10,8 @@ use etcd_bolt::{BoltWriter, Layout};
 use etcd_raft::{Applied, Membership};
 use etcd_storage::{Table, View};
 
+use crate::buckets::key_pages::KeyPages;
 use crate::cluster::VERSION;
-use crate::key_pages::KeyPages;
 use crate::{Error, Version};
 
 /// etcd's buckets by name.

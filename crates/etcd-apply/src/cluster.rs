@@ -1,5 +1,8 @@
 //! The replicated state of the cluster itself: members, alarms, version and downgrade.
 
+pub(crate) mod alarms;
+pub(crate) mod downgrade;
+
 use std::ops::ControlFlow;
 
 use etcd_membership::{Member, MemberId, Members, REMOVED_RECORD};

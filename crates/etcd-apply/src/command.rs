@@ -1,5 +1,11 @@
 //! A decoded command, which holds exactly one request.
 
+pub(crate) mod cost;
+pub(crate) mod brevity;
+pub(crate) mod overtaking;
+pub(crate) mod alarm_checks;
+pub(crate) mod permission_checks;
+
 use bytes::Bytes;
 use etcd_auth::Identity;
 use etcd_nesting::{CommandParts, Deep, decode_parts};
@@ -13,7 +19,7 @@ use etcd_proto::membershippb::{
 };
 
 use crate::auth::AuthCommand;
-use crate::cost::{LEASE_COST, put_cost, txn_cost};
+use crate::command::cost::{LEASE_COST, put_cost, txn_cost};
 use crate::{Kind, PrefixQuotas, Refusal};
 
 /// The request that a replicated `InternalRaftRequest` holds.

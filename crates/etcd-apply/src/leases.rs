@@ -8,8 +8,9 @@ use etcd_proto::etcdserverpb::{
 };
 use etcd_storage::Batch;
 
-use crate::leased_txn::LeasedTxn;
-use crate::{Error, Refusal, range};
+use crate::kv::leased_txn::LeasedTxn;
+use crate::kv::range;
+use crate::{Error, Refusal};
 
 /// Grants a lease. The member that proposed the command has chosen the id and applied its minimum
 /// time to live, as the result must not depend on the configuration of each member.

@@ -22,62 +22,35 @@ mod error;
 mod kind;
 mod version;
 mod metrics;
-mod cost;
-mod brief;
-mod overtaking;
-mod alarms;
-mod downgrade;
 mod cluster;
-mod range;
-mod list;
-mod compare;
-mod plan;
-mod prefix_quotas;
-mod leased_txn;
+mod kv;
 mod leases;
-mod paged_results;
-mod execute;
 mod auth;
-mod auth_log;
 mod reply;
 mod command;
-mod alarm_checks;
-mod permission_checks;
-mod key_pages;
 mod buckets;
 mod quota;
-mod slow;
 mod views;
 mod access;
 mod applier;
 mod deprecated;
 #[cfg(test)]
 mod harness;
-#[cfg(test)]
-mod lease_tests;
-#[cfg(test)]
-mod auth_tests;
-#[cfg(test)]
-mod txn_tests;
-#[cfg(test)]
-mod watch_tests;
-#[cfg(test)]
-mod nesting_tests;
 
-pub use alarms::Alarms;
 pub use applier::Applier;
 pub use auth::AuthResponse;
 pub use buckets::Buckets;
 pub use cluster::Cluster;
-pub use cost::{LEASE_COST, put_cost, txn_cost};
+pub use cluster::alarms::Alarms;
+pub use cluster::downgrade::Downgrade;
+pub use command::cost::{LEASE_COST, put_cost, txn_cost};
 pub use deprecated::{Answer, AuthAnswer, Figures};
-pub use downgrade::Downgrade;
 pub use error::Error;
 pub use kind::Kind;
-pub use list::List;
+pub use kv::list::List;
+pub use kv::prefix_quotas::{PrefixQuota, PrefixQuotas, PrefixUsage};
+pub use kv::result_pages::PagedResults;
 pub use metrics::{Metrics, Outcome};
-pub use paged_results::PagedResults;
-pub use prefix_quotas::{PrefixQuota, PrefixQuotas, PrefixUsage};
 pub use quota::Quota;
 pub use refusal::Refusal;
 pub use reply::{CommandResponse, Reply};

@@ -15,9 +15,10 @@ use etcd_storage::Storage;
 use etcd_watch::Hub;
 use parking_lot::RwLock;
 
-use crate::paged_results::{Delivery, PagedProposals, PagedResults};
-use crate::plan::{Plan, Step};
-use crate::{Buckets, Cluster, Error, List, Metrics, PrefixUsage, Quota, Refusal, range};
+use crate::kv::plan::{Plan, Step};
+use crate::kv::range;
+use crate::kv::result_pages::{Delivery, PagedProposals, PagedResults};
+use crate::{Buckets, Cluster, Error, List, Metrics, PrefixUsage, Quota, Refusal};
 
 /// The maximum number of attempts of a read whose data a compaction or a snapshot removes. Each
 /// further failure needs another compaction or snapshot to finish during the read.

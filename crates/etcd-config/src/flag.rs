@@ -1,6 +1,8 @@
 //! The definition of one flag in the flag table.
 
-use crate::flag_kind::Kind;
+pub(crate) mod kind;
+
+use crate::flag::kind::Kind;
 
 /// One flag, with everything that the command line, the environment, a file and the help need.
 #[derive(Debug)]

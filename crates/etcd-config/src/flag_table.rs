@@ -79,7 +79,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::flag_kind::Kind;
+    use crate::flag::kind::Kind;
 
     #[test]
     fn there_are_as_many_flags_as_etcd_has() {

@@ -2,7 +2,7 @@
 
 use crate::error::USAGE;
 use crate::flag::Flag;
-use crate::flag_kind::Kind;
+use crate::flag::kind::Kind;
 use crate::flag_table::SECTIONS;
 
 /// The effective defaults that etcd's help shows instead of an empty or zero value.

@@ -1,12 +1,14 @@
 //! The contents of `--limits-file`.
 
+mod entry;
+
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use crate::config_file;
-use crate::limits_entry::LimitsEntry;
-use crate::yaml_merge::unique_keys;
+use crate::file::config_file;
+use crate::file::yaml_merge::unique_keys;
+use crate::limits_file::entry::LimitsEntry;
 
 /// Every write is compared with every prefix.
 const MAX_PREFIXES: usize = 1024;

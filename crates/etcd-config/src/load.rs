@@ -1,22 +1,26 @@
 //! Loads and validates the configuration from arguments, variables and a file.
 
+mod without_effect;
+mod derived_values;
+mod warning_checks;
+
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use crate::command_line::{self, CommandLine};
 use crate::config::Config;
-use crate::config_file::ConfigFile;
 use crate::diagnostic::Diagnostic;
 use crate::error::Error;
+use crate::file::config_file::ConfigFile;
 use crate::sections::process::CONFIG_FILE;
 use crate::sections::resource_limits::ResourceLimits;
 use crate::settings::{Assignment, Rules, Settings};
-use crate::variables::Variables;
+use crate::sources::command_line::{self, CommandLine};
+use crate::sources::variables::Variables;
+use crate::sources::yaml_document::Document;
 use crate::warning::Warning;
-use crate::yaml_document::Document;
-use crate::{checks, derived_values, help, warning_checks};
+use crate::{checks, help};
 
 /// The variable that names the configuration file.
 const CONFIG_FILE_VARIABLE: &str = "ETCD_CONFIG_FILE";
@@ -176,7 +180,7 @@ fn read_text(file: ConfigFile) -> Result<Parsed, Vec<Diagnostic>> {
 mod tests {
     use super::*;
     use crate::flag::Flag;
-    use crate::flag_kind::Kind;
+    use crate::flag::kind::Kind;
     use crate::flag_table;
 
     /// A value that is not the flag's default, in command line syntax and in YAML.

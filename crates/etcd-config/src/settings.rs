@@ -6,8 +6,8 @@ use figment::value::{Dict, Map, Tag, Value};
 use figment::{Figment, Metadata, Profile, Provider};
 use serde::de::DeserializeOwned;
 
-use crate::config_file::ConfigFile;
 use crate::diagnostic::{Diagnostic, Location};
+use crate::file::config_file::ConfigFile;
 use crate::flag::Flag;
 use crate::flag_table;
 use crate::origin::Origin;

@@ -1,5 +1,13 @@
 //! The debug routes: `/debug/vars` and, if enabled, `/debug/pprof/` and the trace pages.
 
+mod cpu_profile;
+pub(crate) mod heap_profile;
+pub(crate) mod profile_routes;
+mod html;
+mod requests;
+mod events;
+mod memory;
+
 use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
@@ -11,8 +19,8 @@ use rustix::process::{Resource, getrlimit};
 use serde_json::json;
 
 use crate::http_methods::{get, text};
+use crate::redirects;
 use crate::{AppState, Profiling};
-use crate::{cpu_profile, debug_events, debug_memory, debug_requests, heap_profile, redirects};
 
 /// Go's profiles that this server does not support, each with the reason.
 const UNSUPPORTED_PROFILES: &[(&str, &str)] = &[
@@ -27,9 +35,8 @@ const UNSUPPORTED_PROFILES: &[(&str, &str)] = &[
 
 /// The routes for `/debug/vars`, `/debug/memory` and, if profiling is on, `/debug/pprof/`.
 pub(crate) fn routes(profiling: Profiling) -> Router<AppState> {
-    let router = Router::new()
-        .route("/debug/vars", get(vars))
-        .route("/debug/memory", get(debug_memory::page));
+    let router =
+        Router::new().route("/debug/vars", get(vars)).route("/debug/memory", get(memory::page));
     if profiling == Profiling::Off {
         return router;
     }
@@ -48,8 +55,8 @@ pub(crate) fn routes(profiling: Profiling) -> Router<AppState> {
 /// The routes of the pages that show recent requests and events.
 pub(crate) fn trace_routes(recent: Recent) -> Router<AppState> {
     Router::new()
-        .route("/debug/requests", any(debug_requests::requests))
-        .route("/debug/events", any(debug_events::events))
+        .route("/debug/requests", any(requests::requests))
+        .route("/debug/events", any(events::events))
         .with_state(recent)
 }
 

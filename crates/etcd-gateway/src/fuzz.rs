@@ -1,7 +1,9 @@
 //! The fuzz target of JSON requests.
 
-use crate::json_scanner::{ScanResult, Scanner};
-use crate::{descriptors, json_to_proto, proto_to_json};
+use crate::json::descriptors;
+use crate::json::from_proto;
+use crate::json::scanner::{ScanResult, Scanner};
+use crate::json::to_proto;
 
 const METHODS: [&str; 3] = ["KV/Txn", "Watch/Watch", "Cluster/MemberAdd"];
 
@@ -16,8 +18,8 @@ pub fn run(input: &[u8]) -> usize {
     };
     let accepted = METHODS.iter().filter_map(|name| {
         let message = descriptors::method(&format!("/etcdserverpb.{name}"))?.input();
-        let wire = json_to_proto::transcode(&message, json.trim_ascii_start()).ok()?;
-        proto_to_json::print(&message, wire.into(), &mut Vec::new()).expect("valid protobuf");
+        let wire = to_proto::transcode(&message, json.trim_ascii_start()).ok()?;
+        from_proto::print(&message, wire.into(), &mut Vec::new()).expect("valid protobuf");
         Some(())
     });
     accepted.count()

@@ -1,5 +1,14 @@
 //! The JSON gateway: serves the gRPC services under `/v3/`.
 
+mod error;
+mod json_reader;
+mod bindings;
+mod metadata;
+mod grpc_call;
+mod json_response;
+mod websocket;
+pub(crate) mod routes;
+
 use std::convert::Infallible;
 
 use axum::body::{Body, HttpBody};
@@ -18,12 +27,12 @@ use tonic::Code;
 use tower::util::BoxCloneSyncService;
 use tower::{Service, ServiceExt};
 
-use crate::bindings::{self, Binding};
-use crate::gateway_error::{GatewayError, JSON};
-use crate::grpc_call::{Services, call};
-use crate::json_reader::JsonReader;
-use crate::json_response::JsonResponse;
-use crate::metadata::{self, Metadata};
+use crate::gateway::bindings::Binding;
+use crate::gateway::error::{GatewayError, JSON};
+use crate::gateway::grpc_call::{Services, call};
+use crate::gateway::json_reader::JsonReader;
+use crate::gateway::json_response::JsonResponse;
+use crate::gateway::metadata::Metadata;
 
 /// The maximum ratio of JSON size to protobuf size. base64 adds a third; the rest is for field
 /// names and whitespace.

@@ -1,5 +1,8 @@
 //! `/health`: whether the member can serve.
 
+mod reads;
+pub(crate) mod probes;
+
 use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse, Response};
 use etcd_proto::etcdserverpb::AlarmType;

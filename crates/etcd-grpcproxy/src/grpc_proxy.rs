@@ -19,10 +19,10 @@ use tower::service_fn;
 
 use crate::caller::Caller;
 use crate::codec::decode;
-use crate::connector::{Connector, DIAL_TIMEOUT};
-use crate::key_owner::KeyOwner;
+use crate::kv::key_owner::KeyOwner;
 use crate::services::Services;
 use crate::upstream::Upstream;
+use crate::upstream::connector::{Connector, DIAL_TIMEOUT};
 use crate::{http_routes, methods};
 
 /// A gRPC proxy that has bound its addresses.

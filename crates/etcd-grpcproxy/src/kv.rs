@@ -1,5 +1,10 @@
 //! Reads and writes of keys: through the cache, and into the namespace.
 
+mod cache;
+mod leasing;
+mod owned_keys;
+pub(crate) mod key_owner;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Instant;
@@ -16,15 +21,15 @@ use futures_util::StreamExt as _;
 use parking_lot::Mutex;
 use tonic::Status;
 
-use crate::cache::Cache;
 use crate::caller::Caller;
 use crate::codec::{Messages, decode, encode};
-use crate::key_owner::KeyOwner;
 use crate::key_range::KeyRange;
+use crate::kv::cache::Cache;
+use crate::kv::key_owner::KeyOwner;
+use crate::methods;
 use crate::metrics::Metrics;
 use crate::namespace::Namespace;
 use crate::upstream::Upstream;
-use crate::{leasing, methods};
 
 /// The deepest txn whose response the proxy can rewrite: prost decodes 100 nested messages, and each
 /// level has two.

@@ -17,11 +17,11 @@ use tonic::Status;
 
 use crate::caller::Caller;
 use crate::codec::{decode, encode};
-use crate::connector::DIAL_TIMEOUT;
 use crate::key_range::prefix_end;
 use crate::kv::Kv;
 use crate::methods;
 use crate::renewals::Renewals;
+use crate::upstream::connector::DIAL_TIMEOUT;
 use crate::upstream::{Upstream, ended_early};
 
 /// The pause before the proxy registers again, as in etcd.

@@ -24,11 +24,12 @@ use crate::key_range::KeyRange;
 use crate::kv::Kv;
 use crate::member_list::MemberList;
 use crate::message_log::MessageLog;
+use crate::methods;
 use crate::metrics::Metrics;
 use crate::renewals::Renewals;
 use crate::upstream::Upstream;
-use crate::watcher::Watchers;
-use crate::{methods, watch_call};
+use crate::watch::call;
+use crate::watch::watcher::Watchers;
 
 /// gRPC's limit of a request. A larger `--max-send-bytes` raises it.
 const MAX_REQUEST_BYTES: usize = 4 << 20;
@@ -111,7 +112,7 @@ impl Services {
         }
         match path {
             methods::WATCH => {
-                return Ok(watch_call::serve(self.watchers.clone(), caller.clone(), requests));
+                return Ok(call::serve(self.watchers.clone(), caller.clone(), requests));
             }
             methods::LEASE_KEEP_ALIVE => return Ok(self.renewals.serve(caller, requests)),
             _ => {}

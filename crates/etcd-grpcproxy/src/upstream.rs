@@ -1,5 +1,9 @@
 //! Calls of the proxy to the members.
 
+pub(crate) mod connector;
+mod pool;
+mod fence;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -15,9 +19,9 @@ use tonic::{Code, Status, Streaming};
 
 use crate::caller::Caller;
 use crate::codec::{BytesCodec, Messages};
-use crate::connector::Connector;
-use crate::fence::Fence;
-use crate::pool::Pool;
+use crate::upstream::connector::Connector;
+use crate::upstream::fence::Fence;
+use crate::upstream::pool::Pool;
 
 /// What limits of zero or less mean: the defaults of etcd's client.
 const FALLBACK_SEND_BYTES: usize = 2 << 20;

@@ -11,8 +11,8 @@ use etcd_storage::{Batch, Table};
 use crate::hash::Hasher;
 use crate::load::FINISHED;
 use crate::revision::{Kind, RecordKey};
-use crate::schedule::{Job, JobHistory, Pause};
 use crate::store::Store;
+use crate::store::schedule::{Job, JobHistory, Pause};
 use crate::{Error, Revision};
 
 /// Hashing the summary of a record is cheaper than removing it, so this many batches share a pause.

@@ -9,12 +9,12 @@ use std::ops::ControlFlow;
 
 use etcd_storage::{RowSummary, Table};
 
-use crate::cursor::STEP_KEYS;
-use crate::hash_cache::KeyValueHash;
 use crate::index::{Index, KeyHistory};
+use crate::read::cursor::STEP_KEYS;
 use crate::record::Record;
 use crate::revision::{Kind, RecordKey};
 use crate::store::Store;
+use crate::store::hash_cache::KeyValueHash;
 use crate::{Error, KeyRange, Revision};
 
 /// The name of etcd's bucket, with which the hash starts.

@@ -1,5 +1,8 @@
 //! Builds the index from storage, at a start or after a snapshot was installed.
 
+mod sorted_run;
+mod merge;
+
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread::{Builder, available_parallelism};
@@ -8,10 +11,10 @@ use etcd_storage::{RowSummary, Storage, Summaries, Table};
 use parking_lot::Mutex;
 
 use crate::index::{Change, Index, TreeBuilder};
-use crate::merge::{merge, partition};
+use crate::load::merge::{merge, partition};
+use crate::load::sorted_run::{RunBuilder, SortedRun};
 use crate::record::{self, Record};
 use crate::revision::{Kind, RecordKey};
-use crate::sorted_run::{RunBuilder, SortedRun};
 use crate::{Error, parallel};
 
 /// The key in `Table::Meta` of the last scheduled compaction. Its value is a record key with sub 0.

@@ -1,5 +1,7 @@
 //! The handle of a store for readers.
 
+pub(crate) mod freeze;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -7,14 +9,14 @@ use etcd_figures::Stopwatch;
 use etcd_storage::Storage;
 
 use crate::compactor::{Compactor, CompactorOptions};
-use crate::cursor::Cursor;
 use crate::hash;
-use crate::hash_cache::KeyValueHash;
-use crate::history::{self, History, HistoryLimits};
+use crate::large_range::range_pages::RangePages;
 use crate::query::{Content, KeyValues, RangeQuery, RangeResult};
-use crate::range_pages::RangePages;
-use crate::reader::Reader;
+use crate::read::cursor::Cursor;
+use crate::read::history::{self, History, HistoryLimits};
+use crate::read::reader::Reader;
 use crate::store::Store;
+use crate::store::hash_cache::KeyValueHash;
 use crate::writer::Writer;
 use crate::{Error, KeyRange, Metrics};
 
@@ -207,7 +209,9 @@ impl Mvcc {
     /// The known damage of the storage, with the first of the keys that it costs.
     pub fn damage(&self) -> Option<Error> {
         let storage = self.store.storage();
-        Some(crate::lost::name_keys(storage.damage()?.into(), storage.lost_rows(), |_| true))
+        Some(crate::record::lost::name_keys(storage.damage()?.into(), storage.lost_rows(), |_| {
+            true
+        }))
     }
 
     /// The number of compactions that are published, but not finished.

@@ -3,6 +3,9 @@
 //! Fields are in ascending order, and zero fields are left out, as etcd encodes them. The bytes
 //! must be the same, as the hash of a store covers them.
 
+pub(crate) mod lost;
+pub(crate) mod pending;
+
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use prost::encoding::{
     WireType, decode_varint, encode_key, encode_varint, encoded_len_varint, int64, key_len,

@@ -1,5 +1,8 @@
 //! The state that the readers, the writer and the compactor of one store share.
 
+pub(crate) mod schedule;
+pub(crate) mod hash_cache;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
@@ -8,10 +11,10 @@ use arc_swap::{ArcSwap, Guard};
 use etcd_storage::{FrozenRevisions, Storage};
 use parking_lot::{Mutex, RwLock};
 
-use crate::hash_cache::{HashCache, KeyValueHash};
 use crate::index::Index;
 use crate::load::Loaded;
-use crate::schedule::{Job, JobHistory, Pause, Schedule};
+use crate::store::hash_cache::{HashCache, KeyValueHash};
+use crate::store::schedule::{Job, JobHistory, Pause, Schedule};
 use crate::{Error, Metrics};
 
 #[derive(Debug)]

@@ -1,15 +1,17 @@
 //! The only writer of a store: transactions, compactions, and their publication.
 
+pub(crate) mod write_txn;
+
 use std::sync::Arc;
 
 use etcd_storage::{Batch, Storage, Table};
 
 use crate::index::{Change, Changed};
 use crate::load::SCHEDULED;
-use crate::pending::Pending;
-use crate::reader::Reader;
-use crate::schedule::{Job, JobHistory};
+use crate::read::reader::Reader;
+use crate::record::pending::Pending;
 use crate::store::Store;
+use crate::store::schedule::{Job, JobHistory};
 use crate::{Error, Operations, Revision};
 
 /// The handle for the writer of a store. There is one for each store.

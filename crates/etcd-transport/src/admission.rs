@@ -1,6 +1,9 @@
 //! Counts connections and their streams against the memory budget. When there is no room for a new
 //! connection, idle ones make way.
 
+mod read_batch;
+pub(crate) mod write_timeout;
+
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, OnceLock};
@@ -13,9 +16,9 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use crate::coalescing_writer::MAX_COPIED;
-use crate::read_batch::ReadBatch;
+use crate::admission::read_batch::ReadBatch;
 use crate::socket::MAX_PACKET_BYTES;
+use crate::socket::coalescing_writer::MAX_COPIED;
 use crate::{Connection, Remote};
 
 /// The buffers and the task of a connection.

@@ -8,7 +8,7 @@ pub use crate::TlsInfo as TlsFacts;
 
 /// The earlier name of [`RequestHandler`](crate::RequestHandler).
 #[deprecated(note = "renamed to `RequestHandler`")]
-pub use crate::mux::RequestHandler as Answers;
+pub use crate::listener::mux::RequestHandler as Answers;
 
 /// The earlier name of [`ResponseFuture`].
 #[deprecated(note = "renamed to `ResponseFuture`")]

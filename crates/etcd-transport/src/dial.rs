@@ -1,5 +1,11 @@
 //! Connects to the other members.
 
+pub(crate) mod client_stream;
+pub(crate) mod proxies;
+mod tunnel;
+mod http_client;
+pub(crate) mod shared_connection;
+
 use std::error::Error as _;
 use std::io;
 use std::net::IpAddr;
@@ -18,12 +24,13 @@ use tonic::transport::{Channel, Endpoint};
 use tower::Service;
 
 use crate::address::{Address, Security};
-use crate::client_stream::Stream;
+use crate::dial::client_stream::Stream;
+use crate::dial::proxies::{Proxies, Proxy};
 use crate::error::{REFUSED, reason, with_sources};
-use crate::flow_control::{CONNECTION_WINDOW, STREAM_WINDOW};
-use crate::proxies::{Proxies, Proxy};
+use crate::http2::flow_control::{CONNECTION_WINDOW, STREAM_WINDOW};
 use crate::socket::Socket;
-use crate::{ClientTls, Error, tls_failure, tunnel};
+use crate::tls::failure;
+use crate::{ClientTls, Error};
 
 /// The options of a [`Dialer`].
 #[derive(Clone)]
@@ -255,7 +262,7 @@ impl Dialer {
             Protocol::Http1 => &configs.http1,
             Protocol::Http2 => &configs.http2,
         };
-        tls_failure::explained(stream.secure(Arc::clone(config), name)).await
+        failure::explained(stream.secure(Arc::clone(config), name)).await
     }
 
     fn expected_name<'a>(&'a self, target: &'a Address) -> &'a str {

@@ -1,6 +1,6 @@
 //! The fuzz target of the HTTP/2 rewriter.
 
-use crate::frame_rewriter::{FrameRewriter, PREFACE};
+use crate::http2::h2_compat::frame_rewriter::{FrameRewriter, PREFACE};
 
 /// Rewrites frames at once, and in pieces whose size the first byte gives. Returns the number of
 /// header blocks, which must be the same.

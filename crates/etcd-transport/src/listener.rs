@@ -1,5 +1,12 @@
 //! The client and peer listeners. They bind their addresses first and start serving later.
 
+pub(crate) mod mux;
+pub(crate) mod options;
+mod handshake_limiter;
+pub(crate) mod handshake;
+mod rejected_connections;
+mod serve;
+
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -9,12 +16,12 @@ use tokio_util::sync::CancellationToken;
 
 use crate::address::{Address, Endpoint, Security};
 use crate::admission::Admission;
-use crate::bind::{Acceptor, PortSharing};
-use crate::handshake::{AcceptPolicy, SanCheck};
-use crate::mux::{RequestHandler, Routers};
-use crate::options::ListenOptions;
-use crate::rejected_connections::Role;
-use crate::serve::{self, Limits, Listener};
+use crate::listener::handshake::{AcceptPolicy, SanCheck};
+use crate::listener::mux::{RequestHandler, Routers};
+use crate::listener::options::ListenOptions;
+use crate::listener::rejected_connections::Role;
+use crate::listener::serve::{Limits, Listener};
+use crate::socket::bind::{Acceptor, PortSharing};
 use crate::{Error, ServerTls};
 
 /// Listens for clients. Dropping it frees its addresses.

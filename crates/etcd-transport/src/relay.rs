@@ -6,10 +6,10 @@ use std::net::SocketAddr;
 use tokio::io::{copy, split};
 
 use crate::Error;
-use crate::bind::{Acceptor, PortSharing};
-use crate::client_stream::Stream;
+use crate::dial::client_stream::Stream;
 use crate::dial::{Dialer, Protocol};
 use crate::socket::Socket;
+use crate::socket::bind::{Acceptor, PortSharing};
 
 /// Listens for connections to forward. Dropping it frees its address.
 pub struct RelayListener(Acceptor);

@@ -1,5 +1,10 @@
 //! A TCP or Unix socket.
 
+mod happy_eyeballs;
+pub(crate) mod bind;
+pub(crate) mod read_adapter;
+pub(crate) mod coalescing_writer;
+
 use std::io::{self, IoSlice};
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
@@ -12,7 +17,6 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, In
 use tokio::net::{TcpSocket, TcpStream, UnixStream};
 
 use crate::address::Endpoint;
-use crate::happy_eyeballs;
 
 /// How often the kernel probes an idle TCP connection, as in etcd.
 const TCP_KEEPALIVE: Duration = Duration::from_secs(30);

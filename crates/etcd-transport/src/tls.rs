@@ -1,16 +1,32 @@
 //! The TLS configurations of listeners and dialers, which reload their files.
 
+pub(crate) mod certificate;
+mod pem;
+mod file_version;
+pub(crate) mod failure;
+mod trust_store;
+mod files;
+pub(crate) mod expiry;
+mod revocation;
+pub(crate) mod verify;
+mod ciphers;
+pub(crate) mod settings;
+mod rustls_config;
+mod reloading;
+mod self_signed;
+pub(crate) mod san_check;
+
 use std::sync::Arc;
 
 use rustls::ServerConfig;
 
-use crate::expiry::Expiry;
-use crate::reloading::ReloadingConfig;
-use crate::revocation::RevocationList;
-use crate::rustls_config::{self, ClientConfigs};
-use crate::tls_files::Paths;
-use crate::tls_settings::Tls;
-use crate::{Error, ciphers};
+use crate::Error;
+use crate::tls::expiry::Expiry;
+use crate::tls::files::Paths;
+use crate::tls::reloading::ReloadingConfig;
+use crate::tls::revocation::RevocationList;
+use crate::tls::rustls_config::ClientConfigs;
+use crate::tls::settings::Tls;
 
 /// The TLS configuration of a listener. It is cheap to clone.
 ///

@@ -1,7 +1,8 @@
 //! Finds and starts the real etcd that serves as the reference.
 
 use super::MAX_REQUEST_BYTES;
-use crate::{Member, NetworkNamespace, Release, Signal, golang};
+use crate::programs::golang;
+use crate::{Member, NetworkNamespace, Release, Signal};
 use std::fs::File;
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};

@@ -12,7 +12,7 @@ use super::fault::Fault;
 use super::history::{History, SharedHistory};
 use super::preload::{self, WallClock};
 use super::violation::{Property, Violation};
-use crate::peer_proxies::{PeerProxies, Traffic};
+use crate::network_faults::peer_proxies::{PeerProxies, Traffic};
 use crate::{Cluster, ClusterConfig, Member, Signal, VolatileDisk, growth};
 
 /// Far longer than a recovery takes on a busy machine.

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use super::fault::Fault;
 use super::nemesis::{Nemesis, TIMEOUT};
 use super::violation::{Property, Violation};
-use crate::data_directory::{self, DataCopy};
+use crate::disks::data_directory::{self, DataCopy};
 use crate::{Member, growth};
 
 /// The run's clients know only port 2379.

@@ -6,12 +6,13 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use clap::{Parser, ValueEnum};
 
-use crate::pods::Pods;
+use crate::load::pods::Pods;
 use crate::program::Program;
 use crate::run_config::{Purpose, RunConfig};
 use crate::scenario::Scenario;
+use crate::scenario::etcd_benchmark;
 use crate::schedule::Schedule;
-use crate::{etcd_benchmark, profiler, syncs};
+use crate::{profiler, syncs};
 
 /// Benchmarks this server, optionally alternating with another etcd.
 #[derive(Parser)]

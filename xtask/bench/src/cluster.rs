@@ -10,11 +10,12 @@ use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use crate::admin_client::AdminClient;
+use crate::client::admin_client::AdminClient;
+use crate::client::kv_requests;
+use crate::client::tonic_connection::TonicConnection;
 use crate::program::Program;
 use crate::resource_usage::{Usage, resident_bytes};
-use crate::tonic_connection::TonicConnection;
-use crate::{kv_requests, syncs};
+use crate::syncs;
 
 const START_TIMEOUT: Duration = Duration::from_secs(600);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);

@@ -1,5 +1,15 @@
 //! Runs a workload on many concurrent clients and measures it.
 
+pub(crate) mod keys;
+mod threads;
+mod pacing;
+pub(crate) mod request_stats;
+pub(crate) mod workloads;
+pub(crate) mod watchers;
+pub(crate) mod fill;
+pub(crate) mod pods;
+pub(crate) mod stall_tracker;
+
 use std::future::Future;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,12 +24,12 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tonic::Status;
 
+use crate::client::load_connection::LoadConnection;
 use crate::cluster::Cluster;
 use crate::figures::Figures;
-use crate::load_connection::LoadConnection;
-use crate::load_threads::LoadThreads;
-use crate::pacing::Pacer;
-use crate::request_stats::RequestStats;
+use crate::load::pacing::Pacer;
+use crate::load::request_stats::RequestStats;
+use crate::load::threads::LoadThreads;
 use crate::resource_usage::Usage;
 
 /// How long the last request of a single client may take.

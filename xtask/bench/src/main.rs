@@ -7,56 +7,17 @@ mod program;
 mod resource_usage;
 mod machine;
 mod syncs;
-mod stacks;
 mod figures;
-mod keys;
-mod tonic_connection;
-mod kv_requests;
-mod admin_client;
+mod client;
 mod cluster;
-mod frames;
-mod request_headers;
-mod response_headers;
-mod streams;
-mod incoming_frames;
-mod grpc_messages;
-mod protobuf_fields;
-mod range_counter;
-mod load_connection;
-mod load_threads;
-mod pacing;
-mod request_stats;
 mod load;
-mod workloads;
-mod watchers;
-mod fill;
-mod pods;
 mod run_config;
 mod outcome;
 mod profiler;
-mod scenario_run;
-mod stall_tracker;
-mod ordinary_day;
-mod watch_fanout;
-mod control_plane;
-mod lease_keep_alive;
-mod compaction;
-mod growth;
-mod size;
-mod load_curve;
-mod sampler;
-mod soak;
-mod overload;
-mod etcd_benchmark;
 mod scenario;
 mod schedule;
 mod progress;
-mod targets;
-mod results;
-mod baseline;
-mod table;
 mod report;
-mod plot;
 mod arguments;
 
 use std::io::Write;
@@ -68,7 +29,7 @@ use clap::Parser;
 use arguments::Arguments;
 use program::Program;
 use progress::Progress;
-use results::{ProgramInfo, Results};
+use report::results::{ProgramInfo, Results};
 use run_config::Purpose;
 use schedule::{Schedule, Step};
 
@@ -96,7 +57,7 @@ async fn main() -> Result<()> {
         report::write(path, &results)?;
     }
     if let Some(directory) = &arguments.plot {
-        plot::draw(directory, &results)?;
+        report::plot::draw(directory, &results)?;
     }
     match failed {
         0 => Ok(()),
@@ -153,13 +114,15 @@ fn show(results: &Results, baseline: Option<&Results>) -> Result<()> {
     for program in &results.programs {
         writeln!(out, "{}: {}", program.label, program.version)?;
     }
-    let targets = table::targets(results).map(|(_, table)| table);
-    for table in targets.chain([table::all_loads(results)]).chain(table::others(results)) {
+    let targets = report::table::targets(results).map(|(_, table)| table);
+    for table in
+        targets.chain([report::table::all_loads(results)]).chain(report::table::others(results))
+    {
         writeln!(out, "\n{table}")?;
     }
     if let Some(baseline) = baseline {
         writeln!(out, "\nThen: {}", baseline.date)?;
-        match table::baseline(baseline, results) {
+        match report::table::baseline(baseline, results) {
             Some(table) => writeln!(out, "{table}")?,
             None => writeln!(out, "The baseline has no load in common with this run.")?,
         }

@@ -1,5 +1,7 @@
 //! Profiles a member's CPU usage with perf during a load, and draws a flame graph.
 
+mod stacks;
+
 use std::fs::{self, File};
 use std::io::{BufReader, BufWriter};
 use std::path::Path;
@@ -12,7 +14,7 @@ use inferno::flamegraph;
 use tokio::process::Command;
 
 use crate::load::LoadConfig;
-use crate::stacks::Stacks;
+use crate::profiler::stacks::Stacks;
 
 /// Samples per second. An odd rate avoids sampling in lockstep with millisecond timers.
 const FREQUENCY: &str = "499";

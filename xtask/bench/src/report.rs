@@ -1,13 +1,18 @@
 //! Writes the results into a Markdown file between two markers, and keeps the text around them.
 
+mod targets;
+pub(crate) mod results;
+mod baseline;
+pub(crate) mod table;
+pub(crate) mod plot;
+
 use std::fmt::Write;
 use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 
-use crate::results::Results;
-use crate::table;
+use crate::report::results::Results;
 
 const BEGIN: &str = "<!-- Written by `cargo xtask bench --results`: begin -->";
 const END: &str = "<!-- Written by `cargo xtask bench --results`: end -->";
@@ -69,7 +74,7 @@ fn page(results: &Results) -> Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::results::tests::results;
+    use crate::report::results::tests::results;
 
     #[test]
     fn text_around_the_markers_is_kept() -> Result<()> {

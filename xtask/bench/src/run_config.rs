@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::load::LoadConfig;
-use crate::pods::Pods;
+use crate::load::pods::Pods;
 
 #[derive(Debug, Clone)]
 pub(crate) struct RunConfig {

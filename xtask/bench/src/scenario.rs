@@ -1,26 +1,36 @@
 //! The scenarios. Each starts a fresh cluster of one program and runs a sequence of loads on it.
 
+mod scenario_run;
+pub(crate) mod ordinary_day;
+mod watch_fanout;
+mod control_plane;
+mod lease_keep_alive;
+mod compaction;
+mod growth;
+mod size;
+mod load_curve;
+mod sampler;
+mod soak;
+mod overload;
+pub(crate) mod etcd_benchmark;
+
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use clap::ValueEnum;
 use indicatif::ProgressBar;
 
-use crate::admin_client::AdminClient;
+use crate::client::admin_client::AdminClient;
+use crate::client::kv_requests::Consistency;
 use crate::cluster::Cluster;
 use crate::figures::Figures;
-use crate::keys::{Keys, Order};
-use crate::kv_requests::Consistency;
 use crate::load::RunningLoad;
+use crate::load::keys::{Keys, Order};
+use crate::load::workloads::{Gets, GuardedPuts, Lists, Puts, StreamedLists};
 use crate::outcome::{Measured, Outcome};
 use crate::program::Program;
 use crate::run_config::{Purpose, RunConfig};
-use crate::scenario_run::{Effect, ScenarioRun};
-use crate::workloads::{Gets, GuardedPuts, Lists, Puts, StreamedLists};
-use crate::{
-    compaction, control_plane, etcd_benchmark, growth, lease_keep_alive, load_curve, ordinary_day,
-    overload, size, soak, watch_fanout,
-};
+use crate::scenario::scenario_run::{Effect, ScenarioRun};
 
 /// The value size in the large store.
 const VALUE_BYTES: usize = 256;

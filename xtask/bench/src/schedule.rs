@@ -97,7 +97,7 @@ mod tests {
             value_bytes: 1,
             keys: 1,
             growth_to: 1,
-            pods: crate::pods::Pods { count: 1, bytes: 1 },
+            pods: crate::load::pods::Pods { count: 1, bytes: 1 },
             scratch: std::path::PathBuf::new(),
             loads: Vec::new(),
             purpose: Purpose::Measure,

@@ -44,7 +44,7 @@ const REQUIREMENTS: [Requirement; 4] = [
         tests: &[
             "torture::",
             "durability::acknowledged_puts_survive_power_failures",
-            "etcd-tests::volatile_disk::",
+            "etcd-tests::disks::volatile_disk::",
         ],
     },
     Requirement {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::flag::Flag;
-use crate::flag_kind::Kind;
+use crate::flag::kind::Kind;
 
 /// The bcrypt cost that is used if the given one is out of range.
 pub(crate) const DEFAULT_BCRYPT_COST: u64 = 10;

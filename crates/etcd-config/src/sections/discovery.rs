@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use crate::field;
 use crate::flag::Flag;
-use crate::flag_kind::Kind;
+use crate::flag::kind::Kind;
 
 /// The settings for finding the initial members through a discovery service or DNS.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

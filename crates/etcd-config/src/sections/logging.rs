@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::field;
 use crate::flag::Flag;
-use crate::flag_kind::Kind;
+use crate::flag::kind::Kind;
 use crate::sections::rotation::LogRotation;
 
 /// The slow-request threshold if `--warning-unary-request-duration` is 0.

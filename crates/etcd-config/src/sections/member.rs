@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::feature_gates::FeatureGates;
 use crate::field;
 use crate::flag::Flag;
-use crate::flag_kind::Kind;
+use crate::flag::kind::Kind;
 use crate::url::Url;
 
 /// The backend's size limit if `--quota-backend-bytes` is 0, in bytes.

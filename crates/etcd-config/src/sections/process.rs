@@ -1,7 +1,7 @@
 //! Section Process: `--config-file`, `--version`, and flags that etcd has dropped.
 
 use crate::flag::Flag;
-use crate::flag_kind::Kind;
+use crate::flag::kind::Kind;
 
 /// The flag that names the configuration file.
 pub(crate) const CONFIG_FILE: &str = "config-file";

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::field;
 use crate::flag::Flag;
-use crate::flag_kind::Kind;
+use crate::flag::kind::Kind;
 
 /// What clients may take of a member.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

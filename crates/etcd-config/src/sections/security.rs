@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::flag::Flag;
-use crate::flag_kind::Kind;
+use crate::flag::kind::Kind;
 use crate::sections::tls::TlsSettings;
 
 /// The settings for client and peer TLS, and for HTTP access control.

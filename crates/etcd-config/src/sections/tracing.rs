@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::flag::Flag;
-use crate::flag_kind::Kind;
+use crate::flag::kind::Kind;
 
 /// The settings for exporting OpenTelemetry spans.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::field;
 use crate::flag::Flag;
-use crate::flag_kind::Kind;
+use crate::flag::kind::Kind;
 
 /// The revisions of one compaction batch if `--compaction-batch-limit` is 0.
 pub(crate) const DEFAULT_COMPACTION_BATCH: usize = 1_000;

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::flag::Flag;
-use crate::flag_kind::Kind;
+use crate::flag::kind::Kind;
 
 /// Flags that can cause data loss.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

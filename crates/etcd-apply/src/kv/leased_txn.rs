@@ -1,0 +1,104 @@
+//! A write transaction that also attaches keys to leases and detaches them.
+
+use etcd_mvcc::{
+    DeleteOutcome, KeyRange, LeaseChange, Previous, PutArgs, PutOutcome, RangeQuery, RangeResult,
+    Reader, TxnOutcome, WriteTxn,
+};
+
+use crate::Error;
+use crate::kv::prefix_quotas::QuotaTracker;
+
+/// Changes keys, and updates which keys each lease has and how much of each quota is used.
+#[derive(Debug)]
+pub(crate) struct LeasedTxn<'a> {
+    keys: WriteTxn<'a>,
+    leases: &'a mut etcd_lease::Writer,
+    pub(crate) quotas: &'a mut QuotaTracker,
+}
+
+impl<'a> LeasedTxn<'a> {
+    pub(crate) fn new(
+        keys: WriteTxn<'a>,
+        leases: &'a mut etcd_lease::Writer,
+        quotas: &'a mut QuotaTracker,
+    ) -> LeasedTxn<'a> {
+        LeasedTxn { keys, leases, quotas }
+    }
+
+    /// See [`WriteTxn::finish`].
+    pub(crate) fn finish(self) -> TxnOutcome {
+        self.keys.finish()
+    }
+
+    /// See [`WriteTxn::lost_result`].
+    pub(crate) fn lost_result(&self) -> Option<&etcd_mvcc::Error> {
+        self.keys.lost_result()
+    }
+
+    /// Whether a lease exists.
+    pub(crate) fn has_lease(&self, id: i64) -> bool {
+        self.leases.contains(id)
+    }
+
+    /// See [`WriteTxn::revision`].
+    pub(crate) fn revision(&self) -> i64 {
+        self.keys.revision()
+    }
+
+    /// See [`WriteTxn::reader`].
+    pub(crate) fn reader(&self) -> Reader<'_> {
+        self.keys.reader()
+    }
+
+    /// See [`WriteTxn::count_reads`].
+    pub(crate) fn count_reads(&mut self, reads: u64) {
+        self.keys.count_reads(reads);
+    }
+
+    /// See [`WriteTxn::count_range`].
+    pub(crate) fn count_range(&mut self) {
+        self.keys.count_range();
+    }
+
+    /// See [`WriteTxn::range`].
+    pub(crate) fn range(&mut self, query: &RangeQuery) -> Result<RangeResult, Error> {
+        Ok(self.keys.range(query)?)
+    }
+
+    /// Puts a key, detaches it from its previous lease and attaches it to the new one. The caller must
+    /// have checked that the new lease exists.
+    pub(crate) fn put(&mut self, args: PutArgs<'_>) -> Result<PutOutcome, Error> {
+        if !self.quotas.0.is_empty()
+            && let Some(value) = args.value
+        {
+            let reader = self.keys.reader();
+            // A put that keeps the lease of a missing key is refused below.
+            if args.lease != LeaseChange::Keep || reader.state(args.key)?.is_some() {
+                self.quotas.put(&reader, args.key, value)?;
+            }
+        }
+        let outcome = self.keys.put(args)?;
+        let PutOutcome { previous_lease, lease, .. } = outcome;
+        if previous_lease != 0 && previous_lease != lease {
+            self.leases.detach(previous_lease, args.key);
+        }
+        if lease != 0 {
+            self.leases.attach(lease, args.key);
+        }
+        Ok(outcome)
+    }
+
+    /// Deletes the live keys of a range, and detaches them from their leases.
+    pub(crate) fn delete_range(
+        &mut self,
+        range: KeyRange,
+        previous: Previous,
+    ) -> Result<DeleteOutcome, Error> {
+        self.quotas.delete(&self.keys.reader(), &range)?;
+        let outcome = self.keys.delete_range(range, previous)?;
+        for (lease, key) in &outcome.detached {
+            self.leases.detach(*lease, key);
+        }
+        Ok(outcome)
+    }
+}

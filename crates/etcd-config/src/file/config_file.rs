@@ -1,0 +1,151 @@
+//! Reads the configuration file, the only file that this crate opens.
+
+use std::fs::File;
+use std::io::Read;
+use std::path::PathBuf;
+
+use crate::diagnostic::{Diagnostic, Location, Position};
+use crate::file::env_file::without_export;
+use crate::file::yaml;
+use crate::origin::Origin;
+
+/// The largest configuration file that is read.
+const MAX_FILE_BYTES: u64 = 1024 * 1024;
+
+/// A configuration file's name and text.
+#[derive(Clone, Debug)]
+pub(crate) struct ConfigFile {
+    pub(crate) path: PathBuf,
+    pub(crate) text: String,
+}
+
+impl ConfigFile {
+    /// Reads a whole file.
+    pub(crate) fn read(path: PathBuf) -> Result<ConfigFile, Diagnostic> {
+        let location = Location::File { path: path.clone(), position: None };
+        let mut bytes = Vec::new();
+        let outcome = File::open(&path)
+            .and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes));
+        match outcome {
+            Err(error) => Err(Diagnostic::new(
+                location,
+                format!("cannot read the configuration file: {error}"),
+                "name a readable file with --config-file or ETCD_CONFIG_FILE",
+            )),
+            Ok(_) if bytes.len() as u64 > MAX_FILE_BYTES => Err(Diagnostic::new(
+                location,
+                format!("the configuration file is larger than {MAX_FILE_BYTES} bytes"),
+                "name the right file with --config-file or ETCD_CONFIG_FILE",
+            )),
+            Ok(_) => ConfigFile::from_bytes(path, bytes),
+        }
+    }
+
+    /// Decodes the content of a file: UTF-8, or UTF-16 with a byte order mark. The mark is dropped,
+    /// and all line ends become `\n`.
+    pub(crate) fn from_bytes(path: PathBuf, bytes: Vec<u8>) -> Result<ConfigFile, Diagnostic> {
+        let with_newlines = |text: String| text.replace("\r\n", "\n").replace('\r', "\n");
+        match decode(&bytes) {
+            Ok(text) => Ok(ConfigFile { path, text: with_newlines(text) }),
+            Err(valid) => Err(Diagnostic::new(
+                Location::File { path, position: Some(position_after(&with_newlines(valid))) },
+                "the configuration file is not UTF-8 text",
+                "save it as UTF-8",
+            )),
+        }
+    }
+
+    /// Whether the file has lines `ETCD_NAME=value` and not YAML.
+    pub(crate) fn is_environment_style(&self) -> bool {
+        self.text.lines().any(|line| {
+            without_export(line.trim_start()).strip_prefix("ETCD_").is_some_and(|rest| {
+                let name_end = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+                name_end.is_some_and(|end| rest[end..].trim_start().starts_with('='))
+            })
+        })
+    }
+
+    /// Resolves an origin to its location in this file.
+    pub(crate) fn location(&self, origin: &Origin) -> Location {
+        let position = match origin {
+            Origin::Line(position) => Some(*position),
+            Origin::Keys(keys) => yaml::locate(&self.text, keys),
+            Origin::CommandLine | Origin::Environment => None,
+        };
+        Location::File { path: self.path.clone(), position }
+    }
+}
+
+/// Decodes UTF-8, or UTF-16 with a byte order mark. The error is the text before the first invalid byte.
+pub(crate) fn decode(bytes: &[u8]) -> Result<String, String> {
+    match bytes {
+        [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => match str::from_utf8(rest) {
+            Ok(text) => Ok(text.to_owned()),
+            Err(error) => Err(String::from_utf8_lossy(&rest[..error.valid_up_to()]).into()),
+        },
+    }
+}
+
+fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, String> {
+    let (pairs, odd) = bytes.as_chunks();
+    let letters = char::decode_utf16(pairs.iter().copied().map(unit));
+    let text: String = letters.map_while(Result::ok).collect();
+    if odd.is_empty() && text.encode_utf16().count() == pairs.len() { Ok(text) } else { Err(text) }
+}
+
+fn position_after(text: &str) -> Position {
+    let line_start = text.rfind('\n').map_or(0, |newline| newline + 1);
+    Position {
+        line: text.matches('\n').count() + 1,
+        column: text[line_start..].chars().count() + 1,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn file(text: &str) -> ConfigFile {
+        ConfigFile { path: PathBuf::from("etcd.conf"), text: text.to_owned() }
+    }
+
+    #[test]
+    fn an_environment_file_is_distinguished_from_yaml() {
+        for text in ["ETCD_NAME=a", "# c\n[Member]\n  ETCD_DATA_DIR = \"/x\"\n"] {
+            assert!(file(text).is_environment_style(), "{text}");
+        }
+        for text in ["", "name: ETCD_NAME=a", "{\"name\": \"a\"}", "ETCD_NAME: a", "ETCD_"] {
+            assert!(!file(text).is_environment_style(), "{text}");
+        }
+    }
+
+    #[test]
+    fn invalid_utf8_is_located() {
+        let diagnostic = ConfigFile::from_bytes(PathBuf::from("f"), b"name: a\nx: \xff".to_vec());
+        let diagnostic = diagnostic.expect_err("the bytes are not UTF-8").to_string();
+        assert_eq!(diagnostic, "f:2:4: the configuration file is not UTF-8 text; save it as UTF-8");
+    }
+
+    #[test]
+    fn utf16_is_read_in_both_byte_orders_unless_it_is_cut_off() {
+        for order in [u16::to_le_bytes, u16::to_be_bytes] {
+            let bytes: Vec<u8> = "\u{feff}a\r\nb\r𝄞".encode_utf16().flat_map(order).collect();
+            let read = |cut: usize| {
+                ConfigFile::from_bytes("f".into(), bytes[..bytes.len() - cut].to_vec())
+            };
+            assert_eq!(read(0).expect("valid text").text, "a\nb\n𝄞");
+            for cut in 1..=3 {
+                assert!(read(cut).expect_err("cut off").to_string().starts_with("f:3:1: "));
+            }
+        }
+    }
+
+    #[test]
+    fn a_byte_order_mark_is_dropped() {
+        let bytes = "\u{feff}name: a".as_bytes().to_vec();
+        let file = ConfigFile::from_bytes(PathBuf::from("f"), bytes).expect("valid text");
+        assert_eq!(file.text, "name: a");
+    }
+}

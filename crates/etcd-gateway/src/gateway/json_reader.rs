@@ -1,0 +1,329 @@
+//! Splits a request body into JSON values as it arrives.
+
+use std::pin::pin;
+
+use axum::body::{Body, HttpBody as _};
+use bytes::{Bytes, BytesMut};
+use etcd_budget::{Budget, Client, Pool, Reservation};
+use etcd_nesting::with_stack;
+use http_body_util::BodyExt;
+use prost_reflect::MessageDescriptor;
+use tonic::{Code, Status};
+
+use crate::gateway::error::GatewayError;
+use crate::json::scanner::{ScanResult, Scanner};
+use crate::json::to_proto::transcode;
+
+/// A value up to this length needs no reservation.
+const SMALL_BYTES: usize = 48 << 10;
+/// Up to this length JSON is parsed on the task of its request.
+const INLINE_BYTES: usize = 32 << 10;
+/// How often a value is in memory, as JSON and as protobuf.
+const COPIES: usize = 2;
+/// The task yields after this many values, since one read may bring thousands.
+const VALUES_PER_YIELD: usize = 16;
+
+/// Reads JSON values from a body.
+pub(crate) struct JsonReader {
+    body: Body,
+    /// The maximum size of a value, in bytes.
+    limit: usize,
+    buffer: BytesMut,
+    values: usize,
+    has_ended: bool,
+    drops_body: bool,
+    client: Client,
+    /// Held until the next value is read.
+    memory: Reservation,
+}
+
+/// A syntactically valid JSON value.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Value {
+    json: Bytes,
+    depth: usize,
+}
+
+impl Value {
+    fn transcode(&self, message: &MessageDescriptor) -> Result<Bytes, String> {
+        let json = self.json.trim_ascii_start();
+        with_stack(self.depth, || transcode(message, json)).map(Bytes::from)
+    }
+}
+
+impl JsonReader {
+    pub(crate) fn new(body: Body, limit: usize, budget: Budget, client: Client) -> JsonReader {
+        let memory = budget.reservation(Pool::Requests, client.clone());
+        let buffer = BytesMut::new();
+        JsonReader {
+            body,
+            limit,
+            buffer,
+            values: 0,
+            has_ended: false,
+            drops_body: false,
+            client,
+            memory,
+        }
+    }
+
+    /// Discards what follows the first value. HTTP/2 would otherwise buffer it until the call ends.
+    pub(crate) fn drop_body_after_first_value(&mut self) {
+        self.drops_body = true;
+    }
+
+    /// Returns the next value, or `None` at the end of the body. Syntax errors have Go's messages.
+    pub(crate) async fn next(&mut self) -> Result<Option<Value>, GatewayError> {
+        self.values += 1;
+        if self.values.is_multiple_of(VALUES_PER_YIELD) {
+            tokio::task::yield_now().await;
+        }
+        let mut scanner = Scanner::new();
+        let mut scanned = 0;
+        if self.memory.bytes() > 0 {
+            self.buffer = BytesMut::from(&self.buffer[..]);
+            self.memory.resize(0);
+        }
+        let mut progress = 0;
+        let mut stalled = pin!(self.memory.budget().clone().stall_timeout());
+        loop {
+            let (buffer, limit) = (std::mem::take(&mut self.buffer), self.limit);
+            let bytes = buffer.len() - scanned;
+            // HTTP/2 goes on to buffer the body during a wait, so all of it must be reserved.
+            let may_wait = self.memory.bytes() > 0 && self.body.size_hint().exact().is_some();
+            let step = move || {
+                let found = scan(&mut scanner, &buffer[..buffer.len().min(limit)], scanned);
+                (buffer, scanner, found)
+            };
+            let found;
+            (self.buffer, scanner, found) = match may_wait {
+                true => self.run_parser(bytes, step).await?,
+                false => step(),
+            };
+            if let Some(length) = found? {
+                return Ok(Some(self.take(length, &scanner)));
+            }
+            scanned = self.buffer.len();
+            if scanned > limit {
+                return Err(self.too_long());
+            }
+            if self.has_ended {
+                return match self.buffer.trim_ascii().is_empty() {
+                    true => Ok(None),
+                    false if scanner.may_end() => Ok(Some(self.take(scanned, &scanner))),
+                    false => Err(GatewayError::invalid("unexpected EOF")),
+                };
+            }
+            let is_large = self.buffer.len() > SMALL_BYTES;
+            if is_large {
+                self.reserve().await?;
+            }
+            // The timeout is for each part, as a busy member may take long for the whole.
+            if self.buffer.len() > progress + SMALL_BYTES {
+                progress = self.buffer.len();
+                stalled.set(self.memory.budget().clone().stall_timeout());
+            }
+            tokio::select! {
+                biased;
+                read = self.read() => read?,
+                () = &mut stalled, if is_large => {
+                    self.memory.budget().report("stalled-client", &self.client);
+                    return Err(GatewayError::deadline_exceeded());
+                }
+            }
+        }
+    }
+
+    /// Encodes a value as a protobuf message.
+    pub(crate) async fn transcode(
+        &mut self,
+        value: Value,
+        message: &MessageDescriptor,
+    ) -> Result<Bytes, GatewayError> {
+        let message = message.clone();
+        let wire = self.run_parser(value.json.len(), move || value.transcode(&message)).await?;
+        wire.map_err(GatewayError::invalid)
+    }
+
+    /// Runs a step over so many bytes of JSON. A long one waits for a blocking thread: many of them would hold up
+    /// all other requests.
+    async fn run_parser<T: Send + 'static>(
+        &mut self,
+        bytes: usize,
+        step: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, GatewayError> {
+        if bytes <= INLINE_BYTES {
+            return Ok(step());
+        }
+        let result = self.memory.budget().read_large(&self.client, step).await;
+        result.ok_or_else(|| GatewayError::new(Code::Unavailable, "etcdserver: server stopped"))
+    }
+
+    /// Reserves the memory of a large value: all of it, if the body has told its length.
+    async fn reserve(&mut self) -> Result<(), GatewayError> {
+        let rest = usize::try_from(self.body.size_hint().lower()).unwrap_or(usize::MAX);
+        if self.memory.try_resize(COPIES * self.buffer.len().saturating_add(rest).min(self.limit)) {
+            tokio::task::yield_now().await;
+            return Ok(());
+        }
+        self.buffer = BytesMut::new();
+        self.memory.resize(0);
+        // A client that is still sending would see a reset in place of the refusal.
+        let (body, budget) = (&mut self.body, self.memory.budget());
+        let mut discarded = 0;
+        while discarded < self.limit {
+            let frame = tokio::select! {
+                biased;
+                frame = body.frame() => frame,
+                () = budget.clone().stall_timeout() => None,
+            };
+            let Some(Ok(frame)) = frame else { break };
+            discarded += frame.data_ref().map_or(0, Bytes::len);
+        }
+        let error = budget.refuse(Pool::Requests, &self.client).await;
+        Err(GatewayError::new(Code::Unavailable, error.to_string()))
+    }
+
+    fn too_long(&self) -> GatewayError {
+        let reason = format!(
+            "request body too large: {} bytes of JSON are allowed, which --max-request-bytes raises",
+            self.limit
+        );
+        GatewayError::new(Code::ResourceExhausted, reason)
+    }
+
+    fn take(&mut self, length: usize, scanner: &Scanner) -> Value {
+        if self.drops_body {
+            self.body = Body::empty();
+        }
+        Value { json: self.buffer.split_to(length).freeze(), depth: scanner.depth() }
+    }
+
+    async fn read(&mut self) -> Result<(), GatewayError> {
+        match self.body.frame().await {
+            None => self.has_ended = true,
+            Some(Ok(frame)) => {
+                let data = frame.into_data().unwrap_or_default();
+                match self.buffer.is_empty() {
+                    // Most bodies have a single frame, which need not be copied.
+                    true => self.buffer = BytesMut::from(data),
+                    false => self.buffer.extend_from_slice(&data),
+                }
+            }
+            Some(Err(error)) => {
+                let text = error.to_string();
+                return Err(match Status::try_from_error(error.into_inner()) {
+                    Ok(status) if status.code() == Code::Unavailable => status.into(),
+                    _ => GatewayError::invalid(text),
+                });
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Scans `json` from `start` on. Returns the length of the value, if it ends there.
+fn scan(scanner: &mut Scanner, json: &[u8], start: usize) -> Result<Option<usize>, GatewayError> {
+    for (byte, at) in json[start..].iter().zip(start..) {
+        match scanner.step(*byte).map_err(GatewayError::invalid)? {
+            ScanResult::Inside => {}
+            ScanResult::Last => return Ok(Some(at + 1)),
+            ScanResult::Ended => return Ok(Some(at)),
+        }
+    }
+    Ok(None)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::convert::Infallible;
+
+    use super::*;
+
+    const LIMIT: usize = 20;
+
+    /// Reads a body in chunks of `size` bytes. Returns its values and the final result.
+    async fn read(body: &'static str, size: usize) -> (Vec<String>, Result<(), GatewayError>) {
+        let chunks = body.as_bytes().chunks(size).map(|chunk| Ok::<_, Infallible>(chunk.to_vec()));
+        let body = Body::from_stream(futures_util::stream::iter(chunks));
+        let mut values = JsonReader::new(body, LIMIT, Budget::default(), Client::default());
+        let mut read = Vec::new();
+        loop {
+            match values.next().await {
+                Ok(Some(value)) => {
+                    let json = value.json.trim_ascii_start();
+                    read.push(String::from_utf8(json.to_vec()).expect("UTF-8"));
+                }
+                Ok(None) => return (read, Ok(())),
+                Err(error) => return (read, Err(error)),
+            }
+        }
+    }
+
+    async fn check(body: &'static str, values: &[&str], end: Result<(), &str>) {
+        for size in 1..=body.len().max(1) {
+            let (read, ended) = read(body, size).await;
+            assert_eq!(read, values, "{body}");
+            assert_eq!(ended, end.map_err(GatewayError::invalid), "{body}");
+        }
+    }
+
+    #[tokio::test]
+    async fn values_are_found_with_any_chunk_size() {
+        check("", &[], Ok(())).await;
+        check(" \r\n\t", &[], Ok(())).await;
+        check("{\"a\":1}", &["{\"a\":1}"], Ok(())).await;
+        check(" {}\n{ } [1] \"x\"7 8", &["{}", "{ }", "[1]", "\"x\"", "7", "8"], Ok(())).await;
+        check("{}{\"a\":", &["{}"], Err("unexpected EOF")).await;
+        let error = "invalid character 'x' looking for beginning of value";
+        check("{} x", &["{}"], Err(error)).await;
+    }
+
+    #[tokio::test]
+    async fn a_burst_of_values_takes_more_than_one_poll() {
+        use futures_util::FutureExt as _;
+        let mut reading = pin!(read("{}".repeat(100).leak(), 200));
+        assert_eq!((&mut reading).now_or_never(), None);
+        assert_eq!(reading.await, (vec!["{}".to_owned(); 100], Ok(())));
+    }
+
+    #[tokio::test]
+    async fn a_value_above_the_size_limit_is_rejected() {
+        let longest = "\"234567890123456789\"";
+        check(longest, &[longest], Ok(())).await;
+        for size in [1, 7, 30] {
+            let (read, ended) = read("{} \"34567890123456789012\"", size).await;
+            assert_eq!(read, ["{}"]);
+            assert_eq!(ended.expect_err("too long").status(), 429);
+        }
+        let endless = futures_util::stream::repeat_with(|| Ok::<_, Infallible>(" "));
+        let mut values = JsonReader::new(
+            Body::from_stream(endless),
+            LIMIT,
+            Budget::default(),
+            Client::default(),
+        );
+        assert_eq!(values.next().await.expect_err("too long").status(), 429);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_large_value_times_out_only_without_progress() {
+        use std::time::Duration;
+        let (budget, stall_timeout) = (Budget::default(), Duration::from_secs(10));
+        budget.configure(etcd_budget::Options { stall_timeout, ..etcd_budget::Options::UNLIMITED });
+        for (seconds, is_read) in [(6, true), (12, false)] {
+            let parts = futures_util::stream::unfold(0, move |part| async move {
+                tokio::time::sleep(Duration::from_secs(seconds)).await;
+                let text = if part < 4 { " ".repeat(SMALL_BYTES + 1) } else { "{}".to_owned() };
+                Some((Ok::<_, std::io::Error>(text), part + 1))
+            });
+            let mut values = JsonReader::new(
+                Body::from_stream(parts),
+                1 << 20,
+                budget.clone(),
+                Client::default(),
+            );
+            assert_eq!(values.next().await.is_ok(), is_read);
+        }
+    }
+}

@@ -1,0 +1,270 @@
+//! Gateway calls over a WebSocket, for browsers. Incoming messages form the JSON request body, and
+//! each line of the response is sent as one message.
+
+mod message_writer;
+mod receive_budget;
+
+use std::convert::Infallible;
+use std::io::ErrorKind;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use etcd_budget::{Budget, Client, Pool};
+use etcd_transport::{Upgraded, pending_upgrade};
+use futures_util::stream::SplitStream;
+use futures_util::{StreamExt, stream};
+use http::request::Parts;
+use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
+use tokio::sync::mpsc;
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
+use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
+use tokio_tungstenite::tungstenite::{Error, Message};
+use tonic::Code;
+
+use crate::Gateway;
+use crate::gateway::client;
+use crate::gateway::error::GatewayError;
+use crate::gateway::metadata;
+use crate::gateway::websocket::message_writer::{FRAME_BYTES, MessageWriter};
+use crate::gateway::websocket::receive_budget::CountedSocket;
+use crate::http_methods::text;
+
+/// The number of incoming messages that are buffered for the call.
+const QUEUE_CAPACITY: usize = 1;
+/// The buffer that every socket keeps.
+const READ_BUFFER_BYTES: usize = 8 << 10;
+/// The authorization scheme, which is also the WebSocket subprotocol.
+const BEARER: &str = "Bearer";
+/// The name of the cookie with the auth token.
+const COOKIE: &str = "token";
+/// The header and the mask of a client's ping or pong.
+const CONTROL_FRAME_BYTES: usize = 6;
+/// The only version of the protocol (RFC 6455).
+const VERSION: &str = "13";
+
+type WebSocket = WebSocketStream<CountedSocket<Upgraded>>;
+
+/// The budget has no room for a message of the client.
+struct NoRoom;
+
+/// Whether a request asks for a WebSocket.
+pub(crate) fn is_upgrade(headers: &HeaderMap) -> bool {
+    has_token(headers, &header::CONNECTION, "upgrade")
+        && has_token(headers, &header::UPGRADE, "websocket")
+}
+
+fn has_token(headers: &HeaderMap, name: &HeaderName, token: &str) -> bool {
+    tokens(headers, name).any(|found| found.eq_ignore_ascii_case(token))
+}
+
+fn tokens<'h>(headers: &'h HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'h str> {
+    let values = headers.get_all(name).iter().filter_map(|value| value.to_str().ok());
+    values.flat_map(|value| value.split(',')).map(str::trim)
+}
+
+/// Upgrades the connection and runs the call on it.
+pub(crate) async fn serve(gateway: Gateway, path: String, request: Request) -> Response {
+    let (mut parts, _) = request.into_parts();
+    let (Some(headers), Some(upgrade)) = (accept(&parts), pending_upgrade(&mut parts)) else {
+        return handshake_error(&parts.method);
+    };
+    let call = call_parts(&parts);
+    tokio::spawn(async move {
+        if let Some(socket) = upgrade.await {
+            run_call(gateway, path, call, socket).await;
+        }
+    });
+    (StatusCode::SWITCHING_PROTOCOLS, headers).into_response()
+}
+
+/// The headers of the response to a valid handshake.
+fn accept(handshake: &Parts) -> Option<HeaderMap> {
+    let request = &handshake.headers;
+    if handshake.method != Method::GET || request.get(header::SEC_WEBSOCKET_VERSION)? != VERSION {
+        return None;
+    }
+    let key = derive_accept_key(request.get(header::SEC_WEBSOCKET_KEY)?.as_bytes());
+    let mut headers = HeaderMap::from_iter([
+        (header::CONNECTION, HeaderValue::from_static("upgrade")),
+        (header::UPGRADE, HeaderValue::from_static("websocket")),
+        (header::SEC_WEBSOCKET_ACCEPT, key.try_into().ok()?),
+    ]);
+    if tokens(request, &header::SEC_WEBSOCKET_PROTOCOL).any(|protocol| protocol == BEARER) {
+        headers.insert(header::SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(BEARER));
+    }
+    Some(headers)
+}
+
+/// The response to an invalid handshake.
+fn handshake_error(method: &Method) -> Response {
+    let status = match *method {
+        Method::GET => StatusCode::BAD_REQUEST,
+        _ => StatusCode::METHOD_NOT_ALLOWED,
+    };
+    let reason = status.canonical_reason().unwrap_or_default();
+    let mut response = text(status, format!("{reason}\n")).into_response();
+    let version = HeaderValue::from_static(VERSION);
+    response.headers_mut().insert(header::SEC_WEBSOCKET_VERSION, version);
+    response
+}
+
+/// Builds the request head of the call. It takes only `Origin`, `Referer` and the token from the
+/// handshake. A browser can send the token as a subprotocol or in a cookie.
+fn call_parts(handshake: &Parts) -> Parts {
+    let mut headers = HeaderMap::new();
+    if let Some(protocols) = handshake.headers.get(header::SEC_WEBSOCKET_PROTOCOL) {
+        let protocols = String::from_utf8_lossy(protocols.as_bytes());
+        let token = protocols.split_once("Bearer,").map(|(_, token)| token.trim_matches(' '));
+        let token = token.map(|token| format!("{BEARER} {token}")).unwrap_or_default();
+        if let Ok(token) = HeaderValue::try_from(token) {
+            headers.insert(header::AUTHORIZATION, token);
+        }
+    }
+    for name in [header::ORIGIN, header::REFERER] {
+        if let Some(value) = handshake.headers.get(&name) {
+            headers.insert(name, value.clone());
+        }
+    }
+    if let Some(token) = cookie(&handshake.headers)
+        && let Ok(token) = HeaderValue::try_from(format!("{BEARER} {token}"))
+    {
+        headers.insert(header::AUTHORIZATION, token);
+    }
+    let (mut parts, ()) = http::Request::post("/").body(()).expect("valid").into_parts();
+    parts.headers = headers;
+    parts.extensions = handshake.extensions.clone();
+    parts
+}
+
+/// The value of the first `token` cookie.
+fn cookie(headers: &HeaderMap) -> Option<String> {
+    let cookies = headers.get_all(header::COOKIE).iter().filter_map(|value| value.to_str().ok());
+    let mut pairs = cookies.flat_map(|line| line.split(';')).filter_map(|pair| {
+        let (name, value) = pair.trim().split_once('=')?;
+        (name == COOKIE).then(|| value.trim_matches('"').to_owned())
+    });
+    pairs.next()
+}
+
+/// Runs the call until it ends or the client closes the socket. As in etcd, no close frame is sent
+/// when the call ends.
+async fn run_call(gateway: Gateway, path: String, call: Parts, socket: Upgraded) {
+    let (budget, client) = (gateway.budget.clone(), client(metadata::remote(&call)));
+    let (received, limit) = (Arc::default(), gateway.json_limit);
+    let memory = budget.reservation(Pool::Streams, client.clone());
+    let socket = CountedSocket::new(socket, Arc::clone(&received), memory);
+    let config = WebSocketConfig::default()
+        .read_buffer_size(READ_BUFFER_BYTES)
+        .write_buffer_size(0)
+        // Pongs would pile up for a client that sends pings and reads nothing.
+        .max_write_buffer_size(2 * FRAME_BYTES)
+        .max_message_size(Some(limit))
+        .max_frame_size(Some(limit));
+    let socket = WebSocket::from_raw_socket(socket, Role::Server, Some(config)).await;
+    let (sink, mut source) = socket.split();
+    let mut writer = MessageWriter::new(sink);
+    let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
+    let messages = stream::unfold(receiver, async |mut receiver: mpsc::Receiver<Bytes>| {
+        let message = receiver.recv().await?;
+        Some((Ok::<_, Infallible>(message), receiver))
+    });
+    let responding = async {
+        let response = gateway.handle(&path, call, Body::from_stream(messages)).await;
+        writer.write_lines(response.into_body()).await;
+    };
+    let ended = tokio::select! {
+        () = responding => Ok(()),
+        ended = read(&mut source, &received, sender) => ended,
+    };
+    let Err(NoRoom) = ended else { return };
+    let Some(sink) = writer.between_messages() else {
+        return budget.report(Pool::Streams.name(), &client);
+    };
+    refuse(sink.reunite(source).expect("they are a pair"), limit, &budget, &client).await;
+}
+
+/// Discards the rest of a message during the delay: a client that is still sending would see a reset in
+/// place of the refusal.
+async fn refuse(mut socket: WebSocket, limit: usize, budget: &Budget, client: &Client) {
+    let mut refusal = pin!(budget.refuse(Pool::Streams, client));
+    let error = tokio::select! {
+        error = &mut refusal => error,
+        _ = socket.get_mut().discard(limit) => refusal.await,
+    };
+    let line = GatewayError::new(Code::Unavailable, error.to_string()).line();
+    MessageWriter::new(socket).write_lines(line.into()).await;
+}
+
+/// Forwards the client's messages to the call until the client closes the socket.
+async fn read(
+    source: &mut SplitStream<WebSocket>,
+    received: &AtomicUsize,
+    sender: mpsc::Sender<Bytes>,
+) -> Result<(), NoRoom> {
+    loop {
+        let data = match source.next().await {
+            Some(Ok(message @ (Message::Text(_) | Message::Binary(_)))) => message.into_data(),
+            // The library answers pings. They may come between the fragments of a message.
+            Some(Ok(Message::Ping(data) | Message::Pong(data))) => {
+                let bytes = CONTROL_FRAME_BYTES + data.len();
+                received.store(received.load(Relaxed).saturating_sub(bytes), Relaxed);
+                continue;
+            }
+            Some(Err(Error::Io(error))) if error.kind() == ErrorKind::OutOfMemory => {
+                return Err(NoRoom);
+            }
+            _ => return Ok(()),
+        };
+        received.store(0, Relaxed);
+        // The newline separates messages, and terminates a top-level number.
+        let data = Bytes::from([&data[..], b"\n"].concat());
+        // A call that has stopped reading may still send responses.
+        let _ = sender.send(data).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn token(headers: &[(&str, &str)]) -> String {
+        let mut request = http::Request::get("/v3/watch");
+        for (name, value) in headers {
+            request = request.header(*name, *value);
+        }
+        let parts = call_parts(&request.body(()).expect("valid").into_parts().0);
+        let token = parts.headers.get(header::AUTHORIZATION);
+        token.map(|token| token.to_str().expect("text").to_owned()).unwrap_or_default()
+    }
+
+    #[test]
+    fn the_token_comes_from_the_subprotocol_or_a_cookie() {
+        assert_eq!(token(&[]), "");
+        assert_eq!(token(&[("authorization", "x")]), "");
+        assert_eq!(token(&[("sec-websocket-protocol", "Bearer, a.1")]), "Bearer a.1");
+        assert_eq!(token(&[("sec-websocket-protocol", "Bearer,a.1")]), "Bearer a.1");
+        assert_eq!(token(&[("cookie", "x=1; token=a.1; y=2")]), "Bearer a.1");
+        let both = [("sec-websocket-protocol", "Bearer, a"), ("cookie", "token=b")];
+        assert_eq!(token(&both), "Bearer b");
+    }
+
+    #[test]
+    fn an_upgrade_needs_both_headers() {
+        let is_upgrade = |connection: &'static str, upgrade: &'static str| {
+            let mut headers = HeaderMap::new();
+            headers.insert(header::CONNECTION, HeaderValue::from_static(connection));
+            headers.insert(header::UPGRADE, HeaderValue::from_static(upgrade));
+            is_upgrade(&headers)
+        };
+        assert!(is_upgrade("keep-alive, Upgrade", "WebSocket"));
+        assert!(!is_upgrade("keep-alive", "websocket"));
+        assert!(!is_upgrade("upgrade", "h2c"));
+    }
+}

@@ -1,0 +1,210 @@
+//! One client's call of Watch. It makes responses only as fast as the client reads them.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use etcd_api::proxy::{convert_stream_status, fragments};
+use etcd_proto::etcdserverpb::watch_request::RequestUnion;
+use etcd_proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
+use futures_util::future::{BoxFuture, OptionFuture};
+use futures_util::stream::{self, Fuse};
+use futures_util::{FutureExt as _, StreamExt as _};
+use tokio::time::{Instant, timeout_at};
+use tonic::Status;
+
+use crate::caller::Caller;
+use crate::codec::{Messages, decode, encode};
+use crate::watch::event_log::revision;
+use crate::watch::member_watch::NO_WATCHER;
+use crate::watch::ready_set::ReadySet;
+use crate::watch::watcher::{Creation, Watcher, Watchers};
+
+/// How long events wait for the members' responses to a progress request.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(5);
+/// Progress requests are ignored for this long after a timeout, so that one silent watch does not
+/// hold the events of the others back again and again.
+const PROGRESS_BACKOFF: Duration = Duration::from_secs(20);
+/// How much larger a fragment may be than a request, as at a member.
+const FRAGMENT_OVERHEAD_BYTES: usize = 512 << 10;
+/// The task yields after this many requests without a response, which flow control does not interrupt.
+const REQUESTS_PER_YIELD: usize = 64;
+
+struct WatchCall {
+    factory: Arc<Watchers>,
+    caller: Caller,
+    /// The watchers go on when the client has closed its side.
+    requests: Fuse<Messages>,
+    /// Later requests wait for this one, since clients match responses by their order.
+    creation: Option<BoxFuture<'static, Result<Creation, Status>>>,
+    watchers: BTreeMap<i64, Watcher>,
+    /// Watchers that a compaction has ended. As at a member, they count until the client cancels them.
+    compacted: BTreeSet<i64>,
+    /// The least id that a watcher may get if the client names none.
+    next_id: i64,
+    ready: Arc<ReadySet>,
+    last_served: i64,
+    responses: VecDeque<WatchResponse>,
+    /// The header with the highest revision that the client has seen.
+    header: ResponseHeader,
+    /// The highest revision after which the client would resume one of its watchers.
+    resume_revision: i64,
+    progress_timed_out: Option<Instant>,
+}
+
+/// The responses to a call.
+pub(crate) fn serve(factory: Arc<Watchers>, caller: Caller, requests: Messages) -> Messages {
+    let call = Box::new(WatchCall {
+        factory,
+        caller,
+        requests: requests.fuse(),
+        creation: None,
+        watchers: BTreeMap::new(),
+        compacted: BTreeSet::new(),
+        next_id: 0,
+        ready: Arc::default(),
+        last_served: NO_WATCHER,
+        responses: VecDeque::new(),
+        header: ResponseHeader::default(),
+        resume_revision: 0,
+        progress_timed_out: None,
+    });
+    stream::try_unfold(call, async |mut call| Ok(Some((encode(&call.next().await?), call)))).boxed()
+}
+
+impl WatchCall {
+    async fn next(&mut self) -> Result<WatchResponse, Status> {
+        let mut requests = 0_usize;
+        loop {
+            if let Some(response) = self.responses.pop_front() {
+                return Ok(response);
+            }
+            tokio::select! {
+                Some(request) = self.requests.next(), if self.creation.is_none() => {
+                    self.execute(request.and_then(decode).map_err(convert_stream_status)?).await;
+                    requests += 1;
+                    if requests.is_multiple_of(REQUESTS_PER_YIELD) {
+                        tokio::task::yield_now().await;
+                    }
+                }
+                Some(creation) = OptionFuture::from(self.creation.as_mut()) => {
+                    self.creation = None;
+                    self.finish_creation(creation?);
+                }
+                id = self.ready.take_after(self.last_served) => self.serve_watcher(id)?,
+            }
+        }
+    }
+
+    async fn execute(&mut self, request: WatchRequest) {
+        match request.request_union {
+            Some(RequestUnion::CreateRequest(request)) => self.begin_creation(request),
+            Some(RequestUnion::CancelRequest(request)) => {
+                let (watch_id, header) = (request.watch_id, Some(self.header));
+                if self.watchers.remove(&watch_id).is_some() || self.compacted.remove(&watch_id) {
+                    let response = WatchResponse { header, watch_id, ..WatchResponse::default() };
+                    self.send(WatchResponse { canceled: true, ..response });
+                }
+            }
+            Some(RequestUnion::ProgressRequest(_)) => self.report_progress().await,
+            // etcd ignores requests of an unknown kind.
+            None => {}
+        }
+    }
+
+    fn begin_creation(&mut self, mut request: WatchCreateRequest) {
+        if request.watch_id == 0 {
+            while self.is_used(self.next_id) {
+                self.next_id += 1;
+            }
+            request.watch_id = self.next_id;
+        }
+        let waker = self.ready.waker(request.watch_id);
+        self.creation =
+            Some(self.factory.clone().create(self.caller.clone(), request, waker).boxed());
+    }
+
+    fn finish_creation(&mut self, Creation { header, watcher }: Creation) {
+        let header = Some(header.unwrap_or(self.header));
+        let response = WatchResponse { header, created: true, ..WatchResponse::default() };
+        let cancel_reason = match watcher {
+            Ok(watcher) if !self.is_used(watcher.request.watch_id) => {
+                let watch_id = watcher.request.watch_id;
+                self.next_id += i64::from(watch_id == self.next_id);
+                self.watchers.insert(watch_id, watcher);
+                self.ready.add(watch_id);
+                return self.send(WatchResponse { watch_id, ..response });
+            }
+            Ok(_) => "mvcc: duplicate watch ID provided on the WatchStream".to_owned(),
+            Err(reason) => reason,
+        };
+        self.send(WatchResponse {
+            watch_id: NO_WATCHER,
+            canceled: true,
+            cancel_reason,
+            ..response
+        });
+    }
+
+    fn is_used(&self, id: i64) -> bool {
+        self.watchers.contains_key(&id) || self.compacted.contains(&id)
+    }
+
+    fn serve_watcher(&mut self, id: i64) -> Result<(), Status> {
+        self.last_served = id;
+        let Some(watcher) = self.watchers.get_mut(&id) else { return Ok(()) };
+        if let Some(response) = watcher.next_response()? {
+            if response.canceled {
+                self.watchers.remove(&id);
+                self.compacted.extend((response.compact_revision != 0).then_some(id));
+            } else {
+                self.ready.add(id);
+            }
+            self.send(response);
+        }
+        Ok(())
+    }
+
+    /// Sends a revision up to which every watcher has all its events, and beyond which none has
+    /// any: clients resume after it. As at a member, there is no response while a watcher is behind.
+    async fn report_progress(&mut self) {
+        let backs_off = self.progress_timed_out.is_some_and(|at| at.elapsed() < PROGRESS_BACKOFF);
+        if backs_off || !self.compacted.is_empty() {
+            return;
+        }
+        let (least, deadline) = (self.resume_revision, Instant::now() + PROGRESS_TIMEOUT);
+        let asked: Vec<_> = self.watchers.values().map(|watcher| watcher.progress(least)).collect();
+        let mut headers = Vec::new();
+        for progress in asked {
+            let progress = timeout_at(deadline, progress).await;
+            self.progress_timed_out = progress.is_err().then_some(deadline);
+            let Ok(Some(header)) = progress else { return };
+            headers.push(header);
+        }
+        let Some(header) = headers.into_iter().min_by_key(|header| header.revision) else { return };
+        let mut responses = Vec::new();
+        if self.watchers.values().all(|watcher| watcher.read_until(header.revision, &mut responses))
+        {
+            let header = Some(header);
+            responses.push(WatchResponse {
+                header,
+                watch_id: NO_WATCHER,
+                ..WatchResponse::default()
+            });
+        }
+        responses.into_iter().for_each(|response| self.send(response));
+    }
+
+    fn send(&mut self, response: WatchResponse) {
+        let header = response.header.unwrap_or_default();
+        self.header = std::cmp::max_by_key(self.header, header, |header| header.revision);
+        let reached = response.events.last().map_or(header.revision, revision);
+        self.resume_revision = self.resume_revision.max(reached);
+        if self.watchers.get(&response.watch_id).is_some_and(|watcher| watcher.request.fragment) {
+            let max_bytes = self.factory.upstream.max_send_bytes + FRAGMENT_OVERHEAD_BYTES;
+            self.responses.extend(fragments(response, max_bytes));
+        } else {
+            self.responses.push_back(response);
+        }
+    }
+}

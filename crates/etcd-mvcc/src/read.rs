@@ -1,0 +1,7 @@
+//! Reads of the store at one revision, and of its history.
+
+pub(crate) mod cursor;
+pub(crate) mod fetch;
+pub(crate) mod reader;
+mod range;
+pub(crate) mod history;

@@ -1,0 +1,157 @@
+//! Reads the past changes of the store, for watchers that start at an old revision.
+
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+use etcd_storage::{Storage, Table};
+
+use crate::event::Event;
+use crate::read::reader::parse;
+use crate::record::lost;
+use crate::revision::RecordKey;
+use crate::store::Store;
+use crate::{Error, Revision};
+
+/// A page of past changes. All changes of a main revision are on the same page.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct History {
+    /// The changes, ascending.
+    pub events: Vec<Event>,
+    /// The main revision at which the next page starts.
+    pub next_revision: i64,
+}
+
+/// The limits of a page. A page ends before the first main revision that starts after a limit is
+/// reached.
+#[derive(Debug, Clone, Copy)]
+pub struct HistoryLimits {
+    /// The number of main revisions with a wanted change.
+    pub revisions: usize,
+    /// Bytes of the records of wanted changes.
+    pub bytes: usize,
+    /// The number of changes that were read, wanted or not.
+    pub looked_at: usize,
+}
+
+impl Default for HistoryLimits {
+    /// Allows as many revisions as etcd puts into one watch response.
+    fn default() -> HistoryLimits {
+        HistoryLimits { revisions: 1000, bytes: 1 << 20, looked_at: 10_000 }
+    }
+}
+
+/// Collects the changes of a page.
+struct Page<'w> {
+    wanted: &'w dyn Fn(&[u8]) -> bool,
+    limits: HistoryLimits,
+    events: Vec<Event>,
+    /// The main revision of the last row.
+    main: i64,
+    revisions: usize,
+    bytes: usize,
+    looked_at: usize,
+}
+
+/// Reads a page of the changes from the main revision `from` on, of those keys for which `wanted`
+/// is true.
+pub(crate) fn history(
+    store: &Store,
+    from: i64,
+    wanted: &dyn Fn(&[u8]) -> bool,
+    limits: HistoryLimits,
+) -> Result<History, Error> {
+    let (current, storage) = store.current();
+    store.check_readable(from)?;
+    let nothing = Vec::new();
+    if from > current {
+        return Ok(History { events: nothing, next_revision: from });
+    }
+    let (revisions, bytes, looked_at) = (0, 0, 0);
+    let mut page =
+        Page { wanted, limits, events: nothing, main: from, revisions, bytes, looked_at };
+    let mut start = Revision::first_of(from.max(0));
+    let next_revision = loop {
+        match page.scan(&storage, &mut start, current + 1) {
+            Err(error) if error.is_lost_row() => start = page.skip_lost(&storage, start, error)?,
+            next => break next?,
+        }
+    };
+    // A compaction raises the compact revision before it removes anything. So if `from` is still
+    // readable, the scan has missed nothing.
+    store.check_readable(from)?;
+    Ok(History { events: page.events, next_revision })
+}
+
+impl Page<'_> {
+    /// Adds the rows from `start` on, which moves past each. Returns where the next page starts.
+    fn scan(&mut self, storage: &Storage, start: &mut Revision, end: i64) -> Result<i64, Error> {
+        let mut outcome = Ok(None);
+        storage.scan(
+            Table::Key,
+            &start.put_key()..&Revision::first_of(end).put_key(),
+            |key, value| {
+                outcome = self.add_row(key, value);
+                *start = RecordKey::decode(key).map_or(*start, |key| after(key.revision));
+                if matches!(outcome, Ok(None)) {
+                    ControlFlow::Continue(())
+                } else {
+                    ControlFlow::Break(())
+                }
+            },
+        )?;
+        Ok(outcome?.unwrap_or(end))
+    }
+
+    /// Returns the revision after the lost row at which a scan has failed, unless that row is wanted.
+    /// Revisions since the last compaction have no gaps, so no other row can lie before it.
+    fn skip_lost(
+        &self,
+        storage: &Storage,
+        start: Revision,
+        error: Error,
+    ) -> Result<Revision, Error> {
+        let is_absent = matches!(storage.get(Table::Key, &start.put_key()), Ok(None));
+        let next = if is_absent { Revision::first_of(start.main + 1) } else { start };
+        match lost::records(storage.lost_rows()).find(|it| [start, next].contains(&it.0)) {
+            Some((revision, key)) if !(self.wanted)(&key) => Ok(after(revision)),
+            Some((revision, _)) => {
+                Err(lost::name_keys(error, storage.lost_rows(), |it| it == revision))
+            }
+            None => Err(error),
+        }
+    }
+
+    /// Adds a row. If the page is full, returns the main revision at which the next one starts
+    /// instead.
+    fn add_row(&mut self, key: &[u8], value: &[u8]) -> Result<Option<i64>, Error> {
+        let RecordKey { revision, kind } = RecordKey::decode(key)
+            .ok_or_else(|| Error::damaged(key, "its key is not a revision"))?;
+        if revision.main != self.main {
+            if self.is_full() {
+                return Ok(Some(revision.main));
+            }
+            self.main = revision.main;
+        }
+        self.looked_at += 1;
+        let key = parse(revision, value)?.key;
+        if !(self.wanted)(key) {
+            return Ok(None);
+        }
+        let is_first = self.events.last().is_none_or(|last| last.revision.main != self.main);
+        self.revisions += usize::from(is_first);
+        self.bytes += value.len();
+        let record = Bytes::copy_from_slice(value);
+        let key = record.slice_ref(parse(revision, &record)?.key);
+        self.events.push(Event { kind, revision, key, record });
+        Ok(None)
+    }
+
+    fn is_full(&self) -> bool {
+        let Page { limits, revisions, bytes, looked_at, .. } = self;
+        *revisions >= limits.revisions || *bytes >= limits.bytes || *looked_at >= limits.looked_at
+    }
+}
+
+fn after(revision: Revision) -> Revision {
+    Revision { sub: revision.sub + 1, ..revision }
+}

@@ -1,0 +1,211 @@
+//! Runs etcdctl, in two of etcd's versions and in this project's.
+
+use crate::{Certificates, Release, process};
+use rustix::process::{Pid, Signal, kill_process};
+use std::io::{BufRead, BufReader, Write};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Output, Stdio};
+use std::sync::{OnceLock, mpsc};
+use std::time::Duration;
+
+/// The timeout for one line of output, long enough for a slow machine.
+const LINE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// One version of etcdctl, and how it reaches a cluster.
+#[derive(Debug, Clone)]
+pub struct Etcdctl {
+    program: PathBuf,
+    /// The minor version, like `3.7`.
+    pub version: &'static str,
+    environment: Vec<(&'static str, String)>,
+    namespace: Option<String>,
+}
+
+impl Etcdctl {
+    /// Debian's etcdctl 3.4.23.
+    ///
+    /// # Panics
+    ///
+    /// When its package cannot be fetched.
+    pub fn debian() -> Etcdctl {
+        Etcdctl::of(crate::programs::debian::unpack("etcd-client", "etcdctl"), "3.4")
+    }
+
+    /// etcdctl 3.7.5, built once from Go modules.
+    ///
+    /// # Panics
+    ///
+    /// When Go is not installed or cannot build it.
+    pub fn newest() -> Etcdctl {
+        static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
+        let build = || Release::V3_7.build("etcdctl");
+        Etcdctl::of(PROGRAM.get_or_init(build).clone(), "3.7")
+    }
+
+    /// This project's etcdctl.
+    ///
+    /// # Panics
+    ///
+    /// When it has not been built.
+    pub fn ours() -> Etcdctl {
+        Etcdctl::of(process::built_program("etcdctl"), "3.7")
+    }
+
+    /// The path of the program.
+    pub fn program(&self) -> &Path {
+        &self.program
+    }
+
+    /// Both of etcd's versions, the older first.
+    pub fn both() -> [Etcdctl; 2] {
+        [Etcdctl::debian(), Etcdctl::newest()]
+    }
+
+    fn of(program: PathBuf, version: &'static str) -> Etcdctl {
+        // Commands that etcdctl starts can run it again as `$SELF`.
+        let itself = ("SELF", text(&program));
+        Etcdctl {
+            program,
+            version,
+            environment: vec![("ETCDCTL_API", "3".to_owned()), itself],
+            namespace: None,
+        }
+    }
+
+    /// Sets the endpoints.
+    #[must_use]
+    pub fn with_endpoints<T: AsRef<str>>(mut self, urls: &[T]) -> Etcdctl {
+        let urls: Vec<&str> = urls.iter().map(AsRef::as_ref).collect();
+        self.environment.push(("ETCDCTL_ENDPOINTS", urls.join(",")));
+        self
+    }
+
+    /// Replaces the default timeouts of two and five seconds, which a busy machine exceeds.
+    #[must_use]
+    pub fn with_long_timeouts(mut self) -> Etcdctl {
+        let names = ["ETCDCTL_DIAL_TIMEOUT", "ETCDCTL_COMMAND_TIMEOUT"];
+        self.environment.extend(names.map(|name| (name, "60s".to_owned())));
+        self
+    }
+
+    /// Trusts the CA of `certificates`.
+    #[must_use]
+    pub fn with_authority(mut self, certificates: &Certificates) -> Etcdctl {
+        self.environment.push(("ETCDCTL_CACERT", text(&certificates.ca)));
+        self
+    }
+
+    /// Trusts the CA of `certificates` and presents the client certificate.
+    #[must_use]
+    pub fn with_certificate(mut self, certificates: &Certificates) -> Etcdctl {
+        self = self.with_authority(certificates);
+        self.environment.push(("ETCDCTL_CERT", text(&certificates.client)));
+        self.environment.push(("ETCDCTL_KEY", text(&certificates.client_key)));
+        self
+    }
+
+    /// Makes etcdctl run inside a network namespace.
+    #[must_use]
+    pub fn inside(mut self, namespace: &str) -> Etcdctl {
+        self.namespace = Some(namespace.to_owned());
+        self
+    }
+
+    /// Runs etcdctl with `input` on its standard input, and waits for it to exit.
+    ///
+    /// # Panics
+    ///
+    /// When it cannot be started.
+    pub fn run(&self, arguments: &[&str], input: &str) -> Output {
+        self.start(arguments, input).wait_with_output().expect("a child can be waited for")
+    }
+
+    /// Runs etcdctl, and sends SIGINT once it has printed `lines` lines or a line times out.
+    ///
+    /// # Panics
+    ///
+    /// When it cannot be started.
+    pub fn run_until(&self, lines: usize, arguments: &[&str], input: &str) -> Output {
+        let mut child = self.start(arguments, input);
+        let stdout = child.stdout.take().expect("the stream is piped");
+        let (sender, printed) = mpsc::channel();
+        std::thread::spawn(move || {
+            for line in BufReader::new(stdout).split(b'\n') {
+                let line = line.expect("a pipe can be read");
+                // The receiver is gone if the test has failed.
+                let _ = sender.send(line);
+            }
+        });
+        let awaited: Vec<_> =
+            (0..lines).map_while(|_| printed.recv_timeout(LINE_TIMEOUT).ok()).collect();
+        // The process may have exited already.
+        let _ = kill_process(Pid::from_child(&child), Signal::INT);
+        let mut output = child.wait_with_output().expect("a child can be waited for");
+        for line in awaited.into_iter().chain(printed) {
+            output.stdout.extend(line);
+            output.stdout.push(b'\n');
+        }
+        output
+    }
+
+    fn start(&self, arguments: &[&str], input: &str) -> Child {
+        let mut command = match &self.namespace {
+            None => Command::new("env"),
+            Some(namespace) => {
+                let mut command = Command::new("ip");
+                command.args(["netns", "exec", namespace, "env"]);
+                command
+            }
+        };
+        // A background job of a shell ignores SIGINT, and its children would inherit that.
+        command.arg("--default-signal=INT").arg(&self.program).env("NO_PROXY", "*");
+        command.args(arguments).envs(self.environment.iter().map(|(name, value)| (name, value)));
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}"));
+        let mut stdin = child.stdin.take().expect("the stream is piped");
+        // A command that reads no input may be gone before it is written.
+        let _ = stdin.write_all(input.as_bytes());
+        drop(stdin);
+        child
+    }
+
+    /// Runs etcdctl and returns its standard output.
+    ///
+    /// # Panics
+    ///
+    /// When it fails.
+    #[track_caller]
+    pub fn succeed(&self, arguments: &[&str]) -> String {
+        let output = self.run(arguments, "");
+        assert!(
+            output.status.success(),
+            "etcdctl {} {}: {}",
+            self.version,
+            arguments.join(" "),
+            String::from_utf8_lossy(&output.stderr)
+        );
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    }
+
+    /// Runs etcdctl, expects it to fail, and returns its standard error.
+    ///
+    /// # Panics
+    ///
+    /// When it succeeds.
+    #[track_caller]
+    pub fn fail(&self, arguments: &[&str]) -> String {
+        let output = self.run(arguments, "");
+        assert!(
+            !output.status.success(),
+            "etcdctl {} {} should have failed: {}",
+            self.version,
+            arguments.join(" "),
+            String::from_utf8_lossy(&output.stdout)
+        );
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    }
+}
+
+fn text(path: &Path) -> String {
+    path.to_string_lossy().into_owned()
+}

@@ -1,0 +1,14 @@
+//! The gRPC clients: tonic's for the setup, and one with a low CPU cost for the measured load.
+
+pub(crate) mod tonic_connection;
+pub(crate) mod kv_requests;
+pub(crate) mod admin_client;
+mod frames;
+pub(crate) mod request_headers;
+mod response_headers;
+pub(crate) mod streams;
+mod incoming_frames;
+pub(crate) mod grpc_messages;
+pub(crate) mod protobuf_fields;
+pub(crate) mod range_counter;
+pub(crate) mod load_connection;
