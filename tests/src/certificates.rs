@@ -1,6 +1,6 @@
 //! A CA with a server certificate and a client certificate, generated for each test.
 
-use etcd_visitors::{Authority, Side};
+use etcd_test_certificates::{Authority, Side};
 use std::fs;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};

@@ -1,8 +1,8 @@
 //! DNS SRV discovery, and the routes and source addresses of peer connections.
 
+use etcd_test_certificates::Authority;
 use etcd_tests::cluster::{ADDRESSES, eventually};
 use etcd_tests::{Cluster, ClusterConfig, Etcdctl, Signal};
-use etcd_visitors::Authority;
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::Ipv4Addr;

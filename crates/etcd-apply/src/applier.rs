@@ -18,9 +18,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use etcd_auth::{Auth, Identity, Store};
 use etcd_budget::Budget;
-use etcd_figures::Stopwatch;
 use etcd_lease::{Clock, Lessor};
 use etcd_membership::Members;
+use etcd_metrics::Stopwatch;
 use etcd_mvcc::{Mvcc, Writer};
 use etcd_nesting::with_stack;
 use etcd_proto::etcdserverpb::{

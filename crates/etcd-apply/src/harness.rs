@@ -1,8 +1,8 @@
 //! A test harness that drives an applier on a temporary directory, as raft would.
 
 use bytes::Bytes;
-use etcd_figures::Stopwatch;
 use etcd_membership::MemberId;
+use etcd_metrics::Stopwatch;
 use etcd_mvcc::KeyRange;
 use etcd_proto::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use etcd_proto::etcdserverpb::request_op::Request;

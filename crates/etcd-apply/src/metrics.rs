@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use etcd_figures::{Buckets, Counter, Distribution, Histogram, Histograms};
+use etcd_metrics::{Buckets, Counter, Distribution, Histogram, Histograms};
 use parking_lot::Mutex;
 
 use crate::{Kind, Version};

@@ -1,6 +1,6 @@
 //! Counters of leases.
 
-use etcd_figures::{Buckets, Counter, Histogram};
+use etcd_metrics::{Buckets, Counter, Histogram};
 
 /// Metrics of the leases since this member was started.
 #[derive(Debug)]

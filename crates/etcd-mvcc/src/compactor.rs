@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use etcd_figures::Stopwatch;
+use etcd_metrics::Stopwatch;
 use etcd_storage::{Batch, Table};
 
 use crate::hash::Hasher;

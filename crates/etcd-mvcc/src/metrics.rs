@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use etcd_figures::{Buckets, Counter, Histogram};
+use etcd_metrics::{Buckets, Counter, Histogram};
 
 /// Metrics of one store since it was opened.
 #[derive(Debug)]

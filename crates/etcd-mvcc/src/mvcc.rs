@@ -5,7 +5,7 @@ pub(crate) mod freeze;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use etcd_figures::Stopwatch;
+use etcd_metrics::Stopwatch;
 use etcd_storage::Storage;
 
 use crate::compactor::{Compactor, CompactorOptions};

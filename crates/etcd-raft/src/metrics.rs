@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use etcd_figures::{Buckets, Counter, Gauge, Histogram};
 use etcd_membership::MemberId;
+use etcd_metrics::{Buckets, Counter, Gauge, Histogram};
 use parking_lot::Mutex;
 
 /// The buckets of round-trip times.
@@ -156,7 +156,7 @@ impl Transfers {
         work: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
         let _under_way = self.under_way.hold();
-        let started = etcd_figures::Stopwatch::start();
+        let started = etcd_metrics::Stopwatch::start();
         let result = work.await;
         match &result {
             Ok(_) => {

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_figures::Stopwatch;
+use etcd_metrics::Stopwatch;
 use etcd_proto::raftpb::snapshot_chunk::Part;
 use etcd_proto::raftpb::{Message, SnapshotChunk, SnapshotEnd, SnapshotFile};
 use etcd_storage::Storage;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_figures::{Buckets, Distribution, Histogram};
+use etcd_metrics::{Buckets, Distribution, Histogram};
 use parking_lot::Mutex;
 
 use crate::trace::Trace;

@@ -1,6 +1,6 @@
 //! Counters and histograms of the state and the raft log.
 
-use etcd_figures::{Buckets, Counter, Gauge, Histogram};
+use etcd_metrics::{Buckets, Counter, Gauge, Histogram};
 
 /// Buckets for the durations of writes, the same as in etcd's histograms.
 const WRITES: Buckets = Buckets::seconds(0.001, 14);

@@ -1,6 +1,6 @@
 //! Counters of watchers and events.
 
-use etcd_figures::{Counter, Gauge};
+use etcd_metrics::{Counter, Gauge};
 
 /// The counters of a hub.
 #[derive(Debug, Default)]

@@ -2,9 +2,9 @@
 
 use etcd_proto::healthpb::HealthCheckRequest;
 use etcd_proto::healthpb::health_client::HealthClient;
+use etcd_test_certificates::{Authority, Identity};
 use etcd_tests::{Member, ports};
 use etcd_transport::{DialOptions, Dialer, Tls};
-use etcd_visitors::{Authority, Identity};
 use std::time::Duration;
 use tonic::transport::Channel;
 

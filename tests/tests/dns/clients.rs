@@ -14,7 +14,7 @@ fn the_gateway_uses_only_records_that_it_may_trust() {
     let inside = NetworkNamespace::Named(namespace.to_owned());
     let mut gateway = Member::new("gateway", cluster.home.path(), inside);
     let address = format!("{}:23790", ADDRESSES[0]);
-    let authority = etcd_visitors::Authority::new(cluster.home.path(), "clients").file();
+    let authority = etcd_test_certificates::Authority::new(cluster.home.path(), "clients").file();
     gateway.arguments = ["gateway", "start", "--endpoints="].map(str::to_owned).into();
     gateway.set_flag("--listen-addr", &address);
     gateway.set_flag("--discovery-srv", server::DOMAIN);

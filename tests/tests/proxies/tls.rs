@@ -1,9 +1,9 @@
 //! TLS on both sides of the gRPC proxy.
 
 use super::setup::{TIMEOUT, grpc_proxy, prepare, single, start};
+use etcd_test_certificates::{Authority, Side};
 use etcd_tests::cluster::client_tls_flags;
 use etcd_tests::{Certificates, Cluster, ClusterConfig, Etcdctl, Signal};
-use etcd_visitors::{Authority, Side};
 use std::fs::File;
 use std::net::Ipv4Addr;
 use std::process::Command;

@@ -2,8 +2,8 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use etcd_proto::etcdserverpb::PutRequest;
+use etcd_test_certificates::{Authority, Identity};
 use etcd_transport::AnyServer;
-use etcd_visitors::{Authority, Identity};
 use http::Request;
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http2;

@@ -1,9 +1,9 @@
 //! The metric of when certificates expire.
 
 use super::server::Server;
+use etcd_test_certificates::{Authority, Flaw};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Scrape, ports};
-use etcd_visitors::{Authority, Flaw};
 use std::fs;
 use std::path::Path;
 use std::process::Command;

@@ -2,8 +2,8 @@
 
 use super::client::TlsClient;
 use super::server::Server;
+use etcd_test_certificates::Authority;
 use etcd_tests::process::server_is_ours;
-use etcd_visitors::Authority;
 use std::fs;
 use std::process::Command;
 

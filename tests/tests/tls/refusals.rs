@@ -1,9 +1,9 @@
 //! Both sides log a refused certificate in etcd's words.
 
 use super::server::Server;
+use etcd_test_certificates::{Authority, Identity};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Cluster, ClusterConfig};
-use etcd_visitors::{Authority, Identity};
 use std::time::Duration;
 
 const TIMEOUT: Duration = Duration::from_secs(60);

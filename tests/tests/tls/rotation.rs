@@ -2,8 +2,8 @@
 
 use super::client::TlsClient;
 use super::server::Server;
+use etcd_test_certificates::{Identity, rename_over};
 use etcd_tests::process::server_is_ours;
-use etcd_visitors::{Identity, rename_over};
 use rcgen::KeyPair;
 use std::fs;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

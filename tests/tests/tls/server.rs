@@ -1,8 +1,8 @@
 //! A single member with TLS on its client and peer listeners.
 
 use super::client::TlsClient;
+use etcd_test_certificates::{Authority, Identity};
 use etcd_tests::{Member, ServerLock, ports};
-use etcd_visitors::{Authority, Identity};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;

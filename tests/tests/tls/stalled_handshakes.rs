@@ -1,8 +1,8 @@
 //! Thousands of connections that never finish their TLS handshakes.
 
 use super::server::Server;
+use etcd_test_certificates::{PARTIAL_HANDSHAKE, raise_open_file_limit};
 use etcd_tests::process::server_is_ours;
-use etcd_visitors::{PARTIAL_HANDSHAKE, raise_open_file_limit};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::{Duration, Instant};

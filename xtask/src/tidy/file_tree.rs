@@ -39,10 +39,11 @@ impl Tree {
         self.files.get(path).map(String::as_str)
     }
 
-    /// The names of the directories in `crates/`.
+    /// The names of the directories in `crates/`, except the one of deprecated crates.
     pub(crate) fn crates(&self) -> BTreeSet<&str> {
         let inside = self.files.keys().filter_map(|path| path.strip_prefix("crates/"));
-        inside.filter_map(|path| path.split_once('/')).map(|(name, _)| name).collect()
+        let names = inside.filter_map(|path| path.split_once('/')).map(|(name, _)| name);
+        names.filter(|name| *name != "deprecated").collect()
     }
 
     #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Statistics of a member's log.
 
-use etcd_figures::Distribution;
+use etcd_metrics::Distribution;
 
 /// Sizes and times of a member's log.
 #[derive(Debug, Clone)]

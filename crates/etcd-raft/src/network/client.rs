@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use etcd_figures::Stopwatch;
 use etcd_membership::MemberId;
+use etcd_metrics::Stopwatch;
 use etcd_proto::raftpb::{Message, MessageType};
 use etcd_storage::Storage;
 use futures_util::{Stream, StreamExt};

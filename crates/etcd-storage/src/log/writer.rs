@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
-use etcd_figures::Stopwatch;
+use etcd_metrics::Stopwatch;
 use parking_lot::RwLock;
 
 use super::directory::{Directory, SEGMENT_BYTES};

@@ -253,7 +253,7 @@ mod tests {
     use std::path::Path;
     use std::time::Duration;
 
-    use etcd_visitors::{Authority, Flaw};
+    use etcd_test_certificates::{Authority, Flaw};
     use rustls::crypto::aws_lc_rs;
 
     use super::*;

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
+use etcd_test_certificates::{Authority, Identity};
 use etcd_transport::Tls;
-use etcd_visitors::{Authority, Identity};
 
 /// Settings that present a certificate and have no trusted CA file.
 pub(crate) fn presenting(presented: &Identity) -> Tls {

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use etcd_test_certificates::{PARTIAL_HANDSHAKE, raise_open_file_limit};
 use etcd_transport::ListenOptions;
-use etcd_visitors::{PARTIAL_HANDSHAKE, raise_open_file_limit};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};

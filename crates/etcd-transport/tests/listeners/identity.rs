@@ -1,7 +1,7 @@
 //! Tests of certificate verification, and of the client identity that handlers see.
 
+use etcd_test_certificates::{Authority, self_signed};
 use etcd_transport::{Dialer, Error, SanCheck, Tls, TlsVersion};
-use etcd_visitors::{Authority, self_signed};
 
 use crate::certificates::{presenting, trusting};
 use crate::log_capture::LogCapture;

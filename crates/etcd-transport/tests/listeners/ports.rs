@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use etcd_test_certificates::Authority;
 use etcd_transport::{ClientListener, Error};
-use etcd_visitors::Authority;
 use http::{Request, StatusCode};
 use http_body_util::Empty;
 use hyper_util::rt::{TokioExecutor, TokioIo};

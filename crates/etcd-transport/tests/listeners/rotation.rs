@@ -4,8 +4,8 @@ use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use etcd_test_certificates::{Authority, Identity, rename_over};
 use etcd_transport::{Dialer, Tls};
-use etcd_visitors::{Authority, Identity, rename_over};
 
 use crate::certificates::{presenting, trusting};
 use crate::identity::{TestPki, refused};

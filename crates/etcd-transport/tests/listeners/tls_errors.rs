@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use etcd_test_certificates::Authority;
 use etcd_transport::{Tls, TlsVersion};
-use etcd_visitors::Authority;
 
 use crate::certificates::trusting;
 

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use etcd_test_certificates::{Authority, Flaw, Identity};
 use etcd_transport::{SanCheck, Tls};
-use etcd_visitors::{Authority, Flaw, Identity};
 
 use crate::certificates::presenting;
 use crate::identity::{TestPki, refused};

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_figures::Stopwatch;
+use etcd_metrics::Stopwatch;
 use etcd_proto::raftpb::transfer_message::Step;
 use etcd_proto::raftpb::{FileDigests, HeldFiles, Message, OfferedFile, SnapshotOffer};
 use etcd_storage::Storage;

@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use etcd_figures::Stopwatch;
+use etcd_metrics::Stopwatch;
 use etcd_proto::raftpb::{FileData, HeldFile, OfferedFile};
 use tokio_util::sync::CancellationToken;
 

@@ -1,0 +1,3 @@
+//! The earlier name of [`etcd_metrics`].
+
+pub use etcd_metrics::*;
