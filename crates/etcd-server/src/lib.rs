@@ -9,47 +9,25 @@
 //!
 #![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
-mod error;
-mod blocking;
 mod version;
 pub mod logging;
 mod limits;
-mod file_permissions;
 mod tls;
 mod certificate_metrics;
 mod systemd;
 mod start_log;
 mod authentication;
-mod peer_client;
-mod peers_file;
-mod data_directory;
-mod discovery;
-mod dns_discovery;
-mod initial_cluster;
-mod rejoin;
-mod bootstrap;
 mod settings;
 mod memory_lock;
-mod system_memory;
-mod memory_budget;
-mod limits_file;
-mod corruption;
 mod spans;
 mod traced_applier;
 mod client_listeners;
 mod publish;
-mod disk_space;
-mod slow_disk;
-mod stalled_disk;
-mod clock_drift;
-mod cluster_version;
-mod import;
 mod server;
 mod process;
 mod proxies;
 
-pub use error::Error;
+pub use etcd_bootstrap::{CLUSTER_VERSION, ETCD_VERSION, Error, MIN_CLUSTER_VERSION};
 pub use process::run;
 pub use proxies::run_proxy;
 pub use server::Server;
-pub use version::{CLUSTER_VERSION, ETCD_VERSION, MIN_CLUSTER_VERSION};

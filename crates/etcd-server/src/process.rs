@@ -12,7 +12,7 @@ use signal_hook::low_level::emulate_default_handler;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::logging::{self, FATAL};
-use crate::{Error, Server, file_permissions, limits, version};
+use crate::{Error, Server, limits, version};
 
 /// Why the process exits.
 enum Exit {
@@ -62,7 +62,7 @@ fn start(config: Config, resources: ResourceLimits, warnings: Vec<Warning>) -> E
     }
     tracing::info!(
         build_version = version::BUILD_VERSION,
-        etcd_version = version::ETCD_VERSION,
+        etcd_version = etcd_bootstrap::ETCD_VERSION,
         "running etcd-server"
     );
     for warning in warnings {
@@ -70,7 +70,7 @@ fn start(config: Config, resources: ResourceLimits, warnings: Vec<Warning>) -> E
     }
     for output in &config.logging.log_outputs {
         if let LogOutput::File(path) = output {
-            file_permissions::warn_if_not_private(path);
+            etcd_bootstrap::warn_if_not_private(path);
         }
     }
     if config.auth.auth_token == "simple" {

@@ -1,9 +1,6 @@
 //! A running member: creates all components, starts and stops them in order.
 
-mod data_loader;
 mod compactor_thread;
-mod damage;
-mod file_maintenance;
 mod background;
 mod serving;
 
@@ -11,29 +8,27 @@ use std::time::Duration;
 
 use etcd_api::{Authentication, Metrics, Stopping};
 use etcd_apply::{Reply, Views};
+use etcd_bootstrap::{DataLoader, ETCD_VERSION, LoadedData, blocking, check_cluster_version};
 use etcd_config::{Auth, Config, Logging, Member, Monitoring, ResourceLimits, Tuning};
 use etcd_gateway::{AppState, ProbeMetrics, Profiling};
 use etcd_migration::DataPaths;
+use etcd_monitors::corruption::CorruptionChecker;
+use etcd_monitors::limits_file::TenantLimits;
+use etcd_monitors::{damage, memory};
 use etcd_raft::{Identity, Raft};
 use etcd_spans::{Recent, Spans};
-use etcd_transport::{Dialer, PeerListener};
+use etcd_transport::PeerListener;
 use prometheus::Registry;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use self::compactor_thread::CompactorThread;
-use self::data_loader::{DataLoader, LoadedData};
-use crate::blocking::blocking;
 use crate::certificate_metrics::CertificateMetrics;
 use crate::client_listeners::ClientListeners;
-use crate::corruption::CorruptionChecker;
-use crate::limits_file::TenantLimits;
-use crate::memory_budget;
 use crate::spans::Tracers;
 use crate::traced_applier::TracedApplier;
-use crate::version::ETCD_VERSION;
-use crate::{Error, authentication, cluster_version, memory_lock, settings, spans, start_log, tls};
+use crate::{Error, authentication, memory_lock, settings, spans, start_log, tls};
 
 /// The request timeout is this plus two election timeouts (etcd: 5 s).
 const BASE_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -91,72 +86,62 @@ impl Server {
         limits: ResourceLimits,
     ) -> Result<Server, Error> {
         log_configuration(&config);
-        let budget = memory_budget::options(&limits);
+        let budget = memory::options(&limits);
         let tenant_limits = TenantLimits::load(limits)?;
-        let Config { member, clustering, discovery, security, auth, .. } = config;
-        let Config { monitoring, logging, tracing, tuning, hazards, .. } = config;
-        memory_lock::lock_if_configured(&member)?;
-        let profiling = start_profiling(&monitoring, &logging).await;
-        let authentication = authentication::open(&auth, security.client.client_cert_auth)?;
-        let tls = tls::open(&security, &member)?;
+        let Config { member, clustering, discovery, security, auth, .. } = &config;
+        let Config { monitoring, logging, tracing, tuning, .. } = &config;
+        memory_lock::lock_if_configured(member)?;
+        let profiling = start_profiling(monitoring, logging).await;
+        let authentication = authentication::open(auth, security.client.client_cert_auth)?;
+        let tls = tls::open(security, member)?;
         let certificate_metrics = CertificateMetrics::new(&tls);
-        start_log::binding(&member);
-        let peer_options = settings::peer_options(&member, tls.peer);
+        start_log::binding(member);
+        let peer_options = settings::peer_options(member, tls.peer);
         let peer_listener = PeerListener::bind(peer_options, tls.san_check)?;
-        let mut client_listeners = ClientListeners::bind(&member, &monitoring, tls.client)?;
-        let dialer = settings::dialer(&member, &clustering, tls.dialer);
-        let bootstrap_dialer = tls::bootstrap_dialer(&dialer, &security, &discovery);
+        let mut client_listeners = ClientListeners::bind(member, monitoring, tls.client)?;
+        let dialer = settings::dialer(member, clustering, tls.dialer);
+        let bootstrap_dialer = tls::bootstrap_dialer(&dialer, security, discovery);
 
-        let storage = memory_budget::storage_options(&budget);
-        let loader = DataLoader {
-            location: settings::location(&member, &hazards, storage),
-            member: &member,
-            clustering: &clustering,
-            discovery: &discovery,
-            dialer: &dialer,
-            bootstrap_dialer: &bootstrap_dialer,
-            max_learners: tuning.max_learners,
-            force_new_cluster: hazards.force_new_cluster,
-        };
+        let storage = memory::storage_options(&budget);
+        let loader = DataLoader::new(&config, storage, &dialer, &bootstrap_dialer);
         let loaded = loader.load().await?;
-        let LoadedData { log, applier, views, bootstrapped, is_restart, paths } = loaded;
+        let LoadedData {
+            identity, initial_members, log, applier, views, is_restart, paths, ..
+        } = loaded;
         let dialer = if is_restart { dialer } else { bootstrap_dialer };
-        let identity = bootstrapped.identity;
-
-        set_limits(&views, &auth, &member, &tuning);
-        start_log::loaded(identity, &member, &views, is_restart);
+        set_limits(&views, auth, member, tuning);
+        start_log::loaded(identity, member, &views, is_restart);
         views.budget().configure(budget);
-        log_skipped_defragmentation(&views, &tuning);
-        cluster_version::check(&views)?;
-        let checker = checker(identity, &views, &dialer);
-        let options =
-            settings::raft_options(&member, &clustering, &tuning, bootstrapped, log, &dialer);
-        let Tracers { spans, recent } = spans::start(&tracing, &logging);
+        log_skipped_defragmentation(&views, tuning);
+        check_cluster_version(views.cluster().version_number())?;
+        let checker = CorruptionChecker::new(identity, views.clone(), dialer.clone());
+        let options = settings::raft_options(&config, identity, initial_members, log, &dialer);
+        let Tracers { spans, recent } = spans::start(tracing, logging);
         let applier = TracedApplier::new(applier, spans.as_ref());
         let started = Raft::start_with_dialer(options, applier, dialer.clone()).await;
         let raft = damage::check_start(started, &views, &paths).await?;
         let request_timeout = BASE_REQUEST_TIMEOUT + member.election_timeout * 2;
         let state = app_state(identity, &raft, &views, request_timeout, recent, profiling);
-        let metrics = Metrics::new(&state.registry, settings::detail(&monitoring));
+        let metrics = Metrics::new(&state.registry, settings::detail(monitoring));
         let authentication = Authentication::new(authentication);
-        let server = Server::new(paths, raft, views, authentication, metrics, spans, &tuning)?;
+        let server = Server::new(paths, raft, views, authentication, metrics, spans, tuning)?;
         let slow_request = logging.warning_unary_request_duration;
-        let api = server.api(identity, &member, &clustering, &dialer, &state, slow_request);
-        Metrics::register(&state.registry, &api, settings::features(&member));
+        let api = server.api(identity, member, clustering, &dialer, &state, slow_request);
+        Metrics::register(&state.registry, &api, settings::features(member));
         certificate_metrics.register(&state.registry);
         server.serve_peers(peer_listener, state.clone(), api.clone());
-        server.start_background_tasks(&api, &clustering, &dialer)?;
-        server.spawn_until_stop(memory_budget::monitor(server.views.clone()));
+        server.start_background_tasks(&api, clustering, &dialer)?;
+        server.spawn_until_stop(memory::monitor(server.views.clone()));
         server.spawn_until_stop(tenant_limits.enforce(api.clone()));
-        server.start_corruption_checks(checker.clone(), &member, &tuning, request_timeout);
+        server.start_corruption_checks(checker.clone(), member, tuning, request_timeout);
         server.serve_metrics(&mut client_listeners, &state);
-        start_log::listening(identity, &member, &monitoring);
+        start_log::listening(identity, member, monitoring);
         let server =
-            server.publish(identity.member, &member, &clustering, &dialer, request_timeout).await?;
-        let server = server.check_corruption_once(is_restart, &checker, &member).await?;
+            server.publish(identity.member, member, clustering, &dialer, request_timeout).await?;
+        let server = server.check_corruption_once(is_restart, &checker, member).await?;
         server.start_version_updates(dialer, request_timeout, tuning.downgrade_check_time);
-        let access = server.access(&security, &member);
-        server.serve_clients(client_listeners, state, access, api, &member);
+        let access = server.access(security, member);
+        server.serve_clients(client_listeners, state, access, api, member);
         crate::systemd::notify_ready();
         Ok(server)
     }
@@ -307,15 +292,6 @@ fn app_state(
         recent,
         profiling,
         server_version: ETCD_VERSION,
-    }
-}
-
-fn checker(identity: Identity, views: &Views, dialer: &Dialer) -> CorruptionChecker {
-    CorruptionChecker {
-        cluster: identity.cluster,
-        member: identity.member,
-        views: views.clone(),
-        dialer: dialer.clone(),
     }
 }
 

@@ -7,35 +7,19 @@ use std::time::Duration;
 use etcd_api::{
     Defragmenting, Detail, Feature, LeaseOptions, Overload, Reconfiguration, Retention, Strictness,
 };
+use etcd_bootstrap::ETCD_VERSION;
 use etcd_config::{
-    Address, AutoCompaction, Clustering, LogLevel, Logging, Member, Monitoring, Tuning,
-    UnsafeFlags, Url,
+    Address, AutoCompaction, Clustering, Config, LogLevel, Logging, Member, Monitoring, Url,
 };
 use etcd_gateway::Profiling;
-use etcd_migration::DataPaths;
-use etcd_raft::{Connect, Options};
+use etcd_raft::{Connect, Identity, Membership, Options};
 use etcd_transport::{ClientTls, DialOptions, Dialer, ListenOptions, Proxies, ServerTls};
 
 use crate::Error;
-use crate::data_directory::{Bootstrapped, DataLocation};
 use crate::limits::SHUTDOWN_GRACE;
-use crate::version::ETCD_VERSION;
 
 /// The timeout for dialling a peer is this plus the election timeout (etcd: 1 s).
 const BASE_DIAL_TIMEOUT: Duration = Duration::from_secs(1);
-
-pub(crate) fn location(
-    member: &Member,
-    unsafe_flags: &UnsafeFlags,
-    storage: etcd_storage::StorageOptions,
-) -> DataLocation {
-    let (data_dir, wal_dir) = (member.data_dir.clone(), member.wal_dir.clone());
-    DataLocation {
-        paths: DataPaths { data_dir, wal_dir },
-        sync: !unsafe_flags.unsafe_no_fsync,
-        storage,
-    }
-}
 
 /// As in etcd, the log level `debug` also enables profiling.
 pub(crate) fn profiling(monitoring: &Monitoring, logging: &Logging) -> Profiling {
@@ -84,18 +68,18 @@ fn local_address(advertised: &[Url]) -> Option<IpAddr> {
 }
 
 pub(crate) fn raft_options(
-    member: &Member,
-    clustering: &Clustering,
-    tuning: &Tuning,
-    bootstrapped: Bootstrapped,
+    config: &Config,
+    identity: Identity,
+    initial_members: Option<Membership>,
     log: etcd_storage::Log,
     dialer: &Dialer,
 ) -> Options {
+    let Config { member, clustering, tuning, .. } = config;
     Options {
-        member: bootstrapped.identity.member,
-        cluster: bootstrapped.identity.cluster,
+        member: identity.member,
+        cluster: identity.cluster,
         version: ETCD_VERSION,
-        bootstrap: bootstrapped.first_start.into_initial_members(),
+        bootstrap: initial_members,
         log,
         connect: connect(dialer.clone()),
         heartbeat_interval: member.heartbeat_interval,

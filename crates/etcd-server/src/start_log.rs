@@ -1,10 +1,9 @@
 //! Logs the steps of a start with etcd's messages, which scripts wait for.
 
 use etcd_apply::{Version, Views};
+use etcd_bootstrap::ETCD_VERSION;
 use etcd_config::{Member, Monitoring, Url};
 use etcd_raft::Identity;
-
-use crate::version::ETCD_VERSION;
 
 pub(crate) fn binding(member: &Member) {
     let (peers, clients) = (texts(&member.listen_peer_urls), texts(&member.listen_client_urls));

@@ -4,18 +4,17 @@ use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use etcd_api::Api;
+use etcd_bootstrap::{peer_client, peers_file};
 use etcd_config::{Clustering, Member, Tuning};
 use etcd_membership::MemberId;
+use etcd_monitors::cluster_version::VersionMonitor;
+use etcd_monitors::corruption::CorruptionChecker;
+use etcd_monitors::{clock_drift, disk_space, file_maintenance, slow_disk, stalled_disk};
 use etcd_transport::Dialer;
 use futures_util::FutureExt;
 
-use super::{Server, file_maintenance};
-use crate::cluster_version::VersionMonitor;
-use crate::corruption::CorruptionChecker;
-use crate::{
-    Error, clock_drift, disk_space, peer_client, peers_file, publish, settings, slow_disk,
-    stalled_disk,
-};
+use super::Server;
+use crate::{Error, publish, settings};
 
 /// How often a member without a quorum checks whether another member runs etcd.
 const ETCD_CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -166,7 +165,7 @@ impl Server {
         downgrade_check: Duration,
     ) {
         let (raft, views) = (self.raft.clone(), self.views.clone());
-        let versions = VersionMonitor { raft, views, dialer, timeout };
+        let versions = VersionMonitor::new(raft, views, dialer, timeout);
         self.spawn_until_stop(versions.clone().update());
         self.spawn_until_stop(versions.end_downgrade(downgrade_check));
     }

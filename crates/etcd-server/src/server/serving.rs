@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use etcd_api::{Api, Leases};
+use etcd_bootstrap::ETCD_VERSION;
 use etcd_config::{Clustering, Member, Security};
 use etcd_gateway::{Access, AppState, Gateway};
 use etcd_raft::Identity;
@@ -11,7 +12,6 @@ use etcd_transport::{Dialer, PeerListener};
 use super::Server;
 use crate::client_listeners::ClientListeners;
 use crate::settings;
-use crate::version::ETCD_VERSION;
 
 impl Server {
     pub(super) fn api(

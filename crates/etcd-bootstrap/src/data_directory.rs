@@ -137,7 +137,7 @@ const DAMAGED_LOG: &str = "log.damaged";
 
 /// Marks the data in `member` as damaged, so that the next start does not use them, even if it does not read
 /// the damaged part.
-pub(crate) fn mark_damaged(member: &Path, reason: &str) -> Result<(), Error> {
+pub fn mark_damaged(member: &Path, reason: &str) -> Result<(), Error> {
     let path = member.join(DAMAGE_MARKER);
     let written = fs::write(&path, reason);
     written.map_err(|error| Error::Data(format!("cannot write {}: {error}", path.display())))?;

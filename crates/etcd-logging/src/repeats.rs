@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use serde_json::{Map, Value};
 
 /// A failure that lasts is logged again after this time.
-pub(crate) const REMINDER_INTERVAL: Duration = Duration::from_secs(5 * 60);
+pub const REMINDER_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// A failure has ended when its line has not come for this long.
 const QUIET_PERIOD: Duration = Duration::from_secs(90);
 /// The most failures that are told apart. Further ones count as one for each message.
@@ -66,7 +66,7 @@ const RECURRING: &[(&str, Option<&str>, u64)] = &[
 ];
 
 #[derive(Default)]
-pub(super) struct Repeats {
+pub(crate) struct Repeats {
     /// The recent failures, by a hash of their message and field.
     failures: HashMap<u64, Failure>,
     slow_requests: LineRate,
@@ -104,7 +104,7 @@ struct Failure {
 
 impl Repeats {
     /// Returns `None` for a line to leave out, or else how many like it were left out before it.
-    pub(super) fn admit(
+    pub(crate) fn admit(
         &mut self,
         message: &str,
         fields: &Map<String, Value>,

@@ -10,7 +10,7 @@ const MIN_LEADER_TIMEOUTS: u32 = 5;
 
 /// Transfers leadership when a write to the raft log has taken longer than an election timeout. Runs until it
 /// is dropped.
-pub(crate) async fn monitor(raft: Raft<Reply>) {
+pub async fn monitor(raft: Raft<Reply>) {
     let timeout = raft.election_timeout();
     let mut last_transfer = None;
     loop {

@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use etcd_apply::Views;
+use etcd_bootstrap::peer_client;
 use etcd_membership::MemberId;
 use etcd_storage::{Compression, Maintainer};
 use etcd_transport::Dialer;
 use tokio_util::task::TaskTracker;
-
-use crate::peer_client;
 
 /// How often a member checks whether its state has grown enough to need any work.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -18,7 +17,7 @@ const RELEASE_INTERVAL: Duration = Duration::from_secs(4);
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs until it is dropped. `tasks` tracks the step that is in progress then.
-pub(super) async fn run(own: MemberId, views: Views, dialer: Dialer, tasks: TaskTracker) {
+pub async fn run(own: MemberId, views: Views, dialer: Dialer, tasks: TaskTracker) {
     let mut maintainer = Maintainer::new(views.storage.clone());
     let mut gate = CompressionGate { own, upgraded: BTreeSet::new(), decided: None };
     let mut pause = POLL_INTERVAL;

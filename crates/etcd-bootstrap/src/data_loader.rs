@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use etcd_apply::{Applier, Views};
-use etcd_config::{Clustering, Discovery, Member};
+use etcd_config::{Clustering, Config, Discovery, Member};
 use etcd_membership::Member as Peer;
 use etcd_migration::DataPaths;
-use etcd_storage::Log;
+use etcd_raft::{Identity, Membership};
+use etcd_storage::{Log, StorageOptions};
 use etcd_transport::Dialer;
 
 use crate::blocking::blocking;
@@ -19,33 +20,63 @@ use crate::initial_cluster::{initial_cluster, others};
 use crate::{Error, bootstrap, file_permissions, rejoin};
 
 /// The inputs needed to load the data of a member.
-pub(super) struct DataLoader<'c> {
-    pub(super) location: DataLocation,
-    pub(super) member: &'c Member,
-    pub(super) clustering: &'c Clustering,
-    pub(super) discovery: &'c Discovery,
-    pub(super) dialer: &'c Dialer,
-    /// The dialer for members that the configuration names, while the data name none.
-    pub(super) bootstrap_dialer: &'c Dialer,
-    pub(super) max_learners: usize,
-    pub(super) force_new_cluster: bool,
+pub struct DataLoader<'c> {
+    location: DataLocation,
+    member: &'c Member,
+    clustering: &'c Clustering,
+    discovery: &'c Discovery,
+    dialer: &'c Dialer,
+    bootstrap_dialer: &'c Dialer,
+    max_learners: usize,
+    force_new_cluster: bool,
 }
 
 /// The data of a member.
-pub(super) struct LoadedData {
-    pub(super) log: Log,
-    pub(super) applier: Applier,
-    pub(super) views: Views,
-    pub(super) bootstrapped: Bootstrapped,
+#[non_exhaustive]
+pub struct LoadedData {
+    /// The member and its cluster.
+    pub identity: Identity,
+    /// The members that an empty log begins with; `None` if the member joins a running cluster.
+    pub initial_members: Option<Membership>,
+    /// The raft log.
+    pub log: Log,
+    /// The state machine.
+    pub applier: Applier,
+    /// The read side of the state machine.
+    pub views: Views,
     /// Whether the member was started before with these data.
-    pub(super) is_restart: bool,
-    pub(super) paths: DataPaths,
+    pub is_restart: bool,
+    /// Where the data are.
+    pub paths: DataPaths,
 }
 
-impl DataLoader<'_> {
+impl<'c> DataLoader<'c> {
+    /// `dialer` reaches the members that the data name, and `bootstrap_dialer` those that only the
+    /// configuration names.
+    pub fn new(
+        config: &'c Config,
+        storage: StorageOptions,
+        dialer: &'c Dialer,
+        bootstrap_dialer: &'c Dialer,
+    ) -> DataLoader<'c> {
+        let Config { member, clustering, discovery, tuning, hazards, .. } = config;
+        let paths =
+            DataPaths { data_dir: member.data_dir.clone(), wal_dir: member.wal_dir.clone() };
+        DataLoader {
+            location: DataLocation { paths, sync: !hazards.unsafe_no_fsync, storage },
+            member,
+            clustering,
+            discovery,
+            dialer,
+            bootstrap_dialer,
+            max_learners: tuning.max_learners,
+            force_new_cluster: hazards.force_new_cluster,
+        }
+    }
+
     /// Loads the data. If they are damaged, moves them away and rejoins the cluster with the same id, provided
     /// that the other members agree.
-    pub(super) async fn load(&self) -> Result<LoadedData, Error> {
+    pub async fn load(&self) -> Result<LoadedData, Error> {
         // Must come after Unix sockets are bound: their permissions depend on the operator's umask.
         file_permissions::keep_new_files_private();
         if self.force_new_cluster {
@@ -88,7 +119,9 @@ impl DataLoader<'_> {
         };
         let ((applier, views), log) = blocking(open).await?;
         let paths = self.location.paths.clone();
-        Ok(LoadedData { log, applier, views, bootstrapped, is_restart, paths })
+        let Bootstrapped { identity, first_start } = bootstrapped;
+        let initial_members = first_start.into_initial_members();
+        Ok(LoadedData { identity, initial_members, log, applier, views, is_restart, paths })
     }
 
     async fn open_directory(&self) -> Result<DataDirectory, Error> {

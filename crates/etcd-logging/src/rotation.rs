@@ -23,7 +23,7 @@ const PRIVATE: u32 = 0o600;
 const CLEANUP_THREAD: &str = "log-rotation";
 
 /// The current log file. If the next line would make it too large, the file is renamed and a new one created.
-pub(super) struct RotatingFile {
+pub(crate) struct RotatingFile {
     file: File,
     len: u64,
     max_len: u64,
@@ -32,7 +32,7 @@ pub(super) struct RotatingFile {
 
 impl RotatingFile {
     /// Opens the file at `path`, or creates it.
-    pub(super) fn open(path: &Path, rotation: &LogRotation) -> io::Result<RotatingFile> {
+    pub(crate) fn open(path: &Path, rotation: &LogRotation) -> io::Result<RotatingFile> {
         let max_size = match rotation.max_size {
             0 => DEFAULT_MAX_SIZE,
             given => given,
@@ -187,7 +187,7 @@ impl Backups {
 }
 
 /// Opens a log file for appending. New files are readable only by their owner, as lines may contain keys.
-pub(super) fn append_to(path: &Path) -> io::Result<File> {
+pub(crate) fn append_to(path: &Path) -> io::Result<File> {
     OpenOptions::new().create(true).append(true).mode(PRIVATE).open(path)
 }
 

@@ -17,7 +17,7 @@ pub(crate) fn keep_new_files_private() {
 }
 
 /// Logs etcd's warning if an existing directory or log file is accessible to others.
-pub(crate) fn warn_if_not_private(path: &Path) {
+pub fn warn_if_not_private(path: &Path) {
     let Ok(metadata) = fs::metadata(path) else { return };
     let mode = metadata.permissions().mode();
     let (kind, recommended) = match () {

@@ -12,9 +12,9 @@ use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
-use super::FATAL;
-use super::repeats::Repeats;
-use super::timestamp::timestamp;
+use crate::FATAL;
+use crate::repeats::Repeats;
+use crate::timestamp::timestamp;
 
 /// zap's encodings.
 #[derive(Debug, Clone, Copy)]

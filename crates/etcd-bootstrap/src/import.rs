@@ -6,7 +6,7 @@ use etcd_migration::{DataPaths, EtcdDirectory};
 use etcd_transport::Dialer;
 
 use crate::blocking::blocking;
-use crate::{Error, cluster_version, peer_client};
+use crate::{Error, check_cluster_version, peer_client};
 
 /// Imports the data of an etcd, if the data directory has any.
 ///
@@ -19,7 +19,7 @@ pub(crate) async fn import_etcd(
 ) -> Result<(), Error> {
     let found = blocking(move || EtcdDirectory::find(&paths, max_learners)).await?;
     let Some(directory) = found else { return Ok(()) };
-    cluster_version::check_version(directory.cluster_version().and_then(Version::parse))?;
+    check_cluster_version(directory.cluster_version().and_then(Version::parse))?;
     let own = directory.identity().member;
     let others = directory.members().iter().filter(|member| member.id != own);
     let others: Vec<&Member> = others.collect();

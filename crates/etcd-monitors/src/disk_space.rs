@@ -4,13 +4,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use etcd_apply::Reply;
+use etcd_bootstrap::blocking;
+use etcd_logging::REMINDER_INTERVAL;
 use etcd_raft::{DiskSpace, Raft};
 use etcd_storage::{Storage, WRITE_RESERVE_BYTES};
 use rustix::fs::statvfs;
 use tokio::time::Instant;
-
-use crate::blocking::blocking;
-use crate::logging::REMINDER_INTERVAL;
 
 /// The pause between two checks is as long as the fastest writes take to fill the disk, within these
 /// bounds.
@@ -33,7 +32,7 @@ struct Disk {
 }
 
 /// Monitors the disks of some directories. Runs until it is dropped.
-pub(crate) async fn monitor(raft: Raft<Reply>, storage: Storage, directories: Vec<PathBuf>) {
+pub async fn monitor(raft: Raft<Reply>, storage: Storage, directories: Vec<PathBuf>) {
     let mut pause = Duration::ZERO;
     let mut space = DiskSpace::Enough;
     let mut next_transfer_at = Instant::now();

@@ -73,16 +73,12 @@ pub(crate) async fn fetch_first_cluster(
 }
 
 /// The server version of a member, such as "3.7.5".
-pub(crate) async fn version(dialer: &Dialer, peer: &Member, timeout: Duration) -> Option<String> {
+pub async fn version(dialer: &Dialer, peer: &Member, timeout: Duration) -> Option<String> {
     Some(versions(dialer, peer, timeout).await?.etcdserver)
 }
 
 /// Whether a member runs release 0.1.0 of this server, which reports no version of its own.
-pub(crate) async fn runs_first_release(
-    dialer: &Dialer,
-    peer: &Member,
-    timeout: Duration,
-) -> Option<bool> {
+pub async fn runs_first_release(dialer: &Dialer, peer: &Member, timeout: Duration) -> Option<bool> {
     Some(versions(dialer, peer, timeout).await?.build.is_none())
 }
 
@@ -99,7 +95,7 @@ pub(crate) async fn cluster_version(
 ///
 /// # Errors
 /// `Configuration` with the URL of the first etcd that is found. Members that do not respond are ignored.
-pub(crate) async fn ensure_no_etcd(dialer: &Dialer, peers: &[&Member]) -> Result<(), Error> {
+pub async fn ensure_no_etcd(dialer: &Dialer, peers: &[&Member]) -> Result<(), Error> {
     let mut probes = JoinSet::new();
     for url in peers.iter().flat_map(|peer| &peer.peer_urls) {
         let (dialer, url) = (dialer.clone(), url.clone());

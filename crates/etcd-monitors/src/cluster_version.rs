@@ -5,15 +5,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_apply::{Reply, Version, Views};
+use etcd_bootstrap::{CLUSTER_VERSION, ETCD_VERSION, MIN_CLUSTER_VERSION, peer_client};
 use etcd_proto::etcdserverpb::InternalRaftRequest;
 use etcd_proto::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};
 use etcd_raft::Raft;
 use etcd_transport::Dialer;
 use prost::Message as _;
 use tokio::time::Instant;
-
-use crate::version::{CLUSTER_VERSION, ETCD_VERSION, MIN_CLUSTER_VERSION};
-use crate::{Error, peer_client};
 
 /// How often the leader checks the versions of the members (etcd: 4 s).
 const POLL_INTERVAL: Duration = Duration::from_secs(4);
@@ -22,38 +20,27 @@ const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Sets the cluster version while this member is the leader. It is cheap to clone.
 #[derive(Clone)]
-pub(crate) struct VersionMonitor {
-    pub(crate) raft: Raft<Reply>,
-    pub(crate) views: Views,
-    pub(crate) dialer: Dialer,
+pub struct VersionMonitor {
+    raft: Raft<Reply>,
+    views: Views,
+    dialer: Dialer,
     /// The timeout of a command.
-    pub(crate) timeout: Duration,
-}
-
-/// Refuses the data of a cluster with a newer version, as this server may not understand them.
-///
-/// # Errors
-/// `Data`. Nothing was changed.
-pub(crate) fn check(views: &Views) -> Result<(), Error> {
-    check_version(views.cluster().version_number())
-}
-
-/// Like [`check`], for the data of a cluster with this version.
-pub(crate) fn check_version(version: Option<Version>) -> Result<(), Error> {
-    let own = parse_built_in(CLUSTER_VERSION);
-    match version {
-        Some(version) if version > own => Err(Error::Data(format!(
-            "invalid downgrade; server version is lower than determined cluster version: this \
-             server supports up to {own}, and the cluster version of the data is {version}: \
-             start it with the newer server, and enable the downgrade there"
-        ))),
-        _ => Ok(()),
-    }
+    timeout: Duration,
 }
 
 impl VersionMonitor {
+    /// `timeout` bounds each command that the monitor proposes.
+    pub fn new(
+        raft: Raft<Reply>,
+        views: Views,
+        dialer: Dialer,
+        timeout: Duration,
+    ) -> VersionMonitor {
+        VersionMonitor { raft, views, dialer, timeout }
+    }
+
     /// Keeps the cluster version up to date. Runs until it is dropped.
-    pub(crate) async fn update(self) {
+    pub async fn update(self) {
         let mut ticks = tokio::time::interval(POLL_INTERVAL);
         loop {
             ticks.tick().await;
@@ -76,7 +63,7 @@ impl VersionMonitor {
     }
 
     /// Ends a downgrade once all members run its target version. Checks this every `period`; zero means never.
-    pub(crate) async fn end_downgrade(self, period: Duration) {
+    pub async fn end_downgrade(self, period: Duration) {
         if period.is_zero() {
             return;
         }

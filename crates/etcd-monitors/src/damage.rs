@@ -3,13 +3,10 @@
 use std::time::Duration;
 
 use etcd_apply::{Reply, Views};
+use etcd_bootstrap::{Error, blocking, mark_damaged};
 use etcd_migration::DataPaths;
 use etcd_raft::Raft;
 use tokio::time::Instant;
-
-use crate::Error;
-use crate::blocking::blocking;
-use crate::data_directory::mark_damaged;
 
 /// How often the member checks whether a read has found damage.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -21,7 +18,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Completes if this member has damaged data and the others have a quorum without it. The data are marked as
 /// damaged, so the next start gets them from the other members. As long as the others have no quorum, the member
 /// keeps running: all data that it can read are correct.
-pub(super) async fn wait_for_damage(raft: &Raft<Reply>, views: &Views, paths: &DataPaths) -> Error {
+pub async fn wait_for_damage(raft: &Raft<Reply>, views: &Views, paths: &DataPaths) -> Error {
     let mut recheck_at = Instant::now();
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -51,7 +48,7 @@ pub(super) async fn wait_for_damage(raft: &Raft<Reply>, views: &Views, paths: &D
 
 /// Handles a failure of raft. If its log has lost entries, or an entry needs a lost value, the data are marked as
 /// damaged: no later start could tell before it votes. A lone member has nobody to recover from.
-pub(super) async fn record_raft_failure(
+pub async fn record_raft_failure(
     error: etcd_raft::Error,
     views: &Views,
     paths: &DataPaths,
@@ -66,7 +63,7 @@ pub(super) async fn record_raft_failure(
 }
 
 /// The same for the start of raft, which applies entries.
-pub(super) async fn check_start<T>(
+pub async fn check_start<T>(
     started: Result<T, etcd_raft::Error>,
     views: &Views,
     paths: &DataPaths,

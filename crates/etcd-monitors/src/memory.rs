@@ -1,5 +1,7 @@
 //! Sizes the memory budget and the caches, and keeps the budget in step with the resident memory.
 
+mod system;
+
 use std::time::Duration;
 
 use etcd_apply::Views;
@@ -7,8 +9,7 @@ use etcd_budget::Options;
 use etcd_config::ResourceLimits;
 use etcd_storage::StorageOptions;
 
-use crate::settings::to_usize;
-use crate::system_memory::{self, CgroupLimit};
+use self::system::CgroupLimit;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 /// What a busy member needs without data: its code, the end of the log, and buffers.
@@ -16,10 +17,11 @@ const FIXED_BYTES: usize = 96 << 20;
 /// The memory of a key in the index.
 const KEY_BYTES: usize = 100;
 
-pub(crate) fn options(limits: &ResourceLimits) -> Options {
-    let given = |limit: u64| (limit > 0).then(|| to_usize(limit));
+/// The budget for these limits. Without `--memory-limit` it is 90 % of what the process may use.
+pub fn options(limits: &ResourceLimits) -> Options {
+    let given = |limit: u64| (limit > 0).then(|| usize::try_from(limit).unwrap_or(usize::MAX));
     // The rest is for the kernel: a cgroup also counts sockets and cached files.
-    let detected = || system_memory::allowed_bytes().map(|bytes| bytes / 10 * 9);
+    let detected = || system::allowed_bytes().map(|bytes| bytes / 10 * 9);
     let memory_bytes = given(limits.memory_limit)
         .or_else(detected)
         .unwrap_or(usize::MAX)
@@ -34,7 +36,7 @@ pub(crate) fn options(limits: &ResourceLimits) -> Options {
 }
 
 /// Below a limit of 1 GiB the caches shrink with it.
-pub(crate) fn storage_options(budget: &Options) -> StorageOptions {
+pub fn storage_options(budget: &Options) -> StorageOptions {
     let (default, share) = (StorageOptions::default(), budget.memory_bytes / 32);
     StorageOptions {
         block_cache_bytes: default.block_cache_bytes.min(share),
@@ -44,12 +46,12 @@ pub(crate) fn storage_options(budget: &Options) -> StorageOptions {
 }
 
 /// Shrinks the pools by the resident memory and socket buffers that none of them counts. Runs until it is dropped.
-pub(crate) async fn monitor(views: Views) {
+pub async fn monitor(views: Views) {
     let (budget, mut has_warned) = (views.budget(), false);
     let limit = budget.options().memory_bytes;
     let cgroup = CgroupLimit::find().filter(|cgroup| cgroup.excess_socket_bytes(limit).is_some());
     loop {
-        let resident = system_memory::resident_bytes().unwrap_or(0);
+        let resident = system::resident_bytes().unwrap_or(0);
         let sockets = cgroup.as_ref().and_then(|cgroup| cgroup.excess_socket_bytes(limit));
         let used = resident + sockets.unwrap_or(0);
         if used > limit / 4 * 3 {

@@ -14,7 +14,7 @@ use crate::blocking::blocking;
 const NAME: &str = "peers";
 
 /// Keeps the file in the directory `member` up to date.
-pub(crate) async fn update(raft: Raft<Reply>, member: PathBuf) {
+pub async fn update(raft: Raft<Reply>, member: PathBuf) {
     let path = member.join(NAME);
     loop {
         let members = raft.members();

@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use etcd_apply::Reply;
+use etcd_logging::REMINDER_INTERVAL;
 use etcd_raft::Raft;
 use tokio::time::{Instant, sleep};
-
-use crate::logging::REMINDER_INTERVAL;
 
 /// A write that takes longer, with its sync, is slow (etcd: 1 s).
 const SLOW_WRITE: Duration = Duration::from_secs(1);
@@ -15,7 +14,7 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 const RECOVERY: Duration = Duration::from_secs(5);
 
 /// Runs until it is dropped.
-pub(crate) async fn monitor(raft: Raft<Reply>) {
+pub async fn monitor(raft: Raft<Reply>) {
     let mut logged_at: Option<Instant> = None;
     let (mut slow_at, mut longest) = (Instant::now(), Duration::ZERO);
     loop {

@@ -7,11 +7,10 @@ use std::time::{Duration, SystemTime};
 
 use etcd_apply::Views;
 use etcd_gateway::TIME_HEADER;
+use etcd_logging::REMINDER_INTERVAL;
 use etcd_membership::{Member, MemberId};
 use etcd_transport::Dialer;
 use tokio::time::{Instant, sleep};
-
-use crate::logging::REMINDER_INTERVAL;
 
 /// Greater differences are logged (etcd: 1 s).
 const TOLERANCE: Duration = Duration::from_secs(1);
@@ -22,7 +21,7 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(30);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs until it is dropped.
-pub(crate) async fn monitor(own: MemberId, views: Views, dialer: Dialer) {
+pub async fn monitor(own: MemberId, views: Views, dialer: Dialer) {
     let mut logged_at = BTreeMap::<MemberId, Instant>::new();
     let (mut sampled_at, mut time) = (Instant::now(), SystemTime::now());
     let mut probed_at = sampled_at;

@@ -7,14 +7,12 @@ use std::time::Duration;
 
 use etcd_api::Api;
 use etcd_apply::{PrefixQuota, PrefixQuotas};
+use etcd_bootstrap::{Error, blocking};
 use etcd_budget::{Rate, RateLimits};
 use etcd_config::{LimitsFile, ResourceLimits};
 use etcd_gateway::PREFIX_QUOTAS_HEADER;
 use etcd_membership::Member;
 use tokio::time::{Instant, sleep};
-
-use crate::Error;
-use crate::blocking::blocking;
 
 /// How often the file is read.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -22,22 +20,24 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
 /// The limits of users and prefixes, as they were last read.
-pub(crate) struct TenantLimits {
+pub struct TenantLimits {
     flags: ResourceLimits,
     file: LimitsFile,
 }
 
 impl TenantLimits {
+    /// Reads the file that the flags name, if any.
+    ///
     /// # Errors
     /// `Configuration` if the file cannot be read or is invalid.
-    pub(crate) fn load(flags: ResourceLimits) -> Result<TenantLimits, Error> {
+    pub fn load(flags: ResourceLimits) -> Result<TenantLimits, Error> {
         let file =
             flags.limits_file.as_deref().map(read).transpose().map_err(Error::Configuration)?;
         Ok(TenantLimits { flags, file: file.unwrap_or_default() })
     }
 
     /// Puts the rates into force. The future follows the file until it is dropped.
-    pub(crate) fn enforce(self, api: Api) -> impl Future<Output = ()> {
+    pub fn enforce(self, api: Api) -> impl Future<Output = ()> {
         self.apply(&api);
         self.follow(api)
     }

@@ -7,17 +7,16 @@ use std::time::Duration;
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 use bytes::Bytes;
 use etcd_apply::{Reply, Views};
+use etcd_bootstrap::Error;
 use etcd_membership::{ClusterId, MemberId};
 use etcd_mvcc::KeyValueHash;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType, InternalRaftRequest};
-use etcd_raft::Raft;
+use etcd_raft::{Identity, Raft};
 use etcd_transport::Dialer;
 use prost::Message as _;
 use serde::Deserialize;
 use tokio::time::Instant;
-
-use crate::Error;
 
 /// The path at which members serve the hash of their keys.
 const PATH: &str = "/members/hashkv";
@@ -36,11 +35,11 @@ const UNKNOWN_MEMBER: MemberId = MemberId(0);
 
 /// Compares this member's keys with the others'.
 #[derive(Clone)]
-pub(crate) struct CorruptionChecker {
-    pub(crate) cluster: ClusterId,
-    pub(crate) member: MemberId,
-    pub(crate) views: Views,
-    pub(crate) dialer: Dialer,
+pub struct CorruptionChecker {
+    cluster: ClusterId,
+    member: MemberId,
+    views: Views,
+    dialer: Dialer,
 }
 
 /// The hash that another member has returned.
@@ -73,12 +72,17 @@ enum HashError {
 type PeerResult = (MemberId, Result<PeerHash, HashError>);
 
 impl CorruptionChecker {
+    /// A checker that compares the keys in `views` with those of the other members.
+    pub fn new(own: Identity, views: Views, dialer: Dialer) -> CorruptionChecker {
+        CorruptionChecker { cluster: own.cluster, member: own.member, views, dialer }
+    }
+
     /// Compares the keys of a restarted member with those of all others, after it has caught up and before it
     /// serves clients. Members that do not respond are ignored.
     ///
     /// # Errors
     /// Another member has different keys at the same revision.
-    pub(crate) async fn initial_check(&self) -> Result<(), Error> {
+    pub async fn initial_check(&self) -> Result<(), Error> {
         tracing::info!("starting initial corruption check");
         for attempt in 1..=INITIAL_CHECK_ATTEMPTS {
             let own = self.own_hash().await?;
@@ -135,12 +139,7 @@ impl CorruptionChecker {
     }
 
     /// While this member is the leader, compares the keys of all members every `period`.
-    pub(crate) async fn check_periodically(
-        self,
-        raft: Raft<Reply>,
-        period: Duration,
-        timeout: Duration,
-    ) {
+    pub async fn check_periodically(self, raft: Raft<Reply>, period: Duration, timeout: Duration) {
         loop {
             tokio::time::sleep(period).await;
             if !raft.status().is_leader() {
@@ -183,12 +182,7 @@ impl CorruptionChecker {
     }
 
     /// While this member is the leader, compares the hashes that compactions have computed, every `period`.
-    pub(crate) async fn check_compactions(
-        self,
-        raft: Raft<Reply>,
-        period: Duration,
-        timeout: Duration,
-    ) {
+    pub async fn check_compactions(self, raft: Raft<Reply>, period: Duration, timeout: Duration) {
         // The last revision at which the hashes of all members were equal.
         let mut checked = 0;
         loop {

@@ -1,0 +1,30 @@
+//! Gives a starting member its identity and its data.
+//!
+//! [`DataLoader`] opens the data directory and returns [`LoadedData`]. [`peer_client`] asks other members over
+//! HTTP, which works without a quorum. [`Error`] is why a member cannot start or go on.
+//!
+//! Never in this crate: a listener, a proposal.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
+
+mod error;
+mod blocking;
+mod version;
+mod file_permissions;
+pub mod peer_client;
+pub mod peers_file;
+mod data_directory;
+mod discovery;
+mod dns_discovery;
+mod initial_cluster;
+mod rejoin;
+mod bootstrap;
+mod import;
+mod data_loader;
+
+pub use blocking::blocking;
+pub use data_directory::mark_damaged;
+pub use data_loader::{DataLoader, LoadedData};
+pub use error::Error;
+pub use file_permissions::warn_if_not_private;
+pub use version::{CLUSTER_VERSION, ETCD_VERSION, MIN_CLUSTER_VERSION, check_cluster_version};

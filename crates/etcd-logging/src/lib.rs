@@ -1,0 +1,19 @@
+//! Logging in etcd's formats: one JSON object per line, or text.
+//!
+//! [`init`] sends the events of `tracing` to the configured outputs.
+//!
+//! Never in this crate: the decision that something is worth logging.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
+
+mod timestamp;
+mod repeats;
+mod format;
+mod rotation;
+mod subscriber;
+
+pub use repeats::REMINDER_INTERVAL;
+pub use subscriber::{init, init_stderr};
+
+/// The target of events with etcd's level `fatal`, after which the process exits.
+pub const FATAL: &str = "fatal";

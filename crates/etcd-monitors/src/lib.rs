@@ -1,0 +1,16 @@
+//! The background tasks that watch a running member and its cluster, one in each module.
+//!
+//! Never in this crate: the handling of a request.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
+
+pub mod clock_drift;
+pub mod cluster_version;
+pub mod corruption;
+pub mod damage;
+pub mod disk_space;
+pub mod file_maintenance;
+pub mod limits_file;
+pub mod memory;
+pub mod slow_disk;
+pub mod stalled_disk;
