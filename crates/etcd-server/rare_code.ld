@@ -5,7 +5,7 @@
 SECTIONS {
   .text.rare : {
     /* The proxies, and the import from etcd */
-    *(.text.*etcd_grpcproxy* .text.*etcd_tcpproxy* .text.*etcd_proxy_config* .text.*clap_builder*)
+    *(.text.*etcd_grpcproxy* .text.*etcd_tcpproxy* .text.*etcd_proxy_config* .text.*etcd_cli*)
     *(.text.*etcd_migration* .text.*etcd_bolt* .text.*etcd_wal*)
     /* What flags enable */
     *(.text.*hickory_* .text.*moka* .text.*opentelemetry* .text.*yaml*)

@@ -1,4 +1,4 @@
-//! The command line of etcdctl and etcdutl, with the syntax and texts of etcd's programs.
+//! The command line of etcdctl, etcdutl and the proxies, with the syntax and texts of etcd's programs.
 //!
 //! A [`Program`] is a constant tree of [`Command`]s with their [`Flag`]s. [`dispatch`] turns a
 //! command line into a task with its [`ParsedArgs`], a text to print, or a [`Failure`].

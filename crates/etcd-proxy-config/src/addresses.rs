@@ -2,27 +2,51 @@
 
 use std::net::{SocketAddr, ToSocketAddrs};
 
+use etcd_cli::{Kind, ParsedArgs};
+
 use crate::Error;
+use crate::flag_set::{Definition, FlagSet};
 
 /// The flags that both proxies have.
-#[derive(Debug, clap::Args)]
+#[derive(Debug)]
 #[non_exhaustive]
 pub struct Addresses {
-    /// listen address
-    #[arg(long, default_value = "127.0.0.1:23790")]
+    /// `--listen-addr`.
     pub listen_addr: String,
-    /// comma separated etcd cluster endpoints
-    #[arg(long, default_value = "127.0.0.1:2379", value_delimiter = ',')]
     endpoints: Vec<String>,
-    /// domain name to query for SRV records describing cluster endpoints
-    #[arg(long, default_value = "")]
     discovery_srv: String,
-    /// service name to query when using DNS discovery
-    #[arg(long, default_value = "")]
     discovery_srv_name: String,
-    /// accept insecure SRV records
-    #[arg(long)]
+    /// `--insecure-discovery`.
     pub insecure_discovery: bool,
+}
+
+const FLAGS: &[Definition] = &[
+    ("listen-addr", Kind::Text, "127.0.0.1:23790", "listen address"),
+    ("endpoints", Kind::List, "127.0.0.1:2379", "comma separated etcd cluster endpoints"),
+    (
+        "discovery-srv",
+        Kind::Text,
+        "",
+        "domain name to query for SRV records describing cluster endpoints",
+    ),
+    ("discovery-srv-name", Kind::Text, "", "service name to query when using DNS discovery"),
+    ("insecure-discovery", Kind::Bool, "false", "accept insecure SRV records"),
+];
+
+impl FlagSet for Addresses {
+    fn definitions() -> Vec<Definition> {
+        FLAGS.to_vec()
+    }
+
+    fn read(args: &ParsedArgs) -> Result<Addresses, String> {
+        Ok(Addresses {
+            listen_addr: args.text("listen-addr"),
+            endpoints: args.list("endpoints"),
+            discovery_srv: args.text("discovery-srv"),
+            discovery_srv_name: args.text("discovery-srv-name"),
+            insecure_discovery: args.is_true("insecure-discovery"),
+        })
+    }
 }
 
 /// The client address of a member.

@@ -1,10 +1,23 @@
 //! The subcommands of the server binary.
 
 use std::ffi::OsString;
+use std::sync::LazyLock;
 
-use clap::{Arg, ArgAction, Args};
+use etcd_cli::{Action, Flag, Invocation, ParsedArgs, Program, quote, usage};
 
-use crate::{GatewayFlags, GrpcProxyFlags, values};
+use crate::flag_set::FlagSet;
+use crate::{GatewayFlags, GrpcProxyFlags};
+
+type Read = fn(&ParsedArgs) -> Result<Command, String>;
+
+static GATEWAY: LazyLock<Program<Read>> = LazyLock::new(|| {
+    let read: Read = |args| Ok(Command::Gateway(GatewayFlags::read(args)?));
+    program("etcd gateway", "start the gateway", GatewayFlags::flags(), read)
+});
+static GRPC_PROXY: LazyLock<Program<Read>> = LazyLock::new(|| {
+    let read: Read = |args| Ok(Command::GrpcProxy(Box::new(GrpcProxyFlags::read(args)?)));
+    program("etcd grpc-proxy", "start the grpc proxy", GrpcProxyFlags::flags(), read)
+});
 
 /// A proxy to start.
 #[derive(Debug)]
@@ -15,71 +28,73 @@ pub enum Command {
     GrpcProxy(Box<GrpcProxyFlags>),
 }
 
+/// What to print instead of starting a proxy.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Usage {
+    /// The help of the command.
+    pub help: String,
+    /// What is wrong with the command line; `None` if it asks for the help.
+    pub error: Option<String>,
+}
+
 impl Command {
-    /// Parses the arguments after the program's name; `None` if they do not begin with a
-    /// subcommand. The error is the text to print instead of starting, which may be the help.
-    pub fn parse(
-        mut arguments: impl Iterator<Item = OsString>,
-    ) -> Option<Result<Command, clap::Error>> {
-        Some(match arguments.next()?.to_str()? {
-            "gateway" => {
-                flags("etcd gateway", "start the gateway", arguments).map(Command::Gateway)
-            }
-            "grpc-proxy" => {
-                flags("etcd grpc-proxy", "start the grpc proxy", arguments).map(Command::GrpcProxy)
-            }
+    /// Parses the arguments after the program's name; `None` if the first one names no proxy.
+    pub fn from_args(mut args: impl Iterator<Item = OsString>) -> Option<Result<Command, Usage>> {
+        let program: &Program<Read> = match args.next()?.to_str()? {
+            "gateway" => &GATEWAY,
+            "grpc-proxy" => &GRPC_PROXY,
             _ => return None,
+        };
+        let mut args: Vec<_> = args.map(OsString::into_encoded_bytes).collect();
+        if args.first().is_some_and(|first| first == b"help") {
+            args[0] = b"--help=true".into();
+        }
+        if let Some(at) = position(&program.root.subcommands[0], &args) {
+            args[..=at].rotate_right(1);
+        }
+        let invocation = Invocation::of(program, &args);
+        let usage = |error| Usage { help: usage(&invocation), error };
+        Some(match read(&invocation) {
+            Ok(command) => command.ok_or_else(|| usage(None)),
+            Err(error) => Err(usage(Some(error))),
         })
     }
 }
 
-fn flags<T: Args>(
-    name: &'static str,
-    about: &'static str,
-    arguments: impl Iterator<Item = OsString>,
-) -> Result<T, clap::Error> {
-    let start = T::augment_args(clap::Command::new("start")).about(about).long_about(None);
-    let start = start.args_override_self(true).mut_args(with_go_syntax);
-    let command = clap::Command::new(name).bin_name(name).no_binary_name(true);
-    let mut arguments: Vec<OsString> = arguments.collect();
-    if arguments.is_empty() {
-        arguments.push("--help".into());
+/// Returns `None` if the command line asks for the help.
+fn read(invocation: &Invocation<Read>) -> Result<Option<Command>, String> {
+    let args = invocation.parse()?;
+    match (invocation.command().action, args.arguments.first()) {
+        _ if args.is_true("help") => Ok(None),
+        (_, Some(word)) => Err(format!("unexpected argument {}", quote(word))),
+        (Action::Run(read), None) => read(&args).map(Some),
+        (_, None) => Ok(None),
     }
-    if let Some(at) = subcommand_position(&start, &arguments) {
-        arguments[..=at].rotate_right(1);
-    }
-    let matches =
-        command.subcommand(start).subcommand_required(true).try_get_matches_from(arguments)?;
-    T::from_arg_matches(matches.subcommand_matches("start").expect("it is required"))
 }
 
-/// Finds the name of a subcommand, whose flags may stand before it.
-fn subcommand_position(subcommand: &clap::Command, arguments: &[OsString]) -> Option<usize> {
+/// A program whose only subcommand is `start`. Its memory is never freed.
+fn program(name: &'static str, about: &'static str, flags: Vec<Flag>, read: Read) -> Program<Read> {
+    let start = etcd_cli::Command {
+        name: "start",
+        synopsis: "start [flags]",
+        about,
+        action: Action::Run(read),
+        flags: flags.leak(),
+        ..etcd_cli::Command::EMPTY
+    };
+    let subcommands = vec![start].leak();
+    Program { root: etcd_cli::Command { name, subcommands, ..etcd_cli::Command::EMPTY } }
+}
+
+/// Finds a subcommand after its own flags. [`Invocation`] would take it for the value of a switch.
+fn position(subcommand: &etcd_cli::Command<Read>, args: &[Vec<u8>]) -> Option<usize> {
     let mut at = 0;
-    while let Some(name) = arguments.get(at)?.as_encoded_bytes().strip_prefix(b"--") {
-        let takes_next = subcommand.get_arguments().any(|flag| {
-            flag.get_long().map(str::as_bytes) == Some(name) && !flag.is_require_equals_set()
-        });
-        at += 1 + usize::from(takes_next);
+    while let Some(name) = args.get(at)?.strip_prefix(b"--") {
+        let takes_next = |flag: &Flag| flag.name.as_bytes() == name && !flag.is_switch();
+        at += 1 + usize::from(subcommand.flags.iter().any(takes_next));
     }
-    (arguments[at] == subcommand.get_name()).then_some(at)
-}
-
-/// Lets a boolean flag take a value after `=`, and any other value begin with `-`.
-fn with_go_syntax(flag: Arg) -> Arg {
-    if !matches!(flag.get_action(), ArgAction::SetTrue) {
-        let is_empty = flag.get_default_values().iter().all(|value| value.is_empty());
-        return flag.allow_hyphen_values(true).hide_default_value(is_empty).value_name("VALUE");
-    }
-    flag.action(ArgAction::Set)
-        .required(false)
-        .num_args(0..=1)
-        .require_equals(true)
-        .default_value("false")
-        .hide_default_value(true)
-        .default_missing_value("true")
-        .value_name("BOOL")
-        .value_parser(values::boolean)
+    (args[at] == subcommand.name.as_bytes()).then_some(at)
 }
 
 #[cfg(test)]
@@ -87,9 +102,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn help_is_no_error_but_a_stray_word_is() {
+        for (line, error) in [
+            ("gateway", None),
+            ("gateway help start", None),
+            ("grpc-proxy start -h", None),
+            ("gateway stop", Some(r#"unexpected argument "stop""#)),
+            ("grpc-proxy start --debug false", Some(r#"unexpected argument "false""#)),
+        ] {
+            let command = Command::from_args(line.split(' ').map(OsString::from)).expect("a proxy");
+            assert_eq!(command.expect_err(line).error.as_deref(), error);
+        }
+    }
+
+    #[test]
     fn flags_may_stand_before_start() {
         let parse = |line: String| {
-            let command = Command::parse(line.split(' ').map(OsString::from)).expect("a proxy");
+            let command = Command::from_args(line.split(' ').map(OsString::from)).expect("a proxy");
             format!("{:?}", command.expect(&line))
         };
         for (proxy, flags) in [

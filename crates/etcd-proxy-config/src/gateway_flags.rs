@@ -2,20 +2,44 @@
 
 use std::time::Duration;
 
-use crate::{Addresses, values};
+use etcd_cli::{Kind, ParsedArgs};
 
-/// The flags of the gateway. The comments of the fields are their help.
-#[derive(Debug, clap::Args)]
+use crate::Addresses;
+use crate::flag_set::{Definition, FlagSet};
+
+/// The flags of the gateway.
+#[derive(Debug)]
 #[non_exhaustive]
 pub struct GatewayFlags {
     /// The listen address and the members.
-    #[command(flatten)]
     pub addresses: Addresses,
-    /// path to the client server TLS CA file for verifying the discovered endpoints when
-    /// discovery-srv is provided
-    #[arg(long, default_value = "")]
+    /// `--trusted-ca-file`.
     pub trusted_ca_file: String,
-    /// duration of delay before retrying failed endpoints
-    #[arg(long, default_value = "1m0s", value_parser = values::duration)]
+    /// `--retry-delay`.
     pub retry_delay: Duration,
+}
+
+const FLAGS: &[Definition] = &[
+    (
+        "trusted-ca-file",
+        Kind::Text,
+        "",
+        "path to the client server TLS CA file for verifying the discovered endpoints when \
+         discovery-srv is provided",
+    ),
+    ("retry-delay", Kind::Duration, "1m0s", "duration of delay before retrying failed endpoints"),
+];
+
+impl FlagSet for GatewayFlags {
+    fn definitions() -> Vec<Definition> {
+        [FLAGS, &Addresses::definitions()].concat()
+    }
+
+    fn read(args: &ParsedArgs) -> Result<GatewayFlags, String> {
+        Ok(GatewayFlags {
+            addresses: Addresses::read(args)?,
+            trusted_ca_file: args.text("trusted-ca-file"),
+            retry_delay: args.duration("retry-delay"),
+        })
+    }
 }

@@ -1,6 +1,6 @@
 //! The command lines of the gateway and the gRPC proxy, and the endpoints that they name.
 //!
-//! [`Command::parse`] returns [`GatewayFlags`] or [`GrpcProxyFlags`]. Both have [`Addresses`], which
+//! [`Command::from_args`] returns [`GatewayFlags`] or [`GrpcProxyFlags`]. Both have [`Addresses`], which
 //! resolves the listen address and finds each member's [`Endpoint`].
 //!
 //! Never in this crate: a connection to a member.
@@ -8,15 +8,16 @@
 #![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod error;
-mod values;
+mod flag_set;
 mod addresses;
 mod gateway_flags;
 mod tls_flags;
 mod grpc_proxy_flags;
 mod command;
+mod deprecated;
 
 pub use addresses::{Addresses, Endpoint, resolve_listen_address};
-pub use command::Command;
+pub use command::{Command, Usage};
 pub use error::Error;
 pub use gateway_flags::GatewayFlags;
 pub use grpc_proxy_flags::GrpcProxyFlags;

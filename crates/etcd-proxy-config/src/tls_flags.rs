@@ -1,28 +1,63 @@
 //! The TLS flags of the gRPC proxy, for each of its sides.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use etcd_cli::{Kind, ParsedArgs};
 use etcd_transport::{ServerVerification, Tls, TlsVersion};
 
 use crate::Error;
-use crate::values::{self, file};
+use crate::flag_set::{Definition, FlagSet, uint32};
 
 /// TLS between the proxy and the members.
-#[derive(Debug, clap::Args)]
+#[derive(Debug)]
 pub struct MemberTlsFlags {
-    /// identify secure connections with etcd servers using this TLS certificate file
-    #[arg(long, default_value = "")]
     cert: String,
-    /// identify secure connections with etcd servers using this TLS key file
-    #[arg(long, default_value = "")]
     key: String,
-    /// verify certificates of TLS-enabled secure etcd servers using this CA bundle
-    #[arg(long, default_value = "")]
     cacert: String,
-    /// skip authentication of etcd server TLS certificates (CAUTION: this option should be enabled
-    /// only for testing purposes)
-    #[arg(long)]
     insecure_skip_tls_verify: bool,
+}
+
+const MEMBER_FLAGS: &[Definition] = &[
+    (
+        "cert",
+        Kind::Text,
+        "",
+        "identify secure connections with etcd servers using this TLS certificate file",
+    ),
+    (
+        "key",
+        Kind::Text,
+        "",
+        "identify secure connections with etcd servers using this TLS key file",
+    ),
+    (
+        "cacert",
+        Kind::Text,
+        "",
+        "verify certificates of TLS-enabled secure etcd servers using this CA bundle",
+    ),
+    (
+        "insecure-skip-tls-verify",
+        Kind::Bool,
+        "false",
+        "skip authentication of etcd server TLS certificates (CAUTION: this option should be \
+         enabled only for testing purposes)",
+    ),
+];
+
+impl FlagSet for MemberTlsFlags {
+    fn definitions() -> Vec<Definition> {
+        MEMBER_FLAGS.to_vec()
+    }
+
+    fn read(args: &ParsedArgs) -> Result<MemberTlsFlags, String> {
+        Ok(MemberTlsFlags {
+            cert: args.text("cert"),
+            key: args.text("key"),
+            cacert: args.text("cacert"),
+            insecure_skip_tls_verify: args.is_true("insecure-skip-tls-verify"),
+        })
+    }
 }
 
 impl MemberTlsFlags {
@@ -43,38 +78,88 @@ impl MemberTlsFlags {
 }
 
 /// TLS between clients and the proxy.
-#[derive(Debug, clap::Args)]
+#[derive(Debug)]
 pub struct ListenerTlsFlags {
-    /// identify secure connections to the proxy using this TLS certificate file
-    #[arg(long, default_value = "")]
     cert_file: String,
-    /// identify secure connections to the proxy using this TLS key file
-    #[arg(long, default_value = "")]
     key_file: String,
-    /// require client certificates, and verify them using this CA bundle
-    #[arg(long, default_value = "")]
     trusted_ca_file: String,
-    /// proxy client certificate revocation list file
-    #[arg(long, default_value = "")]
     client_crl_file: String,
-    /// comma separated TLS cipher suites between client and proxy (empty means all that are safe)
-    #[arg(long, value_delimiter = ',')]
     listen_cipher_suites: Vec<String>,
-    /// proxy TLS using generated certificates
-    #[arg(long)]
     auto_tls: bool,
-    /// directory for generated certificates
-    #[arg(long, default_value = "default.proxy")]
     data_dir: String,
-    /// validity period of generated certificates, in years
-    #[arg(long, default_value = "1", value_parser = values::integer::<u32>)]
     self_signed_cert_validity: u32,
-    /// minimum TLS version supported by grpc proxy: TLS1.2 or TLS1.3
-    #[arg(long, default_value = "TLS1.2")]
     tls_min_version: String,
-    /// maximum TLS version supported by grpc proxy: TLS1.2 or TLS1.3
-    #[arg(long, default_value = "")]
     tls_max_version: String,
+}
+
+const LISTENER_FLAGS: &[Definition] = &[
+    (
+        "cert-file",
+        Kind::Text,
+        "",
+        "identify secure connections to the proxy using this TLS certificate file",
+    ),
+    (
+        "key-file",
+        Kind::Text,
+        "",
+        "identify secure connections to the proxy using this TLS key file",
+    ),
+    (
+        "trusted-ca-file",
+        Kind::Text,
+        "",
+        "require client certificates, and verify them using this CA bundle",
+    ),
+    ("client-crl-file", Kind::Text, "", "proxy client certificate revocation list file"),
+    (
+        "listen-cipher-suites",
+        Kind::List,
+        "",
+        "comma separated TLS cipher suites between client and proxy (empty means all that are \
+         safe)",
+    ),
+    ("auto-tls", Kind::Bool, "false", "proxy TLS using generated certificates"),
+    ("data-dir", Kind::Text, "default.proxy", "directory for generated certificates"),
+    (
+        "self-signed-cert-validity",
+        Kind::Uint,
+        "1",
+        "validity period of generated certificates, in years",
+    ),
+    (
+        "tls-min-version",
+        Kind::Text,
+        "TLS1.2",
+        "minimum TLS version supported by grpc proxy: TLS1.2 or TLS1.3",
+    ),
+    (
+        "tls-max-version",
+        Kind::Text,
+        "",
+        "maximum TLS version supported by grpc proxy: TLS1.2 or TLS1.3",
+    ),
+];
+
+impl FlagSet for ListenerTlsFlags {
+    fn definitions() -> Vec<Definition> {
+        LISTENER_FLAGS.to_vec()
+    }
+
+    fn read(args: &ParsedArgs) -> Result<ListenerTlsFlags, String> {
+        Ok(ListenerTlsFlags {
+            cert_file: args.text("cert-file"),
+            key_file: args.text("key-file"),
+            trusted_ca_file: args.text("trusted-ca-file"),
+            client_crl_file: args.text("client-crl-file"),
+            listen_cipher_suites: args.list("listen-cipher-suites"),
+            auto_tls: args.is_true("auto-tls"),
+            data_dir: args.text("data-dir"),
+            self_signed_cert_validity: uint32(args, "self-signed-cert-validity")?,
+            tls_min_version: args.text("tls-min-version"),
+            tls_max_version: args.text("tls-max-version"),
+        })
+    }
 }
 
 impl ListenerTlsFlags {
@@ -122,4 +207,9 @@ fn version(flag: &str, text: &str) -> Result<Option<TlsVersion>, Error> {
             "{flag} is invalid: unexpected TLS version {text:?} (must be one of: TLS1.2, TLS1.3)"
         ))),
     }
+}
+
+/// The file that a flag names, unless it is empty.
+fn file(text: &str) -> Option<PathBuf> {
+    (!text.is_empty()).then(|| text.into())
 }

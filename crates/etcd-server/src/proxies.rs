@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use etcd_config::{LogFormat, LogLevel, LogOutput, Logging};
 use etcd_grpcproxy::GrpcProxy;
-use etcd_proxy_config::Command;
+use etcd_proxy_config::{Command, Usage};
 use etcd_tcpproxy::TcpProxy;
 use tokio::signal::unix::{SignalKind, signal};
 
@@ -18,15 +18,19 @@ type Failure = Box<dyn std::error::Error>;
 /// this process name neither.
 pub fn run_proxy() -> Option<ExitCode> {
     // Standard output and standard error may be closed.
-    Some(match Command::parse(std::env::args_os().skip(1))?.map(run) {
+    Some(match Command::from_args(std::env::args_os().skip(1))?.map(run) {
         Ok(Ok(())) => ExitCode::SUCCESS,
         Ok(Err(error)) => {
             let _ = writeln!(std::io::stderr(), "{error}");
             ExitCode::FAILURE
         }
-        Err(usage) => {
-            let _ = usage.print();
-            ExitCode::from(u8::from(usage.use_stderr()))
+        Err(Usage { help, error: Some(error), .. }) => {
+            let _ = write!(std::io::stderr(), "Error: {error}\n{help}");
+            ExitCode::FAILURE
+        }
+        Err(Usage { help, .. }) => {
+            let _ = write!(std::io::stdout(), "{help}");
+            ExitCode::SUCCESS
         }
     })
 }
