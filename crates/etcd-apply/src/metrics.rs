@@ -21,9 +21,9 @@ const DEFAULT_SLOW_THRESHOLD: Duration = Duration::from_millis(100);
 /// Whether a request succeeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
-    /// It succeeded.
+    /// The command succeeded.
     Done,
-    /// It was refused, or failed.
+    /// The command was refused, or failed.
     Refused,
 }
 

@@ -28,11 +28,11 @@ pub(crate) struct Bootstrapped {
 /// How a member without data enters its cluster.
 #[derive(Debug, Clone)]
 pub(crate) enum FirstStart {
-    /// It is one of these initial members.
+    /// The member is one of these initial members.
     Found(Membership),
-    /// It was added to a running cluster.
+    /// The member was added to a running cluster.
     Join,
-    /// It is one of these members of a running cluster, and has lost its data.
+    /// The member is one of these members of a running cluster, and has lost its data.
     Rejoin(Vec<Member>),
 }
 

@@ -35,7 +35,7 @@ pub enum Error {
     Raft(#[from] etcd_raft::Error),
 }
 
-// It has no variant of its own, which would break programs that match on the enum.
+// An error of a migration has no variant of its own, which would break programs that match on the enum.
 impl From<etcd_migration::Error> for Error {
     fn from(error: etcd_migration::Error) -> Error {
         Error::Data(error.to_string())

@@ -34,7 +34,7 @@ pub struct Command<T: 'static> {
     pub action: Action<T>,
     /// The arguments that it accepts.
     pub arguments: Arguments,
-    /// Its flags in alphabetical order. Subcommands inherit them.
+    /// The command's flags in alphabetical order. Subcommands inherit them.
     pub flags: &'static [Flag],
     /// The titles under which its subcommands are listed.
     pub groups: &'static [&'static str],

@@ -322,7 +322,7 @@ impl State {
                     self.schedule_checkpoint(id, now);
                     return Some((id, left));
                 }
-                // It was renewed just before.
+                // The lease was renewed just before.
                 _ => self.schedule_checkpoint(id, now),
             }
         }

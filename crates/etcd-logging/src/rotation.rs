@@ -77,7 +77,7 @@ impl Write for RotatingFile {
 struct Backups {
     path: PathBuf,
     rotation: LogRotation,
-    /// Held during a cleanup.
+    /// Lets one cleanup run at a time.
     cleanup: Mutex<()>,
 }
 

@@ -8,7 +8,7 @@ use crate::Error;
 
 /// The number of helper threads in the whole process.
 static HELPERS: AtomicUsize = AtomicUsize::new(0);
-/// Their greatest number. It is computed once, since that reads the files of the cgroup.
+/// The most helper threads. It is computed once, since that reads the files of the cgroup.
 static MAX_HELPERS: LazyLock<usize> =
     LazyLock::new(|| available_parallelism().map_or(0, |all| all.get() - 1));
 

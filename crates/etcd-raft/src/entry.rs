@@ -7,9 +7,9 @@ use crate::{Membership, Position};
 /// A committed entry of the log.
 #[derive(Debug, Clone)]
 pub struct Entry {
-    /// Its term and index.
+    /// The entry's term and index.
     pub position: Position,
-    /// Its contents.
+    /// The entry's contents.
     pub payload: Payload,
 }
 

@@ -53,7 +53,7 @@ pub enum ChangeError {
     /// The current members do not allow it. Nothing has changed.
     #[error(transparent)]
     Refused(#[from] etcd_membership::Error),
-    /// It was not applied in time. It may still be.
+    /// The change was not applied in time. It may still be.
     #[error("the members were not changed in time")]
     TimedOut,
     /// This member is stopping.

@@ -86,7 +86,7 @@ impl Gate {
 
     /// Completes when the status satisfies a condition.
     pub(crate) async fn wait_for(&self, condition: impl Fn(MemberStatus) -> bool) {
-        // It cannot fail while `self` has the sender.
+        // The wait cannot fail while `self` has the sender.
         drop(self.record.subscribe().wait_for(|record| condition(record.status)).await);
     }
 

@@ -20,7 +20,7 @@ pub struct Membership {
 /// The properties of a member.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RaftMember {
-    /// Its advertised peer URLs.
+    /// The member's advertised peer URLs.
     pub peer_urls: Vec<String>,
     /// Whether it is a learner: it gets the log and has no vote.
     pub is_learner: bool,

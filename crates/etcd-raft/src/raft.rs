@@ -59,7 +59,7 @@ use starting::{
 pub struct Options {
     /// This member.
     pub member: MemberId,
-    /// Its cluster. Members of other clusters are refused.
+    /// The member's cluster. Members of other clusters are refused.
     pub cluster: ClusterId,
     /// The server version, which other members log.
     pub version: &'static str,

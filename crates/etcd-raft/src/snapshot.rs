@@ -124,7 +124,7 @@ pub(crate) async fn send(
     let answer = answer.inspect_err(|status| route.gate.record_refusal(status));
     let (read, scratch) = reading.await.map_err(std::io::Error::other)?;
     if answer.as_ref().is_err_and(|status| status.code() == Code::DataLoss) {
-        // It arrived as it was sent, so this member's own files may be damaged.
+        // The snapshot arrived as it was sent, so this member's own files may be damaged.
         let own = storage.clone();
         let verified = tasks.run_blocking(move || own.verify_own(&scratch.0)).await?;
         verified.map_err(crate::Error::from)?;

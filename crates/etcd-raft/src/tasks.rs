@@ -83,7 +83,7 @@ pub(crate) struct Tasks {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Failure {
     Panic(String),
-    /// Its data must not be used again.
+    /// The member's data must not be used again.
     Damage(String),
 }
 
@@ -174,7 +174,7 @@ impl Tasks {
         let (stop, failure) = (self.stop.clone(), self.failure.clone());
         async move {
             let task = AssertUnwindSafe(task).catch_unwind();
-            // It was cancelled, completed or panicked.
+            // The task was cancelled, completed or panicked.
             if let Some(Err(payload)) = stop.run_until_cancelled(task).await {
                 // Later failures follow from the first.
                 let _ = failure.set(Failure::Panic(panic_message(&*payload)));

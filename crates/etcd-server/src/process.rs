@@ -16,7 +16,7 @@ use crate::{Error, Server, limits, version};
 
 /// Why the process exits.
 enum Exit {
-    /// It has received this signal.
+    /// The process has received this signal.
     Signal(i32),
     /// A fatal error, which was logged.
     Failure,

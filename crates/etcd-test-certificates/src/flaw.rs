@@ -8,19 +8,19 @@ use rcgen::{
 /// An error in the certificate of an authority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Flaw {
-    /// It has `CA:FALSE`, like the certificate of a server or a client.
+    /// The certificate has `CA:FALSE`, like the certificate of a server or a client.
     NotAnAuthority,
-    /// It has no basic constraints.
+    /// The certificate has no basic constraints.
     WithoutConstraints,
-    /// Its key usage does not include signing certificates.
+    /// The certificate's key usage does not include signing certificates.
     MaySignNothing,
-    /// It was valid until 2020.
+    /// The certificate was valid until 2020.
     Expired,
-    /// It becomes valid in 4000.
+    /// The certificate becomes valid in 4000.
     NotYetValid,
-    /// It can issue certificates only for servers.
+    /// The authority can issue certificates only for servers.
     ForServers,
-    /// It cannot issue certificates for other authorities.
+    /// The authority cannot issue certificates for other authorities.
     WithoutIntermediates,
 }
 

@@ -43,7 +43,7 @@ impl PagedResults {
 pub(crate) enum Delivery {
     InReply,
     Paged(PagedResults),
-    /// It wanted pages, and has gone.
+    /// The caller wanted pages, and has gone.
     Abandoned,
 }
 

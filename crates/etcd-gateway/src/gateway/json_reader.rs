@@ -33,7 +33,7 @@ pub(crate) struct JsonReader {
     has_ended: bool,
     drops_body: bool,
     client: Client,
-    /// Held until the next value is read.
+    /// The memory of the last value, reserved until the next value is read.
     memory: Reservation,
 }
 

@@ -57,7 +57,7 @@ pub(crate) struct Metadata {
     pub(crate) accepts_trailers: bool,
     /// The address of the client, for the budget.
     pub(crate) remote: Option<Remote>,
-    /// Its certificate, for the budget. It grants no right.
+    /// The client's certificate, for the budget. It grants no right.
     pub(crate) tls: Option<Arc<TlsInfo>>,
 }
 

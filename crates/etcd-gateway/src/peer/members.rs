@@ -14,7 +14,7 @@ use crate::http_methods::text;
 pub(crate) const CLUSTER_ID: &str = "x-etcd-cluster-id";
 
 pub(crate) async fn members(State(state): State<AppState>) -> Response {
-    // Its state has no members yet, or those of the past.
+    // The member's state has no members yet, or those of the past.
     if state.raft.is_rejoining() {
         return text(StatusCode::SERVICE_UNAVAILABLE, "the member is rejoining\n".to_owned());
     }

@@ -22,7 +22,7 @@ const ATTEMPTS: usize = 3;
 pub(crate) struct Fence {
     /// While it is set, no write is sent: its outcome would be unknown if the member stopped.
     is_suspected: AtomicBool,
-    /// Held by the one call that polls for all.
+    /// Lets one waiting call poll on behalf of all.
     polling: Mutex<()>,
 }
 

@@ -20,11 +20,11 @@ pub(crate) enum Phase {
     /// The member sends history.
     Unsynced,
     Synced,
-    /// It is closed, because even the fastest reader is too far behind.
+    /// The watch is closed, because even the fastest reader is too far behind.
     Paused,
     /// The member has canceled it with this response.
     Canceled(WatchResponse),
-    /// It cannot be resumed. The calls of its watchers end with this status.
+    /// The watch cannot be resumed. The calls of its watchers end with this status.
     Failed(Status),
 }
 

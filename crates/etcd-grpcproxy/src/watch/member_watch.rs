@@ -109,7 +109,7 @@ impl MemberWatch {
         let started = Instant::now();
         loop {
             match self.try_members().await {
-                // Its token has expired, for example. Clients reconnect with a new one, as they do
+                // The caller's token has expired, for example. Clients reconnect with a new one, as they do
                 // when they lose a member, and then learn whether they may still watch.
                 Ok(call) if call.created.canceled => {
                     let reason = call.created.cancel_reason;

@@ -142,7 +142,7 @@ async fn connected(watch: &MemberWatch) {
 
 /// A watcher. It keeps its position when it moves between watches, so it gets each event once.
 pub(crate) struct Watcher {
-    /// Its `watch_id` is the watcher's.
+    /// The request's `watch_id` is the watcher's.
     pub(crate) request: WatchCreateRequest,
     subscription: Subscription,
     group: Arc<Shared<GroupKey, WatchGroup>>,

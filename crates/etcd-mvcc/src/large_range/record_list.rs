@@ -58,7 +58,7 @@ pub(crate) struct RecordList {
     pub(crate) keys: usize,
     /// How many were not put right before or after the previous one.
     pub(crate) jumps: usize,
-    /// Their length as fields of a response.
+    /// The length of the records as fields of a response.
     pub(crate) field_bytes: usize,
     pub(crate) longest_bytes: usize,
     /// The least and the greatest main revision.

@@ -167,7 +167,7 @@ fn scan<'a>(
     let mut last_found = *first;
     let (mut seeks, mut skipped) = (1, 0);
     let mut is_done = false;
-    // It ends itself after the last wanted row.
+    // The scan ends itself after the last wanted row.
     let scanned = storage.scan_with_seeks(Table::Key, &first.put_key()..&[], |key, value| {
         skipped += 1;
         while let [next, rest @ ..] = left

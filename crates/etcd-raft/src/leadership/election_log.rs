@@ -25,7 +25,7 @@ enum Role {
     PreCandidate,
     Candidate,
     Leader,
-    /// It was the leader of this term, but no quorum confirms it any more.
+    /// The member was the leader of this term, but no quorum confirms it any more.
     IsolatedLeader,
 }
 
@@ -140,7 +140,7 @@ fn log_changes(member: MemberId, before: &Sample, after: &Sample) {
             Role::PreCandidate => log(format!("{member} became pre-candidate at term {term}")),
             Role::Candidate => log(format!("{member} became candidate at term {term}")),
             Role::Leader => log(format!("{member} became leader at term {term}")),
-            // It logs when it steps down.
+            // The member logs when it steps down.
             Role::IsolatedLeader => {}
         }
     }

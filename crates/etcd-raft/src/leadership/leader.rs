@@ -24,7 +24,7 @@ pub(crate) enum Leader {
     /// Another member.
     Other {
         member: u64,
-        /// Its peer URLs.
+        /// The leader's peer URLs.
         urls: Arc<[String]>,
     },
     /// There is none, or it is silent.
@@ -57,7 +57,7 @@ pub(crate) struct LeaderWatch {
 struct LeaderState {
     /// The last one that openraft named. It may be silent by now.
     leader: Leader,
-    /// Its term, and the epoch of [`LeaderLiveness`].
+    /// The leader's term, and the epoch of [`LeaderLiveness`].
     epoch: (u64, u64),
     /// How often a leader became known.
     changes: u64,
@@ -264,7 +264,7 @@ impl LeaderState {
                 self.elected_at = Some(Instant::now());
             }
         }
-        // Its URLs may have changed.
+        // The leader's URLs may have changed.
         let has_changed = is_new || self.leader != leader;
         self.leader = leader;
         self.epoch = epoch;

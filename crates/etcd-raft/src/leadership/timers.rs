@@ -78,7 +78,7 @@ async fn send_heartbeats<M: StateMachine>(
 /// The part of a member in elections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Role {
-    /// It leads, or has no vote.
+    /// The member leads, or has no vote.
     None,
     OnlyVoter,
     Voter,
@@ -102,14 +102,14 @@ impl<M: StateMachine> Elections<M> {
             self.peers.gate().wait_for(MemberStatus::may_campaign).await;
             let (role, vote) = servers.read_and_update(|metrics| (role(metrics), metrics.vote));
             if vote != voted {
-                // It has voted for a candidate or follows a new leader, which gets a whole timeout.
+                // The member has voted for a candidate or follows a new leader, which gets a whole timeout.
                 voted = vote;
                 timer = self.follower_timer(&servers);
             }
             let done = match role {
                 Role::None => servers.changed().await,
                 Role::OnlyVoter => {
-                    // It cannot lose, so it has data of its own from here on.
+                    // The member cannot lose, so it has data of its own from here on.
                     self.peers.gate().lead();
                     self.campaign(false, &mut servers).await
                 }
@@ -153,7 +153,7 @@ impl<M: StateMachine> Elections<M> {
                 sleep(self.timing.heartbeat_interval).await;
             }
         } else if self.peers.gate().status() == MemberStatus::Joining {
-            // Its flags name no other member, but the cluster may have grown since they were written.
+            // The member's flags name no other member, but the cluster may have grown since they were written.
             sleep(moment).await;
         }
     }

@@ -15,7 +15,7 @@ const IDENTITY: &str = "identity";
 pub struct Identity {
     /// The member.
     pub member: MemberId,
-    /// Its cluster.
+    /// The member's cluster.
     pub cluster: ClusterId,
 }
 

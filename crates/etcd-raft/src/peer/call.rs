@@ -6,10 +6,10 @@ use tokio::sync::oneshot;
 /// Why a request has no response.
 #[derive(Debug, Clone, thiserror::Error)]
 pub(crate) enum CallError {
-    /// It was not sent: no process listens at the URLs of the other member.
+    /// The request was not sent: no process listens at the URLs of the other member.
     #[error("{0}")]
     Refused(String),
-    /// It was not sent.
+    /// The request was not sent.
     #[error("{0}")]
     NotSent(String),
     /// The other member may have received it.

@@ -19,7 +19,7 @@ const MAX_UNANSWERED_PINGS: u32 = 10;
 pub(crate) enum Action {
     None,
     Ping,
-    /// It has been silent for this long.
+    /// The stream has been silent for this long.
     Close(Duration),
 }
 

@@ -135,7 +135,7 @@ impl<M: StateMachine> MessageHandler<M> {
             if (request.last_log_id, candidate) > (last, self.member.0) {
                 let end_lease = TransferLeaderRequest::new(vote, candidate, last);
                 let ended = self.raft.handle_transfer_leader(end_lease).await.map_err(stopped)?;
-                // It is for the target of a transfer to fail, which this member is not.
+                // Only the target of a transfer can fail here, and this member is not the target.
                 drop(ended);
             }
         }

@@ -7,38 +7,38 @@ use crate::Position;
 /// The status of a member. It is stored in the raft log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum MemberStatus {
-    /// Its data directory is new, and it has neither led nor followed a leader.
+    /// The member's data directory is new, and it has neither led nor followed a leader.
     Joining,
-    /// It has lost data, and with it votes and acknowledgements that other members may still count.
+    /// The member has lost data, and with it votes and acknowledgements that other members may still count.
     Rejoining {
         /// The leader that found entries missing, and has them.
         witness: Option<u64>,
     },
-    /// It follows a leader again, but may lack entries that it had acknowledged.
+    /// The member follows a leader again, but may lack entries that it had acknowledged.
     CatchingUp {
         /// A log that ends here or later has every such entry that was committed, or still can be.
         floor: Position,
     },
-    /// It has all that it has acknowledged, as far as it knows.
+    /// The member has all that it has acknowledged, as far as it knows.
     Active,
-    /// It was removed from its cluster.
+    /// The member was removed from its cluster.
     Removed,
 }
 
 /// What a member learns about itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Event {
-    /// It leads, or follows a leader.
+    /// The member leads, or follows a leader.
     TookPart,
     /// Another member knows that this one has run before.
     RanBefore,
-    /// Its log lacks an entry that it has acknowledged to this leader.
+    /// The member's log lacks an entry that it has acknowledged to this leader.
     LostEntry { leader: u64, entry: Position },
     /// The other members have supplied a floor, and this member has moved to their term.
     Fenced { floor: Position },
-    /// Its log ends here.
+    /// The member's log ends here.
     LogReached(Position),
-    /// It has applied its removal, or another member reports it.
+    /// The member has applied its removal, or another member reports it.
     Removed,
 }
 
@@ -51,7 +51,7 @@ impl MemberStatus {
             (_, Event::Removed) => Removed,
             (Joining, Event::TookPart) => Active,
             (Joining, Event::RanBefore) => Rejoining { witness: None },
-            // It knows of that loss already.
+            // The member knows of that loss already.
             (CatchingUp { floor }, Event::LostEntry { entry, .. }) if entry <= floor => self,
             (Joining | CatchingUp { .. } | Active, Event::LostEntry { leader, .. }) => {
                 Rejoining { witness: Some(leader) }

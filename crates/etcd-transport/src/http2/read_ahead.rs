@@ -227,7 +227,7 @@ mod tests {
 
     use super::*;
 
-    /// Its pool has the least capacity.
+    /// A budget whose pool has the least capacity.
     fn small_budget() -> Budget {
         let budget = Budget::default();
         budget.configure(Options { memory_bytes: 1, ..Options::UNLIMITED });

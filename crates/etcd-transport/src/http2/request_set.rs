@@ -85,7 +85,7 @@ impl RequestSet {
         }
         let count = polling.len();
         for slot in polling.drain(..) {
-            // Its slot may have been freed since.
+            // The request's slot may have been freed since.
             if let Some(woken) = self.slots.get(slot) {
                 woken.slot_waker.is_queued.store(false, Ordering::SeqCst);
                 self.poll(slot);

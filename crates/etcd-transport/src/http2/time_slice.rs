@@ -17,9 +17,10 @@ use tokio::time::{Instant, timeout};
 
 /// How long a connection runs before it counts as busy.
 const DURATION: Duration = Duration::from_micros(500);
-/// It must also have polled this many requests, since a preempted thread makes any poll long.
+/// The connection must also have polled this many requests, since a preempted thread makes any poll long.
 const MIN_REQUESTS: usize = 32;
-/// It then stays busy for this many polls. A burst of requests is followed by short polls, which only send responses.
+/// The connection then stays busy for this many polls. A burst of requests is followed by short
+/// polls, which only send responses.
 const BUSY_POLLS: u8 = 4;
 /// Each worker thread has two permits: for the connection that runs, and for the next one, which waits for a poll of I/O.
 const PERMITS_PER_THREAD: usize = 2;

@@ -303,7 +303,7 @@ async fn serve_connection(
                 shared.tasks.spawn(async move { shutdown.run_until_cancelled(log_count).await });
             }
             let Some(socket) = rejection.socket else { return };
-            // It counts as a handshake, so that refused clients cannot take all connections.
+            // The refusal counts as a handshake, so that refused clients cannot take all connections.
             let handshake = handshakes.start();
             tokio::select! {
                 () = socket.close_lingering() => {}

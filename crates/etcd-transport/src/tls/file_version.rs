@@ -14,7 +14,7 @@ const MIN_AGE: Duration = Duration::from_secs(3);
 pub(crate) enum FileVersion {
     /// There is no file, or its metadata cannot be read.
     Missing,
-    /// It changed so recently that the next change may leave the same metadata.
+    /// The file changed so recently that the next change may leave the same metadata.
     Recent,
     /// Every later change will change the metadata.
     Known { device: u64, inode: u64, size: u64, modified: (i64, i64), changed: (i64, i64) },

@@ -23,7 +23,7 @@ pub(crate) struct ReloadingConfig<C> {
     paths: Paths,
     build: Build<C>,
     latest: ArcSwap<Built<C>>,
-    /// Held while the files are read, so that concurrent handshakes read and log once.
+    /// A lock that is held while the files are read, so that concurrent handshakes read and log once.
     reload: Mutex<()>,
 }
 

@@ -29,9 +29,9 @@ static SYSTEM_ROOTS: LazyLock<Vec<Certificate>> = LazyLock::new(read_system_root
 /// Trusted certificates.
 #[derive(Debug)]
 pub(crate) enum TrustStore {
-    /// Those of the trusted CA file.
+    /// The certificates of the trusted CA file.
     File(Vec<Certificate>),
-    /// Those of this machine, which may have none.
+    /// The root certificates of this machine, which may have none.
     System,
 }
 

@@ -14,7 +14,7 @@ use super::{Client, RETRY_PAUSE, TOKEN_ERRORS};
 pub(crate) struct Watcher {
     client: Client,
     method: Method,
-    /// Its start revision is the first one that has not been delivered.
+    /// The request's start revision is the first one that has not been delivered.
     request: WatchCreateRequest,
     stream: Option<Stream>,
 }

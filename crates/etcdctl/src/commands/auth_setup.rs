@@ -101,7 +101,7 @@ fn parse(json: &str) -> Result<Applications> {
     Ok(applications)
 }
 
-/// Their users stay: an administrator may have given them other roles.
+/// The users of the roles stay: an administrator may have given them other roles.
 async fn delete_other_roles(client: &Client, applications: &Applications) -> Result {
     for role in client.timed().call(pb::AuthRoleListRequest {}).await?.roles {
         if role.strip_prefix(ROLE_PREFIX).is_some_and(|user| !applications.contains_key(user)) {

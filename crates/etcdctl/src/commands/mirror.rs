@@ -95,7 +95,7 @@ struct Mirror {
     prefix: String,
     destination_prefix: String,
     max_txn_ops: usize,
-    /// Its position is the number of keys that were written or deleted.
+    /// The bar's position is the number of keys that were written or deleted.
     progress: ProgressBar,
 }
 

@@ -26,7 +26,7 @@ use crate::terminal::print;
 const SCAN_INTERVAL: Duration = Duration::from_secs(30);
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 
-/// It is hidden so that `t` still stands for `txn`.
+/// The command is hidden so that `t` still stands for `txn`.
 pub(super) const TOP: Command = Command {
     name: "top",
     synopsis: "top [flags]",

@@ -55,7 +55,7 @@ impl<S: Sink<Message> + Unpin> MessageWriter<S> {
 
     async fn send(&mut self, data: Bytes, is_final: bool) -> Option<()> {
         let kind = if self.is_in_message { Data::Continue } else { Data::Text };
-        // It stays set if this future is dropped: the frame may have been sent or not.
+        // The flag stays set if this future is dropped: the frame may have been sent or not.
         self.is_in_message = true;
         let frame = Frame::message(data, OpCode::Data(kind), is_final);
         self.sink.send(Message::Frame(frame)).await.ok()?;

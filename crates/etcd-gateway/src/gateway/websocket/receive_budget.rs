@@ -19,7 +19,7 @@ const COPIES: usize = 4;
 pub(crate) struct CountedSocket<S> {
     socket: S,
     received: Arc<AtomicUsize>,
-    /// It never shrinks, as the library's buffer does not.
+    /// The reservation never shrinks, as the library's buffer does not.
     memory: Reservation,
 }
 

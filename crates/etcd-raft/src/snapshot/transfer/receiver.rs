@@ -43,7 +43,7 @@ pub(crate) struct Attempt<'r> {
     duplex: Duplex,
     /// Once the offer is accepted: its index, and the token that the next attempt cancels.
     accepted: Option<(u64, CancellationToken)>,
-    /// Held during the install too, so the next attempt finds the files in the state.
+    /// The lock is held during the install too, so the next attempt finds the files in the state.
     locked: Option<Locked>,
 }
 

@@ -63,7 +63,7 @@ impl Sender {
         let (checkpoint, offer) = self.checkpoint().await?;
         let sent = self.transfer(duplex, checkpoint.path(), offer).await;
         if matches!(&sent, Err(SendError::Peer(status)) if status.code() == Code::DataLoss) {
-            // It arrived as it was sent, so this member's own files may be damaged.
+            // The snapshot arrived as it was sent, so this member's own files may be damaged.
             let storage = storage.clone();
             let verified =
                 tasks.run_blocking(move || storage.verify_own(checkpoint.path())).await?;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 /// A connection may send one frame in each interval.
 const INTERVAL: Duration = Duration::from_millis(50);
-/// It may be this many frames ahead of that rate.
+/// The connection may be this many frames ahead of that rate.
 const BURST: u32 = 200;
 
 /// A leaky bucket of frames.

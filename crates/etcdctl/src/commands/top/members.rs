@@ -38,7 +38,7 @@ struct Member {
 }
 
 impl Members {
-    /// It needs no quorum.
+    /// The request needs no quorum.
     pub(super) async fn update_list(&mut self, client: &Client) -> Result {
         let list = client.timed().call(MemberListRequest { linearizable: false }).await?.members;
         self.0.retain(|&id, known| {
