@@ -21,8 +21,20 @@ pub(crate) const RELEASES: [&str; 2] =
 const PROGRAMS: [&str; 2] = ["examples", "tests"];
 const SEMVER_CHECKS: &str = "cargo-semver-checks";
 /// Items that are re-exported from another crate. The tool reads one crate at a time, and reports
-/// them as missing.
-const RE_EXPORTS: [&str; 1] = ["enum etcd_config::Scheme, previously"];
+/// them as missing, so a program that imports them is compiled instead.
+const RE_EXPORTS: &[&str] = &[
+    "etcd_config::Scheme",
+    "etcd_server::CLUSTER_VERSION",
+    "etcd_server::ETCD_VERSION",
+    "etcd_server::Error",
+    "etcd_server::MIN_CLUSTER_VERSION",
+    "etcd_server::logging::FATAL",
+    "etcd_server::logging::init",
+    "etcd_server::logging::init_stderr",
+];
+/// The earlier and the current names of crates. The earlier one re-exports all of the current one.
+const RENAMED: [(&str, &str); 2] =
+    [("etcd_figures", "etcd_metrics"), ("etcd_visitors", "etcd_test_certificates")];
 /// The JSON format is unstable. A wrapper enables it for rustdoc alone, since build scripts that saw
 /// the variable would have everything compiled again.
 const RUSTDOC_JSON: &str = r#"#!/bin/sh
@@ -46,6 +58,7 @@ fn check(checkout: &Checkout, release: &str, options: &Options) -> Result<()> {
     let worktree = Worktree::new(checkout)?;
     rocksdb::provide(&worktree.checkout)?;
     worktree.take_programs(release)?;
+    worktree.add_imports()?;
     say!("Compiling the examples and tests of commit {release:.7}");
     worktree.cargo(&["check", "--workspace", "--examples", "--tests", "--keep-going"], &[])?;
     if options.programs {
@@ -56,6 +69,7 @@ fn check(checkout: &Checkout, release: &str, options: &Options) -> Result<()> {
     }
     say!("Comparing the public items");
     let (current, baseline) = (worktree.document("HEAD")?, worktree.document(release)?);
+    restore_names(&current)?;
     let mut broken = Vec::new();
     for package in
         git(&checkout.root, &["ls-tree", "-d", "--name-only", &format!("{release}:crates")])?
@@ -92,13 +106,33 @@ pub(crate) fn build_release(checkout: &Checkout, commit: &str) -> Result<PathBuf
     Ok(worktree.checkout.target.join("debug/etcd-server"))
 }
 
+/// Gives the documentation of each renamed crate its earlier name, so that all its items are compared.
+fn restore_names(documentation: &Path) -> Result<()> {
+    for (earlier, current) in RENAMED {
+        let file = |name| documentation.join(format!("{name}.json"));
+        let text =
+            fs::read_to_string(file(current)).with_context(|| format!("reading {current}"))?;
+        fs::write(file(earlier), text.replace(current, earlier))?;
+    }
+    Ok(())
+}
+
 /// Whether a report has findings, and all of them are in [`RE_EXPORTS`].
 fn has_only_re_exports(report: &str) -> bool {
     let sections = report.split("Failed in:\n").skip(1);
     let mut findings =
         sections.flat_map(|text| text.lines().take_while(|line| !line.is_empty())).peekable();
-    findings.peek().is_some()
-        && findings.all(|line| RE_EXPORTS.iter().any(|item| line.trim_start().starts_with(item)))
+    findings.peek().is_some() && findings.all(is_re_export)
+}
+
+/// A missing item is reported by its path, but a missing constant only by its name and its file.
+fn is_re_export(finding: &str) -> bool {
+    RE_EXPORTS.iter().any(|path| {
+        let (package, name) = (path.split("::").next(), path.rsplit("::").next());
+        let folder = format!("crates/{}/", package.unwrap_or_default().replace('_', "-"));
+        finding.contains(&format!(" {path}, previously"))
+            || finding.trim_start().split(" in file ").next() == name && finding.contains(&folder)
+    })
 }
 
 /// A git worktree with the last commit. It is removed when it is dropped.
@@ -166,6 +200,17 @@ impl Worktree<'_> {
             git(root, &["checkout", "--quiet", release, "--", folder])?;
         }
         Ok(())
+    }
+
+    /// Adds a program that imports [`RE_EXPORTS`], and the renamed crate that the release's tests use.
+    fn add_imports(&self) -> Result<()> {
+        let crates = self.checkout.root.join("crates");
+        let imports = RE_EXPORTS.join(" as _, ");
+        let program = format!("//! Imports.\n#![allow(unused_imports)]\nuse {{{imports}}};\n");
+        fs::write(crates.join("etcd-server/tests/re_exports.rs"), program)?;
+        let manifest = crates.join("etcd-transport/Cargo.toml");
+        let table = "[dev-dependencies.etcd-visitors]\npath = \"../deprecated/etcd-visitors\"\n";
+        Ok(fs::write(&manifest, fs::read_to_string(&manifest)? + table)?)
     }
 
     fn remove(&self) -> Result<()> {
