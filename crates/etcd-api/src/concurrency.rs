@@ -13,3 +13,8 @@ pub(crate) mod client;
 pub(crate) mod key_guard;
 pub(crate) mod queue;
 pub(crate) mod election_observer;
+pub(crate) mod peer_service;
+pub(crate) mod lock;
+pub(crate) mod election;
+#[cfg(test)]
+mod tests;

@@ -25,10 +25,11 @@ use prost::Message as _;
 use tempfile::TempDir;
 use tokio::time::Instant;
 
+use crate::routes;
 use crate::{
     AlarmLock, Api, Authentication, AuthenticationOptions, Defragmenting, Detail, Health,
     LeaseOptions, Leases, Limits, Metrics, Reconfiguration, Services, Stopping, Strictness,
-    Versions, routes,
+    Versions,
 };
 
 pub(crate) const MEMBER: MemberId = MemberId(0x8e9e_05c5_2164_694d);

@@ -6,10 +6,13 @@ use etcd_proto::etcdserverpb::WatchResponse;
 use tonic::Status;
 use tonic::body::Body;
 
-use crate::counted_body::{ResponseBody, count_request_messages, count_response};
-use crate::methods::{self, RpcType};
-use crate::metrics::Call;
-use crate::{Metrics, grpc_checks, status_compat, watch_response};
+use crate::Metrics;
+use crate::grpc::header_checks;
+use crate::grpc::methods::{self, RpcType};
+use crate::grpc::response_body::{ResponseBody, count_request_messages, count_response};
+use crate::grpc::status_compat;
+use crate::state::metrics::Call;
+use crate::watch::events;
 
 /// Passes a call to `service` and counts it, if it is a well-formed call of the client API.
 pub async fn serve<F: Future<Output = Response<Body>>>(
@@ -17,7 +20,7 @@ pub async fn serve<F: Future<Output = Response<Body>>>(
     mut request: Request<Body>,
     service: impl FnOnce(Request<Body>) -> F,
 ) -> Response<ResponseBody> {
-    let method = grpc_checks::check(&request).and_then(|()| {
+    let method = header_checks::check(&request).and_then(|()| {
         let path = request.uri().path();
         metrics.method(path).ok_or_else(|| status_compat::unknown_method(path))
     });
@@ -44,5 +47,5 @@ pub fn convert_stream_status(status: Status) -> Status {
 
 /// Splits a response into fragments of less than `max_bytes`, or of one event.
 pub fn fragments(response: WatchResponse, max_bytes: usize) -> Vec<WatchResponse> {
-    watch_response::fragments(response, max_bytes)
+    events::fragments(response, max_bytes)
 }

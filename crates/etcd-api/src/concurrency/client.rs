@@ -17,10 +17,10 @@ use tonic::metadata::MetadataMap;
 use tonic::{Code, Extensions, Request, Status};
 
 use super::requests::last_created;
-use crate::caller::Caller;
-use crate::deadline::Deadline;
-use crate::kv::KvService;
-use crate::lease::LeaseService;
+use crate::call::caller::Caller;
+use crate::grpc::deadline::Deadline;
+use crate::kv::service::KvService;
+use crate::lease::service::LeaseService;
 use crate::{Api, Error};
 
 /// The time to live of a lease that is granted for a caller without one, in seconds (etcd: a

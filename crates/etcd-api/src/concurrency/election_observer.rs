@@ -13,8 +13,8 @@ use tonic::Status;
 use super::client::Client;
 use super::requests::{end_of, first_created};
 use crate::Error;
-use crate::caller::Caller;
-use crate::watch_permit::WatchPermit;
+use crate::call::caller::Caller;
+use crate::watch::permit::WatchPermit;
 
 /// Returns the current leader of an election, each change of its value, and then the next leader.
 pub(crate) struct ElectionObserver {

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
 use super::requests::{delete, if_mod_revision};
-use crate::deadline::{Deadline, SetBy};
+use crate::grpc::deadline::{Deadline, SetBy};
 use crate::{Api, Error};
 
 /// The pause before the first retry of a delete. It doubles with each retry, up to

@@ -1,0 +1,124 @@
+//! Connects calls to the budget: who the client is, its rates, and what its requests cost.
+
+use std::sync::Arc;
+
+use etcd_auth::TokenKind;
+use etcd_budget::{Budget, Client, Cost, Pool, Reservation};
+use etcd_proto::etcdserverpb::LeaseTimeToLiveRequest;
+
+use crate::call::caller::Caller;
+use crate::{Api, Error};
+
+/// A message up to this size needs no reservation: its stream is counted.
+pub(crate) const SMALL_BYTES: usize = 32 << 10;
+/// One in this many small requests is recorded for the debug page, and for high rates.
+const SAMPLE: u32 = 1024;
+
+/// An extension of a response: memory that is held until the response is sent.
+pub(crate) type Held = Arc<Reservation>;
+
+/// A response that keeps a reservation.
+pub(crate) fn holding<T>(message: T, memory: Option<Reservation>) -> tonic::Response<T> {
+    let mut response = tonic::Response::new(message);
+    if let Some(memory) = memory {
+        response.extensions_mut().insert(Held::new(memory));
+    }
+    response
+}
+
+/// The cost to record for a request. Of small ones, only one in [`SAMPLE`] is recorded, and it counts for all of them.
+fn sample(bytes: usize) -> Option<Cost> {
+    let requests = match bytes {
+        SMALL_BYTES.. => 1,
+        _ if rand::random::<u32>().is_multiple_of(SAMPLE) => u64::from(SAMPLE),
+        _ => return None,
+    };
+    Some(Cost { requests, bytes: requests * bytes as u64 })
+}
+
+impl Api {
+    pub(crate) fn budget(&self) -> &Budget {
+        self.views.budget()
+    }
+
+    /// The caller as the budget knows it. It grants no right, so a certificate names the user even
+    /// while authentication is disabled.
+    pub(crate) fn client(&self, caller: &Caller) -> Client {
+        let token = caller.token().filter(|_| self.views.auth.is_enabled());
+        let user = match (token, self.authentication.tokens()) {
+            (Some(token), TokenKind::Simple) => {
+                self.views.auth.tokens().user(token).map(|user| user.as_ref().to_owned())
+            }
+            (Some(token), TokenKind::Jwt(jwt)) => {
+                jwt.verify(token).ok().map(|identity| identity.user)
+            }
+            _ => caller.accounted_name().map(str::to_owned),
+        };
+        if let (Some(user), Some(connection)) = (&user, caller.connection()) {
+            connection.note_user(user);
+        }
+        Client { address: caller.address(), user: user.unwrap_or_default() }
+    }
+
+    /// Waits until the rates of the user and of the key allow a request.
+    pub(crate) async fn throttle(&self, caller: &Caller, key: &[u8]) -> Result<(), Error> {
+        if self.budget().is_throttling() {
+            Box::pin(self.budget().throttle(&self.client(caller), key)).await?;
+        }
+        Ok(())
+    }
+
+    /// Records a request that has succeeded. Others do not count, or a user without permissions
+    /// could use up the rate of a prefix.
+    pub(crate) fn record_cost(&self, caller: &Caller, method: &str, key: &[u8], bytes: usize) {
+        let (budget, sampled) = (self.budget(), sample(bytes));
+        let exact = budget.has_low_rate().then_some(Cost { requests: 1, bytes: bytes as u64 });
+        let Some(charged) = exact.or(sampled) else { return };
+        let client = self.client(caller);
+        budget.charge_cost(&client, key, charged);
+        if let Some(cost) = sampled {
+            budget.usage().record(&client, method, key, cost);
+        }
+    }
+
+    /// Records a request for the debug page alone.
+    pub(crate) fn record_usage(&self, caller: &Caller, method: &str, key: &[u8], bytes: usize) {
+        if let Some(cost) = sample(bytes) {
+            self.budget().usage().record(&self.client(caller), method, key, cost);
+        }
+    }
+
+    /// Waits for the memory of a response that is made as a whole; `None` for a small one.
+    pub(crate) async fn reserve_whole(
+        &self,
+        caller: &Caller,
+        bytes: usize,
+    ) -> Result<Option<Reservation>, Error> {
+        if bytes <= SMALL_BYTES {
+            return Ok(None);
+        }
+        let client = self.client(caller);
+        self.budget().check_whole(&client, bytes)?;
+        Ok(Some(self.budget().reserve(Pool::Lists, &client, bytes).await?))
+    }
+
+    /// Waits for the memory of the keys that a request for the time to live of a lease returns.
+    pub(crate) async fn reserve_lease_keys(
+        &self,
+        caller: &Caller,
+        request: &LeaseTimeToLiveRequest,
+    ) -> Result<Option<Reservation>, Error> {
+        let keys = if request.keys { self.views.lessor.keys(request.id) } else { Vec::new() };
+        let bytes = keys.into_iter().map(|key| 2 * key.len() + size_of_val(&key)).sum();
+        self.reserve_whole(caller, bytes).await
+    }
+
+    /// Counts a response that exists already and must be sent; `None` for a small one.
+    pub(crate) fn count_response(&self, caller: &Caller, bytes: usize) -> Option<Reservation> {
+        (bytes > SMALL_BYTES).then(|| {
+            let mut memory = self.budget().reservation(Pool::Responses, self.client(caller));
+            memory.resize(bytes);
+            memory
+        })
+    }
+}

@@ -1,0 +1,110 @@
+//! Authenticate: a client gives a password and gets a token.
+
+use etcd_apply::{AuthResponse, CommandResponse};
+use etcd_auth::{Identity, SimpleTokens, Token, TokenKind};
+use etcd_proto::etcdserverpb::{
+    AuthenticateRequest, AuthenticateResponse, InternalAuthenticateRequest, InternalRaftRequest,
+};
+use futures_util::TryFutureExt as _;
+use tokio::time::timeout_at;
+use tonic::Status;
+
+use crate::authorization::auth_log;
+use crate::call::caller::Caller;
+use crate::grpc::deadline::{Deadline, SetBy};
+use crate::{Api, Error};
+
+impl Api {
+    /// Checks a password and returns a token. Only the result goes through the log, not the
+    /// password.
+    pub(crate) async fn authenticate(
+        &self,
+        caller: &Caller,
+        request: AuthenticateRequest,
+    ) -> Result<AuthenticateResponse, Status> {
+        let deadline = || Deadline::of(caller.metadata(), self.limits.request_timeout);
+        let first = deadline();
+        // etcd's Go client logs in for each new watch stream, and gives the watch up if that fails.
+        while let Err(error) = self.wait_for_read_index(first).await {
+            if !matches!(error, Error::LeaderChanged) {
+                return Err(error.into());
+            }
+        }
+        loop {
+            // Under load a check may wait for longer than the member's limit, so only the client's
+            // applies.
+            let checked = self
+                .check_password(caller, &request)
+                .inspect_err(|error| auth_log::failed_login(caller, &request.name, error));
+            let revision = match first.set_by {
+                SetBy::Member => checked.await?,
+                SetBy::Client => {
+                    timeout_at(first.at, checked).await.map_err(|_| Error::DeadlineExceeded)??
+                }
+            };
+            let remaining = match first.set_by {
+                SetBy::Member => deadline(),
+                SetBy::Client => first,
+            };
+            let response = self.issue_token(&request.name, remaining).await?;
+            // If the store has changed since the check, the password may have changed too.
+            if self.views.auth.store().revision() == revision {
+                return Ok(response);
+            }
+        }
+    }
+
+    /// Checks the password, and returns the revision of the auth store that it was checked against.
+    async fn check_password(
+        &self,
+        caller: &Caller,
+        request: &AuthenticateRequest,
+    ) -> Result<u64, Error> {
+        let store = self.views.auth.store();
+        let hash = store.password_hash(&request.name)?;
+        if !self.authentication.verify(request.password.clone(), hash).await? {
+            auth_log::wrong_password(caller, &request.name);
+            return Err(Error::AuthFailed);
+        }
+        Ok(store.revision())
+    }
+
+    /// Issues a token that all members accept.
+    async fn issue_token(
+        &self,
+        name: &str,
+        deadline: Deadline,
+    ) -> Result<AuthenticateResponse, Status> {
+        let simple_token = match self.authentication.tokens() {
+            TokenKind::Simple => SimpleTokens::random_prefix(),
+            TokenKind::None | TokenKind::Jwt(_) => String::new(),
+        };
+        let authenticate = InternalAuthenticateRequest {
+            name: name.to_owned(),
+            simple_token,
+            ..InternalAuthenticateRequest::default()
+        };
+        let command =
+            InternalRaftRequest { authenticate: Some(authenticate), ..Default::default() };
+        let answer = self.propose(&command, deadline.begun_now()).await?;
+        let CommandResponse::Auth(AuthResponse::Authenticated { token, identity }, revision) =
+            answer
+        else {
+            return Err(Error::unexpected_reply().into());
+        };
+        let token = match token {
+            Some(Token(simple)) => simple,
+            None => self.sign(identity).await?,
+        };
+        Ok(AuthenticateResponse { header: Some(self.header(revision)), token })
+    }
+
+    async fn sign(&self, identity: Identity) -> Result<String, Error> {
+        let authentication = self.authentication.clone();
+        let sign = move || match authentication.tokens() {
+            TokenKind::Jwt(jwt) => Ok(jwt.sign(&identity)?),
+            TokenKind::None | TokenKind::Simple => Err(Error::AuthFailed),
+        };
+        self.authentication.work(sign).await?
+    }
+}

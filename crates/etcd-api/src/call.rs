@@ -1,0 +1,7 @@
+//! What the calls of all services have in common: the caller, the header of the response, the trace and the log.
+
+pub(crate) mod caller;
+pub(crate) mod response_header;
+pub(crate) mod require_leader;
+pub(crate) mod span_attributes;
+pub(crate) mod request_stats;

@@ -1,0 +1,164 @@
+//! The metadata and the connection of a request, which identify its caller.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use axum::http;
+use etcd_spans::Request as TracedRequest;
+use etcd_transport::{Connection, Remote, TlsInfo};
+use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
+use tonic::{Extensions, Request};
+
+use crate::grpc::header_lookup::find_header;
+
+/// The metadata with the token of gRPC clients.
+const TOKEN: &str = "token";
+/// The metadata with the token of HTTP clients, and of requests that members forward.
+pub(crate) const AUTHORIZATION: &str = "authorization";
+/// The prefix that a token may have.
+const BEARER: &str = "Bearer ";
+/// The metadata that only requests from the JSON gateway have.
+const GATEWAY_ACCEPT: &str = "grpcgateway-accept";
+
+/// A request without its message. It is not `Debug`, since it has the token.
+#[derive(Clone)]
+pub(crate) struct Caller {
+    metadata: MetadataMap,
+    extensions: Extensions,
+}
+
+impl Caller {
+    /// Separates a request into its caller and its message.
+    pub(crate) fn split<T>(request: Request<T>) -> (Caller, T) {
+        let (metadata, extensions, message) = request.into_parts();
+        (Caller { metadata, extensions }, message)
+    }
+
+    /// The caller of a request that another member forwards. Only the token identifies it: the
+    /// connection, with its certificate, is the other member's.
+    pub(crate) fn forwarded(token: Option<MetadataValue<Ascii>>) -> Caller {
+        let mut metadata = MetadataMap::new();
+        if let Some(token) = token {
+            metadata.insert(AUTHORIZATION, token);
+        }
+        Caller { metadata, extensions: Extensions::new() }
+    }
+
+    /// Takes the headers and extensions of a request whose body has been read.
+    pub(crate) fn of<B>(request: &mut http::Request<B>) -> Caller {
+        let metadata = MetadataMap::from_headers(std::mem::take(request.headers_mut()));
+        Caller { metadata, extensions: std::mem::take(request.extensions_mut()) }
+    }
+
+    /// Copies what identifies the caller of a request that is yet to be served.
+    pub(crate) fn peek<B>(request: &http::Request<B>) -> Caller {
+        let mut headers = http::HeaderMap::new();
+        for name in [TOKEN, AUTHORIZATION, GATEWAY_ACCEPT] {
+            if let Some(value) = request.headers().get(name) {
+                headers.insert(name, value.clone());
+            }
+        }
+        let mut extensions = Extensions::new();
+        if let Some(connection) = request.extensions().get::<Connection>() {
+            extensions.insert(connection.clone());
+        } else if let Some(tls) = request.extensions().get::<Arc<TlsInfo>>() {
+            extensions.insert(Arc::clone(tls));
+        }
+        Caller { metadata: MetadataMap::from_headers(headers), extensions }
+    }
+
+    pub(crate) fn metadata(&self) -> &MetadataMap {
+        &self.metadata
+    }
+
+    /// The trace of the request, if it is traced.
+    pub(crate) fn traced(&self) -> Option<&TracedRequest> {
+        self.extensions.get()
+    }
+
+    /// The connection that the request came over; `None` for one from the JSON gateway.
+    pub(crate) fn connection(&self) -> Option<&Connection> {
+        self.extensions.get::<Connection>()
+    }
+
+    /// The address of the client, also for a request from the JSON gateway.
+    pub(crate) fn address(&self) -> Option<SocketAddr> {
+        let remote = self.connection().map(|connection| &connection.remote);
+        remote.or_else(|| self.extensions.get::<Remote>())?.socket_address()
+    }
+
+    /// The first token, valid or not. A token that is not text is returned as an empty string,
+    /// which is invalid.
+    pub(crate) fn token(&self) -> Option<&str> {
+        let find = |name| find_header(self.metadata.as_ref(), name);
+        let value = find(TOKEN).or_else(|| find(AUTHORIZATION))?;
+        let token = value.to_str().unwrap_or_default();
+        Some(token.strip_prefix(BEARER).unwrap_or(token))
+    }
+
+    /// The common name that a request counts against, also over JSON. It must not grant a right.
+    pub(crate) fn accounted_name(&self) -> Option<&str> {
+        let tls = match self.connection() {
+            Some(connection) => connection.tls.as_ref(),
+            None => self.extensions.get::<Arc<TlsInfo>>(),
+        };
+        tls?.common_name.as_deref()
+    }
+
+    /// The common name of the client's certificate, or an empty string if the certificate has none.
+    /// `None` for requests from a JSON gateway, whose certificate is not the client's.
+    pub(crate) fn certificate_name(&self) -> Option<&str> {
+        if find_header(self.metadata.as_ref(), GATEWAY_ACCEPT).is_some() {
+            return None;
+        }
+        let tls = self.connection()?.tls.as_ref()?;
+        tls.has_certificate.then(|| tls.common_name.as_deref().unwrap_or_default())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn token(metadata: &[(&'static str, &str)]) -> Option<String> {
+        let mut request = Request::new(());
+        for (key, value) in metadata {
+            request.metadata_mut().append(*key, value.parse().expect("ASCII"));
+        }
+        Caller::split(request).0.token().map(str::to_owned)
+    }
+
+    #[test]
+    fn the_first_token_counts_and_token_comes_before_authorization() {
+        assert_eq!(token(&[]), None);
+        assert_eq!(token(&[("token", "a"), ("token", "b")]).as_deref(), Some("a"));
+        assert_eq!(token(&[("authorization", "a"), ("token", "b")]).as_deref(), Some("b"));
+        assert_eq!(token(&[("authorization", "a")]).as_deref(), Some("a"));
+        assert_eq!(token(&[("token", "")]).as_deref(), Some(""));
+    }
+
+    #[test]
+    fn a_peek_finds_the_token_and_leaves_it_in_the_request() {
+        for name in [TOKEN, AUTHORIZATION] {
+            let mut request = http::Request::builder().header(name, "a").body(()).expect("valid");
+            assert_eq!(Caller::peek(&request).token(), Some("a"));
+            assert_eq!(Caller::of(&mut request).token(), Some("a"));
+        }
+    }
+
+    #[test]
+    fn a_token_may_have_the_prefix_bearer() {
+        assert_eq!(token(&[("authorization", "Bearer a")]).as_deref(), Some("a"));
+        assert_eq!(token(&[("token", "Bearer a")]).as_deref(), Some("a"));
+        assert_eq!(token(&[("token", "bearer a")]).as_deref(), Some("bearer a"));
+        assert_eq!(token(&[("token", "Bearer Bearer a")]).as_deref(), Some("Bearer a"));
+    }
+
+    #[test]
+    fn a_token_that_is_not_text_is_an_empty_one() {
+        let mut request = Request::new(());
+        let value = tonic::metadata::MetadataValue::try_from(&b"\xffa"[..]).expect("opaque");
+        request.metadata_mut().insert("token", value);
+        assert_eq!(Caller::split(request).0.token(), Some(""));
+    }
+}

@@ -1,0 +1,119 @@
+//! Promotes a learner to a voter. Only the leader knows whether it has caught up.
+
+use std::time::Duration;
+
+use axum::http::HeaderValue;
+use etcd_membership::{Change, MemberId};
+use futures_util::future::BoxFuture;
+use tokio::time::Instant;
+use tonic::Status;
+
+use crate::call::caller::Caller;
+use crate::cluster::promotion_client::failure_reason;
+use crate::grpc::deadline::Deadline;
+use crate::lease::time_to_live::Leader;
+use crate::state::limits::NO_LIMIT;
+use crate::{Api, Error, Strictness};
+
+/// The percentage of the leader's log that a learner must have (etcd: 90).
+const READY_PERCENT: u64 = 90;
+/// The pause before the leader is asked again (etcd: 500 ms).
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The handler of `/members/promote/ID` on the peer listener, which members without the Promotion
+/// service use. It promotes a learner as the user of the token.
+pub fn promoter(
+    api: Api,
+) -> impl Fn(MemberId, Option<HeaderValue>) -> BoxFuture<'static, Result<(), Status>> {
+    move |id, token| {
+        let api = api.clone();
+        Box::pin(async move {
+            let caller =
+                Caller::forwarded(token.and_then(|token| token.to_str().ok()?.parse().ok()));
+            let deadline = Deadline::of(caller.metadata(), NO_LIMIT);
+            Ok(api.promote(&caller, id, deadline).await?)
+        })
+    }
+}
+
+impl Api {
+    /// Promotes a learner on the leader, and waits until this member has applied the change.
+    pub(crate) async fn promote(
+        &self,
+        caller: &Caller,
+        id: MemberId,
+        deadline: Deadline,
+    ) -> Result<(), Error> {
+        let promoted = self.promote_locally(caller, id, deadline).await;
+        match &promoted {
+            Ok(()) => self.metrics.requests().learners_promoted.increment(),
+            Err(Error::NotLeader) => return self.promote_remotely(caller, id, deadline).await,
+            Err(error) => self.metrics.requests().count_failed_promotion(failure_reason(error)),
+        }
+        promoted
+    }
+
+    async fn promote_locally(
+        &self,
+        caller: &Caller,
+        id: MemberId,
+        deadline: Deadline,
+    ) -> Result<(), Error> {
+        self.permit_admin(caller, deadline).await?;
+        self.check_ready(id).await?;
+        let is_strict = self.reconfiguration.strictness == Strictness::Strict;
+        if is_strict && !self.views.cluster().members.is_ready_to_promote() {
+            return Err(Error::NotEnoughStartedMembers);
+        }
+        self.change_members(Change::Promote(id), deadline).await
+    }
+
+    /// Checks on the leader that a learner has caught up.
+    async fn check_ready(&self, id: MemberId) -> Result<(), Error> {
+        self.wait_until_applied().await?;
+        let progress = self.raft.progress(id).ok_or(Error::NotLeader)?;
+        let matched = progress.member.ok_or(Error::MemberNotFound)?;
+        // It gets its vote at once, so the quorum may need it.
+        let is_down = self.views.is_learner(id) && !self.raft.is_active_since(id, Instant::now());
+        match is_down || matched.saturating_mul(100) < progress.leader.saturating_mul(READY_PERCENT)
+        {
+            true => Err(Error::LearnerNotReady),
+            false => Ok(()),
+        }
+    }
+
+    async fn promote_remotely(
+        &self,
+        caller: &Caller,
+        id: MemberId,
+        deadline: Deadline,
+    ) -> Result<(), Error> {
+        let until = deadline.at.min(Instant::now() + self.limits.request_timeout);
+        while Instant::now() < until {
+            match self.wait_for_leader(until).await? {
+                Leader::Local => match self.promote_locally(caller, id, deadline).await {
+                    Err(Error::NotLeader) => {}
+                    promoted => return promoted,
+                },
+                Leader::Remote(leader) => {
+                    let promoted = self.request_promotion(&leader, caller, id, until).await;
+                    if let Some(promoted) = promoted {
+                        promoted?;
+                        return self.wait_until_promoted(id, deadline).await;
+                    }
+                }
+            }
+            tokio::time::sleep_until(until.min(Instant::now() + RETRY_INTERVAL)).await;
+        }
+        Err(Error::Timeout)
+    }
+
+    async fn wait_until_promoted(&self, id: MemberId, deadline: Deadline) -> Result<(), Error> {
+        let change = Change::Promote(id);
+        let made = self.raft.wait_until_made(&change);
+        match tokio::time::timeout_at(deadline.at, made).await {
+            Ok(made) => Ok(made?),
+            Err(_) => Err(Error::DeadlineExceeded),
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! Promotions that a follower forwards to leaders of this release and of earlier ones.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::Path;
+use axum::http::{HeaderMap, StatusCode};
+use axum::routing::post;
+use etcd_membership::{Member, MemberId};
+use etcd_proto::etcdserverpb::{AuthenticateRequest, MemberAddRequest};
+use etcd_transport::{DialOptions, Dialer, ListenOptions, PeerListener, SanCheck};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tonic::service::Routes;
+
+use crate::call::caller::Caller;
+use crate::harness::{Harness, MEMBER, leases};
+use crate::{Api, Error, LeaseOptions, Leases, add_peer_routes};
+
+/// A leader whose peer listener has these services.
+fn leader(grpc: Routes, http: Router) -> Member {
+    let urls = vec!["http://127.0.0.1:0".to_owned()];
+    let options = ListenOptions { urls, ..ListenOptions::default() };
+    let listener = PeerListener::bind(options, SanCheck::Skip).expect("a free port");
+    let url = format!("http://{}", listener.local_addresses()[0]);
+    tokio::spawn(listener.serve(grpc.prepare(), http, CancellationToken::new()));
+    Member::unstarted(MemberId(7), vec![url])
+}
+
+/// A second member of the same cluster, with just enough state to forward requests.
+fn follower(harness: &Harness) -> Api {
+    let dialer = Dialer::new(DialOptions::default());
+    let connect = move |urls: &[String]| dialer.channel(urls).map_err(|error| error.to_string());
+    let options = LeaseOptions { connect: Arc::new(connect), ..leases() };
+    Api { leases: Leases::new(MemberId(9), options), ..harness.api.clone() }
+}
+
+async fn promote(
+    follower: &Api,
+    leader: &Member,
+    token: Option<&str>,
+    id: u64,
+) -> Option<Result<(), Error>> {
+    let caller = Caller::forwarded(token.map(|token| token.parse().expect("ASCII")));
+    let until = Instant::now() + Duration::from_secs(20);
+    follower.request_promotion(leader, &caller, MemberId(id), until).await
+}
+
+#[tokio::test]
+async fn the_leaders_decision_is_returned() {
+    let harness = Harness::alone().await;
+    harness.publish().await;
+    let request = MemberAddRequest { peer_urls: vec!["http://b:1".to_owned()], is_learner: true };
+    let added = harness.cluster().member_add(request).await.expect("a learner").into_inner();
+    let learner = added.member.expect("the learner").id;
+    let leader = leader(add_peer_routes(harness.api.clone(), Routes::default()), Router::new());
+    let follower = follower(&harness);
+    for (id, error) in [
+        (1, Error::MemberNotFound),
+        (MEMBER.0, Error::MemberNotLearner),
+        (learner, Error::LearnerNotReady),
+    ] {
+        assert_eq!(promote(&follower, &leader, None, id).await, Some(Err(error)));
+    }
+    let elsewhere = Api { cluster_id: etcd_membership::ClusterId(1), ..follower };
+    assert_eq!(promote(&elsewhere, &leader, None, 1).await, None, "another cluster");
+}
+
+#[tokio::test]
+async fn the_leader_checks_the_callers_token() {
+    let harness = Harness::alone().await;
+    harness.publish().await;
+    harness.enable_auth().await;
+    let (name, password) = ("root".to_owned(), "secret".to_owned());
+    let login = harness.auth().authenticate(AuthenticateRequest { name, password }).await;
+    let token = login.expect("the right password").into_inner().token;
+    let leader = leader(add_peer_routes(harness.api.clone(), Routes::default()), Router::new());
+    let follower = follower(&harness);
+    assert_eq!(promote(&follower, &leader, None, 1).await, None);
+    assert_eq!(promote(&follower, &leader, Some("wrong"), 1).await, None);
+    let decision = promote(&follower, &leader, Some(&token), 1).await;
+    assert_eq!(decision, Some(Err(Error::MemberNotFound)));
+}
+
+/// The peer listener of release 0.1.0, which promotes learners over plain HTTP alone.
+async fn first_release(Path(id): Path<u64>, headers: HeaderMap) -> (StatusCode, &'static str) {
+    if headers.get("authorization").is_none_or(|token| token != "root's") {
+        return (StatusCode::INTERNAL_SERVER_ERROR, "{\"message\":\"Internal Server Error\"}");
+    }
+    let not_ready = "etcdserver: can only promote a learner member which is in sync with leader\n";
+    match id {
+        1 => (StatusCode::OK, "[]"),
+        2 => (StatusCode::NOT_FOUND, "membership: ID not found\n"),
+        3 => {
+            let text = "membership: can only promote a learner member\n";
+            (StatusCode::PRECONDITION_FAILED, text)
+        }
+        _ => (StatusCode::PRECONDITION_FAILED, not_ready),
+    }
+}
+
+#[tokio::test]
+async fn a_leader_of_the_first_release_is_asked_over_http() {
+    let harness = Harness::alone().await;
+    let http = Router::new().route("/members/promote/{id}", post(first_release));
+    let leader = leader(Routes::default(), http);
+    let follower = follower(&harness);
+    for (id, decision) in [
+        (1, Ok(())),
+        (2, Err(Error::MemberNotFound)),
+        (3, Err(Error::MemberNotLearner)),
+        (4, Err(Error::LearnerNotReady)),
+    ] {
+        assert_eq!(promote(&follower, &leader, Some("root's"), id).await, Some(decision));
+    }
+    assert_eq!(promote(&follower, &leader, None, 1).await, None);
+}

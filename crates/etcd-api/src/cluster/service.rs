@@ -1,0 +1,126 @@
+//! The Cluster service.
+
+use std::sync::Arc;
+
+use etcd_membership::{Change, MemberId};
+use etcd_proto::etcdserverpb::cluster_server::Cluster;
+use etcd_proto::etcdserverpb::{
+    Member, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse,
+    MemberPromoteRequest, MemberPromoteResponse, MemberRemoveRequest, MemberRemoveResponse,
+    MemberUpdateRequest, MemberUpdateResponse, ResponseHeader,
+};
+use tonic::{Request, Response, Status};
+
+use crate::Api;
+use crate::call::caller::Caller;
+use crate::cluster::member_changes::new_member;
+use crate::grpc::deadline::Deadline;
+use crate::state::limits::NO_LIMIT;
+
+/// The revision in the headers of this service, as in etcd.
+const NO_REVISION: i64 = 0;
+
+pub(crate) struct ClusterService {
+    api: Arc<Api>,
+}
+
+impl ClusterService {
+    pub(crate) fn new(api: Arc<Api>) -> ClusterService {
+        ClusterService { api }
+    }
+
+    /// The header of a response, and all members by ascending id.
+    fn header_and_members(&self) -> (Option<ResponseHeader>, Vec<Member>) {
+        let cluster = self.api.views.cluster();
+        (Some(self.api.header(NO_REVISION)), cluster.members.iter().map(to_proto).collect())
+    }
+}
+
+#[tonic::async_trait]
+impl Cluster for ClusterService {
+    async fn member_list(
+        &self,
+        request: Request<MemberListRequest>,
+    ) -> Result<Response<MemberListResponse>, Status> {
+        let deadline = Deadline::of(request.metadata(), self.api.limits.request_timeout);
+        let (caller, request) = Caller::split(request);
+        if request.linearizable {
+            self.api.wait_for_read_index(deadline).await?;
+        }
+        self.api.permit_any_user(&caller, deadline).await?;
+        let (header, members) = self.header_and_members();
+        Ok(Response::new(MemberListResponse { header, members }))
+    }
+
+    async fn member_add(
+        &self,
+        request: Request<MemberAddRequest>,
+    ) -> Result<Response<MemberAddResponse>, Status> {
+        let deadline = deadline(&request);
+        let (caller, request) = Caller::split(request);
+        let member = new_member(&request.peer_urls, request.is_learner)?;
+        self.api.permit_admin(&caller, deadline).await?;
+        self.api.check_add(&member)?;
+        self.api.change_members(Change::Add(member.clone()), deadline).await?;
+        let (header, members) = self.header_and_members();
+        Ok(Response::new(MemberAddResponse { header, member: Some(to_proto(&member)), members }))
+    }
+
+    async fn member_remove(
+        &self,
+        request: Request<MemberRemoveRequest>,
+    ) -> Result<Response<MemberRemoveResponse>, Status> {
+        let deadline = deadline(&request);
+        let (caller, request) = Caller::split(request);
+        let id = MemberId(request.id);
+        self.api.permit_admin(&caller, deadline).await?;
+        self.api.check_remove(id)?;
+        self.api.change_members(Change::Remove(id), deadline).await?;
+        let (header, mut members) = self.header_and_members();
+        // A member that removes itself may not have applied the change.
+        members.retain(|member| member.id != id.0);
+        Ok(Response::new(MemberRemoveResponse { header, members }))
+    }
+
+    async fn member_update(
+        &self,
+        request: Request<MemberUpdateRequest>,
+    ) -> Result<Response<MemberUpdateResponse>, Status> {
+        let deadline = deadline(&request);
+        let (caller, request) = Caller::split(request);
+        self.api.permit_admin(&caller, deadline).await?;
+        let id = MemberId(request.id);
+        self.api.check_update(id, &request.peer_urls)?;
+        let urls = request.peer_urls.iter().map(|url| url.trim().to_owned());
+        let change = Change::UpdatePeerUrls(id, urls.collect());
+        self.api.change_members(change, deadline).await?;
+        let (header, members) = self.header_and_members();
+        Ok(Response::new(MemberUpdateResponse { header, members }))
+    }
+
+    async fn member_promote(
+        &self,
+        request: Request<MemberPromoteRequest>,
+    ) -> Result<Response<MemberPromoteResponse>, Status> {
+        let deadline = deadline(&request);
+        let (caller, request) = Caller::split(request);
+        self.api.promote(&caller, MemberId(request.id), deadline).await?;
+        let (header, members) = self.header_and_members();
+        Ok(Response::new(MemberPromoteResponse { header, members }))
+    }
+}
+
+/// The client's deadline. The member has no limit, since a change waits for a quorum.
+fn deadline<T>(request: &Request<T>) -> Deadline {
+    Deadline::of(request.metadata(), NO_LIMIT)
+}
+
+fn to_proto(member: &etcd_membership::Member) -> Member {
+    Member {
+        id: member.id.0,
+        name: member.name.clone(),
+        peer_urls: member.peer_urls.clone(),
+        client_urls: member.client_urls.clone(),
+        is_learner: member.is_learner,
+    }
+}

@@ -1,0 +1,79 @@
+//! The deadline of a request, and who has set it.
+
+use std::time::Duration;
+
+use etcd_proto::grpc_timeout::{self, GRPC_TIMEOUT};
+use tokio::time::Instant;
+use tonic::metadata::MetadataMap;
+
+use crate::grpc::header_lookup::find_header;
+
+/// When a request began, and when it ends: at the client's or the member's limit, whichever is
+/// earlier.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Deadline {
+    pub(crate) started: Instant,
+    pub(crate) at: Instant,
+    pub(crate) set_by: SetBy,
+}
+
+/// Who has set a deadline. The errors at the client's and at the member's limit differ, as in etcd.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SetBy {
+    Client,
+    Member,
+}
+
+impl Deadline {
+    /// The deadline of a request that arrives now; `limit` is the member's.
+    pub(crate) fn of(metadata: &MetadataMap, limit: Duration) -> Deadline {
+        Deadline::after(Instant::now(), metadata, limit)
+    }
+
+    /// The same deadline for a step that begins now.
+    pub(crate) fn begun_now(self) -> Deadline {
+        Deadline { started: Instant::now(), ..self }
+    }
+
+    /// Takes the client's deadline for a request that the member does not limit. Removes the
+    /// timeout from the metadata, because every step of the request would restart it.
+    pub(crate) fn take_client_deadline(metadata: &mut MetadataMap) -> Option<Instant> {
+        let value = metadata.remove(GRPC_TIMEOUT)?;
+        Instant::now().checked_add(grpc_timeout::parse(value.to_str().ok()?).ok()?)
+    }
+
+    fn after(now: Instant, metadata: &MetadataMap, limit: Duration) -> Deadline {
+        let timeout =
+            find_header(metadata.as_ref(), GRPC_TIMEOUT).and_then(|value| value.to_str().ok());
+        match timeout.and_then(|text| grpc_timeout::parse(text).ok()) {
+            Some(timeout) if timeout < limit => {
+                Deadline { started: now, at: now + timeout, set_by: SetBy::Client }
+            }
+            _ => Deadline { started: now, at: now + limit, set_by: SetBy::Member },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_earlier_limit_counts() {
+        let (now, limit) = (Instant::now(), Duration::from_secs(7));
+        let with = |timeout: &'static str| {
+            let mut metadata = MetadataMap::new();
+            metadata.insert(GRPC_TIMEOUT, timeout.parse().expect("ASCII"));
+            Deadline::after(now, &metadata, limit)
+        };
+        let at = |seconds, set_by| Deadline {
+            started: now,
+            at: now + Duration::from_secs(seconds),
+            set_by,
+        };
+        assert_eq!(with("5S"), at(5, SetBy::Client));
+        assert_eq!(with("9S"), at(7, SetBy::Member));
+        assert_eq!(with("soon"), at(7, SetBy::Member));
+        assert_eq!(Deadline::after(now, &MetadataMap::new(), limit), at(7, SetBy::Member));
+    }
+}

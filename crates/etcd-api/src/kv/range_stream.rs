@@ -1,0 +1,336 @@
+//! RangeStream: sends a long range in several messages, and adapts their size.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use etcd_apply::List;
+use etcd_auth::Identity;
+use etcd_budget::{Pool, Reservation};
+use etcd_mvcc::{Fields, KeyValues, RangeResult};
+use etcd_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
+use etcd_proto::etcdserverpb::{RangeRequest, ResponseHeader};
+use etcd_spans::Step;
+use tokio::sync::mpsc::{self, OwnedPermit};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::Status;
+
+use crate::call::caller::Caller;
+use crate::kv::range_encoder::EncodedRangeResponse;
+use crate::kv::reader::{CLIENT_PAGE_BYTES, FIRST_BYTES};
+use crate::kv::response_stream::{Contents, LongResponse};
+use crate::kv::slow_read_log::SlowRead;
+use crate::{Api, Error};
+
+/// Key-values in the first message (etcd: 10).
+const FIRST_KEYS: usize = 10;
+/// The maximum number of messages that wait for a slow client.
+const MESSAGE_QUEUE: usize = 2;
+
+/// The responses of a call.
+pub(crate) type Messages = ReceiverStream<Part>;
+
+/// One message. Only the last one has a header, the count and `more`.
+type Part = Result<Box<LongResponse>, Status>;
+
+/// Rejects sort orders and filters, which a stream in key order does not support.
+pub(crate) fn check(request: &RangeRequest) -> Result<(), Error> {
+    let is_key_order = request.sort_order == SortOrder::None as i32
+        || (request.sort_order == SortOrder::Ascend as i32
+            && request.sort_target == SortTarget::Key as i32);
+    if !is_key_order {
+        return Err(Error::CustomSortOrder);
+    }
+    let filters = [
+        request.min_mod_revision,
+        request.max_mod_revision,
+        request.min_create_revision,
+        request.max_create_revision,
+    ];
+    if filters.iter().any(|filter| *filter != 0) {
+        return Err(Error::RevisionFilter);
+    }
+    Ok(())
+}
+
+/// Reads the range as fast as the client takes the messages. Messages are read on a blocking
+/// thread, and no thread waits for the client. The caller's rights are checked again before each
+/// message.
+pub(crate) fn start(
+    api: Arc<Api>,
+    request: RangeRequest,
+    caller: Caller,
+    identity: Identity,
+    step: Option<Step>,
+) -> Messages {
+    let (sender, messages) = mpsc::channel(MESSAGE_QUEUE);
+    tokio::spawn(async move {
+        // The step ends with the stream.
+        let _step = step;
+        let sorted = (request.sort_target != SortTarget::Key as i32).then(|| request.clone());
+        let call =
+            Call { api, parts: Parts::of(request), caller, identity, sender: sender.clone() };
+        let sent = tokio::select! {
+            sent = Box::new(call).send(sorted) => sent,
+            () = sender.closed() => return,
+        };
+        if let Err(error) = sent {
+            // The client may have gone.
+            let _ = sender.send(Err(error.into())).await;
+        }
+    });
+    ReceiverStream::new(messages)
+}
+
+struct Call {
+    api: Arc<Api>,
+    parts: Parts,
+    caller: Caller,
+    identity: Identity,
+    sender: mpsc::Sender<Part>,
+}
+
+/// What a message needs before it is read: its place in the queue, and memory.
+type MessageSlot = (OwnedPermit<Part>, Reservation);
+
+impl Call {
+    /// Each message queues for its own memory. Only the first can be refused.
+    async fn send(mut self: Box<Self>, sorted: Option<RangeRequest>) -> Result<(), Error> {
+        if let Some(request) = sorted
+            && self.is_one_message().await?
+        {
+            return Box::pin(self.send_sorted(&request)).await;
+        }
+        let (budget, client) = (self.api.budget().clone(), self.api.client(&self.caller));
+        while let Ok(permit) = self.sender.clone().reserve_owned().await {
+            let memory = match self.parts.list {
+                None => budget.reserve(Pool::Lists, &client, FIRST_BYTES).await?,
+                Some(_) => {
+                    budget.reservation(Pool::Lists, client.clone()).wait_for(FIRST_BYTES).await
+                }
+            };
+            let read;
+            let unread = self.parts.unread_bytes();
+            let step = move || (self.read((permit, memory)), self);
+            let stepped = match unread {
+                Some(unread) => budget.read_page(unread, step).await,
+                None => budget.read(step).await,
+            };
+            (read, self) = stepped.ok_or(Error::Stopped)?;
+            let (contents, is_last, (permit, memory)) = read?;
+            self.queue(LongResponse::new(contents, memory).await, permit)?;
+            if is_last {
+                self.log_if_slow();
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn is_one_message(&mut self) -> Result<bool, Error> {
+        let request = self.parts.request.clone();
+        let keys = self.api.read_admitted(&self.caller, 0, move |views, _| {
+            Ok(keys_to_send(&request, &views.list(&request)?))
+        });
+        Ok(keys.await?.0 <= self.parts.max_keys)
+    }
+
+    /// Sends what `Range` would, as the only message.
+    async fn send_sorted(&mut self, request: &RangeRequest) -> Result<(), Error> {
+        let Ok(permit) = self.sender.clone().reserve_owned().await else { return Ok(()) };
+        let (message, summary, ended) = self.api.long_range(&self.caller, request).await?;
+        (self.parts.keys, self.parts.took) = (summary.keys, ended - summary.started);
+        self.queue(message, permit)?;
+        self.log_if_slow();
+        Ok(())
+    }
+
+    fn log_if_slow(&self) {
+        let Call { api, parts, caller, identity, .. } = self;
+        if let Some(slow) = SlowRead::detect(api, parts.took, caller, identity) {
+            slow.log_range(&parts.request, parts.keys, parts.bytes);
+        }
+    }
+
+    /// Reads and queues messages as long as nothing has to wait, which saves two switches of threads
+    /// for each. Returns the message that it has read last, and whether that ends the stream.
+    fn read(&mut self, mut slot: MessageSlot) -> Result<(Contents, bool, MessageSlot), Error> {
+        loop {
+            match self.parts.next(&self.api, &mut slot.1)? {
+                (Contents::Whole(response), false) => {
+                    let Some(next) = self.spare_slot(&slot.1) else {
+                        return Ok((Contents::Whole(response), false, slot));
+                    };
+                    let (permit, memory) = std::mem::replace(&mut slot, next);
+                    self.queue(LongResponse::whole(response, memory), permit)?;
+                }
+                (contents, is_last) => return Ok((contents, is_last, slot)),
+            }
+        }
+    }
+
+    /// The slot of one more message, unless the client lags, memory is tight, or another read waits.
+    fn spare_slot(&self, last: &Reservation) -> Option<MessageSlot> {
+        let permit = self.sender.clone().try_reserve_owned().ok()?;
+        let mut memory = last.budget().reservation(Pool::Lists, last.client().clone());
+        (!last.budget().has_waiting_reads() && memory.try_spare(FIRST_BYTES))
+            .then_some((permit, memory))
+    }
+
+    fn queue(
+        &mut self,
+        mut message: Box<LongResponse>,
+        permit: OwnedPermit<Part>,
+    ) -> Result<(), Error> {
+        self.api.check_unchanged(&self.identity)?;
+        self.parts.bytes += message.len;
+        message.wrap_for_stream(self.parts.unread_bytes().unwrap_or(0));
+        self.api.record_cost(&self.caller, "RangeStream", &self.parts.request.key, message.len);
+        permit.send(Ok(message));
+        Ok(())
+    }
+}
+
+/// The messages that are not sent yet.
+struct Parts {
+    request: RangeRequest,
+    /// The rest of the list, and how many key-values of it to send. `None` before the first
+    /// message.
+    list: Option<(List, usize)>,
+    /// The maximum number of key-values in the next message.
+    max_keys: usize,
+    /// The time of all reads so far, without the waits for the client, and what they returned.
+    took: Duration,
+    keys: usize,
+    bytes: usize,
+}
+
+impl Parts {
+    /// Several messages ignore a sort target. etcd sorts each message by it and resumes after
+    /// the last key, which skips and repeats keys.
+    fn of(mut request: RangeRequest) -> Parts {
+        request.sort_target = SortTarget::Key as i32;
+        // For a negative limit etcd sends one message.
+        let max_keys = if request.limit < 0 { usize::MAX } else { FIRST_KEYS };
+        Parts { request, list: None, max_keys, took: Duration::ZERO, keys: 0, bytes: 0 }
+    }
+
+    /// An estimate from the messages so far; `None` before the first.
+    fn unread_bytes(&self) -> Option<usize> {
+        let (_, keys_left) = self.list.as_ref()?;
+        Some(keys_left.saturating_mul(self.bytes / self.keys.max(1)))
+    }
+
+    /// The next message, and whether it is the last.
+    fn next(&mut self, api: &Api, memory: &mut Reservation) -> Result<(Contents, bool), Error> {
+        let started = Instant::now();
+        let (mut list, mut left) = match self.list.take() {
+            Some(started) => started,
+            None => {
+                let list = api.views.list(&self.request)?;
+                let left = keys_to_send(&self.request, &list);
+                (list, left)
+            }
+        };
+        let wanted = self.max_keys.min(left);
+        let whole = match left {
+            0 => Some(Fields::default()),
+            _ if memory.try_spare(CLIENT_PAGE_BYTES) => {
+                list.next_within(wanted, CLIENT_PAGE_BYTES)?
+            }
+            _ => None,
+        };
+        let frozen = whole.is_none().then(|| list.next_frozen(wanted)).transpose()?;
+        let whole = whole.unwrap_or_default();
+        let (keys, bytes) = match &frozen {
+            Some(frozen) => (frozen.keys, frozen.bytes),
+            None => (whole.keys, whole.chunks.iter().map(|chunk| chunk.len()).sum()),
+        };
+        // The list may be shorter than its count.
+        left = if keys == 0 { 0 } else { left - keys };
+        let revision = list.revision();
+        self.max_keys = next_size(
+            self.max_keys,
+            bytes + overhead(keys, revision),
+            api.limits.max_request_bytes,
+        );
+        let (header, more, count) = match left {
+            0 => (Some(api.with_leader(api.header(revision))), list.more(), list.count()),
+            _ => (None, false, 0),
+        };
+        let contents = match frozen {
+            Some(kvs) => Contents::range(header, RangeResult { kvs, count, more, revision }),
+            None => Contents::Whole(EncodedRangeResponse {
+                header,
+                kvs: KeyValues::Fields(whole),
+                more,
+                count,
+            }),
+        };
+        self.took += started.elapsed();
+        self.keys += keys;
+        self.list = Some((list, left));
+        Ok((contents, left == 0))
+    }
+}
+
+/// What etcd measures beside the key-values to choose the size of the next message.
+fn overhead(keys: usize, revision: i64) -> usize {
+    let header = Some(ResponseHeader { revision, ..ResponseHeader::default() }.into());
+    EncodedRangeResponse { header, kvs: KeyValues::default(), more: true, count: keys as i64 + 1 }
+        .encoded_len()
+}
+
+/// The number of key-values in the whole stream.
+fn keys_to_send(request: &RangeRequest, list: &List) -> usize {
+    let count = usize::try_from(list.count()).unwrap_or(usize::MAX);
+    match usize::try_from(request.limit) {
+        _ if request.count_only => 0,
+        Ok(limit) if limit > 0 => count.min(limit),
+        _ => count,
+    }
+}
+
+/// The number of keys in the next message, after one with `keys` keys had `bytes` bytes. As in
+/// etcd, the target is the size of the largest request.
+fn next_size(keys: usize, bytes: usize, target: usize) -> usize {
+    if bytes < target / 2 {
+        keys.saturating_mul(2)
+    } else if bytes > target.saturating_mul(2) {
+        (keys / 2).max(1)
+    } else {
+        keys
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn messages_grow_while_small_and_shrink_while_large() {
+        assert_eq!(next_size(10, 499, 1000), 20);
+        assert_eq!(next_size(10, 500, 1000), 10);
+        assert_eq!(next_size(10, 2000, 1000), 10);
+        assert_eq!(next_size(10, 2001, 1000), 5);
+        assert_eq!(next_size(1, 2001, 1000), 1);
+        assert_eq!(next_size(usize::MAX, 0, 1000), usize::MAX);
+    }
+
+    #[test]
+    fn sort_orders_and_filters_are_rejected() {
+        let with = |change: fn(&mut RangeRequest)| {
+            let mut request = RangeRequest::default();
+            change(&mut request);
+            check(&request).map_err(|error| Status::from(error).message().to_owned())
+        };
+        let order = Err("RangeStream does not support custom sort orders".to_owned());
+        let filter = Err("RangeStream does not support revision filters".to_owned());
+        assert_eq!(with(|_| {}), Ok(()));
+        assert_eq!(with(|request| request.sort_order = 1), Ok(()));
+        assert_eq!(with(|request| request.sort_target = 3), Ok(()));
+        assert_eq!(with(|request| request.sort_order = 2), order);
+        assert_eq!(with(|r| (r.sort_order, r.sort_target) = (1, 3)), order);
+        assert_eq!(with(|request| request.min_mod_revision = 1), filter);
+        assert_eq!(with(|request| request.max_create_revision = 1), filter);
+    }
+}

@@ -1,0 +1,152 @@
+//! Reads that wait for the budget. One of a few megabytes is read whole while there is memory to
+//! spare, and all others page by page.
+
+use etcd_apply::{FrozenTxn, Views};
+use etcd_budget::{Pool, Reservation};
+use etcd_mvcc::{FrozenRange, KeyValues, RangeResult};
+use etcd_proto::etcdserverpb::request_op::Request;
+use etcd_proto::etcdserverpb::{RangeRequest, TxnRequest};
+use tokio::time::Instant;
+
+use crate::call::caller::Caller;
+use crate::kv::estimates::{is_key_order, is_plain, max_keys, operations, timed};
+use crate::kv::range_encoder::EncodedRangeResponse;
+use crate::kv::response_stream::{Contents, LongResponse};
+use crate::{Api, Error};
+
+/// What a read reserves before it knows its size. That is enough for the pages of most responses, so they queue only once.
+pub(crate) const FIRST_BYTES: usize = 768 << 10;
+/// A result up to this length is read whole even while memory is tight.
+const SHORT_RESULT_BYTES: usize = 128 << 10;
+/// The largest result that is read whole: about a page that a client asks for.
+pub(crate) const CLIENT_PAGE_BYTES: usize = 8 << 20;
+/// The most keys of such a result. Kubernetes asks for no larger pages.
+const CLIENT_PAGE_KEYS: usize = 10_000;
+/// The memory for each key while a range in key order is measured, in case its list cannot spill to disk.
+const PLAIN_KEY_BYTES: usize = 10;
+/// The memory for each key while a range is sorted.
+const SORTED_KEY_BYTES: usize = 80;
+/// A selection that needs more memory counts as a large read of its user.
+const LARGE_SELECTION_BYTES: usize = 4000 * SORTED_KEY_BYTES;
+/// The memory that a range keeps for each key until its response is sent, if the list cannot spill to disk.
+pub(crate) const KEPT_KEY_BYTES: usize = 8;
+
+/// What the log says about a range.
+pub(crate) struct RangeSummary {
+    pub(crate) keys: usize,
+    pub(crate) count: i64,
+    pub(crate) bytes: usize,
+    /// The start of the read itself, after any wait for the budget.
+    pub(crate) started: Instant,
+}
+
+enum Read {
+    Whole(RangeResult<KeyValues>),
+    Frozen(Box<RangeResult<FrozenRange>>),
+}
+
+impl Api {
+    /// Reads a range of any size. Also returns the time at which the read ended.
+    pub(crate) async fn long_range(
+        &self,
+        caller: &Caller,
+        request: &RangeRequest,
+    ) -> Result<(Box<LongResponse>, RangeSummary, Instant), Error> {
+        let (bytes, request) = (selection_bytes(&self.views, request), request.clone());
+        let read = self.read_admitted(caller, bytes, move |views, memory| {
+            let started = Instant::now();
+            Ok((started, timed(views, started, read_range(views, &request, bytes, memory))?))
+        });
+        let ((started, (read, ended)), memory) = read.await?;
+        let header = |revision| self.with_leader(self.header(revision));
+        let (keys, count, contents) = match read {
+            Read::Whole(result) => (
+                result.kvs.len(),
+                result.count,
+                Contents::Whole(EncodedRangeResponse::new(header(result.revision), result)),
+            ),
+            Read::Frozen(result) => (
+                result.kvs.keys,
+                result.count,
+                Contents::range(Some(header(result.revision)), *result),
+            ),
+        };
+        let response = LongResponse::new(contents, memory).await;
+        let summary = RangeSummary { keys, count, bytes: response.len, started };
+        Ok((response, summary, ended))
+    }
+
+    /// Executes a read-only txn of any size.
+    pub(crate) async fn long_txn(
+        &self,
+        caller: &Caller,
+        request: &TxnRequest,
+    ) -> Result<(FrozenTxn, Reservation), Error> {
+        let ranges = operations(request).map(|operation| match &operation.request {
+            Some(Request::RequestRange(range)) => {
+                (selection_bytes(&self.views, range), self.returned_keys(range) as usize)
+            }
+            _ => (0, 0),
+        });
+        // The ranges are selected one after the other, and each keeps the list of its keys.
+        let (largest, kept) = ranges.fold((0, 0), |(largest, kept), (bytes, keys)| {
+            (bytes.max(largest), kept + keys * KEPT_KEY_BYTES)
+        });
+        self.budget().check_whole(&self.client(caller), kept)?;
+        let request = request.clone();
+        self.read_admitted(caller, largest + kept, move |views, _| views.frozen_txn(&request)).await
+    }
+
+    /// Waits for the budget, and reads on a blocking thread. That owns the memory, as it goes on
+    /// if the client leaves.
+    pub(crate) async fn read_admitted<T: Send + 'static>(
+        &self,
+        caller: &Caller,
+        bytes: usize,
+        read: impl FnOnce(&Views, &mut Reservation) -> Result<T, etcd_apply::Error> + Send + 'static,
+    ) -> Result<(T, Reservation), Error> {
+        let (budget, client, views) = (self.budget(), self.client(caller), self.views.clone());
+        let mut memory = budget.reserve(Pool::Lists, &client, FIRST_BYTES + bytes).await?;
+        let read = move || Ok((read(&views, &mut memory)?, memory));
+        let result = match bytes > LARGE_SELECTION_BYTES {
+            true => budget.read_large(&client, read).await,
+            false => budget.read(read).await,
+        };
+        result.ok_or(Error::Stopped)?
+    }
+}
+
+fn read_range(
+    views: &Views,
+    request: &RangeRequest,
+    selection_bytes: usize,
+    memory: &mut Reservation,
+) -> Result<Read, etcd_apply::Error> {
+    // `range_within` applies its limit of bytes only to values in key order.
+    let can_give_up = is_plain(request) && !request.keys_only;
+    if can_give_up
+        && selection_bytes <= CLIENT_PAGE_KEYS * PLAIN_KEY_BYTES
+        && memory.try_spare(memory.bytes() + CLIENT_PAGE_BYTES)
+        && let Some(result) = views.range_within(request, CLIENT_PAGE_BYTES)?
+    {
+        return Ok(Read::Whole(result));
+    }
+    let result = views.frozen_range(request)?;
+    if result.kvs.bytes > SHORT_RESULT_BYTES {
+        return Ok(Read::Frozen(Box::new(result)));
+    }
+    // A short result need not wait for a thread again.
+    let RangeResult { kvs, count, more, revision } = result;
+    let kvs = KeyValues::Fields(kvs.into_fields()?);
+    Ok(Read::Whole(RangeResult { kvs, count, more, revision }))
+}
+
+/// The memory that it takes to find the keys of a range.
+pub(crate) fn selection_bytes(views: &Views, request: &RangeRequest) -> usize {
+    let keys = max_keys(views, request);
+    match (is_plain(request), usize::try_from(request.limit)) {
+        (true, Ok(limit @ 1..)) => keys.min(limit) * PLAIN_KEY_BYTES,
+        _ if is_key_order(request) => keys * PLAIN_KEY_BYTES,
+        _ => keys * SORTED_KEY_BYTES,
+    }
+}

@@ -1,0 +1,137 @@
+//! Lays out the response to a txn or a delete whose key-values are still on disk.
+
+use std::collections::VecDeque;
+
+use etcd_apply::{FrozenTxn, PagedResults};
+use etcd_budget::Reservation;
+use etcd_mvcc::{FrozenRange, RangeResult};
+use etcd_proto::etcdserverpb::response_op::Response;
+use etcd_proto::etcdserverpb::{
+    DeleteRangeResponse, RangeResponse, ResponseHeader, ResponseOp, TxnResponse,
+};
+use prost::Message as _;
+
+use crate::call::response_header::Header;
+use crate::kv::pager::Piece;
+use crate::kv::response_stream::{Contents, LongResponse, field_start, range_pieces};
+use crate::{Api, Error};
+
+/// The field `responses` of `TxnResponse`.
+const RESPONSES: u32 = 3;
+/// The fields of `ResponseOp`.
+const RESPONSE_RANGE: u32 = 1;
+const RESPONSE_PUT: u32 = 2;
+const RESPONSE_DELETE_RANGE: u32 = 3;
+const RESPONSE_TXN: u32 = 4;
+
+/// What a range, put or delete returns.
+type OperationResult = Option<RangeResult<FrozenRange>>;
+
+impl Api {
+    /// Measures what a write has returned, and makes a response of it.
+    pub(crate) async fn paged_response(
+        &self,
+        results: PagedResults,
+        memory: Reservation,
+        lay_out: impl FnOnce(Vec<OperationResult>) -> Result<Contents, Error>,
+    ) -> Result<Box<LongResponse>, Error> {
+        let measured = self.budget().read(move || (results.measure(), memory));
+        let (results, memory) = measured.await.ok_or(Error::Stopped)?;
+        Ok(LongResponse::new(lay_out(results?)?, memory).await)
+    }
+}
+
+/// Joins the reply to a delete, without its header, and the previous key-values.
+pub(crate) fn of_delete(
+    header: &Header,
+    reply: &DeleteRangeResponse,
+    mut results: Vec<OperationResult>,
+) -> Result<Contents, Error> {
+    let previous = results.pop().flatten().ok_or_else(Error::unexpected_reply)?.kvs.into_deleted();
+    let mut head = Vec::new();
+    header.put_field(&mut head);
+    reply.encode_raw(&mut head);
+    Ok(Contents::Paged([Piece::Encoded(head), Piece::KeyValues(Box::new(previous))].into()))
+}
+
+/// The response to a read-only txn.
+pub(crate) fn of_read(header: Header, txn: FrozenTxn) -> Result<Contents, Error> {
+    let range = ResponseOp { response: Some(Response::ResponseRange(RangeResponse::default())) };
+    let responses = vec![range; txn.ranges.len()];
+    let reply = TxnResponse { header: None, succeeded: txn.succeeded, responses };
+    of_txn(header, &reply, txn.ranges.into_iter().map(Some).collect())
+}
+
+/// Joins a reply without key-values and the results of its operations. Recurses into nested txns.
+pub(crate) fn of_txn(
+    header: Header,
+    reply: &TxnResponse,
+    results: Vec<OperationResult>,
+) -> Result<Contents, Error> {
+    let mut layout = Layout { pieces: VecDeque::new(), len: 0, results: results.into_iter() };
+    layout.txn(&header, reply)?;
+    Ok(Contents::Paged(layout.pieces))
+}
+
+struct Layout {
+    pieces: VecDeque<Piece>,
+    /// The length of all pieces.
+    len: usize,
+    results: std::vec::IntoIter<OperationResult>,
+}
+
+impl Layout {
+    fn push(&mut self, piece: Piece) {
+        self.len += piece.len();
+        self.pieces.push_back(piece);
+    }
+
+    fn txn(&mut self, header: &Header, txn: &TxnResponse) -> Result<(), Error> {
+        let mut head = Vec::new();
+        header.put_field(&mut head);
+        TxnResponse { succeeded: txn.succeeded, ..TxnResponse::default() }.encode_raw(&mut head);
+        self.push(Piece::Encoded(head));
+        for operation in txn.responses.iter().filter_map(|it| it.response.as_ref()) {
+            // The length comes before the operation, but is known only after it.
+            let (index, start) = (self.pieces.len(), self.len);
+            self.push(Piece::Encoded(Vec::new()));
+            let field = self.operation(operation)?;
+            let len = self.len - start;
+            let inner = field_start(field, len);
+            let prefix = [field_start(RESPONSES, inner.len() + len), inner].concat();
+            self.len += prefix.len();
+            self.pieces[index] = Piece::Encoded(prefix);
+        }
+        Ok(())
+    }
+
+    /// Adds the response of an operation, and returns its field in `ResponseOp`.
+    fn operation(&mut self, operation: &Response) -> Result<u32, Error> {
+        let mut next = || self.results.next().ok_or_else(Error::unexpected_reply);
+        let (field, head, previous) = match operation {
+            Response::ResponseTxn(txn) => {
+                return self.txn(&ResponseHeader::default().into(), txn).map(|()| RESPONSE_TXN);
+            }
+            Response::ResponseRange(_) => {
+                let result = next()?.ok_or_else(Error::unexpected_reply)?;
+                let header =
+                    ResponseHeader { revision: result.revision, ..ResponseHeader::default() };
+                range_pieces(Some(header.into()), result).into_iter().for_each(|it| self.push(it));
+                return Ok(RESPONSE_RANGE);
+            }
+            // `prev_kv` has the same number as `kvs` of a range.
+            Response::ResponsePut(put) => {
+                (RESPONSE_PUT, put.encode_to_vec(), next()?.map(|it| it.kvs))
+            }
+            Response::ResponseDeleteRange(delete) => {
+                let previous = next()?.map(|it| it.kvs.into_deleted());
+                (RESPONSE_DELETE_RANGE, delete.encode_to_vec(), previous)
+            }
+        };
+        self.push(Piece::Encoded(head));
+        if let Some(previous) = previous {
+            self.push(Piece::KeyValues(Box::new(previous)));
+        }
+        Ok(field)
+    }
+}

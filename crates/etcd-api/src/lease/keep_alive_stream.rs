@@ -1,0 +1,163 @@
+//! One call of LeaseKeepAlive: renews leases, and responds in the order of the requests.
+
+use std::pin::Pin;
+use std::sync::Arc;
+
+use etcd_apply::Views;
+use etcd_auth::Identity;
+use etcd_budget::{Pool, Reservation};
+use etcd_proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
+use futures_util::future::FutureExt as _;
+use futures_util::stream;
+use tokio_stream::Stream;
+use tonic::{Status, Streaming};
+
+use crate::call::caller::Caller;
+use crate::call::require_leader::Cancellation;
+use crate::call::span_attributes;
+use crate::grpc::deadline::Deadline;
+use crate::grpc::status_compat;
+use crate::lease::renewal_queue::OrderedRenewals;
+use crate::state::metrics::ClientStream;
+use crate::watch::stream::is_failure;
+use crate::{Api, Error};
+
+/// The most renewals of a stream in progress. Each waits for the leader and its quorum, and a client may have
+/// a hundred thousand leases.
+const MAX_RENEWALS: usize = 1024;
+/// A stream may have this many renewals in progress without a reservation.
+const UNRESERVED_RENEWALS: usize = 64;
+/// The memory of a renewal: its future, and its place in the queue for the leader.
+const RENEWAL_BYTES: usize = 1 << 10;
+
+/// The responses of a call.
+pub(crate) type Responses =
+    Pin<Box<dyn Stream<Item = Result<LeaseKeepAliveResponse, Status>> + Send>>;
+
+/// What the renewals of a stream share. They do not clone `api`, whose reference count all threads write to.
+struct Shared {
+    api: Arc<Api>,
+    caller: Caller,
+}
+
+struct KeepAliveStream {
+    shared: Arc<Shared>,
+    /// `None` when the client has closed its side.
+    requests: Option<Streaming<LeaseKeepAliveRequest>>,
+    /// The error that ended the requests. It is sent after the responses to all of them.
+    failure: Option<Status>,
+    renewals: OrderedRenewals,
+    /// Set while more than a few renewals are in progress.
+    memory: Option<Reservation>,
+    cancellation: Cancellation,
+}
+
+/// Renews a lease for each request, as fast as the client reads the responses. The stream ends with the
+/// requests, or with the first renewal that fails.
+pub(crate) fn responses(
+    api: Arc<Api>,
+    caller: Caller,
+    requests: Streaming<LeaseKeepAliveRequest>,
+    cancellation: Cancellation,
+) -> Responses {
+    // Boxed, since `unfold` moves it with every response.
+    let keep_alive = Box::new(KeepAliveStream {
+        shared: Arc::new(Shared { api, caller }),
+        requests: Some(requests),
+        failure: None,
+        renewals: OrderedRenewals::default(),
+        memory: None,
+        cancellation,
+    });
+    Box::pin(stream::unfold(Some(keep_alive), async |keep_alive| {
+        let mut keep_alive = keep_alive?;
+        match keep_alive.next().await {
+            Ok(Some(response)) => Some((Ok(response), Some(keep_alive))),
+            Ok(None) => None,
+            Err(status) => Some((Err(status), None)),
+        }
+    }))
+}
+
+impl KeepAliveStream {
+    /// The next response; `None` when the client has closed its side and has all responses.
+    async fn next(&mut self) -> Result<Option<LeaseKeepAliveResponse>, Status> {
+        loop {
+            if self.requests.is_none() && self.renewals.is_empty() {
+                return self.failure.take().map_or(Ok(None), Err);
+            }
+            let has_room = self.has_room();
+            tokio::select! {
+                // The busiest branch comes first, so the others are polled only when the stream has to wait.
+                biased;
+                Some(response) = self.renewals.next() => return response.map(Some),
+                received = received(&mut self.requests), if has_room && self.requests.is_some() => {
+                    self.take(received);
+                }
+                error = &mut self.cancellation => return Err(error.into()),
+            }
+        }
+    }
+
+    /// Whether another renewal may begin. Without memory a stream is slower, but goes on.
+    fn has_room(&mut self) -> bool {
+        let renewals = self.renewals.len();
+        if renewals == 0 {
+            self.memory = None;
+        }
+        if !(UNRESERVED_RENEWALS..MAX_RENEWALS).contains(&renewals) {
+            return renewals < UNRESERVED_RENEWALS;
+        }
+        let Shared { api, caller } = &*self.shared;
+        let new = || api.budget().reservation(Pool::Streams, api.client(caller));
+        let (memory, bytes) = (self.memory.get_or_insert_with(new), renewals * RENEWAL_BYTES);
+        bytes < memory.bytes() || memory.try_resize(2 * bytes)
+    }
+
+    fn begin_renewal(&mut self, id: i64) {
+        let shared = self.shared.clone();
+        self.renewals
+            .push(async move { Ok(renew(&shared.api, &shared.caller, id).await?) }.boxed());
+    }
+
+    fn take(&mut self, received: Result<Option<LeaseKeepAliveRequest>, Status>) {
+        match received {
+            Ok(Some(request)) => self.begin_renewal(request.id),
+            Ok(None) => self.requests = None,
+            Err(status) => {
+                if is_failure(&status) {
+                    self.shared.api.metrics.requests().count_failed_stream(ClientStream::KeepAlive);
+                }
+                self.requests = None;
+                self.failure = Some(status);
+            }
+        }
+    }
+}
+
+async fn received(
+    requests: &mut Option<Streaming<LeaseKeepAliveRequest>>,
+) -> Result<Option<LeaseKeepAliveRequest>, Status> {
+    match requests {
+        Some(requests) => requests.message().await.map_err(status_compat::convert_stream_status),
+        None => Ok(None),
+    }
+}
+
+async fn renew(api: &Api, caller: &Caller, id: i64) -> Result<LeaseKeepAliveResponse, Error> {
+    let _step = api.step(caller, "lease_renew", || span_attributes::lease(id));
+    // The revision is read before the renewal. Clients rely on the keys of the lease having existed at the
+    // revision of the response.
+    let header = Some(api.header(api.views.mvcc.revision()));
+    if api.views.auth.is_enabled() {
+        let deadline = Deadline::of(caller.metadata(), api.limits.request_timeout);
+        let check = |views: &Views, who: &Identity| {
+            views.check_authenticated(who)?;
+            views.check_renewal(who, id)
+        };
+        // Boxed, so that renewals without authentication allocate less.
+        Box::pin(api.permit(caller, deadline, check)).await?;
+    }
+    let ttl = api.renew_lease(id).await?;
+    Ok(LeaseKeepAliveResponse { header, id, ttl })
+}

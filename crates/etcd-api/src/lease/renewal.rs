@@ -1,0 +1,178 @@
+//! Renews leases on the leader, which may be another member.
+
+use etcd_lease::Renewal;
+use etcd_membership::Member;
+use etcd_proto::etcdserverpb::LeaseKeepAliveRequest;
+use etcd_proto::leasepb::RenewAllRequest;
+use tokio::time::{Instant, timeout_at};
+
+use crate::lease::time_to_live::{Leader, LeaseReply};
+use crate::state::keep_alive_batcher::{BatchedRenewal, SenderTask};
+use crate::{Api, Error};
+
+impl Api {
+    /// Renews a lease on the leader. Returns its time to live in seconds, or zero if there is no such
+    /// lease.
+    pub(crate) async fn renew_lease(&self, id: i64) -> Result<i64, Error> {
+        let deadline = Instant::now() + self.limits.request_timeout;
+        match self.renew_lease_batched(id, deadline).await {
+            BatchedRenewal::Renewed(ttl_seconds) => Ok(ttl_seconds),
+            // Boxed, since this future takes kilobytes, and few renewals need it.
+            batched => Box::pin(self.retry_renewal(id, batched, deadline)).await,
+        }
+    }
+
+    /// Completes a renewal that its first batch did not.
+    async fn retry_renewal(
+        &self,
+        id: i64,
+        mut batched: BatchedRenewal,
+        deadline: Instant,
+    ) -> Result<i64, Error> {
+        loop {
+            let reply = match batched {
+                BatchedRenewal::Renewed(ttl_seconds) => LeaseReply::Found(ttl_seconds),
+                BatchedRenewal::SendAlone => match self.wait_for_leader(deadline).await? {
+                    Leader::Local => self.renew_lease_locally(id).await?,
+                    Leader::Remote(leader) => {
+                        self.renew_lease_remotely(&leader, id, deadline).await
+                    }
+                },
+                BatchedRenewal::Failed => LeaseReply::NotPrimary,
+            };
+            match reply {
+                LeaseReply::Found(ttl_seconds) => return Ok(ttl_seconds),
+                LeaseReply::NotFound => return Ok(0),
+                LeaseReply::NotPrimary => self.pause(deadline).await?,
+            }
+            self.wait_for_leader(deadline).await?;
+            // The batches before this one may have later deadlines.
+            let retried = timeout_at(deadline, self.renew_lease_batched(id, deadline)).await;
+            batched = retried.unwrap_or(BatchedRenewal::Failed);
+        }
+    }
+
+    /// Renews a lease if this member leads. For one that has expired it waits until that is revoked.
+    pub(crate) async fn renew_lease_locally(&self, id: i64) -> Result<LeaseReply<i64>, Error> {
+        let lessor = &self.views.lessor;
+        loop {
+            let Some(term) = self.primary_term() else { return Ok(LeaseReply::NotPrimary) };
+            let is_known = lessor.contains(id);
+            let needs_all = !self.leases.is_fast() || !is_known;
+            if needs_all && !self.is_up_to_date(term).await? {
+                return Ok(LeaseReply::NotPrimary);
+            }
+            if lessor.has_checkpoint(id) {
+                // The next leader would start from the remaining time of the checkpoint.
+                self.checkpoint_leases(vec![(id, 0)]).await?;
+            }
+            match lessor.renew(id) {
+                // The leader took a checkpoint after the check above. The next iteration resets it.
+                Ok(Renewal::Renewed { .. }) if lessor.has_checkpoint(id) => {}
+                Ok(Renewal::Renewed { ttl_seconds }) => {
+                    // A later leader is elected after this confirmation, and so after the renewal. It gives
+                    // the lease its whole time to live from then on.
+                    return Ok(match self.is_confirmed(term).await {
+                        true => LeaseReply::Found(ttl_seconds),
+                        false => LeaseReply::NotPrimary,
+                    });
+                }
+                Ok(Renewal::Expired(ending)) => tokio::select! {
+                    () = ending.wait() => {}
+                    () = self.stopping.stopped() => return Err(Error::Stopped),
+                },
+                Err(etcd_lease::Error::NotFound) if !is_known => return Ok(LeaseReply::NotFound),
+                // It was revoked after the check above. The next iteration confirms that it is gone.
+                Err(etcd_lease::Error::NotFound) => {}
+                Err(_) => return Ok(LeaseReply::NotPrimary),
+            }
+        }
+    }
+
+    async fn renew_lease_remotely(
+        &self,
+        leader: &Member,
+        id: i64,
+        deadline: Instant,
+    ) -> LeaseReply<i64> {
+        let Some(mut client) = self.leader_client(leader) else { return LeaseReply::NotPrimary };
+        let request = self.peer_request(LeaseKeepAliveRequest { id });
+        let response = client.renew(request);
+        let response = self.unless_replaced(leader, response, deadline).await;
+        match response.map(|response| response.ttl) {
+            None => LeaseReply::NotPrimary,
+            Some(0) => LeaseReply::NotFound,
+            Some(ttl_seconds) => LeaseReply::Found(ttl_seconds),
+        }
+    }
+
+    /// Renews a batch of leases if this member leads. Leases that need more than their clock set keep their
+    /// time, and have a time to live of zero in the reply.
+    pub(crate) async fn renew_leases_locally(&self, ids: &[i64]) -> LeaseReply<Vec<i64>> {
+        let Some(term) = self.primary_term() else { return LeaseReply::NotPrimary };
+        let lessor = &self.views.lessor;
+        let is_fast = self.leases.is_fast() && self.leases.checkpoint_interval().is_none();
+        // An earlier leader may have made checkpoints.
+        let sets_clock_only = |id| is_fast && !lessor.has_checkpoint(id);
+        let renew = |id: &i64| match sets_clock_only(*id).then(|| lessor.renew(*id)) {
+            Some(Ok(Renewal::Renewed { ttl_seconds })) => ttl_seconds,
+            _ => 0,
+        };
+        let ttls: Vec<i64> = ids.iter().map(renew).collect();
+        match ttls.iter().all(|ttl| *ttl == 0) || self.is_confirmed(term).await {
+            true => LeaseReply::Found(ttls),
+            false => LeaseReply::NotPrimary,
+        }
+    }
+
+    /// Renews a lease in a batch with other renewals. The batch has one timer for all of them.
+    async fn renew_lease_batched(&self, id: i64, deadline: Instant) -> BatchedRenewal {
+        let (response, task) = self.leases.keep_alive_batcher().push(id, deadline);
+        if task == SenderTask::Start {
+            // A task of its own: its batches have renewals of other callers, which may outlast this one.
+            tokio::spawn(send_batches(self.clone()));
+        }
+        // The channel is closed if the batch has failed.
+        response.await.unwrap_or(BatchedRenewal::Failed)
+    }
+
+    /// Has the leader renew a batch, and returns the times to live. `None` if no leader responds.
+    async fn renew_batch(&self, ids: Vec<i64>, deadline: Instant) -> Option<Vec<i64>> {
+        match self.find_leader()? {
+            Leader::Local => match timeout_at(deadline, self.renew_leases_locally(&ids)).await {
+                Ok(LeaseReply::Found(ttls)) => Some(ttls),
+                _ => None,
+            },
+            Leader::Remote(leader) => {
+                let mut client = self.leader_client(&leader)?;
+                let count = ids.len();
+                let response = client.renew_all(self.peer_request(RenewAllRequest { ids }));
+                let ttls = self.unless_replaced(&leader, response, deadline).await?.ttls;
+                (ttls.len() == count).then_some(ttls)
+            }
+        }
+    }
+}
+
+/// Sends batches of renewals to the leader until none is pending.
+async fn send_batches(api: Api) {
+    loop {
+        // Streams that are ready to run add their renewals to this batch.
+        tokio::task::yield_now().await;
+        let batch = api.leases.keep_alive_batcher().take();
+        let Some(deadline) = batch.iter().map(|renewal| renewal.deadline).min() else { return };
+        let ids = batch.iter().map(|renewal| renewal.id).collect();
+        let ttls = tokio::select! {
+            biased;
+            () = api.stopping.stopped() => None,
+            ttls = api.renew_batch(ids, deadline) => ttls,
+        };
+        for (renewal, ttl_seconds) in batch.into_iter().zip(ttls.unwrap_or_default()) {
+            // The caller may have gone.
+            let _ = renewal.response.send(match ttl_seconds {
+                1.. => BatchedRenewal::Renewed(ttl_seconds),
+                _ => BatchedRenewal::SendAlone,
+            });
+        }
+    }
+}

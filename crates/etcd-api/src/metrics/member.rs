@@ -1,0 +1,21 @@
+//! Metrics of the member's identity, version and feature gates.
+
+use crate::state::metrics::families::Families;
+use crate::{Api, Feature};
+
+pub(super) fn collect(api: &Api, features: &[Feature], families: &mut Families) {
+    let id = api.member_id.to_string();
+    families.gauges("etcd_server_id", "The id of this member.", [(vec![("server_id", &*id)], 1.0)]);
+    let version = [(vec![("server_version", api.versions.server)], 1.0)];
+    families.gauges(
+        "etcd_server_version",
+        "The version of etcd that this server is compatible with.",
+        version,
+    );
+    let build = [(vec![("version", env!("CARGO_PKG_VERSION"))], 1.0)];
+    families.gauges("etcd_build_info", "The version of this server itself.", build);
+    let features = features.iter().map(|Feature { name, stage, is_on }| {
+        (vec![("name", *name), ("stage", *stage)], f64::from(u8::from(*is_on)))
+    });
+    families.gauges("etcd_server_feature_enabled", "Feature gates: 1 if enabled.", features);
+}

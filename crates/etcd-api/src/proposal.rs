@@ -1,0 +1,8 @@
+//! The way of a command into the log.
+
+pub(crate) mod command;
+pub(crate) mod proposer;
+pub(crate) mod quota;
+pub(crate) mod cancellation;
+#[cfg(test)]
+mod quota_tests;

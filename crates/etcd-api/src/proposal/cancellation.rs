@@ -1,0 +1,94 @@
+//! Follows a write to its end if its client cancels it, since the command stays in the log.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use etcd_apply::CommandResponse;
+use etcd_budget::Reservation;
+use futures_util::future::BoxFuture;
+use tokio::runtime::Handle;
+use tokio::time::Instant;
+
+use crate::call::caller::Caller;
+use crate::grpc::deadline::Deadline;
+use crate::proposal::command::EncodedCommand;
+use crate::{Api, Error};
+
+type Answer = Result<(CommandResponse, Instant), Error>;
+
+/// A write that holds memory or counts against rates.
+pub(crate) struct CountedWrite {
+    pub(crate) key: Bytes,
+    pub(crate) bytes: usize,
+    pub(crate) memory: Option<Box<Reservation>>,
+}
+
+impl CountedWrite {
+    /// Proposes the command. If the future is dropped, a task keeps the memory until the answer or
+    /// the deadline, and charges the rates. Otherwise the caller charges them.
+    pub(crate) fn propose(
+        self,
+        api: &Arc<Api>,
+        caller: &Caller,
+        command: EncodedCommand,
+        deadline: Deadline,
+    ) -> BoxFuture<'static, Answer> {
+        let CountedWrite { key, bytes, memory } = self;
+        let (budget, client) = (api.budget().clone(), api.client(caller));
+        let (api, caller) = (Arc::clone(api), caller.clone());
+        let proposal: BoxFuture<'static, Answer> = Box::pin(async move {
+            let _memory = memory;
+            api.propose_for(&caller, command, &deadline).await
+        });
+        Box::pin(finish(proposal, move |answer: Answer| {
+            if answer.is_ok() {
+                budget.charge_rates(&client, &key, bytes);
+            }
+        }))
+    }
+}
+
+/// Awaits `work`. If this is dropped meanwhile, a task passes the result to `abandoned`.
+pub(crate) async fn finish<T, F>(work: BoxFuture<'static, T>, abandoned: F) -> T
+where
+    T: Send + 'static,
+    F: FnOnce(T) + Send + 'static,
+{
+    let mut guard = SpawnOnDrop(Some((work, abandoned)));
+    let (work, _) = guard.0.as_mut().expect("it was just set");
+    let result = work.await;
+    drop(guard.0.take());
+    result
+}
+
+struct SpawnOnDrop<T: Send + 'static, F: FnOnce(T) + Send + 'static>(
+    Option<(BoxFuture<'static, T>, F)>,
+);
+
+impl<T: Send + 'static, F: FnOnce(T) + Send + 'static> Drop for SpawnOnDrop<T, F> {
+    fn drop(&mut self) {
+        if let Some((work, abandoned)) = self.0.take()
+            && let Ok(runtime) = Handle::try_current()
+        {
+            runtime.spawn(async move { abandoned(work.await) });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt as _;
+    use tokio::sync::oneshot;
+
+    use super::finish;
+
+    #[tokio::test]
+    async fn dropped_work_goes_on() {
+        let (answer, work) = oneshot::channel::<u8>();
+        let (report, reported) = oneshot::channel::<Option<u8>>();
+        let abandoned = move |result: Option<u8>| report.send(result).expect("a receiver");
+        assert_eq!(finish(work.map(Result::ok).boxed(), abandoned).now_or_never(), None);
+        answer.send(7).expect("the work still waits");
+        assert_eq!(reported.await, Ok(Some(7)));
+    }
+}

@@ -1,0 +1,79 @@
+//! The storage quota: requests that need more space are rejected, and an alarm stops writes in the
+//! whole cluster.
+
+use etcd_apply::Alarms;
+use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
+use etcd_proto::etcdserverpb::{AlarmMember, AlarmRequest, AlarmType, InternalRaftRequest};
+use tokio::time::timeout_at;
+
+use crate::call::caller::Caller;
+use crate::grpc::deadline::Deadline;
+use crate::{Api, Error};
+
+/// Raises an alarm whenever this member has applied a command that its quota has no space for. The
+/// command may come from any member. Runs until it is dropped.
+pub async fn raise_alarms(api: Api) {
+    loop {
+        api.views.quota.overrun().await;
+        api.report_overrun(api.own_deadline()).await;
+    }
+}
+
+impl Api {
+    /// Checks that the quota has space for `cost` more bytes; a cost of zero always passes. If
+    /// there is no space, raises an alarm, unless the caller's token is invalid.
+    ///
+    /// # Errors
+    /// `NoSpace`, also for an invalid token.
+    pub(crate) async fn check_quota(
+        &self,
+        cost: u64,
+        caller: &Caller,
+        deadline: Deadline,
+    ) -> Result<(), Error> {
+        if self.views.quota.has_room(cost) {
+            return Ok(());
+        }
+        if self.identify(caller, deadline).await.is_err() {
+            return Err(Error::NoSpace);
+        }
+        let own = self.nospace_alarm();
+        let is_active = |alarms: &Alarms| alarms.iter().any(|active| active == own);
+        Box::pin(self.raise_unless(is_active, deadline)).await;
+        Err(Error::NoSpace)
+    }
+
+    /// Raises an alarm for a command that is applied already. Does nothing if any member has an
+    /// active NOSPACE alarm, because that alarm rejects the following commands too.
+    pub(crate) async fn report_overrun(&self, deadline: Deadline) {
+        let is_active = |alarms: &Alarms| alarms.has(AlarmType::Nospace);
+        Box::pin(self.raise_unless(is_active, deadline)).await;
+    }
+
+    /// Raises this member's alarm unless `is_active` finds one. Callers box this future: it is
+    /// rare, and would make the future of every write larger.
+    async fn raise_unless(&self, is_active: impl Fn(&Alarms) -> bool, deadline: Deadline) {
+        if is_active(&self.views.cluster().alarms) {
+            return;
+        }
+        let Ok(_guard) = timeout_at(deadline.at, self.alarming.lock()).await else { return };
+        if is_active(&self.views.cluster().alarms) {
+            return;
+        }
+        let AlarmMember { member_id, alarm } = self.nospace_alarm();
+        tracing::warn!(
+            quota_size_bytes = self.views.quota.limit_bytes(),
+            "message exceeded backend quota; raising alarm"
+        );
+        let action = AlarmAction::Activate as i32;
+        let alarm = Some(AlarmRequest { action, member_id, alarm });
+        let command = InternalRaftRequest { alarm, ..Default::default() };
+        if let Err(error) = self.propose(&command, deadline.begun_now()).await {
+            tracing::warn!(%error, "failed to raise an alarm for the exceeded storage quota");
+        }
+    }
+
+    fn nospace_alarm(&self) -> AlarmMember {
+        AlarmMember { member_id: self.member_id.0, alarm: AlarmType::Nospace as i32 }
+    }
+}

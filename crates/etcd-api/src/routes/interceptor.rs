@@ -1,0 +1,46 @@
+//! Checks that every call passes before its service gets it, as in etcd's gRPC interceptors.
+
+use axum::http::{HeaderMap, Request};
+use tonic::Status;
+
+use crate::call::require_leader::requires_leader;
+use crate::grpc::header_checks;
+use crate::grpc::header_lookup::find_header;
+use crate::grpc::methods::{self, RpcType};
+use crate::{Api, Error};
+
+/// Accepts or rejects a call. Methods that etcd counts have an [`RpcType`] here.
+pub(crate) fn check<B>(
+    api: &Api,
+    request: &Request<B>,
+    rpc_type: Option<RpcType>,
+) -> Result<(), Status> {
+    header_checks::check(request)?;
+    Ok(check_member(api, request.uri().path(), request.headers(), rpc_type)?)
+}
+
+/// Checks whether this member can serve the call. The checks have etcd's order; the first that
+/// fails decides.
+fn check_member(
+    api: &Api,
+    path: &str,
+    headers: &HeaderMap,
+    rpc_type: Option<RpcType>,
+) -> Result<(), Error> {
+    if api.stopping.is_stopping() {
+        return Err(Error::Stopped);
+    }
+    if !methods::LEARNER_METHODS.contains(&path) && api.is_learner() {
+        return Err(Error::NotSupportedForLearner);
+    }
+    let version = find_header(headers, "client-api-version").map(|version| version.as_bytes());
+    let version = version.map(std::str::from_utf8).transpose();
+    let version = version.map_err(|_| Error::InvalidClientApiVersion)?;
+    if let Some(rpc_type) = rpc_type {
+        api.metrics.requests().count_client_request(rpc_type, version);
+    }
+    if requires_leader(headers) && api.raft.leader().is_none() {
+        return Err(Error::NoLeader);
+    }
+    Ok(())
+}

@@ -1,0 +1,10 @@
+//! The Watch service.
+
+pub(crate) mod encoder;
+pub(crate) mod events;
+pub(crate) mod frames;
+pub(crate) mod permit;
+pub(crate) mod stream;
+pub(crate) mod service;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,243 @@
+//! Encodes watch responses from changes that are stored in their encoded form.
+
+use bytes::{BufMut, Bytes, BytesMut};
+use etcd_mvcc::Kind;
+use etcd_proto::etcdserverpb::WatchResponse;
+use etcd_proto::grpc_framing::{PREFIX_BYTES, put_prefix};
+use etcd_proto::mvccpb::Event;
+use etcd_proto::mvccpb::event::EventType;
+use etcd_watch::{Change, Changed};
+use prost::Message as _;
+use prost::encoding::{
+    WireType, encode_key, encode_varint, encoded_len_varint, int32, int64, key_len, message,
+};
+use tonic::Status;
+
+use crate::admission::accounting::Held;
+use crate::call::response_header::Header;
+use crate::grpc::unary_fast_path::check_len;
+
+/// A frame ends after the event that takes it to this length. A longer record is not copied.
+pub(crate) const FRAME_BYTES: usize = 32 << 10;
+
+/// The fields of a response with changes.
+const WATCH_ID: u32 = 2;
+pub(crate) const EVENTS: u32 = 11;
+/// The fields of an event.
+const EVENT_TYPE: u32 = 1;
+const EVENT_KV: u32 = 2;
+
+/// A `WatchResponse`, decoded or encoded.
+#[derive(Debug)]
+pub(crate) enum EncodedWatchResponse {
+    Message(Header, Box<Decoded>),
+    /// A response with the events of changes, whose encoded form all watchers share.
+    Changed(Header, Changed),
+}
+
+#[derive(Debug)]
+pub(crate) struct Decoded {
+    /// The fields other than the header and the events.
+    fields: WatchResponse,
+    events: Vec<Event>,
+    memory: Option<Held>,
+}
+
+impl EncodedWatchResponse {
+    /// A response whose header is replaced, and whose events may have a reservation.
+    pub(crate) fn message(
+        header: Header,
+        mut response: WatchResponse,
+        memory: Option<Held>,
+    ) -> EncodedWatchResponse {
+        let events = std::mem::take(&mut response.events);
+        let fields = WatchResponse { header: None, ..response };
+        EncodedWatchResponse::Message(header, Box::new(Decoded { fields, events, memory }))
+    }
+
+    pub(crate) fn has_reservation(&self) -> bool {
+        matches!(self, EncodedWatchResponse::Message(_, decoded) if decoded.memory.is_some())
+    }
+
+    /// The number of events.
+    pub(crate) fn events(&self) -> usize {
+        match self {
+            EncodedWatchResponse::Message(_, decoded) => decoded.events.len(),
+            EncodedWatchResponse::Changed(_, changed) => changed.count(),
+        }
+    }
+
+    /// Appends gRPC's prefix and the fields before the events.
+    ///
+    /// # Errors
+    /// The message is too long to be sent.
+    pub(crate) fn encode_start(
+        &self,
+        headers: &mut HeaderCache,
+        target: &mut BytesMut,
+    ) -> Result<(), Status> {
+        let (header, len) = match self {
+            EncodedWatchResponse::Message(header, decoded) => (
+                header,
+                decoded.fields.encoded_len()
+                    + message::encoded_len_repeated(EVENTS, &decoded.events),
+            ),
+            EncodedWatchResponse::Changed(header, changed) => {
+                (header, id_len(changed.id) + changed.iter().map(field_len).sum::<usize>())
+            }
+        };
+        let header = headers.field(header);
+        check_len(header.len() + len)?;
+        target.reserve(PREFIX_BYTES + header.len() + len.min(FRAME_BYTES));
+        put_prefix(header.len() + len, target);
+        target.put_slice(header);
+        match self {
+            EncodedWatchResponse::Message(_, decoded) => decoded.fields.encode_raw(target),
+            EncodedWatchResponse::Changed(_, Changed { id: 0, .. }) => {}
+            EncodedWatchResponse::Changed(_, changed) => {
+                int64::encode(WATCH_ID, &changed.id, target)
+            }
+        }
+        Ok(())
+    }
+
+    /// Appends the events from `next` on until the frame is full. Returns a long record that must
+    /// follow the frame.
+    pub(crate) fn encode_events(&self, next: &mut usize, target: &mut BytesMut) -> Option<Bytes> {
+        match self {
+            EncodedWatchResponse::Message(_, decoded) => {
+                while target.len() < FRAME_BYTES {
+                    message::encode(EVENTS, decoded.events.get(*next)?, target);
+                    *next += 1;
+                }
+            }
+            EncodedWatchResponse::Changed(_, changed) => {
+                let mut changes = changed.iter().skip(*next);
+                while target.len() < FRAME_BYTES {
+                    let change = changes.next()?;
+                    *next += 1;
+                    put_field_start(change, target);
+                    if change.record.len() > FRAME_BYTES {
+                        return Some(change.record.clone());
+                    }
+                    target.put_slice(&change.record);
+                }
+            }
+        }
+        None
+    }
+}
+
+/// Caches the last encoded header of a stream. All responses at one revision have the same header.
+#[derive(Debug, Default)]
+pub(crate) struct HeaderCache {
+    header: Header,
+    field: Vec<u8>,
+}
+
+impl HeaderCache {
+    /// The encoded field with this header.
+    fn field(&mut self, header: &Header) -> &[u8] {
+        if self.field.is_empty() || self.header != *header {
+            self.header = *header;
+            self.field.clear();
+            header.put_field(&mut self.field);
+        }
+        &self.field
+    }
+}
+
+fn id_len(id: i64) -> usize {
+    if id == 0 { 0 } else { int64::encoded_len(WATCH_ID, &id) }
+}
+
+pub(crate) fn event_type(change: &Change) -> EventType {
+    match change.kind {
+        Kind::Put => EventType::Put,
+        Kind::Tombstone => EventType::Delete,
+    }
+}
+
+/// The length of a change's event.
+fn event_len(change: &Change) -> usize {
+    let event_type = match event_type(change) {
+        EventType::Put => 0,
+        other => int32::encoded_len(EVENT_TYPE, &(other as i32)),
+    };
+    event_type + prost::encoding::bytes::encoded_len(EVENT_KV, &change.record)
+}
+
+/// The length of the event with its field's key and length.
+fn field_len(change: &Change) -> usize {
+    let len = event_len(change);
+    key_len(EVENTS) + encoded_len_varint(len as u64) + len
+}
+
+/// Appends an event up to its record.
+fn put_field_start(change: &Change, target: &mut impl BufMut) {
+    encode_key(EVENTS, WireType::LengthDelimited, target);
+    encode_varint(event_len(change) as u64, target);
+    let event_type = event_type(change);
+    if event_type != EventType::Put {
+        int32::encode(EVENT_TYPE, &(event_type as i32), target);
+    }
+    encode_key(EVENT_KV, WireType::LengthDelimited, target);
+    encode_varint(change.record.len() as u64, target);
+}
+
+#[cfg(test)]
+mod tests {
+    use etcd_mvcc::KeyRange;
+    use etcd_proto::etcdserverpb::{DeleteRangeRequest, ResponseHeader};
+    use etcd_proto::grpc_framing::with_prefix;
+    use etcd_watch::{Filter, Interest, Notification};
+
+    use super::*;
+    use crate::harness::Harness;
+    use crate::watch::events::events;
+
+    /// All changes of keys below `c`, for a watcher with this id.
+    async fn changes(harness: &Harness, id: i64) -> Changed {
+        let mut stream = harness.views.hub.stream();
+        let range = KeyRange::new("a".into(), "c".into());
+        let interest = Interest { range, start_revision: 1, filter: Filter::default() };
+        stream.watch(id, interest).expect("a watcher");
+        let Notification::Changed(changed) = stream.next().await.expect("a readable store") else {
+            panic!("there are changes");
+        };
+        changed
+    }
+
+    #[tokio::test]
+    async fn the_encoding_is_that_of_the_whole_message() {
+        let harness = Harness::alone().await;
+        harness.put("a", "1").await;
+        harness.put("b", "").await;
+        harness.put("a", "2").await;
+        let delete = DeleteRangeRequest { key: "a".into(), ..DeleteRangeRequest::default() };
+        harness.kv().delete_range(delete).await.expect("a delete");
+        let mut headers = HeaderCache::default();
+        for (id, revision) in [(0, 5), (1, 5), (i64::MAX, 6), (-1, 0)] {
+            let header = ResponseHeader { revision, ..harness.api.header(0) };
+            let changed = changes(&harness, id).await;
+            let response = WatchResponse {
+                header: Some(header),
+                watch_id: id,
+                events: events(&changed, |_| None),
+                ..WatchResponse::default()
+            };
+            assert_eq!(response.events.len(), 4);
+            let responses = [
+                EncodedWatchResponse::Changed(header.into(), changed),
+                EncodedWatchResponse::message(header.into(), response.clone(), None),
+            ];
+            for encoded_response in responses {
+                let (mut encoded, mut next) = (BytesMut::new(), 0);
+                encoded_response.encode_start(&mut headers, &mut encoded).expect("it is short");
+                assert_eq!(encoded_response.encode_events(&mut next, &mut encoded), None);
+                assert_eq!(encoded, with_prefix(&response.encode_to_vec()));
+                assert_eq!((next, encoded_response.events()), (4, 4));
+            }
+        }
+    }
+}

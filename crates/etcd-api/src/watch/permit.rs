@@ -1,0 +1,96 @@
+//! Checks whether a client may watch a range, and whether it still may after users or roles have
+//! changed.
+
+use etcd_auth::{Identity, Right, Store};
+use etcd_mvcc::KeyRange;
+
+use crate::call::caller::Caller;
+use crate::grpc::deadline::Deadline;
+use crate::{Api, Error};
+
+/// The rights of a watch stream's client.
+#[derive(Debug)]
+pub(crate) struct WatchPermit {
+    /// The number of [changes](etcd_auth::Auth::changes) of users and roles when all watchers were
+    /// checked.
+    changes: u64,
+    /// The client's identity when it was last authenticated.
+    identity: Identity,
+}
+
+impl WatchPermit {
+    /// The permit of a stream without watchers.
+    pub(crate) fn new(api: &Api) -> WatchPermit {
+        let identity = Identity::anonymous();
+        WatchPermit { changes: api.views.auth.changes(), identity }
+    }
+
+    /// Whether users or roles have changed since the watchers were checked.
+    pub(crate) fn is_outdated(&self, api: &Api) -> bool {
+        self.changes != api.views.auth.changes()
+    }
+
+    /// Marks the watchers as checked against the current users and roles. The caller must check
+    /// them next.
+    pub(crate) fn mark_checked(&mut self, api: &Api) {
+        self.changes = api.views.auth.changes();
+    }
+
+    /// Authenticates the client, and checks whether it may watch a range.
+    ///
+    /// # Errors
+    /// The text of the status in Go's format. Most errors are reported as `PermissionDenied`, as in
+    /// etcd.
+    pub(crate) async fn authorize(
+        &mut self,
+        api: &Api,
+        caller: &Caller,
+        key: &[u8],
+        range_end: &[u8],
+    ) -> Result<(), String> {
+        let deadline = Deadline::of(caller.metadata(), api.limits.request_timeout);
+        self.identity = api.permit_read(caller, deadline, key, range_end).await.map_err(reason)?;
+        Ok(())
+    }
+
+    /// Checks whether a watcher of a range may continue. A user that still has the right is not
+    /// authenticated again, since its token may have expired, or may be older than the change.
+    ///
+    /// # Errors
+    /// The text with which a new watcher is rejected.
+    pub(crate) async fn reauthorize(
+        &mut self,
+        api: &Api,
+        caller: &Caller,
+        range: &KeyRange,
+    ) -> Result<(), String> {
+        let (key, range_end) = match range {
+            KeyRange::One(key) => (&key[..], &b""[..]),
+            KeyRange::From(key) => (&key[..], &b"\0"[..]),
+            KeyRange::Span(key, range_end) => (&key[..], &range_end[..]),
+        };
+        if self.covers(&api.views.auth.newest(), key, range_end) {
+            return Ok(());
+        }
+        self.authorize(api, caller, key, range_end).await?;
+        // `authorize` checks the current store, and a newer one may have come since.
+        match self.covers(&api.views.auth.newest(), key, range_end) {
+            true => Ok(()),
+            false => Err(reason(Error::PermissionDenied)),
+        }
+    }
+
+    fn covers(&self, store: &Store, key: &[u8], range_end: &[u8]) -> bool {
+        let now = Identity { revision: store.revision(), ..self.identity.clone() };
+        !store.is_enabled() || store.check_keys(&now, Right::Read, key, range_end).is_ok()
+    }
+}
+
+fn reason(error: Error) -> String {
+    let (code, error) = match error {
+        Error::InvalidAuthToken => ("Unauthenticated", error),
+        Error::AuthOldRevision | Error::UserEmpty => ("InvalidArgument", error),
+        _ => ("PermissionDenied", Error::PermissionDenied),
+    };
+    format!("rpc error: code = {code} desc = {error}")
+}

@@ -1,0 +1,533 @@
+//! One call of Watch: requests that create and cancel watchers, and the responses of all of them.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::error::Error as _;
+use std::mem::take;
+use std::sync::Arc;
+use std::time::Duration;
+
+use etcd_budget::{Client, Cost, Pool, Reservation};
+use etcd_figures::Stopwatch;
+use etcd_mvcc::{KeyRange, Mvcc};
+use etcd_proto::etcdserverpb::watch_create_request::FilterType;
+use etcd_proto::etcdserverpb::watch_request::RequestUnion;
+use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
+use etcd_proto::mvccpb::Event;
+use etcd_spans::LongStep;
+use etcd_watch::{Changed, Created, Filter, Interest, Notification, WatchStream};
+use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+use tonic::{Code, Status, Streaming};
+
+use crate::admission::accounting::{Held, SMALL_BYTES};
+use crate::call::caller::Caller;
+use crate::call::require_leader::Cancellation;
+use crate::call::span_attributes;
+use crate::grpc::status_compat;
+use crate::state::metrics::ClientStream;
+use crate::watch::encoder::EncodedWatchResponse;
+use crate::watch::events::{events_within, fragments};
+use crate::watch::permit::WatchPermit;
+use crate::{Api, Error};
+
+/// The watch id in responses that reject a watcher or concern the whole stream.
+const NO_WATCHER: i64 = -1;
+/// The maximum number of previous values that are read on the task of the stream. More are read on
+/// a thread that may block.
+const INLINE_PREVIOUS: usize = 64;
+
+/// The maximum number of responses that are made in a row: polling for requests costs more than a
+/// response.
+const RESPONSES_AT_ONCE: usize = 16;
+/// The task yields after this many requests. A client may send a million at once, and many need no response.
+const REQUESTS_PER_YIELD: usize = 64;
+/// A progress request visits all watchers of its stream. It counts as one more request per this many watchers.
+const WATCHERS_PER_REQUEST: usize = 256;
+/// The memory of a watcher, beside its keys.
+const WATCHER_BYTES: usize = 768;
+/// A stream may have this many watchers with short keys even if others have used up their pool.
+const GUARANTEED_WATCHERS: usize = 4;
+/// The reason for which a watcher beyond the limits is rejected.
+const TOO_MANY_WATCHERS: &str = "etcdserver: too many watchers";
+/// The most that the events of a response take before their memory is reserved.
+const UNRESERVED_BYTES: usize = 4 << 20;
+/// Events are recorded for the debug page in portions of this length.
+const RECORDED_BYTES: usize = 1 << 20;
+
+/// The watchers of one client, and their responses.
+pub(crate) struct WatchCall {
+    api: Arc<Api>,
+    /// The caller's permissions are checked for each new watcher.
+    caller: Caller,
+    client: Client,
+    permit: WatchPermit,
+    stream: WatchStream,
+    /// `None` when the client has closed its side. Its watchers go on.
+    requests: Option<Streaming<WatchRequest>>,
+    requests_since_yield: usize,
+    watchers: BTreeMap<i64, WatchOptions>,
+    watcher_memory: Reservation,
+    /// The length of the events since the last portion that was recorded.
+    unrecorded_bytes: usize,
+    /// The steps of a traced call: each lasts as long as its watcher.
+    steps: HashMap<i64, LongStep>,
+    /// Responses to send.
+    responses: VecDeque<EncodedWatchResponse>,
+    /// The parts of a batch that was too large, the earliest last. They precede all notifications.
+    split: Vec<Changed>,
+    progress: Interval,
+    /// Watchers whose progress notification is due, until the queue has room for it.
+    due: VecDeque<i64>,
+    cancellation: Cancellation,
+}
+
+/// Options of a watcher that concern its responses.
+#[derive(Debug)]
+struct WatchOptions {
+    /// Whether events have the previous key-values.
+    previous: bool,
+    /// Whether large responses are split.
+    fragments: bool,
+    progress: Progress,
+    /// Its part of the memory of the call's watchers.
+    bytes: usize,
+}
+
+/// Whether a watcher gets progress notifications.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    Unwanted,
+    /// The watcher gets a notification at the next tick.
+    Due,
+    /// The next tick skips the watcher, because it has had events since the last tick.
+    Elided,
+}
+
+impl WatchCall {
+    pub(crate) fn new(
+        api: Arc<Api>,
+        caller: Caller,
+        requests: Streaming<WatchRequest>,
+        cancellation: Cancellation,
+    ) -> WatchCall {
+        let client = api.client(&caller);
+        let stream = api.views.hub.stream_for(client.clone());
+        let period = with_jitter(api.limits.watch_progress_interval);
+        let mut progress = interval_at(Instant::now() + period, period);
+        progress.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        WatchCall {
+            permit: WatchPermit::new(&api),
+            unrecorded_bytes: 0,
+            watcher_memory: api.budget().reservation(Pool::Watchers, client.clone()),
+            api,
+            caller,
+            client,
+            stream,
+            requests: Some(requests),
+            requests_since_yield: 0,
+            watchers: BTreeMap::new(),
+            steps: HashMap::new(),
+            responses: VecDeque::new(),
+            split: Vec::new(),
+            progress,
+            due: VecDeque::new(),
+            cancellation,
+        }
+    }
+
+    /// The next response, or the status that ends the call.
+    pub(crate) async fn next(&mut self) -> Result<EncodedWatchResponse, Status> {
+        loop {
+            if let Some(response) = self.responses.pop_front() {
+                return Ok(response);
+            }
+            if let Some(changed) = self.split.pop() {
+                Box::pin(self.respond_to_all(Notification::Changed(changed))).await?;
+                continue;
+            }
+            self.request_due_progress();
+            tokio::select! {
+                // etcd answers a progress request even if more requests follow.
+                request = next_request(&mut self.requests), if !self.stream.has_pending_progress() =>
+                match self.count_failure(request)? {
+                    Some(request) => self.execute(request).await,
+                    None => self.requests = None,
+                },
+                next = self.stream.next() => match next {
+                    Ok(notification) => self.respond_to_all(notification).await?,
+                    Err(error) => return Err(Error::other(error.to_string()).into()),
+                },
+                _ = self.progress.tick() => self.tick(),
+                error = &mut self.cancellation => return Err(error.into()),
+            }
+        }
+    }
+
+    /// Counts a stream that broke, unless its client meant to end it.
+    fn count_failure<T>(&self, received: Result<T, Status>) -> Result<T, Status> {
+        if received.as_ref().is_err_and(is_failure) {
+            self.api.metrics.requests().count_failed_stream(ClientStream::Watch);
+        }
+        received
+    }
+
+    async fn execute(&mut self, request: WatchRequest) {
+        self.yield_in_burst(&request).await;
+        let (started, before) = (Stopwatch::start(), self.responses.len());
+        self.execute_request(request).await;
+        if self.responses.len() > before {
+            let metrics = self.api.metrics.requests();
+            metrics.watch_control.record_duration(started.elapsed());
+        }
+    }
+
+    /// Lets other clients run between the requests of a burst.
+    async fn yield_in_burst(&mut self, request: &WatchRequest) {
+        self.requests_since_yield += match request.request_union {
+            Some(RequestUnion::ProgressRequest(_)) => {
+                1 + self.watchers.len() / WATCHERS_PER_REQUEST
+            }
+            _ => 1,
+        };
+        if self.requests_since_yield >= REQUESTS_PER_YIELD {
+            self.requests_since_yield = 0;
+            // The first yield may only end a frame of responses, after which hyper polls again at once.
+            tokio::task::yield_now().await;
+            tokio::task::yield_now().await;
+        }
+    }
+
+    async fn execute_request(&mut self, request: WatchRequest) {
+        match request.request_union {
+            Some(RequestUnion::CreateRequest(request)) => self.create(request).await,
+            Some(RequestUnion::CancelRequest(request)) => {
+                self.cancel(request.watch_id, String::new());
+            }
+            Some(RequestUnion::ProgressRequest(_)) => self.stream.request_progress(),
+            // etcd ignores requests of an unknown kind.
+            None => {}
+        }
+    }
+
+    async fn create(&mut self, request: WatchCreateRequest) {
+        let traced = self.api.traced(&self.caller);
+        let attributes = traced.map(|_| span_attributes::watch(&request));
+        let options = WatchOptions {
+            previous: request.prev_kv,
+            fragments: request.fragment,
+            progress: if request.progress_notify { Progress::Due } else { Progress::Unwanted },
+            bytes: WATCHER_BYTES + request.key.len() + request.range_end.len(),
+        };
+        let response = match self.create_watcher(request).await {
+            Ok(Created { id, revision }) => {
+                self.watcher_memory.resize(self.watcher_memory.bytes() + options.bytes);
+                self.watchers.insert(id, options);
+                let traced = self.api.traced(&self.caller).zip(attributes);
+                let step = traced.map(|(call, attributes)| call.long_step("watch", attributes));
+                self.steps.extend(step.map(|step| (id, step)));
+                let response = WatchResponse { watch_id: id, ..self.response(revision) };
+                WatchResponse { created: true, ..response }
+            }
+            Err(cancel_reason) => WatchResponse {
+                watch_id: NO_WATCHER,
+                created: true,
+                canceled: true,
+                cancel_reason,
+                ..self.response(self.api.views.mvcc.revision())
+            },
+        };
+        self.send(response);
+    }
+
+    /// Creates a watcher, or returns why it is rejected. The checks have etcd's order.
+    async fn create_watcher(&mut self, request: WatchCreateRequest) -> Result<Created, String> {
+        let WatchCreateRequest { mut key, range_end, start_revision, filters, watch_id, .. } =
+            request;
+        if key.is_empty() {
+            key = b"\0"[..].into();
+        }
+        if start_revision < 0 {
+            return Err(Status::from(Error::Compacted).message().to_owned());
+        }
+        if self.permit.is_outdated(&self.api) {
+            self.reauthorize_watchers().await;
+        }
+        self.permit.authorize(&self.api, &self.caller, &key, &range_end).await?;
+        let budget = self.api.budget();
+        let is_guaranteed = self.watchers.len() < GUARANTEED_WATCHERS
+            && key.len() + range_end.len() < WATCHER_BYTES;
+        if self.api.views.hub.metrics().watchers.get() >= budget.options().max_watchers as u64
+            || !is_guaranteed && budget.is_full(Pool::Watchers)
+        {
+            budget.report(Pool::Watchers.name(), &self.client);
+            return Err(TOO_MANY_WATCHERS.to_owned());
+        }
+        self.api.record_usage(&self.caller, "Watch", &key, WATCHER_BYTES);
+        let has_filter = |kind: FilterType| filters.contains(&(kind as i32));
+        let filter = Filter {
+            no_puts: has_filter(FilterType::Noput),
+            no_deletes: has_filter(FilterType::Nodelete),
+        };
+        let range = KeyRange::new(key, range_end);
+        let interest = Interest { range, start_revision, filter };
+        self.stream.watch(watch_id, interest).map_err(|error| error.to_string())
+    }
+
+    /// Cancels watchers whose client has lost the permission to read their keys, with the reason
+    /// that would reject a new watcher. etcd lets such watchers continue.
+    async fn reauthorize_watchers(&mut self) {
+        self.permit.mark_checked(&self.api);
+        let ids: Vec<i64> = self.watchers.keys().copied().collect();
+        for id in ids {
+            let Some(range) = self.stream.range(id) else { continue };
+            if let Err(reason) = self.permit.reauthorize(&self.api, &self.caller, range).await {
+                self.cancel(id, reason);
+            }
+        }
+    }
+
+    /// Cancels a watcher. An unknown id gets no response, as in etcd.
+    fn cancel(&mut self, id: i64, cancel_reason: String) {
+        if let Some(revision) = self.stream.cancel(id) {
+            let freed = self.watchers.remove(&id).map_or(0, |options| options.bytes);
+            self.watcher_memory.resize(self.watcher_memory.bytes() - freed);
+            self.steps.remove(&id);
+            let response = self.response(revision);
+            self.send(WatchResponse { watch_id: id, canceled: true, cancel_reason, ..response });
+        }
+    }
+
+    /// Responds to a notification, and to those that are ready after it.
+    async fn respond_to_all(&mut self, first: Notification) -> Result<(), Status> {
+        let started = Stopwatch::start();
+        self.respond(first).await?;
+        // The next response may wait for the memory that this one holds until it is sent.
+        while self.responses.len() < RESPONSES_AT_ONCE
+            && self.split.is_empty()
+            && !self.responses.back().is_some_and(EncodedWatchResponse::has_reservation)
+        {
+            let Some(next) = self.stream.next_ready() else { break };
+            self.respond(next).await?;
+        }
+        self.record_response_time(started.elapsed());
+        Ok(())
+    }
+
+    /// Records the total time that building the queued responses took.
+    fn record_response_time(&self, took: Duration) {
+        let events: usize = self.responses.iter().map(EncodedWatchResponse::events).sum();
+        if events > 0 {
+            let (metrics, responses) = (self.api.metrics.requests(), self.responses.len() as u64);
+            metrics.watch_events.record_batch(took, responses);
+            metrics.watch_single_events.record_batch(took / (events as u32).max(1), 1);
+        }
+    }
+
+    async fn respond(&mut self, notification: Notification) -> Result<(), Status> {
+        if self.permit.is_outdated(&self.api) {
+            // Boxed: it is rare, and would make the future of every response larger.
+            Box::pin(self.reauthorize_watchers()).await;
+        }
+        match notification {
+            Notification::Changed(changed) => {
+                self.record_usage(&changed);
+                return self.respond_with_events(changed).await;
+            }
+            Notification::Compacted { id, .. } | Notification::Progress { id: Some(id), .. }
+                if !self.watchers.contains_key(&id) => {}
+            Notification::Compacted { id, compact_revision } => self.send(WatchResponse {
+                watch_id: id,
+                canceled: true,
+                compact_revision,
+                // The revision is left out here, and only here (behaviour of etcd 3.7.5).
+                ..self.response(0)
+            }),
+            Notification::Progress { id, revision } => {
+                let watch_id = id.unwrap_or(NO_WATCHER);
+                let response = self.response(revision);
+                self.send(WatchResponse { watch_id, ..response });
+            }
+        }
+        Ok(())
+    }
+
+    /// A portion counts for the key of its last event.
+    fn record_usage(&mut self, changed: &Changed) {
+        for change in changed.iter() {
+            self.unrecorded_bytes += change.record.len();
+            if self.unrecorded_bytes >= RECORDED_BYTES {
+                let cost = Cost { requests: 0, bytes: take(&mut self.unrecorded_bytes) as u64 };
+                self.api.budget().usage().record(&self.client, "Watch", &change.kv.key, cost);
+            }
+        }
+    }
+
+    async fn respond_with_events(&mut self, changed: Changed) -> Result<(), Status> {
+        let (id, revision) = (changed.id, changed.revision);
+        let Some(options) = self.watchers.get_mut(&id) else { return Ok(()) };
+        if options.progress == Progress::Due {
+            options.progress = Progress::Elided;
+        }
+        let header = self.api.with_leader(self.api.header(revision));
+        let WatchOptions { previous, fragments: fragmented, .. } = *options;
+        // Without previous values or fragments, a response consists of stored bytes, which
+        // `EncodedWatchResponse` copies as they are.
+        if !previous && (!fragmented || changed.count() == 1) {
+            self.responses.push_back(EncodedWatchResponse::Changed(header, changed));
+            return Ok(());
+        }
+        let mvcc = previous.then_some(&self.api.views.mvcc);
+        let inline = (changed.count() <= INLINE_PREVIOUS)
+            .then(|| events_within(&changed, UNRESERVED_BYTES, |change| change.previous(mvcc?)));
+        let (events, memory) = match inline {
+            Some((events, ..=SMALL_BYTES)) => (events, None),
+            inline => {
+                let changed = Arc::new(changed);
+                match Box::pin(large_events(
+                    &self.api,
+                    &self.client,
+                    Arc::clone(&changed),
+                    mvcc.cloned(),
+                    inline,
+                ))
+                .await
+                {
+                    Ok((events, memory)) => (events, Some(memory)),
+                    Err(Error::Other(reason)) => {
+                        match changed.halves() {
+                            Some([earlier, later]) => self.split.extend([later, earlier]),
+                            None => self.cancel(id, reason),
+                        }
+                        return Ok(());
+                    }
+                    Err(error) => return Err(error.into()),
+                }
+            }
+        };
+        let response = WatchResponse {
+            header: Some(header.fields),
+            watch_id: id,
+            events,
+            ..WatchResponse::default()
+        };
+        let encoded = |response| EncodedWatchResponse::message(header, response, memory.clone());
+        if fragmented {
+            let max_bytes = self.api.limits.max_message_bytes();
+            self.responses.extend(fragments(response, max_bytes).into_iter().map(encoded));
+        } else {
+            self.responses.push_back(encoded(response));
+        }
+        Ok(())
+    }
+
+    fn send(&mut self, response: WatchResponse) {
+        let header = self.api.with_leader(response.header.unwrap_or_default());
+        self.responses.push_back(EncodedWatchResponse::message(header, response, None));
+    }
+
+    fn tick(&mut self) {
+        let started = Stopwatch::start();
+        self.collect_due();
+        self.request_due_progress();
+        self.api.metrics.requests().watch_progress.record_duration(started.elapsed());
+    }
+
+    fn collect_due(&mut self) {
+        // Watchers that are still queued from the last tick go first.
+        let was_empty = self.due.is_empty();
+        for (id, WatchOptions { progress, .. }) in &mut self.watchers {
+            match progress {
+                Progress::Due if was_empty => self.due.push_back(*id),
+                Progress::Unwanted | Progress::Due => {}
+                Progress::Elided => *progress = Progress::Due,
+            }
+        }
+    }
+
+    fn request_due_progress(&mut self) {
+        while !self.due.is_empty() && self.stream.has_room() {
+            if let Some(id) = self.due.pop_front() {
+                self.stream.request_progress_of(id);
+            }
+        }
+    }
+
+    fn response(&self, revision: i64) -> WatchResponse {
+        WatchResponse { header: Some(self.api.header(revision)), ..WatchResponse::default() }
+    }
+}
+
+/// The events of a large response, with previous values from `mvcc`, and their memory. `made` has
+/// them if they were made already. If they do not fit, they are made again after a wait.
+async fn large_events(
+    api: &Api,
+    client: &Client,
+    changed: Arc<Changed>,
+    mvcc: Option<Mvcc>,
+    mut made: Option<(Vec<Event>, usize)>,
+) -> Result<(Vec<Event>, Held), Error> {
+    let budget = api.budget();
+    let mut memory = budget.reservation(Pool::Responses, client.clone());
+    loop {
+        let limit = memory.bytes().max(UNRESERVED_BYTES);
+        // The thread reserves the events itself, as this future may not be polled for long.
+        let reserve = move |(events, bytes)| match bytes <= limit && memory.try_resize(bytes) {
+            true => Ok((events, Held::new(memory))),
+            false => Err(bytes),
+        };
+        let reserved = match made.take() {
+            Some(made) => reserve(made),
+            None => {
+                let (changed, mvcc) = (changed.clone(), mvcc.clone());
+                let make = move || {
+                    reserve(events_within(&changed, limit, |change| {
+                        change.previous(mvcc.as_ref()?)
+                    }))
+                };
+                budget.read(make).await.ok_or(Error::Stopped)?
+            }
+        };
+        let bytes = match reserved {
+            Ok(reserved) => return Ok(reserved),
+            Err(bytes) => bytes,
+        };
+        budget.check_whole(client, bytes)?;
+        memory = budget.reservation(Pool::Lists, client.clone()).wait_for(bytes).await;
+    }
+}
+
+/// Whether a stream failed without the client having cancelled it, reached its deadline or lost its
+/// connection. In the last case the transport's error is the source of the status.
+pub(crate) fn is_failure(status: &Status) -> bool {
+    let client_left = matches!(status.code(), Code::Cancelled | Code::DeadlineExceeded);
+    !client_left && status.source().is_none()
+}
+
+/// Waits for the next request. Returns `None` once when the client closes its side, then waits for
+/// ever.
+async fn next_request(
+    requests: &mut Option<Streaming<WatchRequest>>,
+) -> Result<Option<WatchRequest>, Status> {
+    match requests {
+        Some(requests) => requests.message().await.map_err(status_compat::convert_stream_status),
+        None => std::future::pending().await,
+    }
+}
+
+/// Adds up to a tenth, so that streams opened together do not send their notifications together.
+fn with_jitter(period: Duration) -> Duration {
+    period.mul_f64(1.0 + rand::random::<f64>() / 10.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_malformed_message_is_a_failure_but_a_disconnect_is_not() {
+        assert!(is_failure(&Status::internal("failed to unmarshal the received message")));
+        assert!(!is_failure(&Status::cancelled("the client")));
+        assert!(!is_failure(&Status::deadline_exceeded("the client's")));
+        let reset = std::io::Error::from(std::io::ErrorKind::ConnectionReset);
+        assert!(!is_failure(&Status::from_error(reset.into())));
+    }
+}
