@@ -23,6 +23,12 @@ const SEMVER_CHECKS: &str = "cargo-semver-checks";
 /// Items that are re-exported from another crate. The tool reads one crate at a time, and reports
 /// them as missing, so a program that imports them is compiled instead.
 const RE_EXPORTS: &[&str] = &[
+    "etcd_api::Detail",
+    "etcd_api::ResponseBody",
+    "etcd_api::Sent",
+    "etcd_api::proxy::convert_stream_status",
+    "etcd_api::proxy::fragments",
+    "etcd_api::proxy::is_unary",
     "etcd_config::Scheme",
     "etcd_server::CLUSTER_VERSION",
     "etcd_server::ETCD_VERSION",

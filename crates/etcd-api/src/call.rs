@@ -3,5 +3,7 @@
 pub(crate) mod caller;
 pub(crate) mod response_header;
 pub(crate) mod require_leader;
+pub(crate) mod read_index;
+pub(crate) mod txn_kinds;
 pub(crate) mod span_attributes;
 pub(crate) mod request_stats;

@@ -9,11 +9,11 @@
 //! - [`election_observer::ElectionObserver`] follows the leaders of an election.
 
 pub(crate) mod requests;
-pub(crate) mod client;
+pub(crate) mod peer_service;
 pub(crate) mod key_guard;
+pub(crate) mod client;
 pub(crate) mod queue;
 pub(crate) mod election_observer;
-pub(crate) mod peer_service;
 pub(crate) mod lock;
 pub(crate) mod election;
 #[cfg(test)]

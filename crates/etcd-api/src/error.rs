@@ -313,6 +313,20 @@ mod tests {
     }
 
     #[test]
+    fn a_proxy_sends_the_same_statuses() {
+        use etcd_grpc::statuses;
+        for (status, error) in [
+            (statuses::timeout(), Error::Timeout),
+            (statuses::deadline_exceeded(), Error::DeadlineExceeded),
+            (statuses::compacted(), Error::Compacted),
+            (statuses::invalid_auth_token(), Error::InvalidAuthToken),
+            (statuses::user_empty(), Error::UserEmpty),
+        ] {
+            assert_eq!((status.code(), status.message()), (error.code(), &*error.to_string()));
+        }
+    }
+
+    #[test]
     fn another_error_has_the_code_unknown() {
         let status = Status::from(Error::other("something new"));
         assert_eq!((status.code(), status.message()), (Code::Unknown, "something new"));

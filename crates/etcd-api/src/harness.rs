@@ -25,11 +25,11 @@ use prost::Message as _;
 use tempfile::TempDir;
 use tokio::time::Instant;
 
-use crate::routes;
+use crate::lease::leadership::LeaseLeader;
 use crate::{
     AlarmLock, Api, Authentication, AuthenticationOptions, Defragmenting, Detail, Health,
     LeaseOptions, Leases, Limits, Metrics, Reconfiguration, Services, Stopping, Strictness,
-    Versions,
+    Versions, routes,
 };
 
 pub(crate) const MEMBER: MemberId = MemberId(0x8e9e_05c5_2164_694d);
@@ -100,7 +100,7 @@ impl Harness {
             stopping: stopping.clone(),
         };
         if let Start::Alone = start {
-            assert!(api.primary_term().is_some(), "the leader's clocks run");
+            assert!(LeaseLeader::new(&api).primary_term().is_some(), "the leader's clocks run");
         }
         let router = routes(api.clone());
         Harness { _directory: directory, raft, views, stopping, router, api, registry }

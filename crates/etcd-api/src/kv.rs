@@ -14,6 +14,10 @@ pub(crate) mod reader;
 pub(crate) mod write_paging;
 pub(crate) mod range_stream;
 pub(crate) mod auto_compaction;
-pub(crate) mod service;
+pub(crate) mod compact;
+pub(crate) mod put;
+pub(crate) mod delete;
+pub(crate) mod range;
+pub(crate) mod txn;
 #[cfg(test)]
 mod tests;

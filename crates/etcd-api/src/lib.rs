@@ -20,12 +20,12 @@
 
 mod error;
 mod error_conversion;
-mod grpc;
 mod state;
 mod call;
 mod authorization;
 mod admission;
 mod proposal;
+mod leader_link;
 mod kv;
 mod watch;
 mod lease;
@@ -44,7 +44,8 @@ pub use cluster::promotion::promoter;
 #[expect(deprecated, reason = "programs that use the earlier names still compile")]
 pub use deprecated::{Alarming, Answer, Sent, check_shape, compact_by_itself};
 pub use error::Error;
-pub use grpc::response_body::ResponseBody;
+pub use etcd_grpc::call_metrics::Detail;
+pub use etcd_grpc::response_body::ResponseBody;
 pub use kv::auto_compaction::{Retention, auto_compact};
 pub use kv::command_check::check_request;
 pub use lease::expiry::expire_leases;
@@ -60,7 +61,7 @@ pub use state::authentication::{
 pub use state::health::{Defragmenting, Health};
 pub use state::leases::{LeaseOptions, Leases};
 pub use state::limits::Limits;
-pub use state::metrics::{Detail, Metrics};
+pub use state::metrics::Metrics;
 pub use state::overload::Overload;
 pub use state::reconfiguration::{Reconfiguration, Strictness};
 pub use state::stopping::Stopping;

@@ -5,12 +5,11 @@ mod keys;
 mod disk;
 mod budget;
 mod consensus;
-mod process;
-mod without_member;
 
+use etcd_grpc::families;
+use etcd_grpc::families::Families;
 use prometheus::Registry;
 
-use crate::state::metrics::families::{self, Families};
 use crate::{Api, Metrics};
 
 /// A feature gate.
@@ -39,7 +38,7 @@ impl Metrics {
         register("budget", budget::collect);
         register("disk", disk::collect);
         register("consensus", consensus::collect);
-        register("process", |_, families| process::collect(families));
+        Metrics::register_process(registry);
         let api = api.clone();
         families::register(registry, "member", move |families| {
             member::collect(&api, &features, families);

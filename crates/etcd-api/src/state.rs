@@ -11,5 +11,6 @@ pub(crate) mod confirmations;
 pub(crate) mod waiting_keys;
 pub(crate) mod leases;
 pub(crate) mod authentication;
+pub(crate) mod request_metrics;
 pub(crate) mod metrics;
 pub(crate) mod api;

@@ -5,6 +5,5 @@ pub(crate) mod events;
 pub(crate) mod frames;
 pub(crate) mod permit;
 pub(crate) mod stream;
-pub(crate) mod service;
 #[cfg(test)]
 mod tests;

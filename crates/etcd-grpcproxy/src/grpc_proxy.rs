@@ -147,7 +147,7 @@ async fn sync_endpoints(upstream: &Upstream, interval: Duration) {
 async fn voter_urls(upstream: &Upstream) -> Result<Vec<String>, Status> {
     let list =
         timeout(DIAL_TIMEOUT, upstream.read(&Caller::default(), methods::MEMBER_LIST, &[])).await;
-    let list: MemberListResponse = decode(list.map_err(|_| etcd_api::Error::Timeout)??)?;
+    let list: MemberListResponse = decode(list.map_err(|_| etcd_grpc::statuses::timeout())??)?;
     let voters = list.members.iter().filter(|member| !member.is_learner);
     let urls = voters.flat_map(|member| &member.client_urls);
     let urls: Vec<String> = urls.filter_map(|url| upstream.connector.url(url).ok()).collect();

@@ -56,7 +56,7 @@ async fn check_read(services: &Services) -> Result<(), String> {
     let request = RangeRequest { key: KEY.into(), ..RangeRequest::default() };
     let is_refusal = |status: &Status| {
         status.code() == Code::PermissionDenied
-            || status.message() == Status::from(etcd_api::Error::UserEmpty).message()
+            || status.message() == etcd_grpc::statuses::user_empty().message()
     };
     match timeout(READ_TIMEOUT, services.kv.read(&Caller::default(), request)).await {
         Ok(Err(status)) if !is_refusal(&status) => Err(format!("GET ERROR:{}", status.message())),

@@ -92,7 +92,7 @@ impl MemberList {
     ) -> Result<Infallible, Status> {
         let registered = timeout(DIAL_TIMEOUT, self.register(prefix, upstream)).await;
         let LeaseGrantResponse { id, mut ttl, .. } =
-            registered.map_err(|_| etcd_api::Error::Timeout)??;
+            registered.map_err(|_| etcd_grpc::statuses::timeout())??;
         tracing::info!(addr = self.url, "lease-ttl" = ttl, "registered session with lease");
         while ttl > 0 {
             sleep(Duration::from_secs(ttl.unsigned_abs()) / 3).await;

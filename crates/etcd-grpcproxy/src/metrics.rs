@@ -1,13 +1,13 @@
 //! The proxy's own metrics, with etcd's names and types.
 
-use etcd_api::Detail;
+use etcd_grpc::call_metrics::{CallMetrics, Detail};
 use prometheus::core::Collector;
 use prometheus::{IntCounter, IntGauge, Registry};
 
 /// What `/proxy/metrics` serves.
 pub(crate) struct Metrics {
     pub(crate) registry: Registry,
-    pub(crate) calls: etcd_api::Metrics,
+    pub(crate) calls: CallMetrics,
     /// Watchers beyond the first of each watch at a member.
     pub(crate) watchers_coalescing: IntGauge,
     /// Responses with events that members did not have to send.
@@ -20,13 +20,13 @@ pub(crate) struct Metrics {
 impl Metrics {
     pub(crate) fn new() -> Metrics {
         let registry = Registry::new();
-        etcd_api::Metrics::register_process(&registry);
+        etcd_grpc::process_metrics::register(&registry);
         let name = |name: &str| format!("etcd_grpc_proxy_{name}_total");
         let help = |what: &str| format!("Total number of {what}");
         let gauge = |short, what| register(&registry, IntGauge::new(name(short), help(what)));
         let events = IntCounter::new(name("events_coalescing"), help("events coalescing"));
         Metrics {
-            calls: etcd_api::Metrics::new(&registry, Detail::Basic),
+            calls: CallMetrics::new(&registry, Detail::Basic),
             watchers_coalescing: gauge("watchers_coalescing", "current watchers coalescing"),
             events_coalescing: register(&registry, events),
             cache_keys: gauge("cache_keys", "keys/ranges cached"),

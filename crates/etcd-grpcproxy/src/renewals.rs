@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_api::proxy::convert_stream_status;
+use etcd_grpc::status_compat::convert_stream_status;
 use etcd_proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use etcd_proto::grpc_framing::with_prefix;
 use etcd_transport::SharedConnection;
@@ -91,7 +91,7 @@ async fn renew_batches(
                 break;
             }
             let renewed = timeout(BATCH_TIMEOUT, renew(&upstream, &caller, &mut batch)).await;
-            if let Err(status) = renewed.unwrap_or_else(|_| Err(etcd_api::Error::Timeout.into())) {
+            if let Err(status) = renewed.unwrap_or_else(|_| Err(etcd_grpc::statuses::timeout())) {
                 respond(std::mem::take(&mut batch).into_values().flatten(), &Err(status));
             }
         }

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_api::{ResponseBody, proxy};
+use etcd_grpc::proxy;
+use etcd_grpc::response_body::ResponseBody;
 use etcd_proto::etcdserverpb::LeaseTimeToLiveResponse;
 use etcd_proto::etcdserverpb::request_op::Request::{RequestDeleteRange, RequestPut};
 use etcd_proto::grpc_timeout::{self, GRPC_TIMEOUT};
@@ -108,7 +109,7 @@ impl Services {
     async fn route(&self, call: &Call, mut requests: Messages) -> Result<Messages, Status> {
         let (path, caller) = (call.path.as_str(), &call.caller);
         if caller.token_bytes() > MAX_TOKEN_BYTES {
-            return Err(etcd_api::Error::InvalidAuthToken.into());
+            return Err(etcd_grpc::statuses::invalid_auth_token());
         }
         match path {
             methods::WATCH => {

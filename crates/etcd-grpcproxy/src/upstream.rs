@@ -7,7 +7,7 @@ mod fence;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use etcd_api::proxy::convert_stream_status;
+use etcd_grpc::status_compat::convert_stream_status;
 use etcd_proto::grpc_framing::with_prefix;
 use etcd_proxy_config::GrpcProxyFlags;
 use etcd_transport::SharedConnection;

@@ -1,21 +1,26 @@
 //! Connects calls to the budget: who the client is, its rates, and what its requests cost.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use bytes::Bytes;
+use etcd_apply::Views;
 use etcd_auth::TokenKind;
-use etcd_budget::{Budget, Client, Cost, Pool, Reservation};
+use etcd_budget::{Budget, Charge, Client, Cost, Pool, Reservation};
+use etcd_grpc::response_body::Held;
 use etcd_proto::etcdserverpb::LeaseTimeToLiveRequest;
 
 use crate::call::caller::Caller;
-use crate::{Api, Error};
+use crate::{Api, Authentication, Error, Limits};
 
 /// A message up to this size needs no reservation: its stream is counted.
 pub(crate) const SMALL_BYTES: usize = 32 << 10;
+/// How often a command is in memory: encoded, in the log, for each follower, and in a batch.
+const COMMAND_COPIES: usize = 5;
+/// A smaller command is counted with its stream, and a larger one always needs a reservation.
+const MEDIUM_BYTES: RangeInclusive<usize> = (4 << 10)..=SMALL_BYTES;
 /// One in this many small requests is recorded for the debug page, and for high rates.
 const SAMPLE: u32 = 1024;
-
-/// An extension of a response: memory that is held until the response is sent.
-pub(crate) type Held = Arc<Reservation>;
 
 /// A response that keeps a reservation.
 pub(crate) fn holding<T>(message: T, memory: Option<Reservation>) -> tonic::Response<T> {
@@ -36,7 +41,22 @@ fn sample(bytes: usize) -> Option<Cost> {
     Some(Cost { requests, bytes: requests * bytes as u64 })
 }
 
-impl Api {
+/// Counts calls against the budget.
+pub(crate) struct Admission {
+    views: Views,
+    pub(super) limits: Limits,
+    authentication: Authentication,
+}
+
+impl Admission {
+    pub(crate) fn new(api: &Api) -> Arc<Admission> {
+        Arc::new(Admission {
+            views: api.views.clone(),
+            limits: api.limits.clone(),
+            authentication: api.authentication.clone(),
+        })
+    }
+
     pub(crate) fn budget(&self) -> &Budget {
         self.views.budget()
     }
@@ -120,5 +140,51 @@ impl Api {
             memory.resize(bytes);
             memory
         })
+    }
+
+    /// Counts a command of medium size while it waits for the log.
+    pub(crate) fn charge_command(&self, command: Bytes) -> Bytes {
+        if !MEDIUM_BYTES.contains(&command.len()) {
+            return command;
+        }
+        let _memory = self.budget().charge(Pool::MediumProposals, command.len());
+        Bytes::from_owner(ChargedCommand { command, _memory })
+    }
+
+    /// Waits for the memory of a command of `bytes`; `None` for one that needs no reservation.
+    pub(crate) async fn reserve_proposal(
+        &self,
+        caller: &Caller,
+        bytes: usize,
+    ) -> Result<Option<Box<Reservation>>, Error> {
+        let waits = match MEDIUM_BYTES.contains(&bytes) {
+            true => self.budget().is_full(Pool::MediumProposals),
+            false => bytes > SMALL_BYTES,
+        };
+        if !waits {
+            return Ok(None);
+        }
+        let client = self.client(caller);
+        let reserved =
+            Box::pin(self.budget().reserve(Pool::Proposals, &client, COMMAND_COPIES * bytes));
+        Ok(Some(Box::new(reserved.await?)))
+    }
+
+    /// The memory for the response of a short read. Without it, the read queues like a long one.
+    pub(crate) fn try_reserve(&self, caller: &Caller, bytes: usize) -> Option<Reservation> {
+        let mut memory = self.budget().reservation(Pool::Responses, self.client(caller));
+        memory.try_resize(bytes).then_some(memory)
+    }
+}
+
+/// A command that counts against the budget until its last copy is dropped.
+struct ChargedCommand {
+    command: Bytes,
+    _memory: Charge,
+}
+
+impl AsRef<[u8]> for ChargedCommand {
+    fn as_ref(&self) -> &[u8] {
+        &self.command
     }
 }

@@ -8,18 +8,17 @@ use axum::body::HttpBody;
 use axum::http::Request;
 use bytes::Bytes;
 use etcd_budget::{Client, Pool, Reservation};
+use etcd_grpc::method_metrics::MethodMetrics;
+use etcd_grpc::request_counter::RequestCounter;
 use etcd_transport::{Connection, read_ahead};
 use futures_util::future::BoxFuture;
 use http_body::Frame;
 use tonic::Status;
 use tonic::body::Body;
 
-use crate::Api;
-use crate::admission::accounting::SMALL_BYTES;
+use crate::admission::accounting::{Admission, SMALL_BYTES};
 use crate::admission::unary_request::{decoded_bytes, refusal};
 use crate::call::caller::Caller;
-use crate::grpc::response_body::RequestCounter;
-use crate::state::metrics::MethodMetrics;
 
 /// Compressed messages need no reservation up to this estimate. A renewal or an ordinary watch request would
 /// otherwise count a thousand times its size for as long as its stream is open.
@@ -28,17 +27,21 @@ const SMALL_COMPRESSED_BYTES: usize = 256 << 10;
 const COPIES: usize = 2;
 
 /// Wraps a request of many messages.
-pub(crate) fn admit<B>(api: &Api, request: Request<B>, method: Arc<MethodMetrics>) -> Request<Body>
+pub(crate) fn admit<B>(
+    admission: &Admission,
+    request: Request<B>,
+    method: Arc<MethodMetrics>,
+) -> Request<Body>
 where
     B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
     B::Error: Into<axum::BoxError>,
 {
     let is_compressed = request.headers().get("grpc-encoding").is_some_and(|it| it != "identity");
-    let (budget, client) = (api.budget(), api.client(&Caller::peek(&request)));
+    let (budget, client) = (admission.budget(), admission.client(&Caller::peek(&request)));
     let messages = MessageAdmission {
         counter: RequestCounter::new(method),
         small: if is_compressed { SMALL_COMPRESSED_BYTES } else { SMALL_BYTES },
-        limit: api.limits.max_message_bytes(),
+        limit: admission.limits.max_message_bytes(),
         memory: budget.reservation(Pool::Streams, client.clone()),
         client: client.clone(),
     };

@@ -11,6 +11,7 @@ use axum::body::HttpBody;
 use axum::http::Request;
 use bytes::Bytes;
 use etcd_budget::{Budget, Client, Pool, Reservation};
+use etcd_grpc::decoder;
 use etcd_proto::grpc_framing::MessageCounter;
 use etcd_transport::Connection;
 use futures_util::future::BoxFuture;
@@ -18,15 +19,15 @@ use http_body::Frame;
 use tonic::Status;
 use tonic::body::Body;
 
-use crate::admission::accounting::SMALL_BYTES;
+use crate::Error;
+use crate::admission::accounting::{Admission, SMALL_BYTES};
 use crate::call::caller::Caller;
-use crate::{Api, Error};
 
 /// The memory of a request. The caller keeps it for as long as the decoded message.
 pub(crate) type RequestMemory = Arc<OnceLock<Mutex<Reservation>>>;
 
 /// Frees what a compressed request has reserved beyond its real size.
-pub(crate) fn shrink(memory: &RequestMemory, bytes: usize) {
+fn shrink(memory: &RequestMemory, bytes: usize) {
     if let Some(Ok(mut reserved)) = memory.get().map(Mutex::lock)
         && bytes < reserved.bytes()
     {
@@ -50,8 +51,27 @@ pub(crate) fn refusal(budget: Budget, pool: Pool, client: Client) -> BoxFuture<'
     Box::pin(async move { Error::from(budget.refuse(pool, &client).await).into() })
 }
 
-/// Wraps a request of one message.
-pub(crate) fn admit<B>(api: &Arc<Api>, request: Request<B>) -> (Request<Body>, RequestMemory)
+/// Reads a request of one message.
+///
+/// # Errors
+/// The response to a request that is refused.
+pub(crate) async fn read<M: Send + 'static>(
+    admission: &Arc<Admission>,
+    request: Request<Body>,
+    decode: fn(Bytes) -> Result<M, Status>,
+) -> Result<(Caller, M, Option<RequestMemory>), axum::http::Response<Body>> {
+    let (request, memory) = admit(admission, request);
+    let mut first = Some(memory.clone());
+    let decode = move |message: Bytes| {
+        first.take().inspect(|memory| shrink(memory, message.len()));
+        decode(message)
+    };
+    let (caller, message) =
+        Caller::split(decoder::one(request, admission.limits.max_message_bytes(), decode).await?);
+    Ok((caller, message, Some(memory)))
+}
+
+fn admit<B>(admission: &Arc<Admission>, request: Request<B>) -> (Request<Body>, RequestMemory)
 where
     B: HttpBody<Data = Bytes> + Send + 'static,
     B::Error: Into<axum::BoxError>,
@@ -65,7 +85,7 @@ where
     let request = request.map(|body| {
         Body::new(AdmittedBody {
             body: Some(body),
-            api: api.clone(),
+            admission: admission.clone(),
             caller,
             client: None,
             counter: MessageCounter::default(),
@@ -80,7 +100,7 @@ where
 struct AdmittedBody {
     /// `None` once it is refused, which discards what else arrives.
     body: Option<Body>,
-    api: Arc<Api>,
+    admission: Arc<Admission>,
     caller: Caller,
     /// The caller with its user, once a large request is admitted.
     client: Option<Client>,
@@ -96,7 +116,7 @@ impl AdmittedBody {
     /// The limit is for each part, as a busy member may take long for the whole.
     fn start_time_limit(&mut self) {
         let Some(client) = self.client.clone() else { return };
-        let budget = self.api.budget().clone();
+        let budget = self.admission.budget().clone();
         self.received = 0;
         self.failure = Some(Box::pin(async move {
             budget.clone().stall_timeout().await;
@@ -110,14 +130,15 @@ impl AdmittedBody {
         if self.received >= SMALL_BYTES {
             self.start_time_limit();
         }
-        let (mut bytes, limit) = (0, self.api.limits.max_message_bytes());
+        let (mut bytes, limit) = (0, self.admission.limits.max_message_bytes());
         self.counter.visit(data, |is_compressed, len| {
             bytes = bytes.max(decoded_bytes(is_compressed, len, limit));
         });
         if bytes <= SMALL_BYTES {
             return;
         }
-        let (budget, client) = (self.api.budget().clone(), self.api.client(&self.caller));
+        let (budget, client) =
+            (self.admission.budget().clone(), self.admission.client(&self.caller));
         let new = || Mutex::new(budget.reservation(Pool::Requests, client.clone()));
         // The decoder also buffers the messages that a client sends after the first.
         let is_admitted = self

@@ -1,31 +1,58 @@
 //! Authenticate: a client gives a password and gets a token.
 
-use etcd_apply::{AuthResponse, CommandResponse};
+use std::sync::Arc;
+
+use etcd_apply::{AuthResponse, CommandResponse, Reply, Views};
 use etcd_auth::{Identity, SimpleTokens, Token, TokenKind};
+use etcd_grpc::deadline::{Deadline, SetBy};
 use etcd_proto::etcdserverpb::{
     AuthenticateRequest, AuthenticateResponse, InternalAuthenticateRequest, InternalRaftRequest,
 };
+use etcd_raft::Raft;
 use futures_util::TryFutureExt as _;
 use tokio::time::timeout_at;
 use tonic::Status;
 
 use crate::authorization::auth_log;
 use crate::call::caller::Caller;
-use crate::grpc::deadline::{Deadline, SetBy};
-use crate::{Api, Error};
+use crate::call::read_index::make_linearizable;
+use crate::call::response_header::ResponseHeaders;
+use crate::proposal::proposer::Proposer;
+use crate::{Api, Authentication, Error, Limits};
 
-impl Api {
+/// Serves Authenticate.
+pub(crate) struct Login {
+    raft: Raft<Reply>,
+    views: Views,
+    limits: Limits,
+    authentication: Authentication,
+    headers: Arc<ResponseHeaders>,
+    proposer: Arc<Proposer>,
+}
+
+impl Login {
+    pub(crate) fn new(api: &Api) -> Arc<Login> {
+        Arc::new(Login {
+            raft: api.raft.clone(),
+            views: api.views.clone(),
+            limits: api.limits.clone(),
+            authentication: api.authentication.clone(),
+            headers: ResponseHeaders::new(api),
+            proposer: Proposer::new(api),
+        })
+    }
+
     /// Checks a password and returns a token. Only the result goes through the log, not the
     /// password.
-    pub(crate) async fn authenticate(
+    pub(crate) async fn log_in(
         &self,
         caller: &Caller,
         request: AuthenticateRequest,
     ) -> Result<AuthenticateResponse, Status> {
-        let deadline = || Deadline::of(caller.metadata(), self.limits.request_timeout);
+        let deadline = || caller.deadline(&self.limits);
         let first = deadline();
         // etcd's Go client logs in for each new watch stream, and gives the watch up if that fails.
-        while let Err(error) = self.wait_for_read_index(first).await {
+        while let Err(error) = make_linearizable(&self.raft, first).await {
             if !matches!(error, Error::LeaderChanged) {
                 return Err(error.into());
             }
@@ -86,7 +113,7 @@ impl Api {
         };
         let command =
             InternalRaftRequest { authenticate: Some(authenticate), ..Default::default() };
-        let answer = self.propose(&command, deadline.begun_now()).await?;
+        let answer = self.proposer.propose(&command, deadline.begun_now()).await?;
         let CommandResponse::Auth(AuthResponse::Authenticated { token, identity }, revision) =
             answer
         else {
@@ -96,7 +123,7 @@ impl Api {
             Some(Token(simple)) => simple,
             None => self.sign(identity).await?,
         };
-        Ok(AuthenticateResponse { header: Some(self.header(revision)), token })
+        Ok(AuthenticateResponse { header: Some(self.headers.header(revision)), token })
     }
 
     async fn sign(&self, identity: Identity) -> Result<String, Error> {

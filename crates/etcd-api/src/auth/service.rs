@@ -1,20 +1,24 @@
 //! The Auth service: users, roles, permissions and tokens.
 
+use std::future::Future;
 use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use etcd_apply::{AuthResponse, CommandResponse};
+use etcd_apply::{AuthResponse, CommandResponse, Views};
 use etcd_proto::etcdserverpb::auth_server::Auth;
-use etcd_proto::etcdserverpb::*;
+use etcd_proto::etcdserverpb::{ResponseHeader, *};
 use futures_util::future::join;
 use tonic::{Request, Response, Status};
 
+use crate::admission::accounting::Admission;
+use crate::auth::login::Login;
 use crate::authorization::auth_log;
 use crate::call::caller::Caller;
-use crate::grpc::deadline::Deadline;
+use crate::call::response_header::ResponseHeaders;
 use crate::proposal::command::EncodedCommand;
-use crate::{Api, Error};
+use crate::proposal::writer::Writer;
+use crate::{Api, Authentication, Error, Limits};
 
 /// The maximum number of attempts to replace an earlier permission.
 const MAX_REPLACEMENTS: usize = 4;
@@ -29,12 +33,26 @@ macro_rules! command {
 /// Proposes every request, reads included. So a response has all changes committed before it, and
 /// the caller's rights are checked when the command is applied.
 pub(crate) struct AuthService {
-    api: Arc<Api>,
+    views: Views,
+    limits: Limits,
+    authentication: Authentication,
+    headers: Arc<ResponseHeaders>,
+    admission: Arc<Admission>,
+    writer: Arc<Writer>,
+    login: Arc<Login>,
 }
 
 impl AuthService {
-    pub(crate) fn new(api: Arc<Api>) -> AuthService {
-        AuthService { api }
+    pub(crate) fn new(api: &Api) -> Arc<AuthService> {
+        Arc::new(AuthService {
+            views: api.views.clone(),
+            limits: api.limits.clone(),
+            authentication: api.authentication.clone(),
+            headers: ResponseHeaders::new(api),
+            admission: Admission::new(api),
+            writer: Writer::new(api),
+            login: Login::new(api),
+        })
     }
 
     /// Proposes a command as the caller's user.
@@ -43,11 +61,11 @@ impl AuthService {
         caller: &Caller,
         command: InternalRaftRequest,
     ) -> Result<(AuthResponse, Option<ResponseHeader>), Status> {
-        let deadline = Deadline::of(caller.metadata(), self.api.limits.request_timeout);
+        let deadline = caller.deadline(&self.limits);
         let command = EncodedCommand::of(&command);
-        match self.api.propose_for(caller, command, &deadline).await?.0 {
+        match self.writer.propose_for(caller, command, &deadline).await?.0 {
             CommandResponse::Auth(answer, revision) => {
-                Ok((answer, Some(self.api.header(revision))))
+                Ok((answer, Some(self.headers.header(revision))))
             }
             _ => Err(Error::unexpected_reply().into()),
         }
@@ -74,7 +92,7 @@ impl AuthService {
         caller: &Caller,
         change: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, Status> {
-        let mut line = auth_log::ChangeLine::new(method, self.api.client(caller));
+        let mut line = auth_log::ChangeLine::new(method, self.admission.client(caller));
         let outcome = change.await;
         line.error = outcome.as_ref().err().map(|status| status.message().to_owned());
         outcome
@@ -111,7 +129,7 @@ impl AuthService {
         let AuthRoleGrantPermissionRequest { name, perm } = &request;
         let permission = perm.clone().unwrap_or_default();
         for _ in 0..MAX_REPLACEMENTS {
-            if self.api.views.auth.store().has_granted(name, &permission) {
+            if self.views.auth.store().has_granted(name, &permission) {
                 return Ok(header);
             }
             let (key, range_end) = (permission.key.clone(), permission.range_end.clone());
@@ -130,7 +148,7 @@ impl AuthService {
 
     /// The hash of a password, encoded for a command.
     async fn hash(&self, password: String) -> Result<String, Error> {
-        Ok(BASE64_STANDARD.encode(self.api.authentication.hash(password).await?))
+        Ok(BASE64_STANDARD.encode(self.authentication.hash(password).await?))
     }
 }
 
@@ -171,7 +189,7 @@ impl Auth for AuthService {
         request: Request<AuthenticateRequest>,
     ) -> Result<Response<AuthenticateResponse>, Status> {
         let (caller, message) = Caller::split(request);
-        Ok(Response::new(self.api.authenticate(&caller, message).await?))
+        Ok(Response::new(self.login.log_in(&caller, message).await?))
     }
 
     async fn user_add(

@@ -9,7 +9,7 @@ use etcd_proto::authpb::Permission;
 use etcd_proto::authpb::permission::Type;
 use etcd_proto::etcdserverpb::request_op::Request as Operation;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
-use etcd_proto::etcdserverpb::*;
+use etcd_proto::etcdserverpb::{RequestOp, *};
 use etcd_proto::v3electionpb::LeaderRequest;
 use etcd_proto::v3electionpb::election_client::ElectionClient;
 use tonic::{Code, Request, Status, Streaming};

@@ -1,15 +1,32 @@
 //! Authorization: identifies the user of a request, and checks its permissions.
 
-use etcd_apply::{Refusal, Views};
+use std::sync::Arc;
+
+use etcd_apply::{Refusal, Reply, Views};
 use etcd_auth::{Identity, SimpleTokens, TokenKind};
-use etcd_raft::ReadError;
+use etcd_grpc::deadline::Deadline;
+use etcd_raft::{Raft, ReadError};
 
 use crate::authorization::auth_log;
 use crate::call::caller::Caller;
-use crate::grpc::deadline::Deadline;
-use crate::{Api, Error};
+use crate::{Api, Authentication, Error};
 
-impl Api {
+/// Identifies callers, and checks their permissions.
+pub(crate) struct Authorizer {
+    raft: Raft<Reply>,
+    views: Views,
+    authentication: Authentication,
+}
+
+impl Authorizer {
+    pub(crate) fn new(api: &Api) -> Arc<Authorizer> {
+        Arc::new(Authorizer {
+            raft: api.raft.clone(),
+            views: api.views.clone(),
+            authentication: api.authentication.clone(),
+        })
+    }
+
     /// The user that a caller has authenticated as. It is nobody without a token or certificate,
     /// and while authentication is disabled.
     ///
@@ -60,7 +77,7 @@ impl Api {
     }
 
     /// Checks whether a caller may do something, and returns its identity. Before the result of a
-    /// read is returned to the caller, [`Api::check_unchanged`] has to be called.
+    /// read is returned to the caller, [`Authorizer::check_unchanged`] has to be called.
     pub(crate) async fn permit(
         &self,
         caller: &Caller,
@@ -75,7 +92,7 @@ impl Api {
         Ok(identity)
     }
 
-    /// Like [`Api::permit`], for reading a range.
+    /// Like [`Authorizer::permit`], for reading a range.
     pub(crate) async fn permit_read(
         &self,
         caller: &Caller,
@@ -107,5 +124,10 @@ impl Api {
     /// Checks that users and roles have not changed since an identity was checked.
     pub(crate) fn check_unchanged(&self, identity: &Identity) -> Result<(), Error> {
         Ok(self.views.check_unchanged(identity)?)
+    }
+
+    /// The users and roles.
+    pub(crate) fn auth(&self) -> &etcd_auth::Auth {
+        &self.views.auth
     }
 }

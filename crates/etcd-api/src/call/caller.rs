@@ -4,12 +4,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::http;
-use etcd_spans::Request as TracedRequest;
+use etcd_grpc::deadline::Deadline;
+use etcd_grpc::header_lookup::find_header;
+use etcd_spans::{Attribute, Request as TracedRequest, Step};
 use etcd_transport::{Connection, Remote, TlsInfo};
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::{Extensions, Request};
 
-use crate::grpc::header_lookup::find_header;
+use crate::Limits;
 
 /// The metadata with the token of gRPC clients.
 const TOKEN: &str = "token";
@@ -113,6 +115,25 @@ impl Caller {
         }
         let tls = self.connection()?.tls.as_ref()?;
         tls.has_certificate.then(|| tls.common_name.as_deref().unwrap_or_default())
+    }
+
+    /// Begins a step of a traced request. It ends when it is dropped.
+    pub(crate) fn step(
+        &self,
+        name: &'static str,
+        attributes: impl FnOnce() -> Vec<Attribute>,
+    ) -> Option<Step> {
+        Some(self.traced()?.step(name, attributes()))
+    }
+
+    /// The deadline of a step of the request that begins now.
+    pub(crate) fn deadline(&self, limits: &Limits) -> Deadline {
+        Deadline::of(&self.metadata, limits.request_timeout)
+    }
+
+    /// The reverse of [`Caller::split`].
+    pub(crate) fn join<T>(self, message: T) -> Request<T> {
+        Request::from_parts(self.metadata, self.extensions, message)
     }
 }
 

@@ -1,10 +1,12 @@
 //! Logs unary calls that take long, with etcd's message "request stats" and its fields.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
+use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use etcd_grpc::method_metrics::MethodMetrics;
 use etcd_proto::etcdserverpb::request_op::Request as Op;
 use etcd_proto::etcdserverpb::{DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest};
 use etcd_transport::Remote;
@@ -14,8 +16,6 @@ use tokio::time::Instant;
 use tracing::Level;
 
 use crate::call::caller::Caller;
-use crate::grpc::methods::{DELETE_RANGE, PUT, RANGE, TXN};
-use crate::state::metrics::MethodMetrics;
 
 /// The value of a field that is not counted, as in etcd.
 const NOT_COUNTED: i64 = -1;
@@ -123,11 +123,6 @@ pub(crate) fn log_slow<T: 'static>(
         }
         response
     })
-}
-
-/// Whether the service logs calls of this method itself, by [`RequestStats`].
-pub(crate) fn is_logged_by_service(path: &str) -> bool {
-    [RANGE, PUT, DELETE_RANGE, TXN].contains(&path)
 }
 
 /// At the level `debug` every call is logged.

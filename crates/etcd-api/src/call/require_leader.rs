@@ -1,14 +1,17 @@
 //! Cancels streams when the member stops, or when it has lost the leader that a client requires.
 
+use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use axum::http::HeaderMap;
+use etcd_apply::Reply;
+use etcd_grpc::header_lookup::find_header;
+use etcd_raft::Raft;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 
-use crate::grpc::header_lookup::find_header;
-use crate::{Api, Error};
+use crate::{Error, Stopping};
 
 /// The metadata with which a client requires a leader.
 const REQUIRE_LEADER: &str = "hasleader";
@@ -27,13 +30,17 @@ impl Future for Cancellation {
     }
 }
 
-impl Api {
+impl Cancellation {
     /// The cancellation of a stream whose request has these headers. It completes when the member
     /// stops. If the client [requires a leader](requires_leader), it also completes once this
     /// member has had no leader at three consecutive checks, one per election timeout.
-    pub(crate) fn cancellation(&self, headers: &HeaderMap) -> Cancellation {
-        let stopping = self.stopping.clone();
-        let leader_lost = requires_leader(headers).then(|| self.raft.leader_lost());
+    pub(crate) fn new(
+        stopping: &Stopping,
+        raft: &Raft<Reply>,
+        headers: &HeaderMap,
+    ) -> Cancellation {
+        let stopping = stopping.clone();
+        let leader_lost = requires_leader(headers).then(|| raft.leader_lost());
         let cancellation: BoxFuture<'static, Error> = Box::pin(async move {
             let leader_lost = async {
                 match leader_lost {

@@ -5,11 +5,9 @@ use etcd_proto::etcdserverpb::{
     CompactionRequest, DeleteRangeRequest, LeaseGrantRequest, PutRequest, RangeRequest, TxnRequest,
     WatchCreateRequest,
 };
-use etcd_spans::{Attribute, Request, Step};
+use etcd_spans::Attribute;
 
-use crate::Api;
-use crate::call::caller::Caller;
-use crate::kv::estimates::is_read_only;
+use crate::call::txn_kinds::is_read_only;
 
 /// The step that waits for a read index.
 pub(crate) const READ_INDEX: &str = "read_barrier";
@@ -20,24 +18,6 @@ pub(crate) const APPLY: &str = "apply";
 const KEYS_ONLY: &str = "keys_only";
 /// The attribute of a txn without a put, as in etcd.
 const NO_PUT: i64 = -1;
-
-impl Api {
-    /// The trace of a request; `None` if it is not traced.
-    pub(crate) fn traced<'c>(&self, caller: &'c Caller) -> Option<&'c Request> {
-        self.spans.as_ref().and_then(|_| caller.traced())
-    }
-
-    /// Begins a step of a traced request. It ends when it is dropped.
-    pub(crate) fn step(
-        &self,
-        caller: &Caller,
-        name: &'static str,
-        attributes: impl FnOnce() -> Vec<Attribute>,
-    ) -> Option<Step> {
-        let request = self.traced(caller)?;
-        Some(request.step(name, attributes()))
-    }
-}
 
 pub(crate) fn range(request: &RangeRequest) -> Vec<Attribute> {
     vec![

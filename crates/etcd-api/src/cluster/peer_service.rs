@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use etcd_grpc::deadline::Deadline;
 use etcd_membership::MemberId;
 use etcd_proto::membershippb::promote_response::Outcome;
 use etcd_proto::membershippb::promotion_server::Promotion;
@@ -10,13 +11,24 @@ use etcd_proto::membershippb::{PromoteRequest, PromoteResponse};
 use tonic::{Request, Response, Status};
 
 use crate::call::caller::{AUTHORIZATION, Caller};
-use crate::grpc::deadline::Deadline;
-use crate::lease::peer_service::check_cluster;
+use crate::cluster::promotion::Promoter;
+use crate::leader_link::LeaderLink;
 use crate::state::limits::NO_LIMIT;
 use crate::{Api, Error};
 
+/// Serves the promotions that followers forward.
 pub(crate) struct PromotionService {
-    pub(crate) api: Arc<Api>,
+    leader_link: Arc<LeaderLink>,
+    promoter: Arc<Promoter>,
+}
+
+impl PromotionService {
+    pub(crate) fn new(api: &Api) -> Arc<PromotionService> {
+        Arc::new(PromotionService {
+            leader_link: LeaderLink::new(api),
+            promoter: Promoter::new(api),
+        })
+    }
 }
 
 #[tonic::async_trait]
@@ -25,11 +37,11 @@ impl Promotion for PromotionService {
         &self,
         request: Request<PromoteRequest>,
     ) -> Result<Response<PromoteResponse>, Status> {
-        check_cluster(&self.api, &request)?;
+        self.leader_link.check_cluster(&request)?;
         let deadline = Deadline::of(request.metadata(), NO_LIMIT);
         let caller = Caller::forwarded(request.metadata().get(AUTHORIZATION).cloned());
         let id = MemberId(request.into_inner().member_id);
-        let outcome = match self.api.promote(&caller, id, deadline).await {
+        let outcome = match self.promoter.promote(&caller, id, deadline).await {
             Ok(()) => Outcome::Promoted,
             Err(Error::MemberNotFound) => Outcome::NotFound,
             Err(Error::MemberNotLearner) => Outcome::NotLearner,

@@ -1,19 +1,25 @@
 //! Promotes a learner to a voter. Only the leader knows whether it has caught up.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::HeaderValue;
+use etcd_apply::{Reply, Views};
+use etcd_grpc::deadline::Deadline;
 use etcd_membership::{Change, MemberId};
+use etcd_raft::Raft;
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 use tonic::Status;
 
+use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
-use crate::cluster::promotion_client::failure_reason;
-use crate::grpc::deadline::Deadline;
-use crate::lease::time_to_live::Leader;
+use crate::call::read_index::wait_until_applied;
+use crate::cluster::member_changes::MemberChanges;
+use crate::cluster::promotion_client::{PromotionForwarder, failure_reason};
+use crate::leader_link::{Leader, LeaderLink};
 use crate::state::limits::NO_LIMIT;
-use crate::{Api, Error, Strictness};
+use crate::{Api, Error, Limits, Metrics, Reconfiguration, Strictness};
 
 /// The percentage of the leader's log that a learner must have (etcd: 90).
 const READY_PERCENT: u64 = 90;
@@ -25,18 +31,46 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 pub fn promoter(
     api: Api,
 ) -> impl Fn(MemberId, Option<HeaderValue>) -> BoxFuture<'static, Result<(), Status>> {
+    let promoter = Promoter::new(&api);
     move |id, token| {
-        let api = api.clone();
+        let promoter = promoter.clone();
         Box::pin(async move {
             let caller =
                 Caller::forwarded(token.and_then(|token| token.to_str().ok()?.parse().ok()));
             let deadline = Deadline::of(caller.metadata(), NO_LIMIT);
-            Ok(api.promote(&caller, id, deadline).await?)
+            Ok(promoter.promote(&caller, id, deadline).await?)
         })
     }
 }
 
-impl Api {
+/// Promotes learners.
+pub(crate) struct Promoter {
+    raft: Raft<Reply>,
+    views: Views,
+    limits: Limits,
+    reconfiguration: Reconfiguration,
+    metrics: Metrics,
+    authorizer: Arc<Authorizer>,
+    leader_link: Arc<LeaderLink>,
+    changes: Arc<MemberChanges>,
+    forwarder: Arc<PromotionForwarder>,
+}
+
+impl Promoter {
+    pub(crate) fn new(api: &Api) -> Arc<Promoter> {
+        Arc::new(Promoter {
+            raft: api.raft.clone(),
+            views: api.views.clone(),
+            limits: api.limits.clone(),
+            reconfiguration: api.reconfiguration.clone(),
+            metrics: api.metrics.clone(),
+            authorizer: Authorizer::new(api),
+            leader_link: LeaderLink::new(api),
+            changes: MemberChanges::new(api),
+            forwarder: PromotionForwarder::new(api),
+        })
+    }
+
     /// Promotes a learner on the leader, and waits until this member has applied the change.
     pub(crate) async fn promote(
         &self,
@@ -59,18 +93,18 @@ impl Api {
         id: MemberId,
         deadline: Deadline,
     ) -> Result<(), Error> {
-        self.permit_admin(caller, deadline).await?;
+        self.authorizer.permit_admin(caller, deadline).await?;
         self.check_ready(id).await?;
         let is_strict = self.reconfiguration.strictness == Strictness::Strict;
         if is_strict && !self.views.cluster().members.is_ready_to_promote() {
             return Err(Error::NotEnoughStartedMembers);
         }
-        self.change_members(Change::Promote(id), deadline).await
+        self.changes.change_members(Change::Promote(id), deadline).await
     }
 
     /// Checks on the leader that a learner has caught up.
     async fn check_ready(&self, id: MemberId) -> Result<(), Error> {
-        self.wait_until_applied().await?;
+        wait_until_applied(&self.raft).await?;
         let progress = self.raft.progress(id).ok_or(Error::NotLeader)?;
         let matched = progress.member.ok_or(Error::MemberNotFound)?;
         // It gets its vote at once, so the quorum may need it.
@@ -90,13 +124,14 @@ impl Api {
     ) -> Result<(), Error> {
         let until = deadline.at.min(Instant::now() + self.limits.request_timeout);
         while Instant::now() < until {
-            match self.wait_for_leader(until).await? {
+            match self.leader_link.wait_for_leader(until).await? {
                 Leader::Local => match self.promote_locally(caller, id, deadline).await {
                     Err(Error::NotLeader) => {}
                     promoted => return promoted,
                 },
                 Leader::Remote(leader) => {
-                    let promoted = self.request_promotion(&leader, caller, id, until).await;
+                    let promoted =
+                        self.forwarder.request_promotion(&leader, caller, id, until).await;
                     if let Some(promoted) = promoted {
                         promoted?;
                         return self.wait_until_promoted(id, deadline).await;

@@ -1,5 +1,7 @@
 //! Asks the leader to promote a learner.
 
+use std::sync::Arc;
+
 use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use etcd_membership::{Member, MemberId};
 use etcd_proto::membershippb::PromoteRequest;
@@ -9,13 +11,29 @@ use tokio::time::{Instant, timeout_at};
 use tonic::{Code, Status};
 
 use crate::call::caller::{AUTHORIZATION, Caller};
-use crate::{Api, Error};
+use crate::leader_link::LeaderLink;
+use crate::{Api, Error, Leases, Reconfiguration};
 
 /// The path on the peer listener of members without the Promotion service. The id of the learner
 /// follows in decimal.
 const PATH: &str = "/members/promote/";
 
-impl Api {
+/// Forwards promotions to the leader.
+pub(crate) struct PromotionForwarder {
+    leases: Leases,
+    reconfiguration: Reconfiguration,
+    leader_link: Arc<LeaderLink>,
+}
+
+impl PromotionForwarder {
+    pub(crate) fn new(api: &Api) -> Arc<PromotionForwarder> {
+        Arc::new(PromotionForwarder {
+            leases: api.leases.clone(),
+            reconfiguration: api.reconfiguration.clone(),
+            leader_link: LeaderLink::new(api),
+        })
+    }
+
     /// Asks the leader to promote a learner, as the user of the caller's token. Returns `None` if
     /// the request should be repeated.
     pub(crate) async fn request_promotion(
@@ -49,7 +67,7 @@ impl Api {
         until: Instant,
     ) -> Result<Outcome, Status> {
         let channel = self.leases.connect(&leader.peer_urls).map_err(Status::unavailable)?;
-        let mut request = self.peer_request(PromoteRequest { member_id: id.0 });
+        let mut request = self.leader_link.peer_request(PromoteRequest { member_id: id.0 });
         if let Some(token) = caller.token().and_then(|token| token.parse().ok()) {
             request.metadata_mut().insert(AUTHORIZATION, token);
         }

@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
 use crate::call::caller::Caller;
+use crate::cluster::promotion_client::PromotionForwarder;
 use crate::harness::{Harness, MEMBER, leases};
 use crate::{Api, Error, LeaseOptions, Leases, add_peer_routes};
 
@@ -44,7 +45,7 @@ async fn promote(
 ) -> Option<Result<(), Error>> {
     let caller = Caller::forwarded(token.map(|token| token.parse().expect("ASCII")));
     let until = Instant::now() + Duration::from_secs(20);
-    follower.request_promotion(leader, &caller, MemberId(id), until).await
+    PromotionForwarder::new(follower).request_promotion(leader, &caller, MemberId(id), until).await
 }
 
 #[tokio::test]

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use etcd_apply::{Reply, Views};
+use etcd_grpc::deadline::Deadline;
 use etcd_membership::{Change, MemberId};
 use etcd_proto::etcdserverpb::cluster_server::Cluster;
 use etcd_proto::etcdserverpb::{
@@ -9,30 +11,49 @@ use etcd_proto::etcdserverpb::{
     MemberPromoteRequest, MemberPromoteResponse, MemberRemoveRequest, MemberRemoveResponse,
     MemberUpdateRequest, MemberUpdateResponse, ResponseHeader,
 };
+use etcd_raft::Raft;
 use tonic::{Request, Response, Status};
 
-use crate::Api;
+use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
-use crate::cluster::member_changes::new_member;
-use crate::grpc::deadline::Deadline;
+use crate::call::read_index::make_linearizable;
+use crate::call::response_header::ResponseHeaders;
+use crate::cluster::member_changes::{MemberChanges, new_member};
+use crate::cluster::promotion::Promoter;
 use crate::state::limits::NO_LIMIT;
+use crate::{Api, Limits};
 
 /// The revision in the headers of this service, as in etcd.
 const NO_REVISION: i64 = 0;
 
+/// Serves Cluster.
 pub(crate) struct ClusterService {
-    api: Arc<Api>,
+    raft: Raft<Reply>,
+    views: Views,
+    limits: Limits,
+    headers: Arc<ResponseHeaders>,
+    authorizer: Arc<Authorizer>,
+    changes: Arc<MemberChanges>,
+    promoter: Arc<Promoter>,
 }
 
 impl ClusterService {
-    pub(crate) fn new(api: Arc<Api>) -> ClusterService {
-        ClusterService { api }
+    pub(crate) fn new(api: &Api) -> Arc<ClusterService> {
+        Arc::new(ClusterService {
+            raft: api.raft.clone(),
+            views: api.views.clone(),
+            limits: api.limits.clone(),
+            headers: ResponseHeaders::new(api),
+            authorizer: Authorizer::new(api),
+            changes: MemberChanges::new(api),
+            promoter: Promoter::new(api),
+        })
     }
 
     /// The header of a response, and all members by ascending id.
     fn header_and_members(&self) -> (Option<ResponseHeader>, Vec<Member>) {
-        let cluster = self.api.views.cluster();
-        (Some(self.api.header(NO_REVISION)), cluster.members.iter().map(to_proto).collect())
+        let cluster = self.views.cluster();
+        (Some(self.headers.header(NO_REVISION)), cluster.members.iter().map(to_proto).collect())
     }
 }
 
@@ -42,12 +63,12 @@ impl Cluster for ClusterService {
         &self,
         request: Request<MemberListRequest>,
     ) -> Result<Response<MemberListResponse>, Status> {
-        let deadline = Deadline::of(request.metadata(), self.api.limits.request_timeout);
+        let deadline = Deadline::of(request.metadata(), self.limits.request_timeout);
         let (caller, request) = Caller::split(request);
         if request.linearizable {
-            self.api.wait_for_read_index(deadline).await?;
+            make_linearizable(&self.raft, deadline).await?;
         }
-        self.api.permit_any_user(&caller, deadline).await?;
+        self.authorizer.permit_any_user(&caller, deadline).await?;
         let (header, members) = self.header_and_members();
         Ok(Response::new(MemberListResponse { header, members }))
     }
@@ -59,9 +80,9 @@ impl Cluster for ClusterService {
         let deadline = deadline(&request);
         let (caller, request) = Caller::split(request);
         let member = new_member(&request.peer_urls, request.is_learner)?;
-        self.api.permit_admin(&caller, deadline).await?;
-        self.api.check_add(&member)?;
-        self.api.change_members(Change::Add(member.clone()), deadline).await?;
+        self.authorizer.permit_admin(&caller, deadline).await?;
+        self.changes.check_add(&member)?;
+        self.changes.change_members(Change::Add(member.clone()), deadline).await?;
         let (header, members) = self.header_and_members();
         Ok(Response::new(MemberAddResponse { header, member: Some(to_proto(&member)), members }))
     }
@@ -73,9 +94,9 @@ impl Cluster for ClusterService {
         let deadline = deadline(&request);
         let (caller, request) = Caller::split(request);
         let id = MemberId(request.id);
-        self.api.permit_admin(&caller, deadline).await?;
-        self.api.check_remove(id)?;
-        self.api.change_members(Change::Remove(id), deadline).await?;
+        self.authorizer.permit_admin(&caller, deadline).await?;
+        self.changes.check_remove(id)?;
+        self.changes.change_members(Change::Remove(id), deadline).await?;
         let (header, mut members) = self.header_and_members();
         // A member that removes itself may not have applied the change.
         members.retain(|member| member.id != id.0);
@@ -88,12 +109,12 @@ impl Cluster for ClusterService {
     ) -> Result<Response<MemberUpdateResponse>, Status> {
         let deadline = deadline(&request);
         let (caller, request) = Caller::split(request);
-        self.api.permit_admin(&caller, deadline).await?;
+        self.authorizer.permit_admin(&caller, deadline).await?;
         let id = MemberId(request.id);
-        self.api.check_update(id, &request.peer_urls)?;
+        self.changes.check_update(id, &request.peer_urls)?;
         let urls = request.peer_urls.iter().map(|url| url.trim().to_owned());
         let change = Change::UpdatePeerUrls(id, urls.collect());
-        self.api.change_members(change, deadline).await?;
+        self.changes.change_members(change, deadline).await?;
         let (header, members) = self.header_and_members();
         Ok(Response::new(MemberUpdateResponse { header, members }))
     }
@@ -104,7 +125,7 @@ impl Cluster for ClusterService {
     ) -> Result<Response<MemberPromoteResponse>, Status> {
         let deadline = deadline(&request);
         let (caller, request) = Caller::split(request);
-        self.api.promote(&caller, MemberId(request.id), deadline).await?;
+        self.promoter.promote(&caller, MemberId(request.id), deadline).await?;
         let (header, members) = self.header_and_members();
         Ok(Response::new(MemberPromoteResponse { header, members }))
     }

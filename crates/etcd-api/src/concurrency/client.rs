@@ -1,11 +1,14 @@
 //! The requests of a caller, made inside the member, like those of etcd's `v3client`.
 
+use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use etcd_apply::Views;
+use etcd_grpc::deadline::Deadline;
 use etcd_mvcc::KeyRange;
-use etcd_proto::etcdserverpb::kv_server::Kv as _;
+use etcd_nesting::Deep;
 use etcd_proto::etcdserverpb::lease_server::Lease as _;
 use etcd_proto::etcdserverpb::{
     DeleteRangeRequest, DeleteRangeResponse, LeaseGrantRequest, RangeRequest, RangeResponse,
@@ -17,20 +20,72 @@ use tonic::metadata::MetadataMap;
 use tonic::{Code, Extensions, Request, Status};
 
 use super::requests::last_created;
+use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
-use crate::grpc::deadline::Deadline;
-use crate::kv::service::KvService;
+use crate::call::response_header::ResponseHeaders;
+use crate::concurrency::key_guard::KeyCleaner;
+use crate::concurrency::peer_service::WaitingKeysService;
+use crate::kv::delete::DeleteHandler;
+use crate::kv::range::RangeHandler;
+use crate::kv::response_stream::ReadResponse;
+use crate::kv::txn::TxnHandler;
 use crate::lease::service::LeaseService;
-use crate::{Api, Error};
+use crate::proposal::proposer::Proposer;
+use crate::{Api, Error, Limits, Stopping};
 
 /// The time to live of a lease that is granted for a caller without one, in seconds (etcd: a
 /// minute).
 const SESSION_TTL_SECONDS: i64 = 60;
 
+/// How long a member waits for the result of a write after its caller has gone. Later the lease of
+/// the key has expired, unless the client still renews it and wants the key.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The services that locks and elections are built on.
+pub(crate) struct LocalServices {
+    views: Views,
+    pub(super) limits: Limits,
+    pub(super) stopping: Stopping,
+    pub(super) headers: Arc<ResponseHeaders>,
+    pub(super) authorizer: Arc<Authorizer>,
+    pub(super) proposer: Arc<Proposer>,
+    deletes: Arc<DeleteHandler>,
+    ranges: Arc<RangeHandler>,
+    txns: Arc<TxnHandler>,
+    lease_service: Arc<LeaseService>,
+    pub(super) waiting_keys: Arc<WaitingKeysService>,
+    pub(super) key_cleaner: Arc<KeyCleaner>,
+    /// Has [`WRITE_TIMEOUT`] as its time limit.
+    patient_txns: Arc<TxnHandler>,
+}
+
+impl LocalServices {
+    pub(crate) fn new(api: &Api) -> Arc<LocalServices> {
+        Arc::new(LocalServices {
+            views: api.views.clone(),
+            limits: api.limits.clone(),
+            stopping: api.stopping.clone(),
+            headers: ResponseHeaders::new(api),
+            authorizer: Authorizer::new(api),
+            proposer: Proposer::new(api),
+            deletes: DeleteHandler::new(api),
+            ranges: RangeHandler::new(api),
+            txns: TxnHandler::new(api),
+            lease_service: LeaseService::new(api),
+            waiting_keys: WaitingKeysService::new(api),
+            key_cleaner: KeyCleaner::new(api),
+            patient_txns: TxnHandler::new(&Api {
+                limits: Limits { request_timeout: WRITE_TIMEOUT, ..api.limits.clone() },
+                ..api.clone()
+            }),
+        })
+    }
+}
+
 /// Makes requests with the credentials of a caller.
 pub(crate) struct Client {
-    pub(crate) api: Arc<Api>,
-    kv: KvService,
+    pub(crate) services: Arc<LocalServices>,
+
     /// The caller's deadline for all requests together, if it has set one.
     deadline: Option<Instant>,
     metadata: MetadataMap,
@@ -39,22 +94,14 @@ pub(crate) struct Client {
 
 impl Client {
     /// Splits a request into a client for its caller and its message.
-    pub(crate) fn for_caller<T>(api: &Arc<Api>, request: Request<T>) -> (Arc<Client>, T) {
+    pub(crate) fn for_caller<T>(
+        services: &Arc<LocalServices>,
+        request: Request<T>,
+    ) -> (Arc<Client>, T) {
         let (mut metadata, extensions, message) = request.into_parts();
         let deadline = Deadline::take_client_deadline(&mut metadata);
-        let kv = KvService::new(api.clone());
-        (Arc::new(Client { api: api.clone(), kv, deadline, metadata, extensions }), message)
-    }
 
-    /// The same client without the caller's deadline, and with this limit for each request instead
-    /// of the member's.
-    pub(crate) fn with_timeout(&self, timeout: Duration) -> Client {
-        let mut api = Api::clone(&self.api);
-        api.limits.request_timeout = timeout;
-        let api = Arc::new(api);
-        let kv = KvService::new(api.clone());
-        let (metadata, extensions) = (self.metadata.clone(), self.extensions.clone());
-        Client { api, kv, deadline: None, metadata, extensions }
+        (Arc::new(Client { services: services.clone(), deadline, metadata, extensions }), message)
     }
 
     /// Completes with `work`, or fails at the caller's deadline.
@@ -82,25 +129,60 @@ impl Client {
             return Ok(lease);
         }
         let request = LeaseGrantRequest { ttl: SESSION_TTL_SECONDS, id: 0 };
-        let service = LeaseService::new(self.api.clone());
-        let granted = service.lease_grant(self.request(request)).await.map_err(without_code)?;
+        let granted = self
+            .services
+            .lease_service
+            .lease_grant(self.request(request))
+            .await
+            .map_err(without_code)?;
         Ok(granted.into_inner().id)
     }
 
     pub(crate) async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Status> {
-        let response = self.kv.range(self.request(request)).await.map_err(without_code)?;
-        Ok(response.into_inner())
+        match self
+            .services
+            .ranges
+            .execute_range(&self.caller(), &request)
+            .await
+            .map_err(without_code)?
+        {
+            ReadResponse::Short(response) => Ok(response.decode()?),
+            ReadResponse::Long(response) => response.decode().await.map_err(without_code),
+        }
     }
 
     pub(crate) async fn delete(&self, key: Bytes) -> Result<DeleteRangeResponse, Status> {
         let request = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
-        let response = self.kv.delete_range(self.request(request)).await.map_err(without_code)?;
-        Ok(response.into_inner())
+        match self
+            .services
+            .deletes
+            .execute_delete(&self.caller(), request)
+            .await
+            .map_err(without_code)?
+        {
+            ReadResponse::Short(response) => Ok(response.into_inner()),
+            ReadResponse::Long(response) => response.decode().await.map_err(without_code),
+        }
     }
 
     pub(crate) async fn txn(&self, request: TxnRequest) -> Result<TxnResponse, Status> {
-        let response = self.kv.txn(self.request(request)).await.map_err(without_code)?;
-        Ok(response.into_inner())
+        self.execute(&self.services.txns, request).await
+    }
+
+    /// Like [`Client::txn`], but waits for up to [`WRITE_TIMEOUT`].
+    pub(crate) async fn patient_txn(&self, request: TxnRequest) -> Result<TxnResponse, Status> {
+        self.execute(&self.services.patient_txns, request).await
+    }
+
+    async fn execute(
+        &self,
+        txns: &Arc<TxnHandler>,
+        request: TxnRequest,
+    ) -> Result<TxnResponse, Status> {
+        match txns.execute_txn(&self.caller(), Deep::new(request)).await.map_err(without_code)? {
+            ReadResponse::Short(response) => Ok(response.into_inner().into_inner()),
+            ReadResponse::Long(response) => response.decode().await.map_err(without_code),
+        }
     }
 
     /// Waits until all keys with this prefix that were created up to a revision are deleted. It
@@ -124,7 +206,7 @@ impl Client {
 
     /// Watches keys on this member, which has applied the start revision.
     pub(crate) fn watch(&self, interest: Interest) -> Result<WatchStream, Status> {
-        let mut stream = self.api.views.hub.stream();
+        let mut stream = self.services.views.hub.stream();
         stream.watch(0, interest).map_err(|error| Status::unknown(error.to_string()))?;
         Ok(stream)
     }
@@ -140,7 +222,7 @@ impl Client {
                 Ok(notification) => Ok(notification),
                 Err(error) => Err(Error::other(error).into()),
             },
-            () = self.api.stopping.stopped() => Err(Error::Stopped.into()),
+            () = self.services.stopping.stopped() => Err(Error::Stopped.into()),
         }
     }
 }

@@ -15,7 +15,7 @@ use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 
 use crate::Api;
-use crate::concurrency::client::Client;
+use crate::concurrency::client::{Client, LocalServices};
 use crate::concurrency::election_observer::ElectionObserver;
 use crate::concurrency::queue::{Contender, WaitOutcome};
 use crate::concurrency::requests::{delete, first_created, if_create_revision, prefix_of, put};
@@ -27,13 +27,14 @@ const LEADER_MISSING: &str = "\"leader\" field must be provided";
 /// The responses of a call of Observe.
 pub(crate) type Leaders = Pin<Box<dyn Stream<Item = Result<LeaderResponse, Status>> + Send>>;
 
+/// Serves Election.
 pub(crate) struct ElectionService {
-    api: Arc<Api>,
+    services: Arc<LocalServices>,
 }
 
 impl ElectionService {
-    pub(crate) fn new(api: Arc<Api>) -> ElectionService {
-        ElectionService { api }
+    pub(crate) fn new(api: &Api) -> Arc<ElectionService> {
+        Arc::new(ElectionService { services: LocalServices::new(api) })
     }
 }
 
@@ -112,7 +113,7 @@ impl Election for ElectionService {
         &self,
         request: Request<CampaignRequest>,
     ) -> Result<Response<CampaignResponse>, Status> {
-        let (client, request) = Client::for_caller(&self.api, request);
+        let (client, request) = Client::for_caller(&self.services, request);
         Ok(Response::new(client.within_deadline(campaign(&client, request)).await?))
     }
 
@@ -120,7 +121,8 @@ impl Election for ElectionService {
         &self,
         request: Request<ProclaimRequest>,
     ) -> Result<Response<ProclaimResponse>, Status> {
-        let (client, ProclaimRequest { leader, value }) = Client::for_caller(&self.api, request);
+        let (client, ProclaimRequest { leader, value }) =
+            Client::for_caller(&self.services, request);
         let proclaimed =
             async { ResumedElection::new(&client, leader).await?.proclaim(&value).await };
         let header = client.within_deadline(proclaimed).await?;
@@ -131,7 +133,7 @@ impl Election for ElectionService {
         &self,
         request: Request<LeaderRequest>,
     ) -> Result<Response<LeaderResponse>, Status> {
-        let (client, LeaderRequest { name }) = Client::for_caller(&self.api, request);
+        let (client, LeaderRequest { name }) = Client::for_caller(&self.services, request);
         let range = client.range(first_created(&prefix_of(&name)));
         let response = client.within_deadline(range).await?;
         let kv = response.kvs.into_iter().next().ok_or_else(|| Status::unknown(NO_LEADER))?;
@@ -139,7 +141,7 @@ impl Election for ElectionService {
     }
 
     async fn observe(&self, request: Request<LeaderRequest>) -> Result<Response<Leaders>, Status> {
-        let (client, LeaderRequest { name }) = Client::for_caller(&self.api, request);
+        let (client, LeaderRequest { name }) = Client::for_caller(&self.services, request);
         let observer = ElectionObserver::new(client, prefix_of(&name));
         let leaders = stream::unfold(Some(observer), async |observer| {
             let mut observer = observer?;
@@ -156,7 +158,7 @@ impl Election for ElectionService {
         &self,
         request: Request<ResignRequest>,
     ) -> Result<Response<ResignResponse>, Status> {
-        let (client, ResignRequest { leader }) = Client::for_caller(&self.api, request);
+        let (client, ResignRequest { leader }) = Client::for_caller(&self.services, request);
         let resigned = async { ResumedElection::new(&client, leader).await?.resign().await };
         let header = client.within_deadline(resigned).await?;
         Ok(Response::new(ResignResponse { header }))

@@ -54,7 +54,7 @@ impl ElectionObserver {
                 return Ok(self.is_permitted().await.then_some(response));
             }
             if let Err(status) = self.wait_for_change().await {
-                let is_stopping = self.client.api.stopping.is_stopping();
+                let is_stopping = self.client.services.stopping.is_stopping();
                 return if is_stopping { Err(status) } else { Ok(None) };
             }
         }
@@ -63,18 +63,22 @@ impl ElectionObserver {
     /// Whether the caller may read the keys of the election. The rights are checked at first, and
     /// again after changes of users or roles.
     async fn is_permitted(&mut self) -> bool {
-        let api = &self.client.api;
+        let services = &self.client.services;
         let end = end_of(&self.prefix);
         let Some(permit) = &mut self.permit else {
-            let permit = self.permit.insert(WatchPermit::new(api));
-            return permit.authorize(api, &self.caller, &self.prefix, &end).await.is_ok();
+            let permit =
+                self.permit.insert(WatchPermit::new(&services.authorizer, &services.limits));
+            return permit
+                .authorize(&services.authorizer, &self.caller, &self.prefix, &end)
+                .await
+                .is_ok();
         };
-        if !permit.is_outdated(api) {
+        if !permit.is_outdated(&services.authorizer) {
             return true;
         }
-        permit.mark_checked(api);
+        permit.mark_checked(&services.authorizer);
         let range = KeyRange::new(self.prefix.clone(), end);
-        permit.reauthorize(api, &self.caller, &range).await.is_ok()
+        permit.reauthorize(&services.authorizer, &self.caller, &range).await.is_ok()
     }
 
     /// Waits for a change of the leader or its value, and adds the responses.
@@ -139,7 +143,7 @@ impl ElectionObserver {
     }
 
     fn add_response(&mut self, kv: KeyValue, revision: i64) {
-        let header = Some(self.client.api.header(revision));
+        let header = Some(self.client.services.headers.header(revision));
         self.responses.push_back(LeaderResponse { header, kv: Some(kv) });
     }
 }

@@ -7,26 +7,27 @@ use etcd_proto::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockRespo
 use tonic::{Request, Response, Status};
 
 use crate::Api;
-use crate::concurrency::client::Client;
+use crate::concurrency::client::{Client, LocalServices};
 use crate::concurrency::queue::{Contender, WaitOutcome};
 
 /// The error if the waiting key was deleted, for example because its lease expired.
 const SESSION_EXPIRED: &str = "mutex: session is expired";
 
+/// Serves Lock.
 pub(crate) struct LockService {
-    api: Arc<Api>,
+    services: Arc<LocalServices>,
 }
 
 impl LockService {
-    pub(crate) fn new(api: Arc<Api>) -> LockService {
-        LockService { api }
+    pub(crate) fn new(api: &Api) -> Arc<LockService> {
+        Arc::new(LockService { services: LocalServices::new(api) })
     }
 }
 
 #[tonic::async_trait]
 impl Lock for LockService {
     async fn lock(&self, request: Request<LockRequest>) -> Result<Response<LockResponse>, Status> {
-        let (client, LockRequest { name, lease }) = Client::for_caller(&self.api, request);
+        let (client, LockRequest { name, lease }) = Client::for_caller(&self.services, request);
         let response = client.within_deadline(lock(&client, &name, lease)).await?;
         Ok(Response::new(response))
     }
@@ -35,7 +36,7 @@ impl Lock for LockService {
         &self,
         request: Request<UnlockRequest>,
     ) -> Result<Response<UnlockResponse>, Status> {
-        let (client, UnlockRequest { key }) = Client::for_caller(&self.api, request);
+        let (client, UnlockRequest { key }) = Client::for_caller(&self.services, request);
         let response = client.within_deadline(client.delete(key)).await?;
         Ok(Response::new(UnlockResponse { header: response.header }))
     }

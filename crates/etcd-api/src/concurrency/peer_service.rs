@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use etcd_membership::Member;
+use etcd_apply::Views;
+use etcd_membership::{Member, MemberId};
 use etcd_proto::leasepb::waiting_keys_client::WaitingKeysClient;
 use etcd_proto::leasepb::waiting_keys_server::WaitingKeys;
 use etcd_proto::leasepb::{MayDeleteRequest, MayDeleteResponse};
@@ -12,12 +13,8 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tonic::{Request, Response, Status};
 
-use crate::Api;
-use crate::lease::peer_service::check_cluster;
-
-pub(crate) struct WaitingKeysService {
-    pub(crate) api: Arc<Api>,
-}
+use crate::leader_link::LeaderLink;
+use crate::{Api, Leases};
 
 #[tonic::async_trait]
 impl WaitingKeys for WaitingKeysService {
@@ -25,13 +22,30 @@ impl WaitingKeys for WaitingKeysService {
         &self,
         request: Request<MayDeleteRequest>,
     ) -> Result<Response<MayDeleteResponse>, Status> {
-        check_cluster(&self.api, &request)?;
-        let may_delete = self.api.leases.waiting_keys().may_delete(&request.into_inner().key);
+        self.leader_link.check_cluster(&request)?;
+        let may_delete = self.leases.waiting_keys().may_delete(&request.into_inner().key);
         Ok(Response::new(MayDeleteResponse { may_delete }))
     }
 }
 
-impl Api {
+/// Asks other members about their waiting keys, and answers them.
+pub(crate) struct WaitingKeysService {
+    views: Views,
+    member_id: MemberId,
+    leases: Leases,
+    leader_link: Arc<LeaderLink>,
+}
+
+impl WaitingKeysService {
+    pub(crate) fn new(api: &Api) -> Arc<WaitingKeysService> {
+        Arc::new(WaitingKeysService {
+            views: api.views.clone(),
+            member_id: api.member_id,
+            leases: api.leases.clone(),
+            leader_link: LeaderLink::new(api),
+        })
+    }
+
     /// Whether another member may delete an existing key when its callers have gone. A member that
     /// does not respond counts as one that may. A member that responds with `false` will not delete
     /// the key later either: its next callers with this key find that it exists.
@@ -53,7 +67,7 @@ impl Api {
 
     async fn may_be_deleted_by(&self, member: &Member, key: &Bytes) -> bool {
         let Ok(channel) = self.leases.connect(&member.peer_urls) else { return true };
-        let request = self.peer_request(MayDeleteRequest { key: key.clone() });
+        let request = self.leader_link.peer_request(MayDeleteRequest { key: key.clone() });
         let response = WaitingKeysClient::new(channel).may_delete(request).await;
         response.map_or(true, |response| response.into_inner().may_delete)
     }

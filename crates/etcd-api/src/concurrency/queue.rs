@@ -7,7 +7,6 @@
 //! the queue, stays the same.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_mvcc::{KeyRange, Kind};
@@ -24,10 +23,6 @@ use super::requests::{
     touch,
 };
 use crate::Error;
-
-/// How long a member waits for the result of a write after its caller has gone. Later the lease of
-/// the key has expired, unless the client still renews it and wants the key.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A caller that wants a lock, or to lead.
 pub(crate) struct Contender {
@@ -130,7 +125,7 @@ impl Client {
         let create = vec![put(key, value, *lease), read_first.clone()];
         let read = vec![Operation::RequestRange(get(key.clone())), read_first];
         let create_or_read = if_create_revision(key, 0, create, read);
-        let guard = KeyGuard::new(&self.api, key, *lease).await;
+        let guard = KeyGuard::new(&self.services.key_cleaner, key, *lease).await;
         let mut guard = guard.map_err(|error| without_code(error.into()))?;
         // The mod revision at which no other member would delete the key.
         let mut safe_revision = None;
@@ -158,7 +153,7 @@ impl Client {
                         guard,
                     });
                 }
-                if !self.api.may_be_deleted_elsewhere(key).await {
+                if !self.services.waiting_keys.may_be_deleted_elsewhere(key).await {
                     // Another member may have deleted the key just before it responded, so read the
                     // key again.
                     safe_revision = Some(mod_revision);
@@ -209,10 +204,10 @@ impl Client {
         txn: TxnRequest,
         write: Write,
     ) -> Result<(TxnResponse, KeyGuard), Status> {
-        let client = self.with_timeout(WRITE_TIMEOUT);
-        let (key, deadline) = (key.clone(), self.api.own_deadline());
+        let client = Arc::clone(self);
+        let (key, deadline) = (key.clone(), self.services.limits.own_deadline());
         let done = tokio::spawn(async move {
-            let response = client.txn(txn).await?;
+            let response = client.patient_txn(txn).await?;
             // The client may know already that an existing key is the first, and rely on it.
             if response.succeeded && (write == Write::Create || !is_first(&response, &key)) {
                 guard.set_mod_revision(revision(&response));
@@ -222,7 +217,7 @@ impl Client {
         match tokio::time::timeout_at(deadline.at, done).await {
             // The task does not panic, so an error means that the runtime shuts down.
             Ok(done) => done.unwrap_or_else(|_| Err(Error::Stopped.into())),
-            Err(_) => Err(without_code(self.api.timeout_error(&deadline).into())),
+            Err(_) => Err(without_code(self.services.proposer.timeout_error(&deadline).into())),
         }
     }
 }

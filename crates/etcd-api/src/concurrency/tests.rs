@@ -1,5 +1,6 @@
 //! The services Lock and Election on one member.
 
+use std::future::Future;
 use std::time::Duration;
 
 use bytes::Bytes;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use etcd_proto::etcdserverpb::{CompactionRequest, InternalRaftRequest};
 use tokio::time::{Instant, sleep_until};
 
+use crate::proposal::proposer::Proposer;
 use crate::{Api, Error};
 
 /// The interval of compactions that retain a number of revisions (etcd: 5 min).
@@ -33,6 +34,7 @@ pub enum Retention {
 /// or every hour for longer ones. Each compacts up to the oldest sample.
 pub async fn auto_compact(api: Api, retention: Retention) {
     let mut schedule = Schedule::new(retention, Instant::now());
+    let proposer = Proposer::new(&api);
     let mut next = Instant::now();
     let mode = if matches!(retention, Retention::Time(_)) { "periodic" } else { "revision" };
     loop {
@@ -45,22 +47,16 @@ pub async fn auto_compact(api: Api, retention: Retention) {
         let current = api.views.mvcc.revision();
         let Some(revision) = schedule.due(current, Instant::now()) else { continue };
         tracing::info!(revision, ?retention, "starting auto {mode} compaction");
-        match api.compact_to(revision).await {
+        let compaction = Some(CompactionRequest { revision, physical: false });
+        let command = InternalRaftRequest { compaction, ..Default::default() };
+        match proposer.propose(&command, api.limits.own_deadline()).await {
             // A client may have compacted up to here already.
-            Ok(()) | Err(Error::Compacted) => {
+            Ok(_) | Err(Error::Compacted) => {
                 schedule.done(revision, Instant::now());
                 tracing::info!(revision, "completed auto {mode} compaction");
             }
             Err(error) => tracing::warn!(revision, %error, "failed auto {mode} compaction"),
         }
-    }
-}
-
-impl Api {
-    async fn compact_to(&self, revision: i64) -> Result<(), Error> {
-        let compaction = Some(CompactionRequest { revision, physical: false });
-        let command = InternalRaftRequest { compaction, ..Default::default() };
-        self.propose(&command, self.own_deadline()).await.map(drop)
     }
 }
 

@@ -1,90 +1,20 @@
-//! The read index, and reads that are short enough for the task of their request.
+//! Estimates from the index how much a read returns.
 
-use etcd_apply::{Outcome, Views};
-use etcd_mvcc::{Content, KeyValues, RangeQuery, RangeResult};
+use etcd_apply::Views;
+use etcd_mvcc::{Content, RangeQuery};
 use etcd_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use etcd_proto::etcdserverpb::request_op::Request;
-use etcd_proto::etcdserverpb::{RangeRequest, RequestOp, TxnRequest, TxnResponse};
-use etcd_raft::ReadError;
-use tokio::time::Instant;
-
-use crate::grpc::deadline::{Deadline, SetBy};
-use crate::{Api, Error};
+use etcd_proto::etcdserverpb::{RangeRequest, RequestOp, TxnRequest};
 
 /// The maximum number of keys that are read on the task of the request, which includes the pages of
 /// 500 that Kubernetes reads. They take a fraction of a millisecond, about as long as passing the
 /// read to another thread takes under load. Longer reads would block the worker for other clients.
-const INLINE_KEYS: i64 = 512;
+pub(crate) const INLINE_KEYS: i64 = 512;
 /// The maximum number of bytes that are read on the task of the request.
-const INLINE_BYTES: usize = 1 << 20;
+pub(crate) const INLINE_BYTES: usize = 1 << 20;
 /// The maximum number of keys that are read on the task of the request if the read has no byte
 /// limit.
-const INLINE_KEYS_WITHOUT_BYTE_LIMIT: i64 = 32;
-
-impl Api {
-    /// Waits until this member has applied all entries that were committed before this call.
-    pub(crate) async fn wait_for_read_index(&self, deadline: Deadline) -> Result<(), Error> {
-        self.raft.wait_for_read_index(deadline.at).await.map_err(|error| {
-            match (error, deadline.set_by) {
-                (ReadError::TimedOut, SetBy::Client) => Error::DeadlineExceeded,
-                (ReadError::TimedOut, SetBy::Member) => Error::Timeout,
-                (ReadError::LeaderChanged, _) => Error::LeaderChanged,
-                (ReadError::Stopped, _) => Error::Stopped,
-            }
-        })
-    }
-
-    /// Reads a range from this member's state; `None` if it is not short. Returns the time at which
-    /// it ended.
-    pub(crate) fn short_range(
-        &self,
-        request: &RangeRequest,
-        started: Instant,
-    ) -> Result<Option<(RangeResult<KeyValues>, Instant)>, Error> {
-        if request.range_end.is_empty() {
-            let one = self.views.stored_range(request).map(RangeResult::from);
-            return Ok(Some(timed(&self.views, started, one)?));
-        }
-        let inline = if is_plain(request) { INLINE_KEYS } else { self.inline_keys() };
-        if estimate_range_keys(&self.views, request) <= inline
-            && let Some(short) = self.views.range_within(request, INLINE_BYTES).transpose()
-        {
-            return Ok(Some(timed(&self.views, started, short)?));
-        }
-        Ok(None)
-    }
-
-    /// Executes a read-only txn on this member's state; `None` if it is not short.
-    pub(crate) fn short_txn(&self, request: &TxnRequest) -> Result<Option<TxnResponse>, Error> {
-        let keys = estimate_txn_keys(&self.views, request);
-        let ranges = operations(request).filter_map(|operation| match &operation.request {
-            Some(Request::RequestRange(range)) => Some(range),
-            _ => None,
-        });
-        let is_short =
-            keys <= self.inline_keys() || keys <= INLINE_KEYS && are_short(&self.views, ranges);
-        Ok(is_short.then(|| self.views.read_txn(request)).transpose()?)
-    }
-
-    /// How many keys are read before their size is known. Even the largest ones take a 32nd of the
-    /// memory at most.
-    pub(crate) fn inline_keys(&self) -> i64 {
-        let keys = self.budget().options().memory_bytes / 32 / self.limits.max_message_bytes();
-        (keys as i64).clamp(2, INLINE_KEYS_WITHOUT_BYTE_LIMIT)
-    }
-}
-
-/// Records the duration of a range, and adds the time at which it ended.
-pub(crate) fn timed<T>(
-    views: &Views,
-    started: Instant,
-    result: Result<T, etcd_apply::Error>,
-) -> Result<(T, Instant), etcd_apply::Error> {
-    let outcome = if result.is_ok() { Outcome::Done } else { Outcome::Refused };
-    let ended = Instant::now();
-    views.figures.record_range(outcome, ended.saturating_duration_since(started));
-    Ok((result?, ended))
-}
+pub(crate) const INLINE_KEYS_WITHOUT_BYTE_LIMIT: i64 = 32;
 
 /// Whether a range returns keys in their order, without a filter.
 pub(crate) fn is_plain(request: &RangeRequest) -> bool {
@@ -120,7 +50,7 @@ pub(crate) fn are_short<'r>(views: &Views, ranges: impl Iterator<Item = &'r Rang
 }
 
 /// Estimates how many keys a range reads. Returns `i64::MAX` if there is no cheap estimate.
-fn estimate_range_keys(views: &Views, request: &RangeRequest) -> i64 {
+pub(crate) fn estimate_range_keys(views: &Views, request: &RangeRequest) -> i64 {
     if request.range_end.is_empty() {
         return 1;
     }
@@ -165,7 +95,7 @@ fn count_keys(views: &Views, request: &RangeRequest) -> usize {
 }
 
 /// An estimate of how many keys a txn reads.
-fn estimate_txn_keys(views: &Views, request: &TxnRequest) -> i64 {
+pub(crate) fn estimate_txn_keys(views: &Views, request: &TxnRequest) -> i64 {
     if request.compare.iter().any(|compare| !compare.range_end.is_empty()) {
         return i64::MAX;
     }
@@ -179,32 +109,9 @@ fn estimate_txn_keys(views: &Views, request: &TxnRequest) -> i64 {
     branch(&request.success).max(branch(&request.failure))
 }
 
-/// Whether a txn only reads. One with a nested txn counts as a write, as in etcd 3.7.5.
-pub(crate) fn is_read_only(request: &TxnRequest) -> bool {
-    operations(request).all(|operation| matches!(operation.request, Some(Request::RequestRange(_))))
-}
-
-/// Whether all ranges of a read-only txn are serializable; true for a txn without ranges.
-pub(crate) fn is_serializable(request: &TxnRequest) -> bool {
-    operations(request).all(|operation| {
-        matches!(&operation.request, Some(Request::RequestRange(range)) if range.serializable)
-    })
-}
-
-/// Whether a txn only deletes if its comparisons succeed, and at most gets one key if they fail. Kubernetes
-/// deletes in this way.
-pub(crate) fn is_guarded_delete(request: &TxnRequest) -> bool {
-    let deletes = |it: &RequestOp| matches!(it.request, Some(Request::RequestDeleteRange(_)));
-    let gets = |it: &RequestOp| match &it.request {
-        Some(Request::RequestRange(range)) => range.range_end.is_empty(),
-        _ => false,
-    };
-    !request.success.is_empty()
-        && request.success.iter().all(deletes)
-        && request.failure.len() <= 1
-        && request.failure.iter().all(gets)
-}
-
-pub(crate) fn operations(request: &TxnRequest) -> impl Iterator<Item = &RequestOp> {
-    request.success.iter().chain(&request.failure)
+/// The most key-values that a range in a write reads.
+pub(crate) fn returned_keys(views: &Views, range: &RangeRequest) -> i64 {
+    let keys = max_keys(views, range) as i64;
+    let is_limited = range.limit > 0 && range.sort_target != SortTarget::Value as i32;
+    if is_limited { range.limit.min(keys) } else { keys }
 }

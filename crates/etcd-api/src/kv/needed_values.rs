@@ -3,17 +3,55 @@
 //! A member cannot apply such a write. With peers it then recovers from them, but a lone member would
 //! fail at every start.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use etcd_apply::Views;
+use etcd_auth::Identity;
+use etcd_grpc::deadline::Deadline;
 use etcd_mvcc::KeyRange;
+use etcd_nesting::Deep;
 use etcd_proto::etcdserverpb::TxnRequest;
 use etcd_proto::etcdserverpb::compare::CompareTarget;
 use etcd_proto::etcdserverpb::request_op::Request;
 
-use crate::Error;
+use crate::authorization::authorizer::Authorizer;
+use crate::call::caller::Caller;
+use crate::{Api, Error};
+
+/// Reads the values that a write depends on.
+pub(crate) struct ValueCheck {
+    views: Views,
+    authorizer: Arc<Authorizer>,
+}
+
+impl ValueCheck {
+    pub(crate) fn new(api: &Api) -> Arc<ValueCheck> {
+        Arc::new(ValueCheck { views: api.views.clone(), authorizer: Authorizer::new(api) })
+    }
+
+    pub(crate) async fn check_needed_values(
+        &self,
+        caller: &Caller,
+        request: &Deep<TxnRequest>,
+        deadline: Deadline,
+    ) -> Result<(), Error> {
+        let views = &self.views;
+        let needed = request.visit(|txn| of_txn(views, txn));
+        let check =
+            |views: &Views, user: &Identity| request.visit(|txn| views.check_txn(user, txn));
+        // A caller without the permission gets its error from the proposal.
+        if needed.is_empty()
+            || Box::pin(self.authorizer.permit(caller, deadline, check)).await.is_err()
+        {
+            return Ok(());
+        }
+        read_values(views, needed).await
+    }
+}
 
 /// The keys and range ends of the values that a txn compares or keeps, if the quorum needs every voter.
-pub(crate) fn of_txn(views: &Views, txn: &TxnRequest) -> Vec<(Bytes, Bytes)> {
+fn of_txn(views: &Views, txn: &TxnRequest) -> Vec<(Bytes, Bytes)> {
     let mut needed = Vec::new();
     collect(txn, &mut needed);
     if !needed.is_empty() && !needs_every_voter(views) {
@@ -41,7 +79,7 @@ fn collect(txn: &TxnRequest, needed: &mut Vec<(Bytes, Bytes)>) {
 }
 
 /// Reads the values, and fails only for damage.
-pub(crate) async fn check(views: &Views, mut needed: Vec<(Bytes, Bytes)>) -> Result<(), Error> {
+async fn read_values(views: &Views, mut needed: Vec<(Bytes, Bytes)>) -> Result<(), Error> {
     needed.sort_unstable();
     needed.dedup();
     let (is_short, mvcc) =

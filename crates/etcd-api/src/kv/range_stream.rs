@@ -3,23 +3,32 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use etcd_apply::List;
+use etcd_apply::{List, Reply, Views};
 use etcd_auth::Identity;
 use etcd_budget::{Pool, Reservation};
 use etcd_mvcc::{Fields, KeyValues, RangeResult};
 use etcd_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use etcd_proto::etcdserverpb::{RangeRequest, ResponseHeader};
+use etcd_raft::Raft;
 use etcd_spans::Step;
-use tokio::sync::mpsc::{self, OwnedPermit};
+use tokio::sync::mpsc;
+use tokio::sync::mpsc::OwnedPermit;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
+use crate::admission::accounting::Admission;
+use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
+use crate::call::read_index::make_linearizable;
+use crate::call::response_header::ResponseHeaders;
+use crate::call::span_attributes;
+use crate::call::span_attributes::READ_INDEX;
 use crate::kv::range_encoder::EncodedRangeResponse;
-use crate::kv::reader::{CLIENT_PAGE_BYTES, FIRST_BYTES};
+use crate::kv::reader::{CLIENT_PAGE_BYTES, FIRST_BYTES, Reader};
+use crate::kv::request_checks::check_range;
 use crate::kv::response_stream::{Contents, LongResponse};
 use crate::kv::slow_read_log::SlowRead;
-use crate::{Api, Error};
+use crate::{Api, Error, Limits};
 
 /// Key-values in the first message (etcd: 10).
 const FIRST_KEYS: usize = 10;
@@ -32,8 +41,53 @@ pub(crate) type Messages = ReceiverStream<Part>;
 /// One message. Only the last one has a header, the count and `more`.
 type Part = Result<Box<LongResponse>, Status>;
 
+/// Serves RangeStream.
+pub(crate) struct RangeStreamHandler {
+    raft: Raft<Reply>,
+    views: Views,
+    limits: Limits,
+    headers: Arc<ResponseHeaders>,
+    authorizer: Arc<Authorizer>,
+    admission: Arc<Admission>,
+    reader: Arc<Reader>,
+}
+
+impl RangeStreamHandler {
+    pub(crate) fn new(api: &Api) -> Arc<RangeStreamHandler> {
+        Arc::new(RangeStreamHandler {
+            raft: api.raft.clone(),
+            views: api.views.clone(),
+            limits: api.limits.clone(),
+            headers: ResponseHeaders::new(api),
+            authorizer: Authorizer::new(api),
+            admission: Admission::new(api),
+            reader: Reader::new(api),
+        })
+    }
+
+    /// Executes a range whose response is a stream.
+    pub(crate) async fn execute_range_stream(
+        self: &Arc<Self>,
+        caller: Caller,
+        request: RangeRequest,
+    ) -> Result<Messages, Status> {
+        self.admission.throttle(&caller, &request.key).await?;
+        let deadline = caller.deadline(&self.limits);
+        check_range(&request)?;
+        check(&request)?;
+        let step = caller.step("range_streaming", || span_attributes::range_stream(&request));
+        if !request.serializable {
+            let _step = caller.step(READ_INDEX, Vec::new);
+            make_linearizable(&self.raft, deadline).await?;
+        }
+        let (key, end) = (&request.key, &request.range_end);
+        let identity = self.authorizer.permit_read(&caller, deadline, key, end).await?;
+        Ok(start(Arc::clone(self), request, caller, identity, step))
+    }
+}
+
 /// Rejects sort orders and filters, which a stream in key order does not support.
-pub(crate) fn check(request: &RangeRequest) -> Result<(), Error> {
+fn check(request: &RangeRequest) -> Result<(), Error> {
     let is_key_order = request.sort_order == SortOrder::None as i32
         || (request.sort_order == SortOrder::Ascend as i32
             && request.sort_target == SortTarget::Key as i32);
@@ -55,8 +109,8 @@ pub(crate) fn check(request: &RangeRequest) -> Result<(), Error> {
 /// Reads the range as fast as the client takes the messages. Messages are read on a blocking
 /// thread, and no thread waits for the client. The caller's rights are checked again before each
 /// message.
-pub(crate) fn start(
-    api: Arc<Api>,
+fn start(
+    handler: Arc<RangeStreamHandler>,
     request: RangeRequest,
     caller: Caller,
     identity: Identity,
@@ -68,7 +122,7 @@ pub(crate) fn start(
         let _step = step;
         let sorted = (request.sort_target != SortTarget::Key as i32).then(|| request.clone());
         let call =
-            Call { api, parts: Parts::of(request), caller, identity, sender: sender.clone() };
+            Call { handler, parts: Parts::of(request), caller, identity, sender: sender.clone() };
         let sent = tokio::select! {
             sent = Box::new(call).send(sorted) => sent,
             () = sender.closed() => return,
@@ -82,7 +136,7 @@ pub(crate) fn start(
 }
 
 struct Call {
-    api: Arc<Api>,
+    handler: Arc<RangeStreamHandler>,
     parts: Parts,
     caller: Caller,
     identity: Identity,
@@ -100,7 +154,8 @@ impl Call {
         {
             return Box::pin(self.send_sorted(&request)).await;
         }
-        let (budget, client) = (self.api.budget().clone(), self.api.client(&self.caller));
+        let (budget, client) =
+            (self.handler.admission.budget().clone(), self.handler.admission.client(&self.caller));
         while let Ok(permit) = self.sender.clone().reserve_owned().await {
             let memory = match self.parts.list {
                 None => budget.reserve(Pool::Lists, &client, FIRST_BYTES).await?,
@@ -128,7 +183,7 @@ impl Call {
 
     async fn is_one_message(&mut self) -> Result<bool, Error> {
         let request = self.parts.request.clone();
-        let keys = self.api.read_admitted(&self.caller, 0, move |views, _| {
+        let keys = self.handler.reader.read_admitted(&self.caller, 0, move |views, _| {
             Ok(keys_to_send(&request, &views.list(&request)?))
         });
         Ok(keys.await?.0 <= self.parts.max_keys)
@@ -137,7 +192,8 @@ impl Call {
     /// Sends what `Range` would, as the only message.
     async fn send_sorted(&mut self, request: &RangeRequest) -> Result<(), Error> {
         let Ok(permit) = self.sender.clone().reserve_owned().await else { return Ok(()) };
-        let (message, summary, ended) = self.api.long_range(&self.caller, request).await?;
+        let (message, summary, ended) =
+            self.handler.reader.long_range(&self.caller, request).await?;
         (self.parts.keys, self.parts.took) = (summary.keys, ended - summary.started);
         self.queue(message, permit)?;
         self.log_if_slow();
@@ -145,8 +201,8 @@ impl Call {
     }
 
     fn log_if_slow(&self) {
-        let Call { api, parts, caller, identity, .. } = self;
-        if let Some(slow) = SlowRead::detect(api, parts.took, caller, identity) {
+        let Call { handler, parts, caller, identity, .. } = self;
+        if let Some(slow) = SlowRead::detect(&handler.views, parts.took, caller, identity) {
             slow.log_range(&parts.request, parts.keys, parts.bytes);
         }
     }
@@ -155,7 +211,7 @@ impl Call {
     /// for each. Returns the message that it has read last, and whether that ends the stream.
     fn read(&mut self, mut slot: MessageSlot) -> Result<(Contents, bool, MessageSlot), Error> {
         loop {
-            match self.parts.next(&self.api, &mut slot.1)? {
+            match self.parts.next(&self.handler, &mut slot.1)? {
                 (Contents::Whole(response), false) => {
                     let Some(next) = self.spare_slot(&slot.1) else {
                         return Ok((Contents::Whole(response), false, slot));
@@ -181,10 +237,15 @@ impl Call {
         mut message: Box<LongResponse>,
         permit: OwnedPermit<Part>,
     ) -> Result<(), Error> {
-        self.api.check_unchanged(&self.identity)?;
+        self.handler.authorizer.check_unchanged(&self.identity)?;
         self.parts.bytes += message.len;
         message.wrap_for_stream(self.parts.unread_bytes().unwrap_or(0));
-        self.api.record_cost(&self.caller, "RangeStream", &self.parts.request.key, message.len);
+        self.handler.admission.record_cost(
+            &self.caller,
+            "RangeStream",
+            &self.parts.request.key,
+            message.len,
+        );
         permit.send(Ok(message));
         Ok(())
     }
@@ -221,12 +282,16 @@ impl Parts {
     }
 
     /// The next message, and whether it is the last.
-    fn next(&mut self, api: &Api, memory: &mut Reservation) -> Result<(Contents, bool), Error> {
+    fn next(
+        &mut self,
+        handler: &RangeStreamHandler,
+        memory: &mut Reservation,
+    ) -> Result<(Contents, bool), Error> {
         let started = Instant::now();
         let (mut list, mut left) = match self.list.take() {
             Some(started) => started,
             None => {
-                let list = api.views.list(&self.request)?;
+                let list = handler.views.list(&self.request)?;
                 let left = keys_to_send(&self.request, &list);
                 (list, left)
             }
@@ -251,10 +316,14 @@ impl Parts {
         self.max_keys = next_size(
             self.max_keys,
             bytes + overhead(keys, revision),
-            api.limits.max_request_bytes,
+            handler.limits.max_request_bytes,
         );
         let (header, more, count) = match left {
-            0 => (Some(api.with_leader(api.header(revision))), list.more(), list.count()),
+            0 => (
+                Some(handler.headers.with_leader(handler.headers.header(revision))),
+                list.more(),
+                list.count(),
+            ),
             _ => (None, false, 0),
         };
         let contents = match frozen {

@@ -1,18 +1,26 @@
-//! Reads that wait for the budget. One of a few megabytes is read whole while there is memory to
-//! spare, and all others page by page.
+//! Chooses how to read. A short read runs on the task of its request. Others wait for memory and for a thread:
+//! one of a few megabytes is read whole while there is memory to spare, and the rest page by page.
 
-use etcd_apply::{FrozenTxn, Views};
+use std::sync::Arc;
+
+use etcd_apply::{FrozenTxn, Outcome, Views};
 use etcd_budget::{Pool, Reservation};
 use etcd_mvcc::{FrozenRange, KeyValues, RangeResult};
 use etcd_proto::etcdserverpb::request_op::Request;
-use etcd_proto::etcdserverpb::{RangeRequest, TxnRequest};
+use etcd_proto::etcdserverpb::{RangeRequest, TxnRequest, TxnResponse};
 use tokio::time::Instant;
 
+use crate::admission::accounting::{Admission, SMALL_BYTES};
 use crate::call::caller::Caller;
-use crate::kv::estimates::{is_key_order, is_plain, max_keys, operations, timed};
+use crate::call::response_header::ResponseHeaders;
+use crate::call::txn_kinds::operations;
+use crate::kv::estimates::{
+    INLINE_BYTES, INLINE_KEYS, INLINE_KEYS_WITHOUT_BYTE_LIMIT, are_short, estimate_range_keys,
+    estimate_txn_keys, is_key_order, is_plain, max_keys, returned_keys,
+};
 use crate::kv::range_encoder::EncodedRangeResponse;
-use crate::kv::response_stream::{Contents, LongResponse};
-use crate::{Api, Error};
+use crate::kv::response_stream::{Contents, LongResponse, ReadResponse};
+use crate::{Api, Error, Limits};
 
 /// What a read reserves before it knows its size. That is enough for the pages of most responses, so they queue only once.
 pub(crate) const FIRST_BYTES: usize = 768 << 10;
@@ -45,7 +53,63 @@ enum Read {
     Frozen(Box<RangeResult<FrozenRange>>),
 }
 
-impl Api {
+/// Reads ranges and read-only txns from this member's state.
+pub(crate) struct Reader {
+    views: Views,
+    limits: Limits,
+    headers: Arc<ResponseHeaders>,
+    admission: Arc<Admission>,
+}
+
+impl Reader {
+    pub(crate) fn new(api: &Api) -> Arc<Reader> {
+        Arc::new(Reader {
+            views: api.views.clone(),
+            limits: api.limits.clone(),
+            headers: ResponseHeaders::new(api),
+            admission: Admission::new(api),
+        })
+    }
+
+    /// Reads a range from this member's state. Also returns the time at which the read ended.
+    pub(crate) async fn read_range(
+        &self,
+        caller: &Caller,
+        request: &RangeRequest,
+        started: Instant,
+    ) -> Result<(ReadResponse<EncodedRangeResponse>, RangeSummary, Instant), Error> {
+        let inline_keys = || if is_plain(request) { INLINE_KEYS } else { self.inline_keys() };
+        let short = if request.range_end.is_empty() {
+            Some(self.views.stored_range(request).map(RangeResult::from))
+        } else if estimate_range_keys(&self.views, request) <= inline_keys() {
+            self.views.range_within(request, INLINE_BYTES).transpose()
+        } else {
+            None
+        };
+        if let Some(short) = short {
+            let (result, ended) = timed(&self.views, started, short)?;
+            let response = EncodedRangeResponse::new(
+                self.headers.with_leader(self.headers.header(result.revision)),
+                result,
+            );
+            let bytes = response.encoded_len();
+            let summary =
+                RangeSummary { keys: response.kvs.len(), count: response.count, bytes, started };
+            if bytes <= SMALL_BYTES {
+                return Ok((ReadResponse::Short(response), summary, ended));
+            }
+            if let Some(memory) = self.admission.try_reserve(caller, bytes) {
+                return Ok((
+                    ReadResponse::Long(LongResponse::reserved(response, memory)),
+                    summary,
+                    ended,
+                ));
+            }
+        }
+        let (response, summary, ended) = Box::pin(self.long_range(caller, request)).await?;
+        Ok((ReadResponse::Long(response), summary, ended))
+    }
+
     /// Reads a range of any size. Also returns the time at which the read ended.
     pub(crate) async fn long_range(
         &self,
@@ -55,10 +119,13 @@ impl Api {
         let (bytes, request) = (selection_bytes(&self.views, request), request.clone());
         let read = self.read_admitted(caller, bytes, move |views, memory| {
             let started = Instant::now();
-            Ok((started, timed(views, started, read_range(views, &request, bytes, memory))?))
+            Ok((
+                started,
+                timed(views, started, read_whole_or_freeze(views, &request, bytes, memory))?,
+            ))
         });
         let ((started, (read, ended)), memory) = read.await?;
-        let header = |revision| self.with_leader(self.header(revision));
+        let header = |revision| self.headers.with_leader(self.headers.header(revision));
         let (keys, count, contents) = match read {
             Read::Whole(result) => (
                 result.kvs.len(),
@@ -84,7 +151,7 @@ impl Api {
     ) -> Result<(FrozenTxn, Reservation), Error> {
         let ranges = operations(request).map(|operation| match &operation.request {
             Some(Request::RequestRange(range)) => {
-                (selection_bytes(&self.views, range), self.returned_keys(range) as usize)
+                (selection_bytes(&self.views, range), returned_keys(&self.views, range) as usize)
             }
             _ => (0, 0),
         });
@@ -92,7 +159,7 @@ impl Api {
         let (largest, kept) = ranges.fold((0, 0), |(largest, kept), (bytes, keys)| {
             (bytes.max(largest), kept + keys * KEPT_KEY_BYTES)
         });
-        self.budget().check_whole(&self.client(caller), kept)?;
+        self.admission.budget().check_whole(&self.admission.client(caller), kept)?;
         let request = request.clone();
         self.read_admitted(caller, largest + kept, move |views, _| views.frozen_txn(&request)).await
     }
@@ -105,7 +172,8 @@ impl Api {
         bytes: usize,
         read: impl FnOnce(&Views, &mut Reservation) -> Result<T, etcd_apply::Error> + Send + 'static,
     ) -> Result<(T, Reservation), Error> {
-        let (budget, client, views) = (self.budget(), self.client(caller), self.views.clone());
+        let (budget, client, views) =
+            (self.admission.budget(), self.admission.client(caller), self.views.clone());
         let mut memory = budget.reserve(Pool::Lists, &client, FIRST_BYTES + bytes).await?;
         let read = move || Ok((read(&views, &mut memory)?, memory));
         let result = match bytes > LARGE_SELECTION_BYTES {
@@ -114,9 +182,29 @@ impl Api {
         };
         result.ok_or(Error::Stopped)?
     }
+
+    /// Executes a read-only txn on this member's state; `None` if it is not short.
+    pub(crate) fn short_txn(&self, request: &TxnRequest) -> Result<Option<TxnResponse>, Error> {
+        let keys = estimate_txn_keys(&self.views, request);
+        let ranges = operations(request).filter_map(|operation| match &operation.request {
+            Some(Request::RequestRange(range)) => Some(range),
+            _ => None,
+        });
+        let is_short =
+            keys <= self.inline_keys() || keys <= INLINE_KEYS && are_short(&self.views, ranges);
+        Ok(is_short.then(|| self.views.read_txn(request)).transpose()?)
+    }
+
+    /// How many keys are read before their size is known. Even the largest ones take a 32nd of the
+    /// memory at most.
+    pub(crate) fn inline_keys(&self) -> i64 {
+        let keys =
+            self.admission.budget().options().memory_bytes / 32 / self.limits.max_message_bytes();
+        (keys as i64).clamp(2, INLINE_KEYS_WITHOUT_BYTE_LIMIT)
+    }
 }
 
-fn read_range(
+fn read_whole_or_freeze(
     views: &Views,
     request: &RangeRequest,
     selection_bytes: usize,
@@ -149,4 +237,16 @@ pub(crate) fn selection_bytes(views: &Views, request: &RangeRequest) -> usize {
         _ if is_key_order(request) => keys * PLAIN_KEY_BYTES,
         _ => keys * SORTED_KEY_BYTES,
     }
+}
+
+/// Records the duration of a range, and adds the time at which it ended.
+fn timed<T>(
+    views: &Views,
+    started: Instant,
+    result: Result<T, etcd_apply::Error>,
+) -> Result<(T, Instant), etcd_apply::Error> {
+    let outcome = if result.is_ok() { Outcome::Done } else { Outcome::Refused };
+    let ended = Instant::now();
+    views.figures.record_range(outcome, ended.saturating_duration_since(started));
+    Ok((result?, ended))
 }

@@ -2,8 +2,7 @@
 
 use std::collections::VecDeque;
 
-use etcd_apply::{FrozenTxn, PagedResults};
-use etcd_budget::Reservation;
+use etcd_apply::FrozenTxn;
 use etcd_mvcc::{FrozenRange, RangeResult};
 use etcd_proto::etcdserverpb::response_op::Response;
 use etcd_proto::etcdserverpb::{
@@ -11,10 +10,10 @@ use etcd_proto::etcdserverpb::{
 };
 use prost::Message as _;
 
+use crate::Error;
 use crate::call::response_header::Header;
 use crate::kv::pager::Piece;
-use crate::kv::response_stream::{Contents, LongResponse, field_start, range_pieces};
-use crate::{Api, Error};
+use crate::kv::response_stream::{Contents, field_start, range_pieces};
 
 /// The field `responses` of `TxnResponse`.
 const RESPONSES: u32 = 3;
@@ -25,21 +24,7 @@ const RESPONSE_DELETE_RANGE: u32 = 3;
 const RESPONSE_TXN: u32 = 4;
 
 /// What a range, put or delete returns.
-type OperationResult = Option<RangeResult<FrozenRange>>;
-
-impl Api {
-    /// Measures what a write has returned, and makes a response of it.
-    pub(crate) async fn paged_response(
-        &self,
-        results: PagedResults,
-        memory: Reservation,
-        lay_out: impl FnOnce(Vec<OperationResult>) -> Result<Contents, Error>,
-    ) -> Result<Box<LongResponse>, Error> {
-        let measured = self.budget().read(move || (results.measure(), memory));
-        let (results, memory) = measured.await.ok_or(Error::Stopped)?;
-        Ok(LongResponse::new(lay_out(results?)?, memory).await)
-    }
-}
+pub(crate) type OperationResult = Option<RangeResult<FrozenRange>>;
 
 /// Joins the reply to a delete, without its header, and the previous key-values.
 pub(crate) fn of_delete(

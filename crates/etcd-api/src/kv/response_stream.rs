@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
 use etcd_budget::Reservation;
+use etcd_grpc::unary_fast_path::check_len;
 use etcd_mvcc::{FrozenRange, KeyValues, RangeResult};
 use etcd_proto::etcdserverpb::RangeResponse;
 use etcd_proto::grpc_framing::{PREFIX_BYTES, put_prefix};
@@ -13,12 +14,12 @@ use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use tonic::Status;
 
+use crate::Error;
+use crate::admission::accounting::Admission;
 use crate::call::caller::Caller;
 use crate::call::response_header::Header;
-use crate::grpc::unary_fast_path::{check_len, respond_in_frames};
 use crate::kv::pager::{Pages, Piece};
 use crate::kv::range_encoder::EncodedRangeResponse;
-use crate::{Api, Error};
 
 /// The field of `RangeStreamResponse` that has a `RangeResponse`.
 const RANGE_RESPONSE: u32 = 1;
@@ -30,26 +31,26 @@ pub(crate) enum ReadResponse<T> {
     Long(Box<LongResponse>),
 }
 
-impl Api {
-    /// As [`Api::record_cost`] for `bytes` that include `response`. Against high rates, its pages count only when
+impl<T> ReadResponse<T> {
+    /// As [`Admission::record_cost`] for `bytes` that include this response. Against high rates, its pages count only when
     /// they are read: charged at once, a few large lists would exceed even those.
-    pub(crate) fn record_response_cost<T>(
-        &self,
+    pub(crate) fn record_cost(
+        &mut self,
+        admission: &Admission,
         caller: &Caller,
         method: &str,
         key: &Bytes,
         bytes: usize,
-        response: &mut ReadResponse<T>,
     ) {
-        if let ReadResponse::Long(response) = response
+        if let ReadResponse::Long(response) = self
             && let LongResponse { contents: Reserved::Paged(pages), len, .. } = &mut **response
-            && !self.budget().has_low_rate()
+            && !admission.budget().has_low_rate()
         {
             pages.charge_rates(key.clone());
-            self.budget().charge_rates(&self.client(caller), key, bytes - *len);
-            return self.record_usage(caller, method, key, bytes);
+            admission.budget().charge_rates(&admission.client(caller), key, bytes - *len);
+            return admission.record_usage(caller, method, key, bytes);
         }
-        self.record_cost(caller, method, key, bytes);
+        admission.record_cost(caller, method, key, bytes);
     }
 }
 
@@ -147,11 +148,6 @@ impl LongResponse {
             Reserved::Whole(..) => None,
             Reserved::Paged(pages) => Some(pages),
         }
-    }
-
-    /// The HTTP response of a unary call.
-    pub(crate) fn respond(self) -> axum::http::Response<tonic::body::Body> {
-        self.frames().map_or_else(Status::into_http, respond_in_frames)
     }
 
     /// Makes a `RangeStreamResponse` of a `RangeResponse`. The stream has `later_bytes` after it.

@@ -4,11 +4,11 @@
 
 use std::time::Duration;
 
+use etcd_apply::Views;
 use etcd_auth::Identity;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{RangeRequest, RequestOp, TxnRequest};
 
-use crate::Api;
 use crate::call::caller::Caller;
 use crate::call::request_stats::RequestSummary;
 
@@ -26,12 +26,12 @@ pub(crate) struct SlowRead<'r> {
 impl<'r> SlowRead<'r> {
     /// Returns `None` if the read was fast enough.
     pub(crate) fn detect(
-        api: &Api,
+        views: &Views,
         took: Duration,
         caller: &'r Caller,
         identity: &'r Identity,
     ) -> Option<SlowRead<'r>> {
-        let limit = api.views.figures.slow_threshold();
+        let limit = views.figures.slow_threshold();
         (took > limit).then_some(SlowRead { took, limit, caller, identity })
     }
 

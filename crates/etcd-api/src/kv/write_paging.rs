@@ -1,78 +1,48 @@
-//! Reserves the memory of a large write before it is proposed: a committed command cannot wait.
+//! Pages the key-values that a write returns. Their memory is reserved before the write is proposed, since a
+//! committed command cannot wait.
 
-use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use etcd_apply::Views;
+use etcd_apply::{PagedResults, Views};
 use etcd_auth::Identity;
-use etcd_budget::{Charge, Pool, Reservation};
+use etcd_budget::{Pool, Reservation};
+use etcd_grpc::deadline::Deadline;
 use etcd_nesting::Deep;
-use etcd_proto::etcdserverpb::range_request::SortTarget;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{RangeRequest, TxnRequest};
 use tokio::time::Instant;
 
-use crate::admission::accounting::SMALL_BYTES;
+use crate::admission::accounting::Admission;
+use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
-use crate::grpc::deadline::Deadline;
-use crate::kv::estimates::{are_short, max_keys, operations};
+use crate::call::txn_kinds::operations;
+use crate::kv::estimates::{are_short, returned_keys};
 use crate::kv::pager::RANGE_BYTES;
-use crate::kv::reader::{FIRST_BYTES, KEPT_KEY_BYTES, selection_bytes};
+use crate::kv::reader::{FIRST_BYTES, KEPT_KEY_BYTES, Reader, selection_bytes};
+use crate::kv::response_layout::OperationResult;
+use crate::kv::response_stream::{Contents, LongResponse};
 use crate::{Api, Error};
 
-/// How often a command is in memory: encoded, in the log, for each follower, and in a batch.
-const COMMAND_COPIES: usize = 5;
-/// A smaller command is counted with its stream, and a larger one always needs a reservation.
-const MEDIUM_BYTES: RangeInclusive<usize> = (4 << 10)..=SMALL_BYTES;
 /// Each range of a txn may return the txn's own puts. It is paged if they could add up to this.
 const OWN_PUTS_BYTES: usize = 4 << 20;
 
-/// A command that counts against the budget until its last copy is dropped.
-struct ChargedCommand {
-    command: Bytes,
-    _memory: Charge,
+/// Decides whether the response to a write is paged, and makes it.
+pub(crate) struct WritePaging {
+    views: Views,
+    authorizer: Arc<Authorizer>,
+    admission: Arc<Admission>,
+    reader: Arc<Reader>,
 }
 
-impl AsRef<[u8]> for ChargedCommand {
-    fn as_ref(&self) -> &[u8] {
-        &self.command
-    }
-}
-
-impl Api {
-    /// Counts a command of medium size while it waits for the log.
-    pub(crate) fn charge_command(&self, command: Bytes) -> Bytes {
-        if !MEDIUM_BYTES.contains(&command.len()) {
-            return command;
-        }
-        let _memory = self.budget().charge(Pool::MediumProposals, command.len());
-        Bytes::from_owner(ChargedCommand { command, _memory })
-    }
-
-    /// Waits for the memory of a command of `bytes`; `None` for one that needs no reservation.
-    pub(crate) async fn reserve_proposal(
-        &self,
-        caller: &Caller,
-        bytes: usize,
-    ) -> Result<Option<Box<Reservation>>, Error> {
-        let waits = match MEDIUM_BYTES.contains(&bytes) {
-            true => self.budget().is_full(Pool::MediumProposals),
-            false => bytes > SMALL_BYTES,
-        };
-        if !waits {
-            return Ok(None);
-        }
-        let client = self.client(caller);
-        let reserved =
-            Box::pin(self.budget().reserve(Pool::Proposals, &client, COMMAND_COPIES * bytes));
-        Ok(Some(Box::new(reserved.await?)))
-    }
-
-    /// The most key-values that a range in a write reads.
-    pub(crate) fn returned_keys(&self, range: &RangeRequest) -> i64 {
-        let keys = max_keys(&self.views, range) as i64;
-        let is_limited = range.limit > 0 && range.sort_target != SortTarget::Value as i32;
-        if is_limited { range.limit.min(keys) } else { keys }
+impl WritePaging {
+    pub(crate) fn new(api: &Api) -> Arc<WritePaging> {
+        Arc::new(WritePaging {
+            views: api.views.clone(),
+            authorizer: Authorizer::new(api),
+            admission: Admission::new(api),
+            reader: Reader::new(api),
+        })
     }
 
     /// Waits for the memory to page the previous key-values of a delete; `None` if they are short.
@@ -82,7 +52,9 @@ impl Api {
         range: &RangeRequest,
         deadline: Deadline,
     ) -> Result<Option<Reservation>, Error> {
-        if let Err(error) = self.permit_read(caller, deadline, &range.key, &range.range_end).await {
+        if let Err(error) =
+            self.authorizer.permit_read(caller, deadline, &range.key, &range.range_end).await
+        {
             return self.reserve_without_permission(caller, error, deadline).map(Some);
         }
         let ranges = std::slice::from_ref(range);
@@ -97,9 +69,9 @@ impl Api {
         let (mut ranges, mut keys) = (0, 0);
         returned_ranges(txn, &mut |range| {
             ranges += 1;
-            keys += self.returned_keys(range);
+            keys += returned_keys(&self.views, range);
         });
-        keys > self.inline_keys() || ranges * bytes > OWN_PUTS_BYTES
+        keys > self.reader.inline_keys() || ranges * bytes > OWN_PUTS_BYTES
     }
 
     /// Waits for the memory to page the response to a txn of `bytes`; `None` if it is short.
@@ -111,7 +83,7 @@ impl Api {
         deadline: Deadline,
     ) -> Result<Option<Reservation>, Error> {
         let check = |views: &Views, user: &Identity| txn.visit(|txn| views.check_txn(user, txn));
-        if let Err(error) = self.permit(caller, deadline, check).await {
+        if let Err(error) = self.authorizer.permit(caller, deadline, check).await {
             return self.reserve_without_permission(caller, error, deadline).map(Some);
         }
         let mut ranges = Vec::new();
@@ -133,7 +105,7 @@ impl Api {
         if Instant::now() >= deadline.at {
             return Err(error);
         }
-        Ok(self.budget().reservation(Pool::Lists, self.client(caller)))
+        Ok(self.admission.budget().reservation(Pool::Lists, self.admission.client(caller)))
     }
 
     /// Waits for the memory to find the keys of `ranges`. They are selected one after the other, and each keeps only
@@ -143,13 +115,29 @@ impl Api {
         caller: &Caller,
         ranges: &[RangeRequest],
     ) -> Result<Reservation, Error> {
-        let (client, mut largest, mut kept) = (self.client(caller), 0, 0);
+        let (client, mut largest, mut kept) = (self.admission.client(caller), 0, 0);
         for range in ranges {
             largest = selection_bytes(&self.views, range).max(largest);
-            kept += RANGE_BYTES + self.returned_keys(range) as usize * KEPT_KEY_BYTES;
+            kept += RANGE_BYTES + returned_keys(&self.views, range) as usize * KEPT_KEY_BYTES;
         }
-        self.budget().check_whole(&client, kept)?;
-        Ok(self.budget().reserve(Pool::Lists, &client, FIRST_BYTES + largest + kept).await?)
+        self.admission.budget().check_whole(&client, kept)?;
+        Ok(self
+            .admission
+            .budget()
+            .reserve(Pool::Lists, &client, FIRST_BYTES + largest + kept)
+            .await?)
+    }
+
+    /// Measures what a write has returned, and makes a response of it.
+    pub(crate) async fn paged_response(
+        &self,
+        results: PagedResults,
+        memory: Reservation,
+        lay_out: impl FnOnce(Vec<OperationResult>) -> Result<Contents, Error>,
+    ) -> Result<Box<LongResponse>, Error> {
+        let measured = self.admission.budget().read(move || (results.measure(), memory));
+        let (results, memory) = measured.await.ok_or(Error::Stopped)?;
+        Ok(LongResponse::new(lay_out(results?)?, memory).await)
     }
 }
 

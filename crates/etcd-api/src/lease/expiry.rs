@@ -1,21 +1,25 @@
 //! The leader revokes expired leases, and checkpoints the remaining time of long ones.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_apply::{Kind, Outcome};
+use etcd_apply::{Kind, Outcome, Reply, Views};
 use etcd_lease::Due;
+use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::{
     InternalRaftRequest, LeaseCheckpoint, LeaseCheckpointRequest, LeaseExpireRequest,
 };
-use futures_util::StreamExt;
+use etcd_raft::Raft;
+use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep_until};
 
-use crate::grpc::deadline::{Deadline, SetBy};
+use crate::lease::leadership::LeaseLeader;
 use crate::proposal::command::EncodedCommand;
-use crate::state::metrics::RequestType;
-use crate::{Api, Error};
+use crate::proposal::proposer::Proposer;
+use crate::state::request_metrics::RequestType;
+use crate::{Api, Error, Leases, Limits, Metrics};
 
 /// How often a leader revokes expired leases (etcd: 500 ms).
 const REVOKE_INTERVAL: Duration = Duration::from_millis(500);
@@ -31,21 +35,22 @@ const CHECKPOINT_BATCHES_IN_ROUND: usize = 500;
 
 /// Revokes leases when they expire, whenever this member leads. Runs until it is dropped.
 pub async fn expire_leases(api: Api) {
+    let expiry = Expiry::new(&api);
     // The lessor must hear of the quorum several times in each election timeout.
-    let polls_in_round = (REVOKE_INTERVAL * 4).div_duration_f64(api.leases.election_timeout());
+    let polls_in_round = (REVOKE_INTERVAL * 4).div_duration_f64(expiry.leases.election_timeout());
     let steady_interval = REVOKE_INTERVAL.div_f64(polls_in_round.ceil().clamp(1.0, 10.0));
     let mut next = Instant::now();
     let mut round = FuturesUnordered::new();
     loop {
-        let (now, changes) = (Instant::now(), api.raft.leader_changes());
-        let pause = if api.poll_primary().is_some() {
+        let (now, changes) = (Instant::now(), expiry.raft.leader_changes());
+        let pause = if expiry.lease_leader.poll_primary().is_some() {
             if now >= next && round.is_empty() {
                 next = now + REVOKE_INTERVAL;
-                round.push(api.lease_round());
+                round.push(expiry.lease_round());
             }
             steady_interval
-        } else if api.raft.leader().is_some_and(|leader| leader != api.member_id) {
-            api.leases.election_timeout()
+        } else if expiry.raft.leader().is_some_and(|leader| leader != expiry.member_id) {
+            expiry.leases.election_timeout()
         } else {
             ELECTION_POLL_INTERVAL
         };
@@ -55,13 +60,38 @@ pub async fn expire_leases(api: Api) {
         };
         tokio::select! {
             () = sleep_until(now + pause) => {}
-            () = api.raft.leader_changed_since(changes) => {}
+            () = expiry.raft.leader_changed_since(changes) => {}
             () = work => {}
         }
     }
 }
 
-impl Api {
+/// Revokes expired leases, and makes checkpoints.
+pub(crate) struct Expiry {
+    raft: Raft<Reply>,
+    views: Views,
+    member_id: MemberId,
+    limits: Limits,
+    leases: Leases,
+    metrics: Metrics,
+    proposer: Arc<Proposer>,
+    lease_leader: Arc<LeaseLeader>,
+}
+
+impl Expiry {
+    pub(crate) fn new(api: &Api) -> Arc<Expiry> {
+        Arc::new(Expiry {
+            raft: api.raft.clone(),
+            views: api.views.clone(),
+            member_id: api.member_id,
+            limits: api.limits.clone(),
+            leases: api.leases.clone(),
+            metrics: api.metrics.clone(),
+            proposer: Proposer::new(api),
+            lease_leader: LeaseLeader::new(api),
+        })
+    }
+
     /// Revokes all expired leases, and makes the checkpoints that are due.
     pub(crate) async fn lease_round(&self) {
         futures_util::join!(self.revoke_all_expired(), self.checkpoint_due_leases());
@@ -102,7 +132,7 @@ impl Api {
             return false;
         }
         let (lessor, deadline, found) =
-            (self.views.lessor.clone(), self.own_deadline(), due.clone());
+            (self.views.lessor.clone(), self.limits.own_deadline(), due.clone());
         let revoke = move || {
             let term = found.term;
             lessor.expired(found).into_iter().map(|id| expiry(id, term)).collect()
@@ -133,7 +163,7 @@ impl Api {
             return due;
         }
         let (lessor, requested) = (&self.views.lessor, Instant::now());
-        if !self.is_confirmed(term).await {
+        if !self.lease_leader.is_confirmed(term).await {
             lessor.put_back(&due.ids);
             return Due::default();
         }
@@ -142,7 +172,7 @@ impl Api {
         Due { term, ids: lessor.expired(due) }
     }
 
-    /// Makes the checkpoints that are due, in batches. It pauses like [`Api::revoke_all_expired`].
+    /// Makes the checkpoints that are due, in batches. It pauses like [`Expiry::revoke_all_expired`].
     async fn checkpoint_due_leases(&self) {
         for _ in 0..CHECKPOINT_BATCHES_IN_ROUND {
             let started = Instant::now();
@@ -159,7 +189,7 @@ impl Api {
     /// They are taken when they enter the log, with no other command in between. So a renewal's reset
     /// follows the checkpoint that it resets, and no checkpoint hits a new lease with the same id.
     async fn checkpoint_batch(&self) -> bool {
-        let (lessor, deadline) = (self.views.lessor.clone(), self.own_deadline());
+        let (lessor, deadline) = (self.views.lessor.clone(), self.limits.own_deadline());
         let build = move || match lessor.due_checkpoints(CHECKPOINT_BATCH) {
             due if due.is_empty() => Vec::new(),
             due => vec![EncodedCommand::of(&checkpoint(due)).into_bytes()],
@@ -180,13 +210,7 @@ impl Api {
 
     /// Replicates the remaining seconds of leases, by id. Zero stands for the whole time to live.
     pub(crate) async fn checkpoint_leases(&self, remaining: Vec<(i64, i64)>) -> Result<(), Error> {
-        self.propose(&checkpoint(remaining), self.own_deadline()).await.map(drop)
-    }
-
-    /// The deadline of a request that this member makes itself.
-    pub(crate) fn own_deadline(&self) -> Deadline {
-        let started = Instant::now();
-        Deadline { started, at: started + self.limits.request_timeout, set_by: SetBy::Member }
+        self.proposer.propose(&checkpoint(remaining), self.limits.own_deadline()).await.map(drop)
     }
 }
 

@@ -6,21 +6,24 @@ use std::sync::Arc;
 use etcd_apply::Views;
 use etcd_auth::Identity;
 use etcd_budget::{Pool, Reservation};
+use etcd_grpc::status_compat;
+use etcd_grpc::status_compat::is_failure;
 use etcd_proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use futures_util::future::FutureExt as _;
 use futures_util::stream;
 use tokio_stream::Stream;
 use tonic::{Status, Streaming};
 
+use crate::admission::accounting::Admission;
+use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::call::require_leader::Cancellation;
+use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
-use crate::grpc::deadline::Deadline;
-use crate::grpc::status_compat;
+use crate::lease::renewal::Renewer;
 use crate::lease::renewal_queue::OrderedRenewals;
-use crate::state::metrics::ClientStream;
-use crate::watch::stream::is_failure;
-use crate::{Api, Error};
+use crate::state::request_metrics::ClientStream;
+use crate::{Api, Error, Limits, Metrics};
 
 /// The most renewals of a stream in progress. Each waits for the leader and its quorum, and a client may have
 /// a hundred thousand leases.
@@ -34,9 +37,34 @@ const RENEWAL_BYTES: usize = 1 << 10;
 pub(crate) type Responses =
     Pin<Box<dyn Stream<Item = Result<LeaseKeepAliveResponse, Status>> + Send>>;
 
-/// What the renewals of a stream share. They do not clone `api`, whose reference count all threads write to.
+/// What all calls of LeaseKeepAlive share.
+pub(crate) struct KeepAliveHandler {
+    views: Views,
+    limits: Limits,
+    metrics: Metrics,
+    headers: Arc<ResponseHeaders>,
+    authorizer: Arc<Authorizer>,
+    admission: Arc<Admission>,
+    renewer: Arc<Renewer>,
+}
+
+impl KeepAliveHandler {
+    pub(crate) fn new(api: &Api) -> Arc<KeepAliveHandler> {
+        Arc::new(KeepAliveHandler {
+            views: api.views.clone(),
+            limits: api.limits.clone(),
+            metrics: api.metrics.clone(),
+            headers: ResponseHeaders::new(api),
+            authorizer: Authorizer::new(api),
+            admission: Admission::new(api),
+            renewer: Renewer::new(api),
+        })
+    }
+}
+
+/// What the renewals of a stream share. They do not clone the service, whose reference count all threads write to.
 struct Shared {
-    api: Arc<Api>,
+    keep_alives: Arc<KeepAliveHandler>,
     caller: Caller,
 }
 
@@ -55,14 +83,14 @@ struct KeepAliveStream {
 /// Renews a lease for each request, as fast as the client reads the responses. The stream ends with the
 /// requests, or with the first renewal that fails.
 pub(crate) fn responses(
-    api: Arc<Api>,
+    keep_alives: Arc<KeepAliveHandler>,
     caller: Caller,
     requests: Streaming<LeaseKeepAliveRequest>,
     cancellation: Cancellation,
 ) -> Responses {
     // Boxed, since `unfold` moves it with every response.
     let keep_alive = Box::new(KeepAliveStream {
-        shared: Arc::new(Shared { api, caller }),
+        shared: Arc::new(Shared { keep_alives, caller }),
         requests: Some(requests),
         failure: None,
         renewals: OrderedRenewals::default(),
@@ -108,8 +136,13 @@ impl KeepAliveStream {
         if !(UNRESERVED_RENEWALS..MAX_RENEWALS).contains(&renewals) {
             return renewals < UNRESERVED_RENEWALS;
         }
-        let Shared { api, caller } = &*self.shared;
-        let new = || api.budget().reservation(Pool::Streams, api.client(caller));
+        let Shared { keep_alives, caller } = &*self.shared;
+        let new = || {
+            keep_alives
+                .admission
+                .budget()
+                .reservation(Pool::Streams, keep_alives.admission.client(caller))
+        };
         let (memory, bytes) = (self.memory.get_or_insert_with(new), renewals * RENEWAL_BYTES);
         bytes < memory.bytes() || memory.try_resize(2 * bytes)
     }
@@ -117,7 +150,7 @@ impl KeepAliveStream {
     fn begin_renewal(&mut self, id: i64) {
         let shared = self.shared.clone();
         self.renewals
-            .push(async move { Ok(renew(&shared.api, &shared.caller, id).await?) }.boxed());
+            .push(async move { Ok(renew(&shared.keep_alives, &shared.caller, id).await?) }.boxed());
     }
 
     fn take(&mut self, received: Result<Option<LeaseKeepAliveRequest>, Status>) {
@@ -126,7 +159,11 @@ impl KeepAliveStream {
             Ok(None) => self.requests = None,
             Err(status) => {
                 if is_failure(&status) {
-                    self.shared.api.metrics.requests().count_failed_stream(ClientStream::KeepAlive);
+                    self.shared
+                        .keep_alives
+                        .metrics
+                        .requests()
+                        .count_failed_stream(ClientStream::KeepAlive);
                 }
                 self.requests = None;
                 self.failure = Some(status);
@@ -144,20 +181,24 @@ async fn received(
     }
 }
 
-async fn renew(api: &Api, caller: &Caller, id: i64) -> Result<LeaseKeepAliveResponse, Error> {
-    let _step = api.step(caller, "lease_renew", || span_attributes::lease(id));
+async fn renew(
+    keep_alives: &KeepAliveHandler,
+    caller: &Caller,
+    id: i64,
+) -> Result<LeaseKeepAliveResponse, Error> {
+    let _step = caller.step("lease_renew", || span_attributes::lease(id));
     // The revision is read before the renewal. Clients rely on the keys of the lease having existed at the
     // revision of the response.
-    let header = Some(api.header(api.views.mvcc.revision()));
-    if api.views.auth.is_enabled() {
-        let deadline = Deadline::of(caller.metadata(), api.limits.request_timeout);
+    let header = Some(keep_alives.headers.header(keep_alives.views.mvcc.revision()));
+    if keep_alives.views.auth.is_enabled() {
+        let deadline = caller.deadline(&keep_alives.limits);
         let check = |views: &Views, who: &Identity| {
             views.check_authenticated(who)?;
             views.check_renewal(who, id)
         };
         // Boxed, so that renewals without authentication allocate less.
-        Box::pin(api.permit(caller, deadline, check)).await?;
+        Box::pin(keep_alives.authorizer.permit(caller, deadline, check)).await?;
     }
-    let ttl = api.renew_lease(id).await?;
+    let ttl = keep_alives.renewer.renew_lease(id).await?;
     Ok(LeaseKeepAliveResponse { header, id, ttl })
 }

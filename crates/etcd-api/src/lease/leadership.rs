@@ -7,18 +7,35 @@
 //! began after the lease was read. A client counts the time to live from its own request, which is
 //! earlier than the election of any later leader.
 
-use std::time::Duration;
+use std::sync::Arc;
 
+use etcd_apply::{Reply, Views};
 use etcd_lease::Leadership;
-use etcd_raft::{Position, ReadError};
+use etcd_membership::MemberId;
+use etcd_raft::{Position, Raft};
 use tokio::time::Instant;
 
-use crate::{Api, Error};
+use crate::call::read_index::{APPLY_TIMEOUT, not_applied};
+use crate::{Api, Error, Leases};
 
-/// The time limit for applying all committed entries (etcd: 1 s).
-const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
+/// Runs the clocks of leases while this member leads.
+pub(crate) struct LeaseLeader {
+    raft: Raft<Reply>,
+    views: Views,
+    member_id: MemberId,
+    leases: Leases,
+}
 
-impl Api {
+impl LeaseLeader {
+    pub(crate) fn new(api: &Api) -> Arc<LeaseLeader> {
+        Arc::new(LeaseLeader {
+            raft: api.raft.clone(),
+            views: api.views.clone(),
+            member_id: api.member_id,
+            leases: api.leases.clone(),
+        })
+    }
+
     /// Whether this member is the leader as far as it knows.
     pub(crate) fn leads(&self) -> bool {
         self.raft.leader() == Some(self.member_id)
@@ -49,7 +66,7 @@ impl Api {
         Some(status.term)
     }
 
-    /// Like [`Api::primary_term`], for a caller that polls. It also restarts the clocks if no
+    /// Like [`LeaseLeader::primary_term`], for a caller that polls. It also restarts the clocks if no
     /// quorum has confirmed this member for too long.
     pub(crate) fn poll_primary(&self) -> Option<u64> {
         let term = self.primary_term()?;
@@ -60,13 +77,13 @@ impl Api {
     }
 
     /// Whether a quorum confirms, after this call, that this member leads in `term`.
-    pub(crate) async fn is_confirmed(&self, term: u64) -> bool {
+    pub(crate) async fn is_confirmed(self: &Arc<Self>, term: u64) -> bool {
         self.confirm_leader().await.is_some_and(|position| position.term == term)
     }
 
-    /// Like [`Api::is_confirmed`], but also waits until this member has applied all entries that
+    /// Like [`LeaseLeader::is_confirmed`], but also waits until this member has applied all entries that
     /// were committed before the call. A lease that it does not have then does not exist.
-    pub(crate) async fn is_up_to_date(&self, term: u64) -> Result<bool, Error> {
+    pub(crate) async fn is_up_to_date(self: &Arc<Self>, term: u64) -> Result<bool, Error> {
         match self.confirm_leader().await {
             Some(position) if position.term == term => {
                 let applied =
@@ -77,12 +94,7 @@ impl Api {
         }
     }
 
-    /// Waits until this member has applied all committed entries.
-    pub(crate) async fn wait_until_applied(&self) -> Result<(), Error> {
-        self.raft.caught_up(Instant::now() + APPLY_TIMEOUT).await.map_err(not_applied)
-    }
-
-    async fn confirm_leader(&self) -> Option<Position> {
+    async fn confirm_leader(self: &Arc<Self>) -> Option<Position> {
         let (confirmation, must_start) = self.leases.confirmations().push();
         if must_start {
             // This needs its own task, because other callers wait for it and may outlive this
@@ -94,21 +106,14 @@ impl Api {
     }
 }
 
-fn not_applied(error: ReadError) -> Error {
-    match error {
-        ReadError::Stopped => Error::Stopped,
-        ReadError::TimedOut | ReadError::LeaderChanged => Error::TimeoutWaitAppliedIndex,
-    }
-}
-
 /// Asks a quorum for confirmations until no caller waits for one.
-async fn request_confirmations(api: Api) {
+async fn request_confirmations(lease_leader: Arc<LeaseLeader>) {
     loop {
-        let waiters = api.leases.confirmations().take();
+        let waiters = lease_leader.leases.confirmations().take();
         if waiters.is_empty() {
             return;
         }
-        let confirmed = api.raft.confirm_leader().await;
+        let confirmed = lease_leader.raft.confirm_leader().await;
         for waiter in waiters {
             // The caller may have gone.
             let _ = waiter.send(confirmed);

@@ -10,29 +10,32 @@ use etcd_proto::leasepb::{
 use tokio::sync::Mutex;
 use tonic::{Request, Response, Status};
 
-use crate::admission::accounting::holding;
+use crate::admission::accounting::{Admission, holding};
 use crate::call::caller::Caller;
-use crate::lease::time_to_live::{CLUSTER, LeaseReply};
+use crate::leader_link::LeaderLink;
+use crate::lease::renewal::Renewer;
+use crate::lease::time_to_live::{LeaseReply, TtlReader};
 use crate::{Api, Error};
 
-/// Refuses a request from a member of another cluster.
-pub(crate) fn check_cluster<T>(api: &Api, request: &Request<T>) -> Result<(), Status> {
-    let cluster = request.metadata().get(CLUSTER).and_then(|id| id.to_str().ok());
-    match cluster == Some(&api.cluster_id.to_string()) {
-        true => Ok(()),
-        false => Err(Status::failed_precondition("cluster ID mismatch")),
-    }
-}
-
+/// Answers the questions of followers about leases.
 pub(crate) struct LeaderService {
-    api: Arc<Api>,
-    /// Held by the large response that is encoded next.
+    admission: Arc<Admission>,
+    leader_link: Arc<LeaderLink>,
+    ttl_reader: Arc<TtlReader>,
+    renewer: Arc<Renewer>,
+    /// Lets one large response be encoded at a time.
     encoding: Mutex<()>,
 }
 
 impl LeaderService {
-    pub(crate) fn new(api: Arc<Api>) -> LeaderService {
-        LeaderService { api, encoding: Mutex::default() }
+    pub(crate) fn new(api: &Api) -> Arc<LeaderService> {
+        Arc::new(LeaderService {
+            admission: Admission::new(api),
+            leader_link: LeaderLink::new(api),
+            ttl_reader: TtlReader::new(api),
+            renewer: Renewer::new(api),
+            encoding: Mutex::default(),
+        })
     }
 }
 
@@ -42,9 +45,9 @@ impl Leader for LeaderService {
         &self,
         request: Request<LeaseKeepAliveRequest>,
     ) -> Result<Response<LeaseKeepAliveResponse>, Status> {
-        check_cluster(&self.api, &request)?;
+        self.leader_link.check_cluster(&request)?;
         let id = request.into_inner().id;
-        let ttl = match self.api.renew_lease_locally(id).await? {
+        let ttl = match self.renewer.renew_lease_locally(id).await? {
             LeaseReply::Found(ttl_seconds) => ttl_seconds,
             LeaseReply::NotFound => 0,
             LeaseReply::NotPrimary => return Err(Error::NotLeader.into()),
@@ -56,8 +59,8 @@ impl Leader for LeaderService {
         &self,
         request: Request<RenewAllRequest>,
     ) -> Result<Response<RenewAllResponse>, Status> {
-        check_cluster(&self.api, &request)?;
-        match self.api.renew_leases_locally(&request.into_inner().ids).await {
+        self.leader_link.check_cluster(&request)?;
+        match self.renewer.renew_leases_locally(&request.into_inner().ids).await {
             LeaseReply::Found(ttls) => Ok(Response::new(RenewAllResponse { ttls })),
             LeaseReply::NotFound | LeaseReply::NotPrimary => Err(Error::NotLeader.into()),
         }
@@ -67,12 +70,12 @@ impl Leader for LeaderService {
         &self,
         request: Request<LeaseInternalRequest>,
     ) -> Result<Response<LeaseInternalResponse>, Status> {
-        check_cluster(&self.api, &request)?;
+        self.leader_link.check_cluster(&request)?;
         let (caller, request) = Caller::split(request);
         let request = request.lease_time_to_live_request.unwrap_or_default();
-        let memory = self.api.reserve_lease_keys(&caller, &request).await?;
+        let memory = self.admission.reserve_lease_keys(&caller, &request).await?;
         let lease_time_to_live_response =
-            match self.api.lease_time_to_live_locally(&request).await? {
+            match self.ttl_reader.lease_time_to_live_locally(&request).await? {
                 LeaseReply::Found(response) => Some(response),
                 LeaseReply::NotFound => None,
                 LeaseReply::NotPrimary => return Err(Error::NotLeader.into()),

@@ -1,19 +1,48 @@
 //! Renews leases on the leader, which may be another member.
 
+use std::sync::Arc;
+
+use etcd_apply::Views;
 use etcd_lease::Renewal;
 use etcd_membership::Member;
 use etcd_proto::etcdserverpb::LeaseKeepAliveRequest;
 use etcd_proto::leasepb::RenewAllRequest;
 use tokio::time::{Instant, timeout_at};
 
-use crate::lease::time_to_live::{Leader, LeaseReply};
+use crate::leader_link::{Leader, LeaderLink};
+use crate::lease::expiry::Expiry;
+use crate::lease::leadership::LeaseLeader;
+use crate::lease::time_to_live::LeaseReply;
 use crate::state::keep_alive_batcher::{BatchedRenewal, SenderTask};
-use crate::{Api, Error};
+use crate::{Api, Error, Leases, Limits, Stopping};
 
-impl Api {
+/// Renews leases.
+pub(crate) struct Renewer {
+    views: Views,
+    limits: Limits,
+    leases: Leases,
+    stopping: Stopping,
+    leader_link: Arc<LeaderLink>,
+    lease_leader: Arc<LeaseLeader>,
+    expiry: Arc<Expiry>,
+}
+
+impl Renewer {
+    pub(crate) fn new(api: &Api) -> Arc<Renewer> {
+        Arc::new(Renewer {
+            views: api.views.clone(),
+            limits: api.limits.clone(),
+            leases: api.leases.clone(),
+            stopping: api.stopping.clone(),
+            leader_link: LeaderLink::new(api),
+            lease_leader: LeaseLeader::new(api),
+            expiry: Expiry::new(api),
+        })
+    }
+
     /// Renews a lease on the leader. Returns its time to live in seconds, or zero if there is no such
     /// lease.
-    pub(crate) async fn renew_lease(&self, id: i64) -> Result<i64, Error> {
+    pub(crate) async fn renew_lease(self: &Arc<Self>, id: i64) -> Result<i64, Error> {
         let deadline = Instant::now() + self.limits.request_timeout;
         match self.renew_lease_batched(id, deadline).await {
             BatchedRenewal::Renewed(ttl_seconds) => Ok(ttl_seconds),
@@ -24,7 +53,7 @@ impl Api {
 
     /// Completes a renewal that its first batch did not.
     async fn retry_renewal(
-        &self,
+        self: &Arc<Self>,
         id: i64,
         mut batched: BatchedRenewal,
         deadline: Instant,
@@ -32,20 +61,22 @@ impl Api {
         loop {
             let reply = match batched {
                 BatchedRenewal::Renewed(ttl_seconds) => LeaseReply::Found(ttl_seconds),
-                BatchedRenewal::SendAlone => match self.wait_for_leader(deadline).await? {
-                    Leader::Local => self.renew_lease_locally(id).await?,
-                    Leader::Remote(leader) => {
-                        self.renew_lease_remotely(&leader, id, deadline).await
+                BatchedRenewal::SendAlone => {
+                    match self.leader_link.wait_for_leader(deadline).await? {
+                        Leader::Local => self.renew_lease_locally(id).await?,
+                        Leader::Remote(leader) => {
+                            self.renew_lease_remotely(&leader, id, deadline).await
+                        }
                     }
-                },
+                }
                 BatchedRenewal::Failed => LeaseReply::NotPrimary,
             };
             match reply {
                 LeaseReply::Found(ttl_seconds) => return Ok(ttl_seconds),
                 LeaseReply::NotFound => return Ok(0),
-                LeaseReply::NotPrimary => self.pause(deadline).await?,
+                LeaseReply::NotPrimary => self.leader_link.pause(deadline).await?,
             }
-            self.wait_for_leader(deadline).await?;
+            self.leader_link.wait_for_leader(deadline).await?;
             // The batches before this one may have later deadlines.
             let retried = timeout_at(deadline, self.renew_lease_batched(id, deadline)).await;
             batched = retried.unwrap_or(BatchedRenewal::Failed);
@@ -56,15 +87,17 @@ impl Api {
     pub(crate) async fn renew_lease_locally(&self, id: i64) -> Result<LeaseReply<i64>, Error> {
         let lessor = &self.views.lessor;
         loop {
-            let Some(term) = self.primary_term() else { return Ok(LeaseReply::NotPrimary) };
+            let Some(term) = self.lease_leader.primary_term() else {
+                return Ok(LeaseReply::NotPrimary);
+            };
             let is_known = lessor.contains(id);
             let needs_all = !self.leases.is_fast() || !is_known;
-            if needs_all && !self.is_up_to_date(term).await? {
+            if needs_all && !self.lease_leader.is_up_to_date(term).await? {
                 return Ok(LeaseReply::NotPrimary);
             }
             if lessor.has_checkpoint(id) {
                 // The next leader would start from the remaining time of the checkpoint.
-                self.checkpoint_leases(vec![(id, 0)]).await?;
+                self.expiry.checkpoint_leases(vec![(id, 0)]).await?;
             }
             match lessor.renew(id) {
                 // The leader took a checkpoint after the check above. The next iteration resets it.
@@ -72,7 +105,7 @@ impl Api {
                 Ok(Renewal::Renewed { ttl_seconds }) => {
                     // A later leader is elected after this confirmation, and so after the renewal. It gives
                     // the lease its whole time to live from then on.
-                    return Ok(match self.is_confirmed(term).await {
+                    return Ok(match self.lease_leader.is_confirmed(term).await {
                         true => LeaseReply::Found(ttl_seconds),
                         false => LeaseReply::NotPrimary,
                     });
@@ -95,10 +128,12 @@ impl Api {
         id: i64,
         deadline: Instant,
     ) -> LeaseReply<i64> {
-        let Some(mut client) = self.leader_client(leader) else { return LeaseReply::NotPrimary };
-        let request = self.peer_request(LeaseKeepAliveRequest { id });
+        let Some(mut client) = self.leader_link.leader_client(leader) else {
+            return LeaseReply::NotPrimary;
+        };
+        let request = self.leader_link.peer_request(LeaseKeepAliveRequest { id });
         let response = client.renew(request);
-        let response = self.unless_replaced(leader, response, deadline).await;
+        let response = self.leader_link.unless_replaced(leader, response, deadline).await;
         match response.map(|response| response.ttl) {
             None => LeaseReply::NotPrimary,
             Some(0) => LeaseReply::NotFound,
@@ -109,7 +144,7 @@ impl Api {
     /// Renews a batch of leases if this member leads. Leases that need more than their clock set keep their
     /// time, and have a time to live of zero in the reply.
     pub(crate) async fn renew_leases_locally(&self, ids: &[i64]) -> LeaseReply<Vec<i64>> {
-        let Some(term) = self.primary_term() else { return LeaseReply::NotPrimary };
+        let Some(term) = self.lease_leader.primary_term() else { return LeaseReply::NotPrimary };
         let lessor = &self.views.lessor;
         let is_fast = self.leases.is_fast() && self.leases.checkpoint_interval().is_none();
         // An earlier leader may have made checkpoints.
@@ -119,14 +154,14 @@ impl Api {
             _ => 0,
         };
         let ttls: Vec<i64> = ids.iter().map(renew).collect();
-        match ttls.iter().all(|ttl| *ttl == 0) || self.is_confirmed(term).await {
+        match ttls.iter().all(|ttl| *ttl == 0) || self.lease_leader.is_confirmed(term).await {
             true => LeaseReply::Found(ttls),
             false => LeaseReply::NotPrimary,
         }
     }
 
     /// Renews a lease in a batch with other renewals. The batch has one timer for all of them.
-    async fn renew_lease_batched(&self, id: i64, deadline: Instant) -> BatchedRenewal {
+    async fn renew_lease_batched(self: &Arc<Self>, id: i64, deadline: Instant) -> BatchedRenewal {
         let (response, task) = self.leases.keep_alive_batcher().push(id, deadline);
         if task == SenderTask::Start {
             // A task of its own: its batches have renewals of other callers, which may outlast this one.
@@ -138,16 +173,18 @@ impl Api {
 
     /// Has the leader renew a batch, and returns the times to live. `None` if no leader responds.
     async fn renew_batch(&self, ids: Vec<i64>, deadline: Instant) -> Option<Vec<i64>> {
-        match self.find_leader()? {
+        match self.leader_link.find_leader()? {
             Leader::Local => match timeout_at(deadline, self.renew_leases_locally(&ids)).await {
                 Ok(LeaseReply::Found(ttls)) => Some(ttls),
                 _ => None,
             },
             Leader::Remote(leader) => {
-                let mut client = self.leader_client(&leader)?;
+                let mut client = self.leader_link.leader_client(&leader)?;
                 let count = ids.len();
-                let response = client.renew_all(self.peer_request(RenewAllRequest { ids }));
-                let ttls = self.unless_replaced(&leader, response, deadline).await?.ttls;
+                let response =
+                    client.renew_all(self.leader_link.peer_request(RenewAllRequest { ids }));
+                let ttls =
+                    self.leader_link.unless_replaced(&leader, response, deadline).await?.ttls;
                 (ttls.len() == count).then_some(ttls)
             }
         }
@@ -155,17 +192,17 @@ impl Api {
 }
 
 /// Sends batches of renewals to the leader until none is pending.
-async fn send_batches(api: Api) {
+async fn send_batches(renewer: Arc<Renewer>) {
     loop {
         // Streams that are ready to run add their renewals to this batch.
         tokio::task::yield_now().await;
-        let batch = api.leases.keep_alive_batcher().take();
+        let batch = renewer.leases.keep_alive_batcher().take();
         let Some(deadline) = batch.iter().map(|renewal| renewal.deadline).min() else { return };
         let ids = batch.iter().map(|renewal| renewal.id).collect();
         let ttls = tokio::select! {
             biased;
-            () = api.stopping.stopped() => None,
-            ttls = api.renew_batch(ids, deadline) => ttls,
+            () = renewer.stopping.stopped() => None,
+            ttls = renewer.renew_batch(ids, deadline) => ttls,
         };
         for (renewal, ttl_seconds) in batch.into_iter().zip(ttls.unwrap_or_default()) {
             // The caller may have gone.

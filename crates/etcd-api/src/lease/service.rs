@@ -2,43 +2,70 @@
 
 use std::sync::Arc;
 
-use etcd_apply::{CommandResponse, LEASE_COST};
+use etcd_apply::{CommandResponse, LEASE_COST, Reply, Views};
+use etcd_grpc::deadline::Deadline;
 use etcd_proto::etcdserverpb::lease_server::Lease;
 use etcd_proto::etcdserverpb::{
     InternalRaftRequest, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest,
     LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus,
     LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
+use etcd_raft::Raft;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::admission::accounting::holding;
+use crate::admission::accounting::{Admission, holding};
+use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
+use crate::call::require_leader::Cancellation;
+use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
-use crate::grpc::deadline::Deadline;
-use crate::lease::keep_alive_stream::{self, Responses};
+use crate::lease::keep_alive_stream;
+use crate::lease::keep_alive_stream::{KeepAliveHandler, Responses};
+use crate::lease::time_to_live::TtlReader;
 use crate::proposal::command::EncodedCommand;
-use crate::{Api, Error};
+use crate::proposal::quota::QuotaAlarm;
+use crate::proposal::writer::Writer;
+use crate::{Api, Error, Leases, Limits, Stopping};
 
 /// The time to live in the response for a lease that does not exist.
 const NO_TTL: i64 = -1;
 /// The memory of a lease while all are listed.
 const LISTED_LEASE_BYTES: usize = 40;
 
+/// Serves Lease.
 pub(crate) struct LeaseService {
-    api: Arc<Api>,
+    raft: Raft<Reply>,
+    views: Views,
+    limits: Limits,
+    leases: Leases,
+    stopping: Stopping,
+    headers: Arc<ResponseHeaders>,
+    authorizer: Arc<Authorizer>,
+    admission: Arc<Admission>,
+    quota: Arc<QuotaAlarm>,
+    writer: Arc<Writer>,
+    ttl_reader: Arc<TtlReader>,
+    keep_alives: Arc<KeepAliveHandler>,
 }
 
 impl LeaseService {
-    pub(crate) fn new(api: Arc<Api>) -> LeaseService {
-        LeaseService { api }
+    pub(crate) fn new(api: &Api) -> Arc<LeaseService> {
+        Arc::new(LeaseService {
+            raft: api.raft.clone(),
+            views: api.views.clone(),
+            limits: api.limits.clone(),
+            leases: api.leases.clone(),
+            stopping: api.stopping.clone(),
+            headers: ResponseHeaders::new(api),
+            authorizer: Authorizer::new(api),
+            admission: Admission::new(api),
+            quota: QuotaAlarm::new(api),
+            writer: Writer::new(api),
+            ttl_reader: TtlReader::new(api),
+            keep_alives: KeepAliveHandler::new(api),
+        })
     }
 
-    fn deadline<T>(&self, request: &Request<T>) -> Deadline {
-        Deadline::of(request.metadata(), self.api.limits.request_timeout)
-    }
-}
-
-impl Api {
     /// Grants a lease. Chooses an id if the request has none, and raises a time to live below the minimum.
     pub(crate) async fn grant_lease(
         &self,
@@ -46,24 +73,28 @@ impl Api {
         mut request: LeaseGrantRequest,
         deadline: Deadline,
     ) -> Result<LeaseGrantResponse, Status> {
-        self.throttle(caller, b"").await?;
-        self.check_quota(LEASE_COST, caller, deadline).await?;
-        self.permit_any_user(caller, deadline).await?;
+        self.admission.throttle(caller, b"").await?;
+        self.quota.check_quota(LEASE_COST, caller, deadline).await?;
+        self.authorizer.permit_any_user(caller, deadline).await?;
         if request.id == 0 {
             request.id = self.leases.next_id();
         }
-        let _step = self.step(caller, "lease_grant", || span_attributes::lease_grant(&request));
+        let _step = caller.step("lease_grant", || span_attributes::lease_grant(&request));
         request.ttl = request.ttl.max(self.leases.min_ttl_seconds());
         let lease_grant = Some(request);
         let command =
             EncodedCommand::of(&InternalRaftRequest { lease_grant, ..Default::default() });
-        let (answer, _) = self.propose_for(caller, command, &deadline).await?;
+        let (answer, _) = self.writer.propose_for(caller, command, &deadline).await?;
         let CommandResponse::LeaseGrant(mut response) = answer else {
             return Err(Error::unexpected_reply().into());
         };
-        self.record_cost(caller, "LeaseGrant", b"", 0);
-        response.header = self.complete_header(response.header);
+        self.admission.record_cost(caller, "LeaseGrant", b"", 0);
+        response.header = self.headers.complete_header(response.header);
         Ok(response)
+    }
+
+    fn deadline<T>(&self, request: &Request<T>) -> Deadline {
+        Deadline::of(request.metadata(), self.limits.request_timeout)
     }
 }
 
@@ -77,7 +108,7 @@ impl Lease for LeaseService {
     ) -> Result<Response<LeaseGrantResponse>, Status> {
         let deadline = self.deadline(&request);
         let (caller, request) = Caller::split(request);
-        let response = self.api.grant_lease(&caller, request, deadline).await?;
+        let response = self.grant_lease(&caller, request, deadline).await?;
         Ok(Response::new(response))
     }
 
@@ -87,16 +118,16 @@ impl Lease for LeaseService {
     ) -> Result<Response<LeaseRevokeResponse>, Status> {
         let deadline = self.deadline(&request);
         let (caller, request) = Caller::split(request);
-        let _step = self.api.step(&caller, "lease_revoke", || span_attributes::lease(request.id));
-        self.api.permit_any_user(&caller, deadline).await?;
+        let _step = caller.step("lease_revoke", || span_attributes::lease(request.id));
+        self.authorizer.permit_any_user(&caller, deadline).await?;
         let lease_revoke = Some(request);
         let command =
             EncodedCommand::of(&InternalRaftRequest { lease_revoke, ..Default::default() });
-        let (answer, _) = self.api.propose_for(&caller, command, &deadline).await?;
+        let (answer, _) = self.writer.propose_for(&caller, command, &deadline).await?;
         let CommandResponse::LeaseRevoke(mut response) = answer else {
             return Err(Error::unexpected_reply().into());
         };
-        response.header = self.api.complete_header(response.header);
+        response.header = self.headers.complete_header(response.header);
         Ok(Response::new(response))
     }
 
@@ -104,10 +135,11 @@ impl Lease for LeaseService {
         &self,
         request: Request<Streaming<LeaseKeepAliveRequest>>,
     ) -> Result<Response<Responses>, Status> {
-        let cancellation = self.api.cancellation(request.metadata().as_ref());
+        let cancellation =
+            Cancellation::new(&self.stopping, &self.raft, request.metadata().as_ref());
         let (caller, requests) = Caller::split(request);
         let responses =
-            keep_alive_stream::responses(self.api.clone(), caller, requests, cancellation);
+            keep_alive_stream::responses(self.keep_alives.clone(), caller, requests, cancellation);
         Ok(Response::new(responses))
     }
 
@@ -117,21 +149,21 @@ impl Lease for LeaseService {
     ) -> Result<Response<LeaseTimeToLiveResponse>, Status> {
         let deadline = self.deadline(&request);
         let (caller, request) = Caller::split(request);
-        let identity = self.api.permit_any_user(&caller, deadline).await?;
+        let identity = self.authorizer.permit_any_user(&caller, deadline).await?;
         let id = request.id;
-        let memory = self.api.reserve_lease_keys(&caller, &request).await?;
-        let known = self.api.lease_time_to_live(request, deadline.at).await?;
+        let memory = self.admission.reserve_lease_keys(&caller, &request).await?;
+        let known = self.ttl_reader.time_to_live_from_leader(request, deadline.at).await?;
         // The leader's keys are the newest, so the caller needs the right to read those.
         let keys = known.as_ref().map_or(&[][..], |response| &response.keys[..]);
         if !keys.is_empty() {
-            self.api.views.check_lease_keys(&identity, keys).map_err(Error::from)?;
+            self.views.check_lease_keys(&identity, keys).map_err(Error::from)?;
         }
         let mut response = known.unwrap_or_else(|| LeaseTimeToLiveResponse {
             id,
             ttl: NO_TTL,
             ..LeaseTimeToLiveResponse::default()
         });
-        response.header = Some(self.api.header(self.api.views.mvcc.revision()));
+        response.header = Some(self.headers.header(self.views.mvcc.revision()));
         Ok(holding(response, memory))
     }
 
@@ -141,10 +173,12 @@ impl Lease for LeaseService {
     ) -> Result<Response<LeaseLeasesResponse>, Status> {
         let deadline = self.deadline(&request);
         let (caller, _) = Caller::split(request);
-        let identity = self.api.permit_any_user(&caller, deadline).await?;
-        let views = self.api.views.clone();
-        let memory =
-            self.api.reserve_whole(&caller, views.lessor.count() * LISTED_LEASE_BYTES).await?;
+        let identity = self.authorizer.permit_any_user(&caller, deadline).await?;
+        let views = self.views.clone();
+        let memory = self
+            .admission
+            .reserve_whole(&caller, views.lessor.count() * LISTED_LEASE_BYTES)
+            .await?;
         // There may be a million leases.
         let ids = tokio::task::spawn_blocking(move || {
             if views.auth.is_enabled() {
@@ -154,7 +188,7 @@ impl Lease for LeaseService {
         });
         let ids = ids.await.map_err(|_| Error::Stopped)??;
         let response = LeaseLeasesResponse {
-            header: Some(self.api.header(self.api.views.mvcc.revision())),
+            header: Some(self.headers.header(self.views.mvcc.revision())),
             leases: ids.into_iter().map(|id| LeaseStatus { id }).collect(),
         };
         Ok(holding(response, memory))

@@ -1,18 +1,41 @@
 //! Downgrade: lets the cluster change to the minor version below its own.
 
-use etcd_apply::Version;
+use std::sync::Arc;
+
+use etcd_apply::{Reply, Version, Views};
+use etcd_grpc::deadline::Deadline;
 use etcd_proto::etcdserverpb::downgrade_request::DowngradeAction;
 use etcd_proto::etcdserverpb::{DowngradeRequest, DowngradeResponse, InternalRaftRequest};
 use etcd_proto::membershippb::DowngradeInfoSetRequest;
+use etcd_raft::Raft;
 
 use crate::call::caller::Caller;
-use crate::grpc::deadline::Deadline;
+use crate::call::read_index::make_linearizable;
+use crate::call::response_header::ResponseHeaders;
 use crate::proposal::command::EncodedCommand;
+use crate::proposal::writer::Writer;
 use crate::{Api, Error};
 
-impl Api {
+/// Serves Downgrade.
+pub(crate) struct Downgrader {
+    raft: Raft<Reply>,
+    views: Views,
+    headers: Arc<ResponseHeaders>,
+    writer: Arc<Writer>,
+}
+
+impl Downgrader {
+    pub(crate) fn new(api: &Api) -> Arc<Downgrader> {
+        Arc::new(Downgrader {
+            raft: api.raft.clone(),
+            views: api.views.clone(),
+            headers: ResponseHeaders::new(api),
+            writer: Writer::new(api),
+        })
+    }
+
     /// Validates, enables or cancels a downgrade. The checks have etcd's order.
-    pub(crate) async fn downgrade(
+    pub(crate) async fn execute_downgrade(
         &self,
         caller: &Caller,
         request: &DowngradeRequest,
@@ -33,7 +56,7 @@ impl Api {
             }
             Err(_) => return Err(Error::UnknownMethod),
         };
-        let header = Some(self.header(self.views.mvcc.revision()));
+        let header = Some(self.headers.header(self.views.mvcc.revision()));
         let version = version.map(Version::short).unwrap_or_default();
         Ok(DowngradeResponse { header, version })
     }
@@ -60,7 +83,7 @@ impl Api {
     }
 
     async fn cancel(&self, caller: &Caller, deadline: Deadline) -> Result<(), Error> {
-        self.wait_for_read_index(deadline).await?;
+        make_linearizable(&self.raft, deadline).await?;
         if self.views.cluster().downgrade.target.is_none() {
             return Err(Error::NoInflightDowngrade);
         }
@@ -71,7 +94,7 @@ impl Api {
     /// Checks that the target is one minor version below the cluster's, and that no downgrade is in
     /// progress.
     async fn check_target(&self, target: Version, deadline: Deadline) -> Result<(), Error> {
-        self.wait_for_read_index(deadline).await?;
+        make_linearizable(&self.raft, deadline).await?;
         let cluster = self.views.cluster();
         let version = cluster.version_number().ok_or(Error::ClusterVersionUnavailable)?;
         if version.below() != Some(target) {
@@ -91,7 +114,7 @@ impl Api {
     ) -> Result<(), Error> {
         let downgrade_info_set = Some(request);
         let command = InternalRaftRequest { downgrade_info_set, ..Default::default() };
-        self.propose_for(caller, EncodedCommand::of(&command), &deadline).await.map(drop)
+        self.writer.propose_for(caller, EncodedCommand::of(&command), &deadline).await.map(drop)
     }
 
     fn cluster_version(&self) -> Option<Version> {

@@ -14,18 +14,20 @@ use futures_util::{Stream, stream};
 use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
-use crate::{Api, Error};
+use crate::{Api, Error, Stopping};
 
 /// The name of the only service that has a status: the server as a whole.
 const SERVER: &str = "";
 
+/// Serves Health.
 pub(crate) struct HealthService {
-    api: Arc<Api>,
+    health: crate::Health,
+    stopping: Stopping,
 }
 
 impl HealthService {
-    pub(crate) fn new(api: Arc<Api>) -> HealthService {
-        HealthService { api }
+    pub(crate) fn new(api: &Api) -> Arc<HealthService> {
+        Arc::new(HealthService { health: api.health.clone(), stopping: api.stopping.clone() })
     }
 }
 
@@ -38,7 +40,7 @@ impl Health for HealthService {
         request: Request<HealthCheckRequest>,
     ) -> Result<Response<HealthCheckResponse>, Status> {
         match request.get_ref().service.as_str() {
-            SERVER => Ok(Response::new(response(self.api.health.status()))),
+            SERVER => Ok(Response::new(response(self.health.status()))),
             _ => Err(Status::not_found("unknown service")),
         }
     }
@@ -47,7 +49,7 @@ impl Health for HealthService {
         &self,
         _: Request<HealthListRequest>,
     ) -> Result<Response<HealthListResponse>, Status> {
-        let status = response(self.api.health.status());
+        let status = response(self.health.status());
         let statuses = HashMap::from([(SERVER.to_owned(), status)]);
         Ok(Response::new(HealthListResponse { statuses }))
     }
@@ -60,9 +62,9 @@ impl Health for HealthService {
     ) -> Result<Response<Self::WatchStream>, Status> {
         let is_known = request.get_ref().service == SERVER;
         let watch = Watch {
-            status: is_known.then(|| self.api.health.subscribe()),
+            status: is_known.then(|| self.health.subscribe()),
             sent: None,
-            api: self.api.clone(),
+            stopping: self.stopping.clone(),
         };
         let statuses = stream::unfold(Some(watch), async |watch| {
             let mut watch = watch?;
@@ -81,7 +83,7 @@ struct Watch {
     status: Option<watch::Receiver<ServingStatus>>,
     /// The status of the last response.
     sent: Option<ServingStatus>,
-    api: Arc<Api>,
+    stopping: Stopping,
 }
 
 impl Watch {
@@ -92,7 +94,7 @@ impl Watch {
             match &mut self.status {
                 Some(status) => {
                     let changed = status.wait_for(|status| Some(*status) != sent).await;
-                    *changed.expect("the sender is held by the api")
+                    *changed.expect("the sender is held by the service")
                 }
                 None if sent.is_none() => ServingStatus::ServiceUnknown,
                 None => pending().await,
@@ -100,7 +102,7 @@ impl Watch {
         };
         let status = tokio::select! {
             status = next => status,
-            () = self.api.stopping.stopped() => return Err(Error::Stopped),
+            () = self.stopping.stopped() => return Err(Error::Stopped),
         };
         self.sent = Some(status);
         Ok(status)

@@ -1,22 +1,48 @@
 //! The response to Status.
 
-use etcd_apply::Version;
-use etcd_proto::etcdserverpb::{AlarmMember, AlarmType, DowngradeInfo, StatusResponse};
+use std::sync::Arc;
 
-use crate::{Api, Error};
+use etcd_apply::{Reply, Version, Views};
+use etcd_membership::MemberId;
+use etcd_proto::etcdserverpb::{AlarmMember, AlarmType, DowngradeInfo, StatusResponse};
+use etcd_raft::Raft;
+
+use crate::call::response_header::ResponseHeaders;
+use crate::{Api, Error, Versions};
+
+/// What the status is read from.
+pub(crate) struct StatusReporter {
+    raft: Raft<Reply>,
+    views: Views,
+    member_id: MemberId,
+    versions: Versions,
+    headers: Arc<ResponseHeaders>,
+}
+
+impl StatusReporter {
+    pub(crate) fn new(api: &Api) -> Arc<StatusReporter> {
+        Arc::new(StatusReporter {
+            raft: api.raft.clone(),
+            views: api.views.clone(),
+            member_id: api.member_id,
+            versions: api.versions.clone(),
+            headers: ResponseHeaders::new(api),
+        })
+    }
+}
 
 /// The current status of this member, from its local state only.
-pub(crate) fn status(api: &Api) -> StatusResponse {
-    let raft = api.raft.status();
-    let applied = api.views.applied();
-    let cluster = api.views.cluster();
-    let sizes = api.views.storage.database_sizes();
+pub(crate) fn status(status_reporter: &StatusReporter) -> StatusResponse {
+    let raft = status_reporter.raft.status();
+    let applied = status_reporter.views.applied();
+    let cluster = status_reporter.views.cluster();
+    let sizes = status_reporter.views.storage.database_sizes();
     let bytes = |size| i64::try_from(size).unwrap_or(i64::MAX);
     let no_leader = raft.leader.is_none().then(|| Error::NoLeader.to_string());
     let errors = no_leader.into_iter().chain(cluster.alarms.iter().map(|alarm| alarm_text(&alarm)));
     StatusResponse {
-        header: Some(api.header(api.views.mvcc.revision())),
-        version: api.versions.server.to_owned(),
+        header: Some(status_reporter.headers.header(status_reporter.views.mvcc.revision())),
+        version: status_reporter.versions.server.to_owned(),
         db_size: bytes(sizes.total),
         leader: raft.leader.map_or(0, |leader| leader.0),
         raft_index: raft.committed.max(applied.index),
@@ -24,9 +50,9 @@ pub(crate) fn status(api: &Api) -> StatusResponse {
         raft_applied_index: applied.index,
         errors: errors.collect(),
         db_size_in_use: bytes(sizes.in_use),
-        is_learner: api.is_learner(),
+        is_learner: status_reporter.views.is_learner(status_reporter.member_id),
         storage_version: version_text(cluster.storage_version()),
-        db_size_quota: api.views.quota.limit_bytes(),
+        db_size_quota: status_reporter.views.quota.limit_bytes(),
         downgrade_info: Some(DowngradeInfo {
             enabled: cluster.downgrade.target.is_some(),
             target_version: version_text(cluster.downgrade.target),

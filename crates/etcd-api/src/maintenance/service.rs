@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use etcd_apply::CommandResponse;
+use etcd_apply::{CommandResponse, Reply, Views};
 use etcd_budget::{Client, Pool, Reservation};
-use etcd_figures::Stopwatch;
+use etcd_grpc::deadline::Deadline;
 use etcd_membership::MemberId;
+use etcd_metrics::Stopwatch;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::maintenance_server::Maintenance;
 use etcd_proto::etcdserverpb::{
@@ -14,24 +15,52 @@ use etcd_proto::etcdserverpb::{
     InternalRaftRequest, MoveLeaderRequest, MoveLeaderResponse, SnapshotRequest, StatusRequest,
     StatusResponse,
 };
-use etcd_raft::TransferError;
+use etcd_raft::{Raft, TransferError};
 use tonic::{Request, Response, Status};
 
+use crate::admission::accounting::Admission;
+use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
-use crate::grpc::deadline::Deadline;
-use crate::maintenance::member_status::status;
+use crate::call::response_header::ResponseHeaders;
+use crate::maintenance::downgrade::Downgrader;
+use crate::maintenance::member_status::{StatusReporter, status};
 use crate::maintenance::snapshot;
+use crate::maintenance::snapshot::SnapshotSender;
 use crate::proposal::command::EncodedCommand;
+use crate::proposal::writer::Writer;
 use crate::state::limits::NO_LIMIT;
-use crate::{Api, Error};
+use crate::{Api, Error, Health, Limits};
 
+/// Serves Maintenance.
 pub(crate) struct MaintenanceService {
-    api: Arc<Api>,
+    raft: Raft<Reply>,
+    views: Views,
+    limits: Limits,
+    health: Health,
+    headers: Arc<ResponseHeaders>,
+    authorizer: Arc<Authorizer>,
+    admission: Arc<Admission>,
+    writer: Arc<Writer>,
+    status_reporter: Arc<StatusReporter>,
+    snapshots: Arc<SnapshotSender>,
+    downgrader: Arc<Downgrader>,
 }
 
 impl MaintenanceService {
-    pub(crate) fn new(api: Arc<Api>) -> MaintenanceService {
-        MaintenanceService { api }
+    pub(crate) fn new(api: &Api) -> Arc<MaintenanceService> {
+        Arc::new(MaintenanceService {
+            raft: api.raft.clone(),
+            views: api.views.clone(),
+            limits: api.limits.clone(),
+            health: api.health.clone(),
+            headers: ResponseHeaders::new(api),
+            authorizer: Authorizer::new(api),
+            admission: Admission::new(api),
+            writer: Writer::new(api),
+            status_reporter: StatusReporter::new(api),
+            snapshots: SnapshotSender::new(api),
+            downgrader: Downgrader::new(api),
+        })
     }
 
     /// Checks that the caller is an administrator, and returns the message.
@@ -42,14 +71,17 @@ impl MaintenanceService {
     /// Waits until an administrator may hash the store. Two do so at a time.
     async fn admit_hash<T>(&self, request: Request<T>) -> Result<(Reservation, T), Error> {
         let (client, message) = self.admin_client(request).await?;
-        Ok((self.api.budget().reserve(Pool::Hashes, &client, Pool::MIN_BYTES / 2).await?, message))
+        Ok((
+            self.admission.budget().reserve(Pool::Hashes, &client, Pool::MIN_BYTES / 2).await?,
+            message,
+        ))
     }
 
     async fn admin_client<T>(&self, request: Request<T>) -> Result<(Client, T), Error> {
-        let deadline = Deadline::of(request.metadata(), self.api.limits.request_timeout);
+        let deadline = Deadline::of(request.metadata(), self.limits.request_timeout);
         let (caller, message) = Caller::split(request);
-        self.api.permit_admin(&caller, deadline).await?;
-        Ok((self.api.client(&caller), message))
+        self.authorizer.permit_admin(&caller, deadline).await?;
+        Ok((self.admission.client(&caller), message))
     }
 }
 
@@ -61,19 +93,19 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<AlarmRequest>,
     ) -> Result<Response<AlarmResponse>, Status> {
-        let deadline = Deadline::of(request.metadata(), self.api.limits.request_timeout);
+        let deadline = Deadline::of(request.metadata(), self.limits.request_timeout);
         let (caller, request) = Caller::split(request);
         match request.action == AlarmAction::Get as i32 {
-            true => self.api.permit_any_user(&caller, deadline).await.map(drop)?,
-            false => self.api.permit_admin(&caller, deadline).await?,
+            true => self.authorizer.permit_any_user(&caller, deadline).await.map(drop)?,
+            false => self.authorizer.permit_admin(&caller, deadline).await?,
         }
         let alarm = Some(request);
         let command = EncodedCommand::of(&InternalRaftRequest { alarm, ..Default::default() });
-        let (answer, _) = self.api.propose_for(&caller, command, &deadline).await?;
+        let (answer, _) = self.writer.propose_for(&caller, command, &deadline).await?;
         let CommandResponse::Alarm(mut response) = answer else {
             return Err(Error::unexpected_reply().into());
         };
-        response.header = self.api.complete_header(response.header);
+        response.header = self.headers.complete_header(response.header);
         Ok(Response::new(response))
     }
 
@@ -81,9 +113,9 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<StatusRequest>,
     ) -> Result<Response<StatusResponse>, Status> {
-        let deadline = Deadline::of(request.metadata(), self.api.limits.request_timeout);
-        self.api.permit_any_user(&Caller::split(request).0, deadline).await?;
-        Ok(Response::new(status(&self.api)))
+        let deadline = Deadline::of(request.metadata(), self.limits.request_timeout);
+        self.authorizer.permit_any_user(&Caller::split(request).0, deadline).await?;
+        Ok(Response::new(status(&self.status_reporter)))
     }
 
     async fn hash_kv(
@@ -91,7 +123,7 @@ impl Maintenance for MaintenanceService {
         request: Request<HashKvRequest>,
     ) -> Result<Response<HashKvResponse>, Status> {
         let (memory, HashKvRequest { revision }) = self.admit_hash(request).await?;
-        let mvcc = self.api.views.mvcc.clone();
+        let mvcc = self.views.mvcc.clone();
         // The hash reads all revisions.
         let hash = tokio::task::spawn_blocking(move || {
             let _memory = memory;
@@ -100,7 +132,7 @@ impl Maintenance for MaintenanceService {
         .await;
         let hash = hash.map_err(|_| Error::Stopped)?.map_err(Error::from)?;
         Ok(Response::new(HashKvResponse {
-            header: Some(self.api.header(self.api.views.mvcc.revision())),
+            header: Some(self.headers.header(self.views.mvcc.revision())),
             hash: hash.hash,
             compact_revision: hash.compact_revision,
             hash_revision: hash.hash_revision,
@@ -112,19 +144,19 @@ impl Maintenance for MaintenanceService {
         request: Request<DefragmentRequest>,
     ) -> Result<Response<DefragmentResponse>, Status> {
         self.require_admin(request).await?;
-        let api = self.api.clone();
+        let (health, storage) = (self.health.clone(), self.views.storage.clone());
         // The defragmentation goes on if the client cancels the call.
         let compacted = tokio::task::spawn_blocking(move || {
-            let _defragmentation = api.health.begin_defragmentation();
+            let _defragmentation = health.begin_defragmentation();
             tracing::info!("starting defragment");
-            let (before, started) = (api.views.storage.database_sizes(), Stopwatch::start());
+            let (before, started) = (storage.database_sizes(), Stopwatch::start());
             tracing::info!(
                 current_db_size_bytes = before.total,
                 current_db_size_in_use_bytes = before.in_use,
                 "defragmenting"
             );
-            api.views.storage.compact().inspect(|_| {
-                let after = api.views.storage.database_sizes();
+            storage.compact().inspect(|_| {
+                let after = storage.database_sizes();
                 tracing::info!(
                     current_db_size_bytes = after.total, current_db_size_in_use_bytes = after.in_use,
                     took = ?started.elapsed(), "finished defragmenting directory"
@@ -134,13 +166,13 @@ impl Maintenance for MaintenanceService {
         });
         let compacted = compacted.await;
         compacted.map_err(|_| Error::Stopped)?.map_err(Error::other)?;
-        let header = self.api.added_header();
+        let header = self.headers.added_header();
         Ok(Response::new(DefragmentResponse { header }))
     }
 
     async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
         let (memory, _) = self.admit_hash(request).await?;
-        let views = self.api.views.clone();
+        let views = self.views.clone();
         let hash = move || {
             let _memory = memory;
             let started = Stopwatch::start();
@@ -151,7 +183,7 @@ impl Maintenance for MaintenanceService {
         // The hash reads the whole state.
         let hash = tokio::task::spawn_blocking(hash).await;
         let hash = hash.map_err(|_| Error::Stopped)?.map_err(Error::from)?;
-        let header = Some(self.api.header(self.api.views.mvcc.revision()));
+        let header = Some(self.headers.header(self.views.mvcc.revision()));
         Ok(Response::new(HashResponse { header, hash }))
     }
 
@@ -160,7 +192,7 @@ impl Maintenance for MaintenanceService {
         request: Request<SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
         let (client, _) = self.admin_client(request).await?;
-        Ok(Response::new(snapshot::start(Arc::clone(&self.api), client)))
+        Ok(Response::new(snapshot::start(Arc::clone(&self.snapshots), client)))
     }
 
     async fn move_leader(
@@ -169,14 +201,14 @@ impl Maintenance for MaintenanceService {
     ) -> Result<Response<MoveLeaderResponse>, Status> {
         let deadline = Deadline::of(request.metadata(), NO_LIMIT);
         let target = MemberId(self.require_admin(request).await?.target_id);
-        let moved = self.api.raft.transfer_leader(target, deadline.at).await;
+        let moved = self.raft.transfer_leader(target, deadline.at).await;
         moved.map_err(|error| match error {
             TransferError::NotLeader => Error::NotLeader,
             TransferError::BadTarget => Error::BadLeaderTransferee,
             TransferError::TimedOut => Error::LeaderTransferTimeout,
             TransferError::Stopped => Error::Stopped,
         })?;
-        let header = self.api.added_header();
+        let header = self.headers.added_header();
         Ok(Response::new(MoveLeaderResponse { header }))
     }
 
@@ -184,9 +216,9 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<DowngradeRequest>,
     ) -> Result<Response<DowngradeResponse>, Status> {
-        let deadline = Deadline::of(request.metadata(), self.api.limits.request_timeout);
+        let deadline = Deadline::of(request.metadata(), self.limits.request_timeout);
         let (caller, request) = Caller::split(request);
-        self.api.permit_admin(&caller, deadline).await?;
-        Ok(Response::new(self.api.downgrade(&caller, &request, deadline).await?))
+        self.authorizer.permit_admin(&caller, deadline).await?;
+        Ok(Response::new(self.downgrader.execute_downgrade(&caller, &request, deadline).await?))
     }
 }

@@ -4,8 +4,9 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use etcd_apply::Views;
 use etcd_budget::{Budget, Client, Cost, Pool, Reservation};
-use etcd_figures::Stopwatch;
+use etcd_metrics::Stopwatch;
 use etcd_proto::etcdserverpb::{ResponseHeader, SnapshotResponse};
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
@@ -14,6 +15,8 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
+use crate::admission::accounting::Admission;
+use crate::call::response_header::ResponseHeaders;
 use crate::{Api, Error};
 
 /// The maximum number of bytes of the file in a message (etcd: 32 KiB).
@@ -38,13 +41,30 @@ const SENDING_BYTES: usize = 896 << 10;
 /// How often a record is in memory: compressed, in its block, in its leaf and in its pages.
 const RECORD_COPIES: usize = 4;
 
+/// What all calls of Snapshot share.
+pub(crate) struct SnapshotSender {
+    views: Views,
+    headers: Arc<ResponseHeaders>,
+    admission: Arc<Admission>,
+}
+
+impl SnapshotSender {
+    pub(crate) fn new(api: &Api) -> Arc<SnapshotSender> {
+        Arc::new(SnapshotSender {
+            views: api.views.clone(),
+            headers: ResponseHeaders::new(api),
+            admission: Admission::new(api),
+        })
+    }
+}
+
 /// Sends the current state as fast as the client takes it. It writes nothing to disk and blocks no
 /// write: the storage keeps replaced data until the stream ends.
-pub(crate) fn start(api: Arc<Api>, client: Client) -> Messages {
+pub(crate) fn start(snapshots: Arc<SnapshotSender>, client: Client) -> Messages {
     let (sender, messages) = mpsc::channel(MESSAGE_QUEUE);
     tokio::spawn(async move {
         let admitted = tokio::select! {
-            admitted = admit(api.budget(), &client) => admitted,
+            admitted = admit(snapshots.admission.budget(), &client) => admitted,
             () = sender.closed() => return,
         };
         let reservations = match admitted {
@@ -58,10 +78,15 @@ pub(crate) fn start(api: Arc<Api>, client: Client) -> Messages {
         let sending = thread.spawn(move || {
             let [_thread, mut memory] = reservations;
             let started = Stopwatch::start();
-            let sent = send(&api, &mut memory, &sender);
+            let sent = send(&snapshots, &mut memory, &sender);
             if let Ok(bytes) = sent {
-                api.budget().usage().record(&client, "Snapshot", b"", Cost { requests: 1, bytes });
-                api.views.figures.copies.record_duration(started.elapsed());
+                snapshots.admission.budget().usage().record(
+                    &client,
+                    "Snapshot",
+                    b"",
+                    Cost { requests: 1, bytes },
+                );
+                snapshots.views.figures.copies.record_duration(started.elapsed());
             }
             finish(sent, &sender);
         });
@@ -112,13 +137,13 @@ fn finish(
 }
 
 fn send(
-    api: &Api,
+    snapshots: &SnapshotSender,
     memory: &mut Reservation,
     sender: &mpsc::Sender<Result<SnapshotResponse, Status>>,
 ) -> Result<u64, etcd_apply::Error> {
     // The snapshot has at least the revision of this header.
-    let header = api.added_header();
-    api.views.buckets(|buckets| {
+    let header = snapshots.headers.added_header();
+    snapshots.views.buckets(|buckets| {
         let layout = buckets.measure()?;
         memory.resize(SENDING_BYTES + RECORD_COPIES * buckets.longest_record_bytes());
         let version = buckets.storage_version().unwrap_or_default().to_owned();

@@ -2,12 +2,12 @@
 
 use etcd_apply::PrefixUsage;
 use etcd_budget::{Budget, Pool};
+use etcd_grpc::families::Families;
 
 use crate::Api;
-use crate::state::metrics::families::Families;
 
 pub(super) fn collect(api: &Api, families: &mut Families) {
-    let budget = api.budget();
+    let budget = api.views.budget();
     families.int_gauge(
         "etcd_budget_limit_bytes",
         "The memory limit.",

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use etcd_figures::{Counter, Distribution};
+use etcd_grpc::families::{Families, Labels};
 use etcd_membership::MemberId;
+use etcd_metrics::{Counter, Distribution};
 use etcd_raft::{PeerMetrics, Transfers};
 
 use crate::Api;
-use crate::state::metrics::families::{Families, Labels};
 
 pub(super) fn collect(api: &Api, families: &mut Families) {
     collect_leader(api, families);

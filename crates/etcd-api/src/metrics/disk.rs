@@ -1,9 +1,9 @@
 //! Metrics of the write-ahead log, of the state's files, and of RocksDB.
 
+use etcd_grpc::families::{Families, Labels};
 use etcd_storage::EngineStats;
 
 use crate::Api;
-use crate::state::metrics::families::{Families, Labels};
 
 pub(super) fn collect(api: &Api, families: &mut Families) {
     collect_log(api, families);

@@ -1,9 +1,8 @@
 //! Metrics of keys, watchers, leases and applied commands.
 
 use etcd_apply::{Outcome, Views};
+use etcd_grpc::families::Families;
 use etcd_proto::etcdserverpb::AlarmType;
-
-use crate::state::metrics::families::Families;
 
 pub(super) fn collect(views: &Views, families: &mut Families) {
     collect_operations(views, families);

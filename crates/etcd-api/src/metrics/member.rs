@@ -1,6 +1,7 @@
 //! Metrics of the member's identity, version and feature gates.
 
-use crate::state::metrics::families::Families;
+use etcd_grpc::families::Families;
+
 use crate::{Api, Feature};
 
 pub(super) fn collect(api: &Api, features: &[Feature], families: &mut Families) {

@@ -5,14 +5,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use etcd_apply::CommandResponse;
 use etcd_budget::Reservation;
+use etcd_grpc::deadline::Deadline;
 use futures_util::future::BoxFuture;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
+use crate::Error;
 use crate::call::caller::Caller;
-use crate::grpc::deadline::Deadline;
 use crate::proposal::command::EncodedCommand;
-use crate::{Api, Error};
+use crate::proposal::writer::Writer;
 
 type Answer = Result<(CommandResponse, Instant), Error>;
 
@@ -28,17 +29,17 @@ impl CountedWrite {
     /// the deadline, and charges the rates. Otherwise the caller charges them.
     pub(crate) fn propose(
         self,
-        api: &Arc<Api>,
+        writer: &Arc<Writer>,
         caller: &Caller,
         command: EncodedCommand,
         deadline: Deadline,
     ) -> BoxFuture<'static, Answer> {
         let CountedWrite { key, bytes, memory } = self;
-        let (budget, client) = (api.budget().clone(), api.client(caller));
-        let (api, caller) = (Arc::clone(api), caller.clone());
+        let (budget, client) = (writer.admission.budget().clone(), writer.admission.client(caller));
+        let (writer, caller) = (Arc::clone(writer), caller.clone());
         let proposal: BoxFuture<'static, Answer> = Box::pin(async move {
             let _memory = memory;
-            api.propose_for(&caller, command, &deadline).await
+            writer.propose_for(&caller, command, &deadline).await
         });
         Box::pin(finish(proposal, move |answer: Answer| {
             if answer.is_ok() {

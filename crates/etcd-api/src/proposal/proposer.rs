@@ -1,55 +1,49 @@
 //! Proposes commands, and waits for their replies.
 
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use etcd_apply::{CommandResponse, Kind, Outcome, Reply};
+use etcd_apply::{CommandResponse, Kind, Outcome, Reply, Views};
 use etcd_auth::ROOT;
+use etcd_grpc::deadline::{Deadline, SetBy};
+use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::{InternalRaftRequest, RequestHeader};
-use etcd_raft::ProposeError;
+use etcd_raft::{ProposeError, Raft};
 use etcd_spans::Request;
 use tokio::time::Instant;
 
-use crate::call::caller::Caller;
+use crate::admission::accounting::Admission;
 use crate::call::span_attributes::{APPLY, COMMIT};
-use crate::error::PREFIX_QUOTA_EXCEEDED;
-use crate::grpc::deadline::{Deadline, SetBy};
 use crate::proposal::command::EncodedCommand;
-use crate::state::metrics::RequestType;
-use crate::{Api, Error};
+use crate::state::request_metrics::RequestType;
+use crate::{Api, Error, Limits, Metrics};
 
 /// The trace event of a proposal that is sent, as in etcd.
 const PROPOSED: &str = "Send raft proposal";
 /// The trace event of its reply.
 const REPLIED: &str = "Receive raft result";
 
-impl Api {
-    /// Proposes a command as the caller's user, and waits until this member has applied it.
-    /// Returns the reply and its time.
-    pub(crate) async fn propose_for(
-        &self,
-        caller: &Caller,
-        mut command: EncodedCommand,
-        deadline: &Deadline,
-    ) -> Result<(CommandResponse, Instant), Error> {
-        let traced = self.traced(caller);
-        let admitted = self.check_backlog(command.kind());
-        admitted.map_err(|error| note_failure(traced, error))?;
-        let identity = self.identify(caller, *deadline).await;
-        let identity = identity.map_err(|error| note_failure(traced, error))?;
-        if !identity.is_anonymous() {
-            let (username, auth_revision) = (identity.user, identity.revision);
-            command.append_header(&RequestHeader { username, auth_revision, id: 0 });
-        }
-        let answer = self.propose_encoded(command, deadline, traced).await;
-        if matches!(&answer, Err(Error::Other(text)) if text == PREFIX_QUOTA_EXCEEDED) {
-            self.budget().report("prefix-quota", &self.client(caller));
-        }
-        // A full disk stops this member alone. It needs no alarm, which would stop writes in the cluster.
-        if matches!(answer, Err(Error::NoSpace)) && !self.raft.lacks_disk_space() {
-            self.report_overrun(*deadline).await;
-        }
-        answer
+/// Sends commands to Raft, and converts its errors to etcd's.
+pub(crate) struct Proposer {
+    raft: Raft<Reply>,
+    views: Views,
+    member_id: MemberId,
+    limits: Limits,
+    metrics: Metrics,
+    admission: Arc<Admission>,
+}
+
+impl Proposer {
+    pub(crate) fn new(api: &Api) -> Arc<Proposer> {
+        Arc::new(Proposer {
+            raft: api.raft.clone(),
+            views: api.views.clone(),
+            member_id: api.member_id,
+            limits: api.limits.clone(),
+            metrics: api.metrics.clone(),
+            admission: Admission::new(api),
+        })
     }
 
     /// Proposes a command of this member, without a user.
@@ -60,8 +54,7 @@ impl Api {
     ) -> Result<CommandResponse, Error> {
         let command = EncodedCommand::of(command);
         self.check_backlog(command.kind())?;
-        let (answer, _) = self.propose_encoded(command, &deadline, None).await?;
-        Ok(answer)
+        Ok(self.propose_encoded(command, &deadline, None).await?.0?)
     }
 
     /// Proposes a command of this member that writes keys. While authentication is enabled, that needs a
@@ -78,29 +71,28 @@ impl Api {
             let (username, auth_revision) = (ROOT.to_owned(), store.revision());
             command.append_header(&RequestHeader { username, auth_revision, id: 0 });
         }
-        let (answer, _) = self.propose_encoded(command, &deadline, None).await?;
-        Ok(answer)
+        Ok(self.propose_encoded(command, &deadline, None).await?.0?)
     }
 
-    fn check_backlog(&self, kind: Kind) -> Result<(), Error> {
+    pub(crate) fn check_backlog(&self, kind: Kind) -> Result<(), Error> {
         match self.limits.overload.admits(kind, self.raft.backlog()) {
             true => Ok(()),
             false => Err(Error::TooManyRequests),
         }
     }
 
-    async fn propose_encoded(
+    pub(crate) async fn propose_encoded(
         &self,
         mut command: EncodedCommand,
         deadline: &Deadline,
         traced: Option<&Request>,
-    ) -> Result<(CommandResponse, Instant), Error> {
+    ) -> Result<(Reply, Instant), Error> {
         let kind = command.kind();
         let reply = if command.len_in_etcd(self.member_id) > self.limits.max_request_bytes {
             Err(Error::RequestTooLarge)
         } else {
             let (paged, command) =
-                (command.paged.take(), self.charge_command(command.into_bytes()));
+                (command.paged.take(), self.admission.charge_command(command.into_bytes()));
             let on_id = move |id| {
                 if let Some(results) = paged {
                     self.views.page_results(id, &results);
@@ -119,8 +111,7 @@ impl Api {
         let ended = Instant::now();
         let took = ended.saturating_duration_since(deadline.started);
         self.metrics.requests().observe(RequestType::Command(kind), outcome, took);
-        let answer = reply.map_err(|error| note_failure(traced, error))??;
-        Ok((answer, ended))
+        Ok((reply.map_err(|error| note_failure(traced, error))?, ended))
     }
 
     /// The error for a command that had no reply before its deadline.
@@ -186,7 +177,7 @@ impl Api {
 }
 
 /// Adds an error that is not the command's own to the trace.
-fn note_failure(traced: Option<&Request>, error: Error) -> Error {
+pub(crate) fn note_failure(traced: Option<&Request>, error: Error) -> Error {
     if let Some(request) = traced {
         request.fail(&error.to_string());
     }

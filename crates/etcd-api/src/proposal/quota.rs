@@ -1,25 +1,52 @@
 //! The storage quota: requests that need more space are rejected, and an alarm stops writes in the
 //! whole cluster.
 
-use etcd_apply::Alarms;
+use std::sync::Arc;
+
+use etcd_apply::{Alarms, Views};
+use etcd_grpc::deadline::Deadline;
+use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::{AlarmMember, AlarmRequest, AlarmType, InternalRaftRequest};
 use tokio::time::timeout_at;
 
+use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
-use crate::grpc::deadline::Deadline;
-use crate::{Api, Error};
+use crate::proposal::proposer::Proposer;
+use crate::{AlarmLock, Api, Error, Limits};
 
 /// Raises an alarm whenever this member has applied a command that its quota has no space for. The
 /// command may come from any member. Runs until it is dropped.
 pub async fn raise_alarms(api: Api) {
+    let quota = QuotaAlarm::new(&api);
     loop {
-        api.views.quota.overrun().await;
-        api.report_overrun(api.own_deadline()).await;
+        quota.views.quota.overrun().await;
+        quota.report_overrun(quota.limits.own_deadline()).await;
     }
 }
 
-impl Api {
+/// Checks the storage quota, and raises the NOSPACE alarm.
+pub(crate) struct QuotaAlarm {
+    views: Views,
+    member_id: MemberId,
+    limits: Limits,
+    alarming: AlarmLock,
+    authorizer: Arc<Authorizer>,
+    proposer: Arc<Proposer>,
+}
+
+impl QuotaAlarm {
+    pub(crate) fn new(api: &Api) -> Arc<QuotaAlarm> {
+        Arc::new(QuotaAlarm {
+            views: api.views.clone(),
+            member_id: api.member_id,
+            limits: api.limits.clone(),
+            alarming: api.alarming.clone(),
+            authorizer: Authorizer::new(api),
+            proposer: Proposer::new(api),
+        })
+    }
+
     /// Checks that the quota has space for `cost` more bytes; a cost of zero always passes. If
     /// there is no space, raises an alarm, unless the caller's token is invalid.
     ///
@@ -34,7 +61,7 @@ impl Api {
         if self.views.quota.has_room(cost) {
             return Ok(());
         }
-        if self.identify(caller, deadline).await.is_err() {
+        if self.authorizer.identify(caller, deadline).await.is_err() {
             return Err(Error::NoSpace);
         }
         let own = self.nospace_alarm();
@@ -68,7 +95,7 @@ impl Api {
         let action = AlarmAction::Activate as i32;
         let alarm = Some(AlarmRequest { action, member_id, alarm });
         let command = InternalRaftRequest { alarm, ..Default::default() };
-        if let Err(error) = self.propose(&command, deadline.begun_now()).await {
+        if let Err(error) = self.proposer.propose(&command, deadline.begun_now()).await {
             tracing::warn!(%error, "failed to raise an alarm for the exceeded storage quota");
         }
     }

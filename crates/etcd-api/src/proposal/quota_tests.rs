@@ -12,6 +12,7 @@ use crate::Error;
 use crate::call::caller::Caller;
 use crate::harness::{Harness, MEMBER, get, put};
 use crate::proposal::command::EncodedCommand;
+use crate::proposal::writer::Writer;
 
 const NO_SPACE: AlarmMember = AlarmMember { member_id: MEMBER.0, alarm: AlarmType::Nospace as i32 };
 
@@ -43,7 +44,9 @@ async fn a_put_that_exceeds_the_quota_when_applied_returns_after_the_alarm() {
     let (caller, ()) = Caller::split(Request::new(()));
     // This skips the check before the proposal.
     let command = EncodedCommand::put(&put("a", "1"));
-    let answer = harness.api.propose_for(&caller, command, &harness.api.own_deadline()).await;
+    let answer = Writer::new(&harness.api)
+        .propose_for(&caller, command, &harness.api.limits.own_deadline())
+        .await;
     assert_eq!(answer, Err(Error::NoSpace));
     assert_eq!(alarms(&harness), [NO_SPACE]);
     let range = harness.kv().range(get("a")).await.expect("a range").into_inner();

@@ -1,12 +1,12 @@
 //! Checks that every call passes before its service gets it, as in etcd's gRPC interceptors.
 
 use axum::http::{HeaderMap, Request};
+use etcd_grpc::header_lookup::find_header;
+use etcd_grpc::methods::RpcType;
+use etcd_grpc::{header_checks, methods};
 use tonic::Status;
 
 use crate::call::require_leader::requires_leader;
-use crate::grpc::header_checks;
-use crate::grpc::header_lookup::find_header;
-use crate::grpc::methods::{self, RpcType};
 use crate::{Api, Error};
 
 /// Accepts or rejects a call. Methods that etcd counts have an [`RpcType`] here.
@@ -30,7 +30,7 @@ fn check_member(
     if api.stopping.is_stopping() {
         return Err(Error::Stopped);
     }
-    if !methods::LEARNER_METHODS.contains(&path) && api.is_learner() {
+    if !methods::LEARNER_METHODS.contains(&path) && api.views.is_learner(api.member_id) {
         return Err(Error::NotSupportedForLearner);
     }
     let version = find_header(headers, "client-api-version").map(|version| version.as_bytes());

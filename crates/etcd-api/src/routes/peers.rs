@@ -1,35 +1,31 @@
 //! The gRPC services that members offer each other.
 
-use std::sync::Arc;
-
 use axum::body::Body;
 use axum::middleware::map_response;
 use axum::response::Response;
+use etcd_grpc::response_body::{Held, ResponseBody};
+use etcd_grpc::unary_fast_path::MAX_SENT_BYTES;
 use etcd_proto::leasepb::leader_server::LeaderServer;
 use etcd_proto::leasepb::waiting_keys_server::WaitingKeysServer;
 use etcd_proto::membershippb::promotion_server::PromotionServer;
 use tonic::service::Routes;
 
 use crate::Api;
-use crate::admission::accounting::Held;
 use crate::cluster::peer_service::PromotionService;
 use crate::concurrency::peer_service::WaitingKeysService;
-use crate::grpc::response_body::ResponseBody;
 use crate::lease::peer_service::LeaderService;
-use crate::state::limits::MAX_SENT_BYTES;
 
 /// These requests never queue, so they must be small. The largest has a batch of lease ids.
 const MAX_REQUEST_BYTES: usize = 128 << 10;
 
 /// Adds these services to those of the peer listener.
 pub fn add_peer_routes(api: Api, routes: Routes) -> Routes {
-    let api = Arc::new(api);
-    let leader = LeaderServer::new(LeaderService::new(api.clone()))
+    let leader = LeaderServer::from_arc(LeaderService::new(&api))
         .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_SENT_BYTES);
-    let promotion = PromotionServer::new(PromotionService { api: api.clone() })
+    let promotion = PromotionServer::from_arc(PromotionService::new(&api))
         .max_decoding_message_size(MAX_REQUEST_BYTES);
-    let waiting_keys = WaitingKeysServer::new(WaitingKeysService { api })
+    let waiting_keys = WaitingKeysServer::from_arc(WaitingKeysService::new(&api))
         .max_decoding_message_size(MAX_REQUEST_BYTES);
     let routes = routes.add_service(leader).add_service(promotion).add_service(waiting_keys);
     routes.into_axum_router().layer(map_response(hold_memory)).into()

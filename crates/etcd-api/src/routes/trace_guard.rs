@@ -6,12 +6,11 @@ use std::task::{Context, Poll, ready};
 use axum::body::HttpBody;
 use axum::http::{HeaderMap, Response};
 use bytes::Bytes;
+use etcd_grpc::response_body::ResponseBody;
 use etcd_spans::Request;
 use http_body::{Frame, SizeHint};
 use tonic::body::Body;
 use tonic::{Code, Status};
-
-use crate::grpc::response_body::ResponseBody;
 
 /// Ends the trace of a call as cancelled when it is dropped, unless the response had a status.
 pub(crate) struct TraceGuard(pub(crate) Request);

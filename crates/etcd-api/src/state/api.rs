@@ -2,7 +2,6 @@
 
 use etcd_apply::{Reply, Views};
 use etcd_membership::{ClusterId, MemberId};
-use etcd_proto::etcdserverpb::ResponseHeader;
 use etcd_raft::Raft;
 use etcd_spans::Spans;
 
@@ -58,32 +57,5 @@ impl std::fmt::Debug for Api {
             .field("member_id", &self.member_id)
             .field("limits", &self.limits)
             .finish_non_exhaustive()
-    }
-}
-
-impl Api {
-    /// The header of a response at `revision`. Its term is that of the last applied entry, not
-    /// Raft's current one.
-    pub(crate) fn header(&self, revision: i64) -> ResponseHeader {
-        ResponseHeader {
-            cluster_id: self.cluster_id.0,
-            member_id: self.member_id.0,
-            revision,
-            raft_term: self.views.applied().term,
-        }
-    }
-
-    /// Completes the header of an applied command, which has only a revision.
-    pub(crate) fn complete_header(&self, header: Option<ResponseHeader>) -> Option<ResponseHeader> {
-        let revision = match header {
-            Some(ResponseHeader { revision, .. }) if revision != 0 => revision,
-            _ => self.views.mvcc.revision(),
-        };
-        Some(self.header(revision))
-    }
-
-    /// Whether this member is a learner.
-    pub(crate) fn is_learner(&self) -> bool {
-        self.views.is_learner(self.member_id)
     }
 }

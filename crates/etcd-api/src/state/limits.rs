@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use crate::Overload;
+use etcd_grpc::deadline::Deadline;
 
-/// The maximum number of bytes of a response message, as in etcd.
-pub(crate) const MAX_SENT_BYTES: usize = i32::MAX as usize;
+use crate::Overload;
 
 /// The timeout of calls that only the client's deadline limits.
 pub(crate) const NO_LIMIT: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
@@ -45,6 +44,11 @@ impl Default for Limits {
 impl Limits {
     /// The bytes that a gRPC message may have in addition to its command.
     const MESSAGE_OVERHEAD_BYTES: usize = 512 << 10;
+
+    /// The deadline of a request that this member makes itself.
+    pub(crate) fn own_deadline(&self) -> Deadline {
+        Deadline::own(self.request_timeout)
+    }
 
     /// The maximum number of bytes of a request message.
     pub fn max_message_bytes(&self) -> usize {

@@ -1,6 +1,8 @@
 //! Encodes watch responses from changes that are stored in their encoded form.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use etcd_grpc::response_body::Held;
+use etcd_grpc::unary_fast_path::check_len;
 use etcd_mvcc::Kind;
 use etcd_proto::etcdserverpb::WatchResponse;
 use etcd_proto::grpc_framing::{PREFIX_BYTES, put_prefix};
@@ -13,9 +15,7 @@ use prost::encoding::{
 };
 use tonic::Status;
 
-use crate::admission::accounting::Held;
 use crate::call::response_header::Header;
-use crate::grpc::unary_fast_path::check_len;
 
 /// A frame ends after the event that takes it to this length. A longer record is not copied.
 pub(crate) const FRAME_BYTES: usize = 32 << 10;
@@ -218,7 +218,10 @@ mod tests {
         harness.kv().delete_range(delete).await.expect("a delete");
         let mut headers = HeaderCache::default();
         for (id, revision) in [(0, 5), (1, 5), (i64::MAX, 6), (-1, 0)] {
-            let header = ResponseHeader { revision, ..harness.api.header(0) };
+            let header = ResponseHeader {
+                revision,
+                ..crate::call::response_header::ResponseHeaders::new(&harness.api).header(0)
+            };
             let changed = changes(&harness, id).await;
             let response = WatchResponse {
                 header: Some(header),

@@ -1,12 +1,15 @@
 //! Checks whether a client may watch a range, and whether it still may after users or roles have
 //! changed.
 
+use std::time::Duration;
+
 use etcd_auth::{Identity, Right, Store};
+use etcd_grpc::deadline::Deadline;
 use etcd_mvcc::KeyRange;
 
+use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
-use crate::grpc::deadline::Deadline;
-use crate::{Api, Error};
+use crate::{Error, Limits};
 
 /// The rights of a watch stream's client.
 #[derive(Debug)]
@@ -16,24 +19,29 @@ pub(crate) struct WatchPermit {
     changes: u64,
     /// The client's identity when it was last authenticated.
     identity: Identity,
+    request_timeout: Duration,
 }
 
 impl WatchPermit {
     /// The permit of a stream without watchers.
-    pub(crate) fn new(api: &Api) -> WatchPermit {
+    pub(crate) fn new(authorizer: &Authorizer, limits: &Limits) -> WatchPermit {
         let identity = Identity::anonymous();
-        WatchPermit { changes: api.views.auth.changes(), identity }
+        WatchPermit {
+            changes: authorizer.auth().changes(),
+            identity,
+            request_timeout: limits.request_timeout,
+        }
     }
 
     /// Whether users or roles have changed since the watchers were checked.
-    pub(crate) fn is_outdated(&self, api: &Api) -> bool {
-        self.changes != api.views.auth.changes()
+    pub(crate) fn is_outdated(&self, authorizer: &Authorizer) -> bool {
+        self.changes != authorizer.auth().changes()
     }
 
     /// Marks the watchers as checked against the current users and roles. The caller must check
     /// them next.
-    pub(crate) fn mark_checked(&mut self, api: &Api) {
-        self.changes = api.views.auth.changes();
+    pub(crate) fn mark_checked(&mut self, authorizer: &Authorizer) {
+        self.changes = authorizer.auth().changes();
     }
 
     /// Authenticates the client, and checks whether it may watch a range.
@@ -43,13 +51,14 @@ impl WatchPermit {
     /// etcd.
     pub(crate) async fn authorize(
         &mut self,
-        api: &Api,
+        authorizer: &Authorizer,
         caller: &Caller,
         key: &[u8],
         range_end: &[u8],
     ) -> Result<(), String> {
-        let deadline = Deadline::of(caller.metadata(), api.limits.request_timeout);
-        self.identity = api.permit_read(caller, deadline, key, range_end).await.map_err(reason)?;
+        let deadline = Deadline::of(caller.metadata(), self.request_timeout);
+        self.identity =
+            authorizer.permit_read(caller, deadline, key, range_end).await.map_err(reason)?;
         Ok(())
     }
 
@@ -60,7 +69,7 @@ impl WatchPermit {
     /// The text with which a new watcher is rejected.
     pub(crate) async fn reauthorize(
         &mut self,
-        api: &Api,
+        authorizer: &Authorizer,
         caller: &Caller,
         range: &KeyRange,
     ) -> Result<(), String> {
@@ -69,12 +78,12 @@ impl WatchPermit {
             KeyRange::From(key) => (&key[..], &b"\0"[..]),
             KeyRange::Span(key, range_end) => (&key[..], &range_end[..]),
         };
-        if self.covers(&api.views.auth.newest(), key, range_end) {
+        if self.covers(&authorizer.auth().newest(), key, range_end) {
             return Ok(());
         }
-        self.authorize(api, caller, key, range_end).await?;
+        self.authorize(authorizer, caller, key, range_end).await?;
         // `authorize` checks the current store, and a newer one may have come since.
-        match self.covers(&api.views.auth.newest(), key, range_end) {
+        match self.covers(&authorizer.auth().newest(), key, range_end) {
             true => Ok(()),
             false => Err(reason(Error::PermissionDenied)),
         }

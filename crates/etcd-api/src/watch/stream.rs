@@ -1,33 +1,40 @@
 //! One call of Watch: requests that create and cancel watchers, and the responses of all of them.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::error::Error as _;
 use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcd_apply::{Reply, Views};
 use etcd_budget::{Client, Cost, Pool, Reservation};
-use etcd_figures::Stopwatch;
+use etcd_grpc::response_body::Held;
+use etcd_grpc::status_compat;
+use etcd_grpc::status_compat::is_failure;
+use etcd_grpc::watch_fragments::fragments;
+use etcd_metrics::Stopwatch;
 use etcd_mvcc::{KeyRange, Mvcc};
 use etcd_proto::etcdserverpb::watch_create_request::FilterType;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchRequest, WatchResponse};
 use etcd_proto::mvccpb::Event;
+use etcd_raft::Raft;
 use etcd_spans::LongStep;
 use etcd_watch::{Changed, Created, Filter, Interest, Notification, WatchStream};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
-use tonic::{Code, Status, Streaming};
+use tonic::{Status, Streaming};
 
-use crate::admission::accounting::{Held, SMALL_BYTES};
+use crate::admission::accounting::{Admission, SMALL_BYTES};
+use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::call::require_leader::Cancellation;
+use crate::call::response_header::ResponseHeaders;
 use crate::call::span_attributes;
-use crate::grpc::status_compat;
-use crate::state::metrics::ClientStream;
+use crate::state::request_metrics::ClientStream;
 use crate::watch::encoder::EncodedWatchResponse;
-use crate::watch::events::{events_within, fragments};
+use crate::watch::events::events_within;
+use crate::watch::frames::WatchFrames;
 use crate::watch::permit::WatchPermit;
-use crate::{Api, Error};
+use crate::{Api, Error, Limits, Metrics, Stopping};
 
 /// The watch id in responses that reject a watcher or concern the whole stream.
 const NO_WATCHER: i64 = -1;
@@ -53,9 +60,50 @@ const UNRESERVED_BYTES: usize = 4 << 20;
 /// Events are recorded for the debug page in portions of this length.
 const RECORDED_BYTES: usize = 1 << 20;
 
+/// What all calls of Watch share.
+pub(crate) struct WatchService {
+    raft: Raft<Reply>,
+    views: Views,
+    limits: Limits,
+    metrics: Metrics,
+    stopping: Stopping,
+    headers: Arc<ResponseHeaders>,
+    authorizer: Arc<Authorizer>,
+    admission: Arc<Admission>,
+}
+
+impl WatchService {
+    pub(crate) fn new(api: &Api) -> Arc<WatchService> {
+        Arc::new(WatchService {
+            raft: api.raft.clone(),
+            views: api.views.clone(),
+            limits: api.limits.clone(),
+            metrics: api.metrics.clone(),
+            stopping: api.stopping.clone(),
+            headers: ResponseHeaders::new(api),
+            authorizer: Authorizer::new(api),
+            admission: Admission::new(api),
+        })
+    }
+
+    /// Starts a call. It has no task of its own: it runs as the client reads responses, and is dropped with them.
+    pub(crate) fn start_watch(
+        self: &Arc<Self>,
+        request: tonic::Request<Streaming<WatchRequest>>,
+    ) -> WatchFrames {
+        let (caller, requests) = Caller::split(request);
+        let cancellation =
+            Cancellation::new(&self.stopping, &self.raft, caller.metadata().as_ref());
+        // Boxed, since `try_unfold` moves it with every response.
+        let watch = Box::new(WatchCall::new(self.clone(), caller, requests, cancellation));
+        let next = async |mut watch: Box<WatchCall>| Ok(Some((watch.next().await?, watch)));
+        WatchFrames::new(Box::pin(futures_util::stream::try_unfold(watch, next)))
+    }
+}
+
 /// The watchers of one client, and their responses.
 pub(crate) struct WatchCall {
-    api: Arc<Api>,
+    service: Arc<WatchService>,
     /// The caller's permissions are checked for each new watcher.
     caller: Caller,
     client: Client,
@@ -104,21 +152,21 @@ enum Progress {
 
 impl WatchCall {
     pub(crate) fn new(
-        api: Arc<Api>,
+        service: Arc<WatchService>,
         caller: Caller,
         requests: Streaming<WatchRequest>,
         cancellation: Cancellation,
     ) -> WatchCall {
-        let client = api.client(&caller);
-        let stream = api.views.hub.stream_for(client.clone());
-        let period = with_jitter(api.limits.watch_progress_interval);
+        let client = service.admission.client(&caller);
+        let stream = service.views.hub.stream_for(client.clone());
+        let period = with_jitter(service.limits.watch_progress_interval);
         let mut progress = interval_at(Instant::now() + period, period);
         progress.set_missed_tick_behavior(MissedTickBehavior::Delay);
         WatchCall {
-            permit: WatchPermit::new(&api),
+            permit: WatchPermit::new(&service.authorizer, &service.limits),
             unrecorded_bytes: 0,
-            watcher_memory: api.budget().reservation(Pool::Watchers, client.clone()),
-            api,
+            watcher_memory: service.admission.budget().reservation(Pool::Watchers, client.clone()),
+            service,
             caller,
             client,
             stream,
@@ -165,7 +213,7 @@ impl WatchCall {
     /// Counts a stream that broke, unless its client meant to end it.
     fn count_failure<T>(&self, received: Result<T, Status>) -> Result<T, Status> {
         if received.as_ref().is_err_and(is_failure) {
-            self.api.metrics.requests().count_failed_stream(ClientStream::Watch);
+            self.service.metrics.requests().count_failed_stream(ClientStream::Watch);
         }
         received
     }
@@ -175,7 +223,7 @@ impl WatchCall {
         let (started, before) = (Stopwatch::start(), self.responses.len());
         self.execute_request(request).await;
         if self.responses.len() > before {
-            let metrics = self.api.metrics.requests();
+            let metrics = self.service.metrics.requests();
             metrics.watch_control.record_duration(started.elapsed());
         }
     }
@@ -209,7 +257,7 @@ impl WatchCall {
     }
 
     async fn create(&mut self, request: WatchCreateRequest) {
-        let traced = self.api.traced(&self.caller);
+        let traced = self.caller.traced();
         let attributes = traced.map(|_| span_attributes::watch(&request));
         let options = WatchOptions {
             previous: request.prev_kv,
@@ -221,7 +269,7 @@ impl WatchCall {
             Ok(Created { id, revision }) => {
                 self.watcher_memory.resize(self.watcher_memory.bytes() + options.bytes);
                 self.watchers.insert(id, options);
-                let traced = self.api.traced(&self.caller).zip(attributes);
+                let traced = self.caller.traced().zip(attributes);
                 let step = traced.map(|(call, attributes)| call.long_step("watch", attributes));
                 self.steps.extend(step.map(|step| (id, step)));
                 let response = WatchResponse { watch_id: id, ..self.response(revision) };
@@ -232,7 +280,7 @@ impl WatchCall {
                 created: true,
                 canceled: true,
                 cancel_reason,
-                ..self.response(self.api.views.mvcc.revision())
+                ..self.response(self.service.views.mvcc.revision())
             },
         };
         self.send(response);
@@ -248,20 +296,20 @@ impl WatchCall {
         if start_revision < 0 {
             return Err(Status::from(Error::Compacted).message().to_owned());
         }
-        if self.permit.is_outdated(&self.api) {
+        if self.permit.is_outdated(&self.service.authorizer) {
             self.reauthorize_watchers().await;
         }
-        self.permit.authorize(&self.api, &self.caller, &key, &range_end).await?;
-        let budget = self.api.budget();
+        self.permit.authorize(&self.service.authorizer, &self.caller, &key, &range_end).await?;
+        let budget = self.service.admission.budget();
         let is_guaranteed = self.watchers.len() < GUARANTEED_WATCHERS
             && key.len() + range_end.len() < WATCHER_BYTES;
-        if self.api.views.hub.metrics().watchers.get() >= budget.options().max_watchers as u64
+        if self.service.views.hub.metrics().watchers.get() >= budget.options().max_watchers as u64
             || !is_guaranteed && budget.is_full(Pool::Watchers)
         {
             budget.report(Pool::Watchers.name(), &self.client);
             return Err(TOO_MANY_WATCHERS.to_owned());
         }
-        self.api.record_usage(&self.caller, "Watch", &key, WATCHER_BYTES);
+        self.service.admission.record_usage(&self.caller, "Watch", &key, WATCHER_BYTES);
         let has_filter = |kind: FilterType| filters.contains(&(kind as i32));
         let filter = Filter {
             no_puts: has_filter(FilterType::Noput),
@@ -275,11 +323,13 @@ impl WatchCall {
     /// Cancels watchers whose client has lost the permission to read their keys, with the reason
     /// that would reject a new watcher. etcd lets such watchers continue.
     async fn reauthorize_watchers(&mut self) {
-        self.permit.mark_checked(&self.api);
+        self.permit.mark_checked(&self.service.authorizer);
         let ids: Vec<i64> = self.watchers.keys().copied().collect();
         for id in ids {
             let Some(range) = self.stream.range(id) else { continue };
-            if let Err(reason) = self.permit.reauthorize(&self.api, &self.caller, range).await {
+            if let Err(reason) =
+                self.permit.reauthorize(&self.service.authorizer, &self.caller, range).await
+            {
                 self.cancel(id, reason);
             }
         }
@@ -316,14 +366,15 @@ impl WatchCall {
     fn record_response_time(&self, took: Duration) {
         let events: usize = self.responses.iter().map(EncodedWatchResponse::events).sum();
         if events > 0 {
-            let (metrics, responses) = (self.api.metrics.requests(), self.responses.len() as u64);
+            let (metrics, responses) =
+                (self.service.metrics.requests(), self.responses.len() as u64);
             metrics.watch_events.record_batch(took, responses);
             metrics.watch_single_events.record_batch(took / (events as u32).max(1), 1);
         }
     }
 
     async fn respond(&mut self, notification: Notification) -> Result<(), Status> {
-        if self.permit.is_outdated(&self.api) {
+        if self.permit.is_outdated(&self.service.authorizer) {
             // Boxed: it is rare, and would make the future of every response larger.
             Box::pin(self.reauthorize_watchers()).await;
         }
@@ -356,7 +407,12 @@ impl WatchCall {
             self.unrecorded_bytes += change.record.len();
             if self.unrecorded_bytes >= RECORDED_BYTES {
                 let cost = Cost { requests: 0, bytes: take(&mut self.unrecorded_bytes) as u64 };
-                self.api.budget().usage().record(&self.client, "Watch", &change.kv.key, cost);
+                self.service.admission.budget().usage().record(
+                    &self.client,
+                    "Watch",
+                    &change.kv.key,
+                    cost,
+                );
             }
         }
     }
@@ -367,7 +423,7 @@ impl WatchCall {
         if options.progress == Progress::Due {
             options.progress = Progress::Elided;
         }
-        let header = self.api.with_leader(self.api.header(revision));
+        let header = self.service.headers.with_leader(self.service.headers.header(revision));
         let WatchOptions { previous, fragments: fragmented, .. } = *options;
         // Without previous values or fragments, a response consists of stored bytes, which
         // `EncodedWatchResponse` copies as they are.
@@ -375,7 +431,7 @@ impl WatchCall {
             self.responses.push_back(EncodedWatchResponse::Changed(header, changed));
             return Ok(());
         }
-        let mvcc = previous.then_some(&self.api.views.mvcc);
+        let mvcc = previous.then_some(&self.service.views.mvcc);
         let inline = (changed.count() <= INLINE_PREVIOUS)
             .then(|| events_within(&changed, UNRESERVED_BYTES, |change| change.previous(mvcc?)));
         let (events, memory) = match inline {
@@ -383,7 +439,7 @@ impl WatchCall {
             inline => {
                 let changed = Arc::new(changed);
                 match Box::pin(large_events(
-                    &self.api,
+                    &self.service,
                     &self.client,
                     Arc::clone(&changed),
                     mvcc.cloned(),
@@ -411,7 +467,7 @@ impl WatchCall {
         };
         let encoded = |response| EncodedWatchResponse::message(header, response, memory.clone());
         if fragmented {
-            let max_bytes = self.api.limits.max_message_bytes();
+            let max_bytes = self.service.limits.max_message_bytes();
             self.responses.extend(fragments(response, max_bytes).into_iter().map(encoded));
         } else {
             self.responses.push_back(encoded(response));
@@ -420,7 +476,7 @@ impl WatchCall {
     }
 
     fn send(&mut self, response: WatchResponse) {
-        let header = self.api.with_leader(response.header.unwrap_or_default());
+        let header = self.service.headers.with_leader(response.header.unwrap_or_default());
         self.responses.push_back(EncodedWatchResponse::message(header, response, None));
     }
 
@@ -428,7 +484,7 @@ impl WatchCall {
         let started = Stopwatch::start();
         self.collect_due();
         self.request_due_progress();
-        self.api.metrics.requests().watch_progress.record_duration(started.elapsed());
+        self.service.metrics.requests().watch_progress.record_duration(started.elapsed());
     }
 
     fn collect_due(&mut self) {
@@ -452,20 +508,23 @@ impl WatchCall {
     }
 
     fn response(&self, revision: i64) -> WatchResponse {
-        WatchResponse { header: Some(self.api.header(revision)), ..WatchResponse::default() }
+        WatchResponse {
+            header: Some(self.service.headers.header(revision)),
+            ..WatchResponse::default()
+        }
     }
 }
 
 /// The events of a large response, with previous values from `mvcc`, and their memory. `made` has
 /// them if they were made already. If they do not fit, they are made again after a wait.
 async fn large_events(
-    api: &Api,
+    service: &WatchService,
     client: &Client,
     changed: Arc<Changed>,
     mvcc: Option<Mvcc>,
     mut made: Option<(Vec<Event>, usize)>,
 ) -> Result<(Vec<Event>, Held), Error> {
-    let budget = api.budget();
+    let budget = service.admission.budget();
     let mut memory = budget.reservation(Pool::Responses, client.clone());
     loop {
         let limit = memory.bytes().max(UNRESERVED_BYTES);
@@ -493,13 +552,6 @@ async fn large_events(
         budget.check_whole(client, bytes)?;
         memory = budget.reservation(Pool::Lists, client.clone()).wait_for(bytes).await;
     }
-}
-
-/// Whether a stream failed without the client having cancelled it, reached its deadline or lost its
-/// connection. In the last case the transport's error is the source of the status.
-pub(crate) fn is_failure(status: &Status) -> bool {
-    let client_left = matches!(status.code(), Code::Cancelled | Code::DeadlineExceeded);
-    !client_left && status.source().is_none()
 }
 
 /// Waits for the next request. Returns `None` once when the client closes its side, then waits for

@@ -113,7 +113,8 @@ impl KeyOwner {
     async fn session(&self) -> Result<Infallible, Status> {
         let grant = pb::LeaseGrantRequest { id: 0, ttl: TTL.as_secs() as i64 };
         let granted = timeout(ROUND, self.call(methods::LEASE_GRANT, grant)).await;
-        let lease: pb::LeaseGrantResponse = granted.map_err(|_| etcd_api::Error::Timeout)??;
+        let lease: pb::LeaseGrantResponse =
+            granted.map_err(|_| etcd_grpc::statuses::timeout())??;
         let mut next_revision = lease.header.unwrap_or_default().revision;
         loop {
             match timeout(ROUND, self.round(lease.id, &mut next_revision)).await {

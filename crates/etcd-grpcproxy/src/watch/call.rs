@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_api::proxy::{convert_stream_status, fragments};
+use etcd_grpc::status_compat::convert_stream_status;
+use etcd_grpc::watch_fragments::fragments;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
 use futures_util::future::{BoxFuture, OptionFuture};

@@ -125,7 +125,7 @@ impl MemberWatch {
     }
 
     async fn try_members(&self) -> Result<Call, Status> {
-        let mut failure = Status::from(etcd_api::Error::Timeout);
+        let mut failure = etcd_grpc::statuses::timeout();
         for connection in self.source.upstream.watch_pool.connections().await? {
             match timeout(DIAL_TIMEOUT, self.resume_at(&connection)).await {
                 Ok(Ok(call)) => return Ok(call),

@@ -73,7 +73,7 @@ impl Watchers {
         };
         let rejected = |reason: &str| Ok(Creation { header, watcher: Err(reason.to_owned()) });
         let start = match request.start_revision {
-            ..0 => return rejected(Status::from(etcd_api::Error::Compacted).message()),
+            ..0 => return rejected(etcd_grpc::statuses::compacted().message()),
             0 => header.unwrap_or_default().revision + 1,
             start => start,
         };
@@ -96,7 +96,7 @@ impl Watchers {
     ) -> Result<RangeResponse, Status> {
         let (key, range_end) = (watch.key.clone(), watch.range_end.clone());
         let count = RangeRequest { key, range_end, count_only: true, ..RangeRequest::default() };
-        let mut result = Err(etcd_api::Error::Timeout.into());
+        let mut result = Err(etcd_grpc::statuses::timeout());
         for (serializable, limit) in [(false, QUORUM_TIMEOUT), (true, COUNT_TIMEOUT)] {
             if result.as_ref().is_err_and(is_unavailable) {
                 let read = self.kv.read(caller, RangeRequest { serializable, ..count.clone() });

@@ -1,15 +1,16 @@
 //! Checks of a call's HTTP headers that etcd's gRPC library makes and tonic does not.
 
 use axum::http::{HeaderMap, Method, Request, header};
-use etcd_proto::grpc_timeout::{self, GRPC_TIMEOUT};
+use etcd_proto::grpc_timeout;
+use etcd_proto::grpc_timeout::GRPC_TIMEOUT;
 use tonic::Status;
 
-use crate::Error;
-use crate::grpc::header_lookup::find_header;
+use crate::header_lookup::find_header;
+use crate::statuses;
 
 /// Rejects a call that is not a POST, whose content type is not gRPC's, or whose timeout is
 /// malformed or zero.
-pub(crate) fn check<B>(request: &Request<B>) -> Result<(), Status> {
+pub fn check<B>(request: &Request<B>) -> Result<(), Status> {
     check_content_type(request.headers())?;
     if request.method() != Method::POST {
         let method = request.method().as_str();
@@ -36,7 +37,7 @@ fn check_content_type(headers: &HeaderMap) -> Result<(), Status> {
 fn check_timeout(headers: &HeaderMap) -> Result<(), Status> {
     let Some(value) = find_header(headers, GRPC_TIMEOUT) else { return Ok(()) };
     match grpc_timeout::parse(&String::from_utf8_lossy(value.as_bytes())) {
-        Ok(timeout) if timeout.is_zero() => Err(Error::DeadlineExceeded.into()),
+        Ok(timeout) if timeout.is_zero() => Err(statuses::deadline_exceeded()),
         Ok(_) => Ok(()),
         Err(reason) => Err(Status::internal(format!("malformed grpc-timeout: {reason}"))),
     }

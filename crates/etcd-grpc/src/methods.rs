@@ -7,26 +7,25 @@ use etcd_proto::etcdserverpb::{
 use etcd_proto::v3electionpb::election_server;
 use etcd_proto::v3lockpb::lock_server;
 
-/// Methods that this server treats differently from others of their service.
-pub(crate) const RANGE: &str = "/etcdserverpb.KV/Range";
-pub(crate) const RANGE_STREAM: &str = "/etcdserverpb.KV/RangeStream";
-pub(crate) const PUT: &str = "/etcdserverpb.KV/Put";
-pub(crate) const DELETE_RANGE: &str = "/etcdserverpb.KV/DeleteRange";
-pub(crate) const TXN: &str = "/etcdserverpb.KV/Txn";
-pub(crate) const WATCH: &str = "/etcdserverpb.Watch/Watch";
+/// The path of Range.
+pub const RANGE: &str = "/etcdserverpb.KV/Range";
+/// The path of Put.
+pub const PUT: &str = "/etcdserverpb.KV/Put";
+/// The path of DeleteRange.
+pub const DELETE_RANGE: &str = "/etcdserverpb.KV/DeleteRange";
+/// The path of Txn.
+pub const TXN: &str = "/etcdserverpb.KV/Txn";
 const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 
-/// The methods whose routes admit their requests and encode their responses themselves.
-pub(crate) const OWN_ROUTES: &[&str] = &[PUT, RANGE, TXN, DELETE_RANGE, WATCH, RANGE_STREAM];
-
 /// The methods that a learner serves. It serves a range only if that is serializable, which the
 /// service checks.
-pub(crate) const LEARNER_METHODS: &[&str] = &[STATUS, SNAPSHOT, RANGE];
+pub const LEARNER_METHODS: &[&str] = &[STATUS, SNAPSHOT, RANGE];
 
 /// How many messages a method takes and returns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RpcType {
+#[non_exhaustive]
+pub enum RpcType {
     /// One request, one response.
     Unary,
     /// One request, a stream of responses.
@@ -48,7 +47,9 @@ impl RpcType {
 
 /// The gRPC services of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum GrpcService {
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the names are those of the services")]
+pub enum GrpcService {
     Kv,
     Watch,
     Lease,
@@ -91,11 +92,6 @@ impl GrpcService {
     /// The service with this full name.
     pub(crate) fn named(name: &str) -> Option<GrpcService> {
         GrpcService::ALL.into_iter().find(|service| service.name() == name)
-    }
-
-    /// The service of a path.
-    pub(crate) fn of_path(path: &str) -> Option<GrpcService> {
-        GrpcService::named(path.strip_prefix('/')?.split_once('/')?.0)
     }
 }
 
@@ -205,10 +201,10 @@ mod tests {
         for path in [RANGE, PUT, DELETE_RANGE, TXN, STATUS] {
             assert_eq!(rpc_type(path), Some(RpcType::Unary), "{path}");
         }
-        for path in [RANGE_STREAM, SNAPSHOT] {
+        for path in ["/etcdserverpb.KV/RangeStream", SNAPSHOT] {
             assert_eq!(rpc_type(path), Some(RpcType::ServerStream), "{path}");
         }
-        assert_eq!(rpc_type(WATCH), Some(RpcType::BidiStream));
+        assert_eq!(rpc_type("/etcdserverpb.Watch/Watch"), Some(RpcType::BidiStream));
         assert_eq!(rpc_type("/etcdserverpb.KV/Get"), None);
     }
 }

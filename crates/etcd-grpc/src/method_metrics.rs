@@ -3,23 +3,27 @@
 use std::sync::{Arc, OnceLock};
 
 use axum::http::HeaderMap;
-use etcd_figures::{Counter, Stopwatch};
+use etcd_metrics::{Counter, Stopwatch};
 use prometheus::{Histogram, HistogramVec};
 use tonic::Code;
 
-use crate::grpc::header_lookup::find_header;
-use crate::grpc::methods::{Exported, GrpcService, RpcType};
+use crate::header_lookup::find_header;
+use crate::methods::{Exported, GrpcService, RpcType};
 
 /// The number of gRPC's status codes.
-pub(super) const CODES: usize = 17;
+pub(crate) const CODES: usize = 17;
 
 /// The counters of one method. Each call increments as few as possible: derived values are computed
 /// when the metrics are collected.
-pub(crate) struct MethodMetrics {
-    pub(crate) path: String,
-    pub(crate) service: GrpcService,
-    pub(crate) name: &'static str,
-    pub(crate) rpc_type: RpcType,
+pub struct MethodMetrics {
+    /// Like `/etcdserverpb.KV/Put`.
+    pub path: String,
+    /// The service that has the method.
+    pub service: GrpcService,
+    /// Like `Put`.
+    pub name: &'static str,
+    /// How many messages it takes and returns.
+    pub rpc_type: RpcType,
     exported: Exported,
     started: Counter,
     /// Messages received, if requests are a stream.
@@ -51,7 +55,7 @@ impl Latency {
 }
 
 impl MethodMetrics {
-    pub(super) fn new(
+    pub(crate) fn new(
         service: GrpcService,
         name: &'static str,
         rpc_type: RpcType,
@@ -75,7 +79,7 @@ impl MethodMetrics {
     }
 
     /// Records the duration of each call in a histogram of `family`.
-    pub(super) fn time(&mut self, family: &HistogramVec) {
+    pub(crate) fn time(&mut self, family: &HistogramVec) {
         let labels = [self.name, self.service.name(), self.rpc_type.label()];
         let latency = Latency { family: family.clone(), labels, histogram: OnceLock::new() };
         if self.exported == Exported::FromStart {
@@ -95,16 +99,16 @@ impl MethodMetrics {
     }
 
     /// Whether a counter with this value is exported.
-    pub(super) fn exports(&self, count: u64) -> bool {
+    pub(crate) fn exports(&self, count: u64) -> bool {
         self.exported == Exported::FromStart || count > 0
     }
 
-    pub(super) fn started(&self) -> u64 {
+    pub(crate) fn started(&self) -> u64 {
         self.started.get()
     }
 
     /// Messages received: one for each call, unless requests are a stream.
-    pub(super) fn received(&self) -> u64 {
+    pub(crate) fn received(&self) -> u64 {
         match self.rpc_type {
             RpcType::BidiStream => self.received.get(),
             RpcType::Unary | RpcType::ServerStream => self.started(),
@@ -113,7 +117,7 @@ impl MethodMetrics {
 
     /// Messages sent. For unary calls etcd counts the results of the handlers: also errors, and
     /// responses that do not reach the client.
-    pub(super) fn sent(&self) -> u64 {
+    pub(crate) fn sent(&self) -> u64 {
         match self.rpc_type {
             RpcType::Unary => self.handled.iter().map(Counter::get).sum(),
             RpcType::ServerStream | RpcType::BidiStream => self.sent.get(),
@@ -121,14 +125,14 @@ impl MethodMetrics {
     }
 
     /// Calls that ended with the code of this number.
-    pub(super) fn handled(&self, code: usize) -> u64 {
+    pub(crate) fn handled(&self, code: usize) -> u64 {
         let dropped = if code == Code::Cancelled as usize { self.dropped.get() } else { 0 };
         self.handled[code].get() + dropped
     }
 }
 
 /// A call in progress. If it is dropped without a status, it counts as cancelled.
-pub(crate) struct Call {
+pub struct Call {
     method: Arc<MethodMetrics>,
     state: State,
     /// Set if calls are timed.
@@ -143,13 +147,14 @@ enum State {
 
 impl Call {
     /// Counts the start of a call.
-    pub(crate) fn start(method: Arc<MethodMetrics>) -> Call {
+    pub fn start(method: Arc<MethodMetrics>) -> Call {
         method.started.increment();
         let started = method.latency.is_some().then(Stopwatch::start);
         Call { method, state: State::InProgress, started }
     }
 
-    pub(crate) fn method(&self) -> &MethodMetrics {
+    /// The method that is called.
+    pub fn method(&self) -> &MethodMetrics {
         &self.method
     }
 

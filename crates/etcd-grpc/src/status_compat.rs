@@ -1,10 +1,13 @@
 //! Converts tonic's statuses to those of grpc-go, which etcd uses, because clients match on them.
 
+use std::error::Error as _;
+
 use axum::http::Response;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
-use crate::grpc::methods::{self, GrpcService, RpcType};
+use crate::methods;
+use crate::methods::{GrpcService, RpcType};
 
 /// The prefix of tonic's text for a message that is too large. The size and the limit follow.
 const TOO_LARGE: &str = "Error, decoded message length too large: found ";
@@ -25,7 +28,7 @@ const UNARY_CONTEXT: &str = "grpc: error unmarshalling request";
 const STREAM_CONTEXT: &str = "grpc: failed to unmarshal the received message";
 
 /// Converts the response to a call of `path`, if tonic has rejected the call.
-pub(crate) fn convert_response(response: Response<Body>, path: &str) -> Response<Body> {
+pub fn convert_response(response: Response<Body>, path: &str) -> Response<Body> {
     if is_unknown_method(&response) {
         return unknown_method(path).into_http();
     }
@@ -38,7 +41,7 @@ pub(crate) fn convert_response(response: Response<Body>, path: &str) -> Response
 }
 
 /// Converts the status of a message that could not be received in the middle of a stream.
-pub(crate) fn convert_stream_status(status: Status) -> Status {
+pub fn convert_stream_status(status: Status) -> Status {
     convert(&status, STREAM_CONTEXT).unwrap_or(status)
 }
 
@@ -136,7 +139,7 @@ fn too_large(status: &Status) -> Option<Status> {
 }
 
 /// The status for a call of an unknown method.
-pub(crate) fn unknown_method(path: &str) -> Status {
+pub fn unknown_method(path: &str) -> Status {
     let name = path.strip_prefix('/').unwrap_or(path);
     Status::unimplemented(match name.rsplit_once('/') {
         Some((service, method)) if GrpcService::named(service).is_some() => {
@@ -145,6 +148,13 @@ pub(crate) fn unknown_method(path: &str) -> Status {
         Some((service, _)) => format!("unknown service {service}"),
         None => format!("malformed method name: {path:?}"),
     })
+}
+
+/// Whether a stream failed without the client having cancelled it, reached its deadline or lost its
+/// connection. In the last case the transport's error is the source of the status.
+pub fn is_failure(status: &Status) -> bool {
+    let client_left = matches!(status.code(), Code::Cancelled | Code::DeadlineExceeded);
+    !client_left && status.source().is_none()
 }
 
 #[cfg(test)]

@@ -1,32 +1,32 @@
 //! Metric families of the Prometheus library, made when the metrics are collected.
 
-use etcd_figures::{Counter, Distribution, Histogram};
+use etcd_metrics::{Counter, Distribution, Histogram};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::{Bucket, LabelPair, Metric, MetricFamily, MetricType};
 use prometheus::{Registry, proto};
 
 /// The labels of a metric, sorted by name.
-pub(crate) type Labels<'l> = Vec<(&'static str, &'l str)>;
+pub type Labels<'l> = Vec<(&'static str, &'l str)>;
 
 /// The metric families of one collector.
 #[derive(Default)]
-pub(crate) struct Families {
+pub struct Families {
     families: Vec<MetricFamily>,
 }
 
 impl Families {
     /// Adds a gauge.
-    pub(crate) fn gauge(&mut self, name: &str, help: &str, value: f64) {
+    pub fn gauge(&mut self, name: &str, help: &str, value: f64) {
         self.gauges(name, help, [(Labels::new(), value)]);
     }
 
     /// Adds a gauge with an integer value.
-    pub(crate) fn int_gauge(&mut self, name: &str, help: &str, value: u64) {
+    pub fn int_gauge(&mut self, name: &str, help: &str, value: u64) {
         self.gauge(name, help, value as f64);
     }
 
     /// Adds a gauge with one metric for each set of labels.
-    pub(crate) fn gauges<'l>(
+    pub fn gauges<'l>(
         &mut self,
         name: &str,
         help: &str,
@@ -40,17 +40,17 @@ impl Families {
     }
 
     /// Adds a counter.
-    pub(crate) fn counter(&mut self, name: &str, help: &str, count: &Counter) {
+    pub fn counter(&mut self, name: &str, help: &str, count: &Counter) {
         self.counters(name, help, [(Labels::new(), count.get())]);
     }
 
     /// Adds a counter with a fractional value.
-    pub(crate) fn float_counter(&mut self, name: &str, help: &str, value: f64) {
+    pub fn float_counter(&mut self, name: &str, help: &str, value: f64) {
         self.add(name, help, MetricType::COUNTER, [(Labels::new(), value)], set_counter);
     }
 
     /// Adds a counter with one metric for each set of labels.
-    pub(crate) fn counters<'l>(
+    pub fn counters<'l>(
         &mut self,
         name: &str,
         help: &str,
@@ -61,12 +61,12 @@ impl Families {
     }
 
     /// Adds a histogram.
-    pub(crate) fn histogram(&mut self, name: &str, help: &str, histogram: &Histogram) {
+    pub fn histogram(&mut self, name: &str, help: &str, histogram: &Histogram) {
         self.histograms(name, help, [(Labels::new(), histogram.distribution())]);
     }
 
     /// Adds a histogram with one metric for each set of labels.
-    pub(crate) fn histograms<'l>(
+    pub fn histograms<'l>(
         &mut self,
         name: &str,
         help: &str,
@@ -152,7 +152,7 @@ impl<C: Fn(&mut Families) + Send + Sync> Collector for FamilyCollector<C> {
 ///
 /// # Panics
 /// If the registry has a collector of this name.
-pub(crate) fn register(
+pub fn register(
     registry: &Registry,
     name: &str,
     collect: impl Fn(&mut Families) + Send + Sync + 'static,

@@ -5,11 +5,14 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use etcd_apply::{Kind, Outcome};
-use etcd_figures::{Buckets, Counter, Histogram, Histograms};
+use etcd_grpc::deadline::Deadline;
+use etcd_grpc::families::Families;
+use etcd_grpc::methods::RpcType;
+use etcd_metrics::{Buckets, Counter, Histogram, Histograms};
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
-use crate::grpc::methods::RpcType;
-use crate::state::metrics::families::Families;
+use crate::Error;
 
 /// The buckets of all durations here, as in etcd.
 const SCALE: Buckets = Buckets::seconds(0.001, 14);
@@ -196,6 +199,21 @@ impl RequestMetrics {
             let name = format!("etcd_debugging_server_watch_send_loop_{name}");
             families.histogram(&name, &help, histogram);
         }
+    }
+
+    /// Records the duration of a read: until the time in its result, or until now if it failed.
+    pub(crate) fn observe_read<T>(
+        &self,
+        request: RequestType,
+        deadline: Deadline,
+        read: &Result<(T, Instant), Error>,
+    ) {
+        let (outcome, ended) = match read {
+            Ok((_, ended)) => (Outcome::Done, *ended),
+            Err(_) => (Outcome::Refused, Instant::now()),
+        };
+        let duration = ended.saturating_duration_since(deadline.started);
+        self.observe(request, outcome, duration);
     }
 }
 

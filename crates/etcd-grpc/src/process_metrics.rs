@@ -2,15 +2,25 @@
 
 use std::fs;
 
+use prometheus::Registry;
 use rustix::process::{Resource, getrlimit};
 
-use crate::state::metrics::families::{Families, Labels};
+use crate::families;
+use crate::families::{Families, Labels};
 
 /// The unit of times in `/proc`: the kernel's `USER_HZ`, which is 100 on all architectures here.
 const TICKS_PER_SECOND: f64 = 100.0;
 
+/// Registers the memory, the processor time and the files of this process.
+///
+/// # Panics
+/// If the registry has them.
+pub fn register(registry: &Registry) {
+    families::register(registry, "process", collect);
+}
+
 /// Adds the metrics whose files can be read.
-pub(super) fn collect(families: &mut Families) {
+fn collect(families: &mut Families) {
     let used = fs::read_dir("/proc/self/fd").map(|files| files.count() as f64);
     let limit = getrlimit(Resource::Nofile).current.map(|limit| limit as f64);
     for (name, help, value) in [

@@ -1,7 +1,6 @@
 //! A fast path for unary calls whose request arrives in one frame, as nearly all do. It reads and writes
 //! messages without tonic's buffers and streams, and leaves all other calls to tonic.
 
-use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -9,7 +8,6 @@ use axum::body::HttpBody;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, HeaderValue, Request, Response};
 use bytes::{Bytes, BytesMut};
-use etcd_budget::Reservation;
 use etcd_proto::grpc_framing::{PREFIX_BYTES, only_message, put_prefix};
 use futures_util::Stream;
 use http_body::Frame;
@@ -18,22 +16,22 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::metadata::GRPC_CONTENT_TYPE;
 
-use crate::admission::accounting::Held;
-use crate::grpc::header_lookup::find_header;
-use crate::state::limits::MAX_SENT_BYTES;
+use crate::header_lookup::find_header;
 
+/// The maximum number of bytes of a response message, as in etcd.
+pub const MAX_SENT_BYTES: usize = i32::MAX as usize;
 /// The header that names the compression of messages.
 const ENCODING: &str = "grpc-encoding";
 
 /// The frames that were read of a request which tonic has to decode: it may arrive in several frames, be
 /// compressed, too large or malformed.
-pub(crate) struct ReadFrames<E>([Option<Result<Frame<Bytes>, E>>; 2]);
+pub struct ReadFrames<E>([Option<Result<Frame<Bytes>, E>>; 2]);
 
 /// Reads a request of at most `limit` bytes if it arrives uncompressed in one frame.
 ///
 /// # Errors
 /// The frames read so far if it does not, or if `decode` refuses it.
-pub(crate) async fn read_request<M, B>(
+pub async fn read_request<M, B>(
     request: &mut Request<B>,
     limit: usize,
     decode: impl FnOnce(Bytes) -> Option<M>,
@@ -74,14 +72,14 @@ fn message_of<E>(frame: &Result<Frame<Bytes>, E>, limit: usize) -> Option<Bytes>
 }
 
 /// A body that returns the frames already read once more, and then the others.
-pub(crate) struct ReplayedBody<B: HttpBody> {
+pub struct ReplayedBody<B: HttpBody> {
     frames: ReadFrames<B::Error>,
     body: B,
 }
 
 impl<E> ReadFrames<E> {
     /// The request as it was before any frame was read.
-    pub(crate) fn replay<B>(self, request: Request<B>) -> Request<ReplayedBody<B>>
+    pub fn replay<B>(self, request: Request<B>) -> Request<ReplayedBody<B>>
     where
         B: HttpBody<Error = E>,
     {
@@ -118,7 +116,7 @@ where
 ///
 /// # Errors
 /// It is too long to be sent.
-pub(crate) fn encode(len: usize, write: impl FnOnce(&mut BytesMut)) -> Result<Bytes, Status> {
+pub fn encode(len: usize, write: impl FnOnce(&mut BytesMut)) -> Result<Bytes, Status> {
     check_len(len)?;
     let mut bytes = BytesMut::with_capacity(PREFIX_BYTES + len);
     put_prefix(len, &mut bytes);
@@ -127,7 +125,7 @@ pub(crate) fn encode(len: usize, write: impl FnOnce(&mut BytesMut)) -> Result<By
 }
 
 /// Refuses a response that is longer than [`MAX_SENT_BYTES`], with grpc-go's status.
-pub(crate) fn check_len(len: usize) -> Result<(), Status> {
+pub fn check_len(len: usize) -> Result<(), Status> {
     if len <= MAX_SENT_BYTES {
         return Ok(());
     }
@@ -137,27 +135,15 @@ pub(crate) fn check_len(len: usize) -> Result<(), Status> {
 }
 
 /// The HTTP response with this message, which has its prefix, or with this error.
-pub(crate) fn respond(result: Result<Bytes, Status>) -> Result<Response<Body>, Infallible> {
-    Ok(match result {
+pub fn respond(result: Result<Bytes, Status>) -> Response<Body> {
+    match result {
         Ok(message) => ok_response(Body::new(UnaryBody::Message(message))),
         Err(status) => status.into_http(),
-    })
-}
-
-/// Like [`respond`], and keeps a reservation until the message is sent.
-pub(crate) fn respond_holding(
-    result: Result<Bytes, Status>,
-    memory: Option<Reservation>,
-) -> Result<Response<Body>, Infallible> {
-    let mut response = respond(result)?;
-    if let Some(memory) = memory {
-        response.extensions_mut().insert(Held::new(memory));
     }
-    Ok(response)
 }
 
 /// The HTTP response with these frames. The first error ends it.
-pub(crate) fn respond_in_frames(
+pub fn respond_in_frames(
     frames: impl Stream<Item = Result<Bytes, Status>> + Send + 'static,
 ) -> Response<Body> {
     let mut frames = Some(Box::pin(frames));
@@ -370,14 +356,14 @@ mod tests {
     #[tokio::test]
     async fn a_response_is_a_message_and_a_status() {
         let message = encode(2, |bytes| bytes.put_slice(b"ab"));
-        let response = respond(message).expect("infallible");
+        let response = respond(message);
         assert_eq!(response.headers()[CONTENT_TYPE], "application/grpc");
         // An exact size would add the header `content-length`, which etcd does not send.
         assert_eq!(response.body().size_hint().exact(), None);
         let collected = response.into_body().collect().await.expect("no error");
         assert_eq!(collected.trailers(), Some(&ok_trailers()));
         assert_eq!(collected.to_bytes(), [0, 0, 0, 0, 2, b'a', b'b'][..]);
-        let response = respond(Err(Status::not_found("no"))).expect("infallible");
+        let response = respond(Err(Status::not_found("no")));
         assert_eq!(response.headers()[Status::GRPC_STATUS], "5");
     }
 }

@@ -2,42 +2,55 @@
 
 use std::time::Duration;
 
-use etcd_proto::grpc_timeout::{self, GRPC_TIMEOUT};
+use etcd_proto::grpc_timeout;
+use etcd_proto::grpc_timeout::GRPC_TIMEOUT;
 use tokio::time::Instant;
 use tonic::metadata::MetadataMap;
 
-use crate::grpc::header_lookup::find_header;
+use crate::header_lookup::find_header;
 
 /// When a request began, and when it ends: at the client's or the member's limit, whichever is
 /// earlier.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Deadline {
-    pub(crate) started: Instant,
-    pub(crate) at: Instant,
-    pub(crate) set_by: SetBy,
+#[non_exhaustive]
+pub struct Deadline {
+    /// When the request began.
+    pub started: Instant,
+    /// When it ends.
+    pub at: Instant,
+    /// Whose limit that is.
+    pub set_by: SetBy,
 }
 
 /// Who has set a deadline. The errors at the client's and at the member's limit differ, as in etcd.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum SetBy {
+pub enum SetBy {
+    /// The client, by `grpc-timeout`.
     Client,
+    /// The member, by its own limit.
     Member,
 }
 
 impl Deadline {
     /// The deadline of a request that arrives now; `limit` is the member's.
-    pub(crate) fn of(metadata: &MetadataMap, limit: Duration) -> Deadline {
+    pub fn of(metadata: &MetadataMap, limit: Duration) -> Deadline {
         Deadline::after(Instant::now(), metadata, limit)
     }
 
+    /// The deadline of a request that this member makes itself, and that begins now.
+    pub fn own(limit: Duration) -> Deadline {
+        let started = Instant::now();
+        Deadline { started, at: started + limit, set_by: SetBy::Member }
+    }
+
     /// The same deadline for a step that begins now.
-    pub(crate) fn begun_now(self) -> Deadline {
+    pub fn begun_now(self) -> Deadline {
         Deadline { started: Instant::now(), ..self }
     }
 
     /// Takes the client's deadline for a request that the member does not limit. Removes the
     /// timeout from the metadata, because every step of the request would restart it.
-    pub(crate) fn take_client_deadline(metadata: &mut MetadataMap) -> Option<Instant> {
+    pub fn take_client_deadline(metadata: &mut MetadataMap) -> Option<Instant> {
         let value = metadata.remove(GRPC_TIMEOUT)?;
         Instant::now().checked_add(grpc_timeout::parse(value.to_str().ok()?).ok()?)
     }

@@ -1,0 +1,91 @@
+//! Put: checks the request, and proposes it.
+
+use std::sync::Arc;
+
+use etcd_apply::{CommandResponse, Views, put_cost};
+use etcd_grpc::methods::PUT;
+use etcd_nesting::Deep;
+use etcd_proto::etcdserverpb::{PutRequest, PutResponse, RequestOp, TxnRequest, request_op};
+use prost::Message as _;
+use tonic::{Response, Status};
+
+use crate::admission::accounting::{Admission, holding};
+use crate::call::caller::Caller;
+use crate::call::request_stats::{RequestStats, RequestSummary, ResponseSize};
+use crate::call::response_header::ResponseHeaders;
+use crate::call::span_attributes;
+use crate::kv::needed_values;
+use crate::kv::needed_values::ValueCheck;
+use crate::kv::request_checks::check_put;
+use crate::proposal::cancellation::CountedWrite;
+use crate::proposal::command::EncodedCommand;
+use crate::proposal::quota::QuotaAlarm;
+use crate::proposal::writer::Writer;
+use crate::{Api, Error, Limits};
+
+/// Serves Put.
+pub(crate) struct PutHandler {
+    views: Views,
+    limits: Limits,
+    headers: Arc<ResponseHeaders>,
+    admission: Arc<Admission>,
+    quota: Arc<QuotaAlarm>,
+    writer: Arc<Writer>,
+    value_check: Arc<ValueCheck>,
+}
+
+impl PutHandler {
+    pub(crate) fn new(api: &Api) -> Arc<PutHandler> {
+        Arc::new(PutHandler {
+            views: api.views.clone(),
+            limits: api.limits.clone(),
+            headers: ResponseHeaders::new(api),
+            admission: Admission::new(api),
+            quota: QuotaAlarm::new(api),
+            writer: Writer::new(api),
+            value_check: ValueCheck::new(api),
+        })
+    }
+
+    /// Executes a put.
+    pub(crate) async fn execute_put(
+        &self,
+        caller: &Caller,
+        request: &PutRequest,
+    ) -> Result<Response<PutResponse>, Status> {
+        let bytes = request.key.len() + request.value.len();
+        self.admission.throttle(caller, &request.key).await?;
+        let memory = self.admission.reserve_proposal(caller, bytes).await?;
+        let deadline = caller.deadline(&self.limits);
+        let stats = RequestStats::new(
+            self.limits.slow_request,
+            deadline.started,
+            PUT,
+            caller,
+            RequestSummary::Put(request),
+        );
+        self.quota.check_quota(put_cost(request), caller, deadline).await?;
+        check_put(request)?;
+        if request.ignore_value && needed_values::needs_every_voter(&self.views) {
+            let put = RequestOp { request: Some(request_op::Request::RequestPut(request.clone())) };
+            let txn = Deep::new(TxnRequest { success: vec![put], ..TxnRequest::default() });
+            Box::pin(self.value_check.check_needed_values(caller, &txn, deadline)).await?;
+        }
+        let _step = caller.step("put", || span_attributes::put(request));
+        let command = EncodedCommand::put(request);
+        let (answer, ended) = if memory.is_some() || self.admission.budget().has_low_rate() {
+            let write = CountedWrite { key: request.key.clone(), bytes, memory };
+            write.propose(&self.writer, caller, command, deadline).await?
+        } else {
+            self.writer.propose_for(caller, command, &deadline).await?
+        };
+        let CommandResponse::Put(mut response) = answer else {
+            return Err(Error::unexpected_reply().into());
+        };
+        response.header = self.headers.complete_header(response.header);
+        let len = response.encoded_len();
+        stats.responded(ended, || ResponseSize { count: 0, bytes: len });
+        self.admission.record_cost(caller, "Put", &request.key, bytes);
+        Ok(holding(response, self.admission.count_response(caller, len)))
+    }
+}

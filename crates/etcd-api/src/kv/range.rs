@@ -1,0 +1,119 @@
+//! Range: checks the request, and reads it.
+
+use std::sync::Arc;
+
+use etcd_apply::{Reply, Views};
+use etcd_grpc::deadline::Deadline;
+use etcd_grpc::methods::RANGE;
+use etcd_membership::MemberId;
+use etcd_proto::etcdserverpb::RangeRequest;
+use etcd_raft::Raft;
+use tokio::time::Instant;
+use tonic::Status;
+
+use crate::admission::accounting::Admission;
+use crate::authorization::authorizer::Authorizer;
+use crate::call::caller::Caller;
+use crate::call::read_index::make_linearizable;
+use crate::call::request_stats::{RequestStats, RequestSummary, ResponseSize};
+use crate::call::span_attributes;
+use crate::call::span_attributes::READ_INDEX;
+use crate::kv::range_encoder::EncodedRangeResponse;
+use crate::kv::reader::{RangeSummary, Reader};
+use crate::kv::request_checks::check_range;
+use crate::kv::response_stream::ReadResponse;
+use crate::kv::slow_read_log::SlowRead;
+use crate::state::request_metrics::RequestType;
+use crate::{Api, Error, Limits, Metrics};
+
+/// Serves Range.
+pub(crate) struct RangeHandler {
+    raft: Raft<Reply>,
+    views: Views,
+    member_id: MemberId,
+    limits: Limits,
+    metrics: Metrics,
+    authorizer: Arc<Authorizer>,
+    admission: Arc<Admission>,
+    reader: Arc<Reader>,
+}
+
+impl RangeHandler {
+    pub(crate) fn new(api: &Api) -> Arc<RangeHandler> {
+        Arc::new(RangeHandler {
+            raft: api.raft.clone(),
+            views: api.views.clone(),
+            member_id: api.member_id,
+            limits: api.limits.clone(),
+            metrics: api.metrics.clone(),
+            authorizer: Authorizer::new(api),
+            admission: Admission::new(api),
+            reader: Reader::new(api),
+        })
+    }
+
+    /// Executes a range. The key-values of the response stay encoded.
+    pub(crate) async fn execute_range(
+        &self,
+        caller: &Caller,
+        request: &RangeRequest,
+    ) -> Result<ReadResponse<EncodedRangeResponse>, Status> {
+        self.admission.throttle(caller, &request.key).await?;
+        let deadline = caller.deadline(&self.limits);
+        let stats = RequestStats::new(
+            self.limits.slow_request,
+            deadline.started,
+            RANGE,
+            caller,
+            RequestSummary::Range(request),
+        );
+        if !request.serializable && self.views.is_learner(self.member_id) {
+            return Err(Error::NotSupportedForLearner.into());
+        }
+        check_range(request)?;
+        let _step = caller.step("range", || span_attributes::range(request));
+        let read = self.read_permitted(caller, request, deadline).await;
+        self.metrics.requests().observe_read(RequestType::Range, deadline, &read);
+        let ((mut response, RangeSummary { count, bytes, .. }), ended) = read?;
+        stats.responded(ended, || ResponseSize { count, bytes });
+        response.record_cost(&self.admission, caller, "Range", &request.key, bytes);
+        Ok(response)
+    }
+
+    async fn read_permitted(
+        &self,
+        caller: &Caller,
+        request: &RangeRequest,
+        deadline: Deadline,
+    ) -> Result<((ReadResponse<EncodedRangeResponse>, RangeSummary), Instant), Error> {
+        let waits = !request.serializable || self.views.auth.is_enabled();
+        if !request.serializable {
+            let _step = caller.step(READ_INDEX, Vec::new);
+            make_linearizable(&self.raft, deadline).await?;
+        }
+        let (key, end) = (&request.key, &request.range_end);
+        let identity = self.authorizer.permit_read(caller, deadline, key, end).await?;
+        let started = if waits { Instant::now() } else { deadline.started };
+        let (mut response, summary, ended) =
+            self.reader.read_range(caller, request, started).await?;
+        self.authorizer.check_unchanged(&identity)?;
+        let (took, keys, bytes) = (ended - summary.started, summary.keys, summary.bytes);
+        if let ReadResponse::Long(response) = &mut response
+            && let Some(pages) = response.pages()
+        {
+            let (views, caller, request) = (self.views.clone(), caller.clone(), request.clone());
+            pages.report_read_time(move |paging| {
+                if let Some(slow) = SlowRead::detect(&views, took + paging, &caller, &identity) {
+                    slow.log_range(&request, keys, bytes);
+                    // A read whose first part was slow is counted already.
+                    if took <= views.figures.slow_threshold() {
+                        views.figures.record_if_slow(took + paging);
+                    }
+                }
+            });
+        } else if let Some(slow) = SlowRead::detect(&self.views, took, caller, &identity) {
+            slow.log_range(request, keys, bytes);
+        }
+        Ok(((response, summary), ended))
+    }
+}

@@ -1,0 +1,273 @@
+//! Txn: checks the request, and proposes it unless it only reads.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use etcd_apply::{CommandResponse, PagedResults, Reply, Views, txn_cost};
+use etcd_auth::Identity;
+use etcd_budget::Reservation;
+use etcd_grpc::deadline::Deadline;
+use etcd_grpc::methods::TXN;
+use etcd_nesting::Deep;
+use etcd_proto::etcdserverpb::{
+    Compare, InternalRaftRequest, TxnRequest, TxnResponse, response_op,
+};
+use etcd_raft::Raft;
+use prost::Message as _;
+use tokio::time::Instant;
+use tonic::{Response, Status};
+
+use crate::admission::accounting::{Admission, SMALL_BYTES, holding};
+use crate::authorization::authorizer::Authorizer;
+use crate::call::caller::Caller;
+use crate::call::read_index::make_linearizable;
+use crate::call::request_stats::{RequestStats, RequestSummary, ResponseSize};
+use crate::call::response_header::ResponseHeaders;
+use crate::call::span_attributes;
+use crate::call::span_attributes::READ_INDEX;
+use crate::call::txn_kinds::{is_guarded_delete, is_read_only, is_serializable};
+use crate::kv::needed_values::ValueCheck;
+use crate::kv::reader::Reader;
+use crate::kv::request_checks::check_txn;
+use crate::kv::response_layout;
+use crate::kv::response_stream::{LongResponse, ReadResponse};
+use crate::kv::slow_read_log::SlowRead;
+use crate::kv::txn_duplicate_keys::check_overlaps;
+use crate::kv::write_paging::WritePaging;
+use crate::proposal::cancellation::{CountedWrite, finish};
+use crate::proposal::command::EncodedCommand;
+use crate::proposal::quota::QuotaAlarm;
+use crate::proposal::writer::Writer;
+use crate::state::request_metrics::RequestType;
+use crate::{Api, Error, Limits, Metrics};
+
+/// The response to a txn. A short one has its memory with it, unless it is small.
+pub(crate) type TxnResult = ReadResponse<Response<Deep<TxnResponse>>>;
+
+struct ExecutedTxn {
+    result: TxnResult,
+    succeeded: bool,
+    /// The length of the response.
+    bytes: usize,
+}
+
+/// Serves Txn.
+pub(crate) struct TxnHandler {
+    raft: Raft<Reply>,
+    views: Views,
+    limits: Limits,
+    metrics: Metrics,
+    headers: Arc<ResponseHeaders>,
+    authorizer: Arc<Authorizer>,
+    admission: Arc<Admission>,
+    quota: Arc<QuotaAlarm>,
+    writer: Arc<Writer>,
+    reader: Arc<Reader>,
+    write_paging: Arc<WritePaging>,
+    value_check: Arc<ValueCheck>,
+}
+
+impl TxnHandler {
+    pub(crate) fn new(api: &Api) -> Arc<TxnHandler> {
+        Arc::new(TxnHandler {
+            raft: api.raft.clone(),
+            views: api.views.clone(),
+            limits: api.limits.clone(),
+            metrics: api.metrics.clone(),
+            headers: ResponseHeaders::new(api),
+            authorizer: Authorizer::new(api),
+            admission: Admission::new(api),
+            quota: QuotaAlarm::new(api),
+            writer: Writer::new(api),
+            reader: Reader::new(api),
+            write_paging: WritePaging::new(api),
+            value_check: ValueCheck::new(api),
+        })
+    }
+
+    /// Executes a txn, which may be nested deeply.
+    pub(crate) async fn execute_txn(
+        self: &Arc<Self>,
+        caller: &Caller,
+        request: Deep<TxnRequest>,
+    ) -> Result<TxnResult, Status> {
+        let summary = request.visit(RequestSummary::txn);
+        let (key, operation_bytes) = summary.txn_cost();
+        let request_bytes =
+            operation_bytes + request.compare.iter().map(Compare::encoded_len).sum::<usize>();
+        if !is_guarded_delete(&request) {
+            self.admission.throttle(caller, &key).await?;
+        }
+        let deadline = caller.deadline(&self.limits);
+        let mut stats =
+            RequestStats::new(self.limits.slow_request, deadline.started, TXN, caller, summary);
+        // As in etcd, the quota is checked before the request.
+        self.quota.check_quota(request.visit(txn_cost), caller, deadline).await?;
+        request.visit(|request| {
+            check_txn(request, self.limits.max_txn_ops)?;
+            check_overlaps(request)
+        })?;
+        let _step = caller.step("txn", || request.visit(span_attributes::txn));
+        let (ExecutedTxn { mut result, succeeded, bytes }, ended) = match is_read_only(&request) {
+            true => self.read_txn(caller, request, deadline).await?,
+            false => self.write_txn(caller, request, &key, request_bytes, deadline).await?,
+        };
+        if !succeeded {
+            stats.txn_failed();
+        }
+        stats.responded(ended, || ResponseSize { count: 0, bytes });
+        result.record_cost(&self.admission, caller, "Txn", &key, request_bytes + bytes);
+        Ok(result)
+    }
+
+    async fn write_txn(
+        self: &Arc<Self>,
+        caller: &Caller,
+        request: Deep<TxnRequest>,
+        key: &Bytes,
+        bytes: usize,
+        mut deadline: Deadline,
+    ) -> Result<(ExecutedTxn, Instant), Error> {
+        self.value_check.check_needed_values(caller, &request, deadline).await?;
+        let mut paging = None;
+        if request.visit(|txn| self.write_paging.may_return_much(txn, bytes)) {
+            let memory =
+                Box::pin(self.write_paging.reserve_paging(caller, &request, bytes, deadline))
+                    .await?;
+            paging = memory.map(|memory| (PagedResults::default(), memory));
+            deadline = caller.deadline(&self.limits);
+        }
+        let proposal = self.admission.reserve_proposal(caller, bytes).await?;
+        if proposal.is_some() {
+            deadline = caller.deadline(&self.limits);
+        }
+        let mut command = {
+            let txn = Some(request.into_inner());
+            EncodedCommand::of(&Deep::new(InternalRaftRequest { txn, ..Default::default() }))
+        };
+        command.paged = paging.as_ref().map(|(results, _)| results.clone());
+        let (answer, ended) = if proposal.is_some() || self.admission.budget().has_low_rate() {
+            let write = CountedWrite { key: key.clone(), bytes, memory: proposal };
+            write.propose(&self.writer, caller, command, deadline).await?
+        } else {
+            self.writer.propose_for(caller, command, &deadline).await?
+        };
+        let CommandResponse::Txn(mut response) = answer else {
+            return Err(Error::unexpected_reply());
+        };
+        response.header = self.headers.complete_header(response.header);
+        if let Some((results, memory)) = paging {
+            // The write is applied, so it counts even if its client leaves now.
+            let (budget, client, key) =
+                (self.admission.budget().clone(), self.admission.client(caller), key.clone());
+            let paged = Box::pin(Arc::clone(self).paged_write_txn(response, results, memory));
+            let paged = Box::pin(finish(paged, move |_| budget.charge_rates(&client, &key, bytes)));
+            return Ok((paged.await?, ended));
+        }
+        let (succeeded, bytes) = (response.succeeded, response.visit(TxnResponse::encoded_len));
+        let result =
+            ReadResponse::Short(holding(response, self.admission.count_response(caller, bytes)));
+        Ok((ExecutedTxn { result, succeeded, bytes }, ended))
+    }
+
+    /// Makes the response of a txn that was applied, and whose key-values are still on disk.
+    async fn paged_write_txn(
+        self: Arc<Self>,
+        reply: Deep<TxnResponse>,
+        results: PagedResults,
+        memory: Reservation,
+    ) -> Result<ExecutedTxn, Error> {
+        let header = self.headers.with_leader(reply.header.unwrap_or_default());
+        let lay_out =
+            |results| reply.visit(|reply| response_layout::of_txn(header, reply, results));
+        let response = self.write_paging.paged_response(results, memory, lay_out).await?;
+        let (bytes, succeeded) = (response.len, reply.succeeded);
+        Ok(ExecutedTxn { result: ReadResponse::Long(response), succeeded, bytes })
+    }
+
+    /// Executes a read-only txn. Its duration in the metrics does not include the read index, as in etcd.
+    async fn read_txn(
+        &self,
+        caller: &Caller,
+        request: Deep<TxnRequest>,
+        mut deadline: Deadline,
+    ) -> Result<(ExecutedTxn, Instant), Error> {
+        if !is_serializable(&request) {
+            let _step = caller.step(READ_INDEX, Vec::new);
+            make_linearizable(&self.raft, deadline).await?;
+            deadline = deadline.begun_now();
+        }
+        let read = self.read_txn_now(caller, request, deadline).await;
+        self.metrics.requests().observe_read(RequestType::ReadonlyTxn, deadline, &read);
+        read
+    }
+
+    async fn read_txn_now(
+        &self,
+        caller: &Caller,
+        request: Deep<TxnRequest>,
+        deadline: Deadline,
+    ) -> Result<(ExecutedTxn, Instant), Error> {
+        let check = |views: &Views, user: &Identity| views.check_txn(user, &request);
+        let identity = self.authorizer.permit(caller, deadline, check).await?;
+        // A txn without keys needs no right.
+        let names_keys = !(request.compare.is_empty()
+            && request.success.is_empty()
+            && request.failure.is_empty());
+        let (response, keys) = match self.read_short(caller, &request)? {
+            Some(short) => short,
+            None => Box::pin(self.read_long(caller, &request)).await?,
+        };
+        let ended = Instant::now();
+        self.views.figures.record_if_slow(ended - deadline.started);
+        if let Some(slow) =
+            SlowRead::detect(&self.views, ended - deadline.started, caller, &identity)
+        {
+            slow.log_txn(&request, response.succeeded, keys.into_iter(), response.bytes);
+        }
+        if names_keys || !identity.is_anonymous() {
+            self.authorizer.check_unchanged(&identity)?;
+        }
+        Ok((response, ended))
+    }
+
+    /// Executes a read-only txn if it is short and there is room for it. Also returns how many keys
+    /// each range has.
+    fn read_short(
+        &self,
+        caller: &Caller,
+        request: &TxnRequest,
+    ) -> Result<Option<(ExecutedTxn, Vec<usize>)>, Error> {
+        let Some(mut response) = self.reader.short_txn(request)? else { return Ok(None) };
+        response.header = self.headers.complete_header(response.header);
+        let (succeeded, bytes) = (response.succeeded, response.encoded_len());
+        let memory = match (bytes > SMALL_BYTES).then(|| self.admission.try_reserve(caller, bytes))
+        {
+            Some(None) => return Ok(None),
+            memory => memory.flatten(),
+        };
+        let keys = response.responses.iter().map(|operation| match &operation.response {
+            Some(response_op::Response::ResponseRange(range)) => range.kvs.len(),
+            _ => 0,
+        });
+        let keys = keys.collect();
+        let result = ReadResponse::Short(holding(response.into(), memory));
+        Ok(Some((ExecutedTxn { result, succeeded, bytes }, keys)))
+    }
+
+    async fn read_long(
+        &self,
+        caller: &Caller,
+        request: &TxnRequest,
+    ) -> Result<(ExecutedTxn, Vec<usize>), Error> {
+        let (txn, memory) = self.reader.long_txn(caller, request).await?;
+        let (succeeded, keys) =
+            (txn.succeeded, txn.ranges.iter().map(|range| range.kvs.keys).collect());
+        let header = self.headers.with_leader(self.headers.header(txn.revision));
+        let response = LongResponse::new(response_layout::of_read(header, txn)?, memory).await;
+        Ok((
+            ExecutedTxn { bytes: response.len, result: ReadResponse::Long(response), succeeded },
+            keys,
+        ))
+    }
+}

@@ -1,0 +1,137 @@
+//! Finds the leader, and sends it the requests that only it can answer.
+
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use etcd_apply::{Reply, Views};
+use etcd_membership::{ClusterId, Member, MemberId};
+use etcd_raft::Raft;
+use tokio::time::Instant;
+use tonic::{Request, Status};
+
+use crate::{Api, Error, Leases, Stopping};
+
+/// The pause before the leader is looked up or asked again (etcd: 50 ms).
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
+/// The metadata with the cluster id of the member that sends a request.
+const CLUSTER: &str = "x-etcd-cluster-id";
+
+/// The leader.
+pub(crate) enum Leader {
+    Local,
+    Remote(Member),
+}
+
+/// This member's connection to the leader.
+pub(crate) struct LeaderLink {
+    raft: Raft<Reply>,
+    views: Views,
+    cluster_id: ClusterId,
+    member_id: MemberId,
+    leases: Leases,
+    stopping: Stopping,
+}
+
+impl LeaderLink {
+    pub(crate) fn new(api: &Api) -> Arc<LeaderLink> {
+        Arc::new(LeaderLink {
+            raft: api.raft.clone(),
+            views: api.views.clone(),
+            cluster_id: api.cluster_id,
+            member_id: api.member_id,
+            leases: api.leases.clone(),
+            stopping: api.stopping.clone(),
+        })
+    }
+
+    /// The leader, if one is known.
+    pub(crate) fn find_leader(&self) -> Option<Leader> {
+        let leader = self.raft.leader()?;
+        if leader == self.member_id {
+            return Some(Leader::Local);
+        }
+        self.views.cluster().members.get(leader).cloned().map(Leader::Remote)
+    }
+
+    /// Waits until a leader is known.
+    pub(crate) async fn wait_for_leader(&self, deadline: Instant) -> Result<Leader, Error> {
+        loop {
+            if self.stopping.is_stopping() {
+                return Err(Error::Stopped);
+            }
+            if let Some(leader) = self.find_leader() {
+                return Ok(leader);
+            }
+            if Instant::now() >= deadline {
+                return Err(Error::NoLeader);
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Waits before the next attempt.
+    ///
+    /// # Errors
+    /// `Timeout` if the deadline leaves no time for one.
+    pub(crate) async fn pause(&self, deadline: Instant) -> Result<(), Error> {
+        if Instant::now() + RETRY_INTERVAL >= deadline {
+            return Err(Error::Timeout);
+        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
+        Ok(())
+    }
+
+    pub(crate) fn leader_client(
+        &self,
+        leader: &Member,
+    ) -> Option<etcd_proto::leasepb::leader_client::LeaderClient<tonic::transport::Channel>> {
+        let client = self.leases.client(&leader.peer_urls);
+        client.map_err(|reason| tracing::debug!(%reason, "cannot connect to the leader")).ok()
+    }
+
+    pub(crate) fn peer_request<T>(&self, message: T) -> Request<T> {
+        let mut request = Request::new(message);
+        let cluster = self.cluster_id.to_string();
+        request.metadata_mut().insert(CLUSTER, cluster.parse().expect("an id is ASCII"));
+        request
+    }
+
+    /// Waits for the leader's response as long as it leads. Without that a caller would wait for a failed
+    /// leader until the connection times out.
+    pub(crate) async fn unless_replaced<T>(
+        &self,
+        leader: &Member,
+        response: impl Future<Output = Result<tonic::Response<T>, Status>>,
+        deadline: Instant,
+    ) -> Option<T> {
+        let replaced = async {
+            while self.raft.leader() == Some(leader.id) && Instant::now() < deadline {
+                tokio::time::sleep(RETRY_INTERVAL).await;
+            }
+        };
+        let response = tokio::select! {
+            response = response => response,
+            () = replaced => return None,
+        };
+        match response {
+            Ok(response) => Some(response.into_inner()),
+            Err(status) => {
+                tracing::debug!(%status, leader = %leader.id, "the leader did not respond");
+                if status.code() == tonic::Code::Unavailable {
+                    self.leases.disconnect();
+                }
+                None
+            }
+        }
+    }
+
+    /// Refuses a request from a member of another cluster.
+    pub(crate) fn check_cluster<T>(&self, request: &Request<T>) -> Result<(), Status> {
+        let cluster = request.metadata().get(CLUSTER).and_then(|id| id.to_str().ok());
+        match cluster == Some(&self.cluster_id.to_string()) {
+            true => Ok(()),
+            false => Err(Status::failed_precondition("cluster ID mismatch")),
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Proposes the commands of clients.
+
+use std::sync::Arc;
+
+use etcd_apply::{CommandResponse, Reply};
+use etcd_grpc::deadline::Deadline;
+use etcd_proto::etcdserverpb::RequestHeader;
+use etcd_raft::Raft;
+use tokio::time::Instant;
+
+use crate::admission::accounting::Admission;
+use crate::authorization::authorizer::Authorizer;
+use crate::call::caller::Caller;
+use crate::proposal::command::EncodedCommand;
+use crate::proposal::proposer::{Proposer, note_failure};
+use crate::proposal::quota::QuotaAlarm;
+use crate::{Api, Error};
+
+/// Adds the caller's user to a command, and reports the quotas that the command exceeds.
+pub(crate) struct Writer {
+    raft: Raft<Reply>,
+    authorizer: Arc<Authorizer>,
+    pub(super) admission: Arc<Admission>,
+    proposer: Arc<Proposer>,
+    quota: Arc<QuotaAlarm>,
+}
+
+impl Writer {
+    pub(crate) fn new(api: &Api) -> Arc<Writer> {
+        Arc::new(Writer {
+            raft: api.raft.clone(),
+            authorizer: Authorizer::new(api),
+            admission: Admission::new(api),
+            proposer: Proposer::new(api),
+            quota: QuotaAlarm::new(api),
+        })
+    }
+
+    /// Proposes a command as the caller's user, and waits until this member has applied it.
+    /// Returns the reply and its time.
+    pub(crate) async fn propose_for(
+        &self,
+        caller: &Caller,
+        mut command: EncodedCommand,
+        deadline: &Deadline,
+    ) -> Result<(CommandResponse, Instant), Error> {
+        let traced = caller.traced();
+        let admitted = self.proposer.check_backlog(command.kind());
+        admitted.map_err(|error| note_failure(traced, error))?;
+        let identity = self.authorizer.identify(caller, *deadline).await;
+        let identity = identity.map_err(|error| note_failure(traced, error))?;
+        if !identity.is_anonymous() {
+            let (username, auth_revision) = (identity.user, identity.revision);
+            command.append_header(&RequestHeader { username, auth_revision, id: 0 });
+        }
+        let reply = self.proposer.propose_encoded(command, deadline, traced).await;
+        if matches!(reply, Ok((Err(etcd_apply::Refusal::PREFIX_QUOTA), _))) {
+            self.admission.budget().report("prefix-quota", &self.admission.client(caller));
+        }
+        let answer = reply.and_then(|(reply, ended)| Ok((reply?, ended)));
+        // A full disk stops this member alone. It needs no alarm, which would stop writes in the cluster.
+        if matches!(answer, Err(Error::NoSpace)) && !self.raft.lacks_disk_space() {
+            self.quota.report_overrun(*deadline).await;
+        }
+        answer
+    }
+}

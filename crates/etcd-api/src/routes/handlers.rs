@@ -1,0 +1,236 @@
+//! The handler of each method of the client API.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::HttpBody;
+use axum::http::{Request, Response};
+use bytes::Bytes;
+use etcd_grpc::decoder;
+use etcd_grpc::method_metrics::MethodMetrics;
+use etcd_grpc::methods::{DELETE_RANGE, GrpcService, PUT, RANGE, RpcType, TXN};
+use etcd_grpc::request_counter::count_request_bytes;
+use etcd_grpc::status_compat::unknown_method;
+use etcd_grpc::unary_fast_path::{read_request, respond_in_frames};
+use etcd_proto::etcdserverpb::auth_server::Auth as _;
+use etcd_proto::etcdserverpb::cluster_server::Cluster as _;
+use etcd_proto::etcdserverpb::lease_server::Lease as _;
+use etcd_proto::etcdserverpb::maintenance_server::Maintenance as _;
+use etcd_proto::healthpb::health_server::Health as _;
+use etcd_proto::v3electionpb::election_server::Election as _;
+use etcd_proto::v3lockpb::lock_server::Lock as _;
+use etcd_transport::Connection;
+use futures_util::future::BoxFuture;
+use tonic::body::Body;
+
+use crate::Api;
+use crate::admission::accounting::Admission;
+use crate::admission::{request_stream, unary_request};
+use crate::auth::service::AuthService;
+use crate::call::caller::Caller;
+use crate::call::request_stats::log_slow;
+use crate::call::response_header::ResponseHeaders;
+use crate::cluster::service::ClusterService;
+use crate::concurrency::election::ElectionService;
+use crate::concurrency::lock::LockService;
+use crate::kv::compact::CompactHandler;
+use crate::kv::delete::DeleteHandler;
+use crate::kv::put::PutHandler;
+use crate::kv::range::RangeHandler;
+use crate::kv::range_stream::RangeStreamHandler;
+use crate::kv::txn::TxnHandler;
+use crate::lease::service::LeaseService;
+use crate::maintenance::health_service::HealthService;
+use crate::maintenance::service::MaintenanceService;
+use crate::routes::encoder::IntoHttp as _;
+use crate::watch::stream::WatchService;
+
+/// The response to a call. It is an error if the request could not be decoded.
+pub(crate) type Handled = BoxFuture<'static, Result<Response<Body>, Response<Body>>>;
+
+/// Serves a call with one request: decodes that, awaits the handler, and encodes its result. It is a macro
+/// because the handler's future borrows its arguments.
+macro_rules! serve {
+    ($handlers:ident, $request:ident, $decode:path, |$caller:ident, $message:ident| $handler:expr) => {
+        Box::pin(async move {
+            let (limit, decode) = ($handlers.max_message_bytes, |bytes| $decode(bytes).ok());
+            let ($caller, $message, _memory) = match read_request(&mut $request, limit, decode)
+                .await
+            {
+                Ok(message) => (Caller::of(&mut $request), message, None),
+                Err(frames) => {
+                    let request = frames.replay($request).map(Body::new);
+                    Box::pin(unary_request::read(&$handlers.admission, request, $decode)).await?
+                }
+            };
+            Ok($handler.await.into_http(&$handlers.headers))
+        })
+    };
+}
+
+pub(crate) struct Handlers {
+    max_message_bytes: usize,
+    slow_request: Duration,
+    admission: Arc<Admission>,
+    headers: Arc<ResponseHeaders>,
+    puts: Arc<PutHandler>,
+    ranges: Arc<RangeHandler>,
+    txns: Arc<TxnHandler>,
+    deletes: Arc<DeleteHandler>,
+    range_streams: Arc<RangeStreamHandler>,
+    compactions: Arc<CompactHandler>,
+    watch: Arc<WatchService>,
+    cluster: Arc<ClusterService>,
+    lease: Arc<LeaseService>,
+    maintenance: Arc<MaintenanceService>,
+    auth: Arc<AuthService>,
+    health: Arc<HealthService>,
+    lock: Arc<LockService>,
+    election: Arc<ElectionService>,
+}
+
+impl Handlers {
+    pub(crate) fn new(api: &Api) -> Arc<Handlers> {
+        Arc::new(Handlers {
+            max_message_bytes: api.limits.max_message_bytes(),
+            slow_request: api.limits.slow_request,
+            admission: Admission::new(api),
+            headers: ResponseHeaders::new(api),
+            puts: PutHandler::new(api),
+            ranges: RangeHandler::new(api),
+            txns: TxnHandler::new(api),
+            deletes: DeleteHandler::new(api),
+            range_streams: RangeStreamHandler::new(api),
+            compactions: CompactHandler::new(api),
+            watch: WatchService::new(api),
+            cluster: ClusterService::new(api),
+            lease: LeaseService::new(api),
+            maintenance: MaintenanceService::new(api),
+            auth: AuthService::new(api),
+            health: HealthService::new(api),
+            lock: LockService::new(api),
+            election: ElectionService::new(api),
+        })
+    }
+
+    /// Starts a call. The four methods that nearly all calls use log their own statistics.
+    pub(crate) fn call<B>(
+        self: Arc<Self>,
+        method: &Arc<MethodMetrics>,
+        request: Request<B>,
+    ) -> Handled
+    where
+        B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
+        B::Error: Into<axum::BoxError> + Send + Unpin,
+    {
+        if method.rpc_type == RpcType::BidiStream {
+            let request = request_stream::admit(&self.admission, request, method.clone());
+            return Box::pin(self.call_with_stream(method.service, request));
+        }
+        let mut request = count_request_bytes(request, method.clone());
+        match method.path.as_str() {
+            PUT => serve!(self, request, decoder::message, |caller, put| {
+                self.puts.execute_put(&caller, &put)
+            }),
+            RANGE => serve!(self, request, decoder::message, |caller, range| {
+                self.ranges.execute_range(&caller, &range)
+            }),
+            TXN => serve!(self, request, decoder::txn, |caller, txn| {
+                self.txns.execute_txn(&caller, txn)
+            }),
+            DELETE_RANGE => serve!(self, request, decoder::message, |caller, delete| {
+                self.deletes.execute_delete(&caller, delete)
+            }),
+            _ if method.rpc_type == RpcType::Unary => {
+                let remote = request.extensions().get::<Connection>().map(|it| it.remote);
+                log_slow(
+                    self.slow_request,
+                    method.clone(),
+                    remote,
+                    self.call_other(method, request.map(Body::new)),
+                )
+            }
+            _ => self.call_other(method, request.map(Body::new)),
+        }
+    }
+
+    async fn call_with_stream(
+        self: Arc<Self>,
+        service: GrpcService,
+        request: Request<Body>,
+    ) -> Result<Response<Body>, Response<Body>> {
+        let limit = self.max_message_bytes;
+        Ok(match service {
+            GrpcService::Watch => {
+                respond_in_frames(self.watch.start_watch(decoder::stream(request, limit).await?))
+            }
+            _ => self
+                .lease
+                .lease_keep_alive(decoder::stream(request, limit).await?)
+                .await
+                .into_http(&self.headers),
+        })
+    }
+
+    fn call_other(self: Arc<Self>, method: &MethodMetrics, mut request: Request<Body>) -> Handled {
+        use GrpcService::{Auth, Cluster, Election, Health, Kv, Lease, Lock, Maintenance};
+        macro_rules! to {
+            ($service:ident.$method:ident) => {
+                serve!(self, request, decoder::message, |caller, message| {
+                    self.$service.$method(caller.join(message))
+                })
+            };
+        }
+        match (method.service, method.name) {
+            (Kv, "RangeStream") => serve!(self, request, decoder::message, |caller, range| {
+                self.range_streams.execute_range_stream(caller, range)
+            }),
+            (Kv, "Compact") => to!(compactions.compact),
+            (Cluster, "MemberAdd") => to!(cluster.member_add),
+            (Cluster, "MemberList") => to!(cluster.member_list),
+            (Cluster, "MemberPromote") => to!(cluster.member_promote),
+            (Cluster, "MemberRemove") => to!(cluster.member_remove),
+            (Cluster, "MemberUpdate") => to!(cluster.member_update),
+            (Lease, "LeaseGrant") => to!(lease.lease_grant),
+            (Lease, "LeaseLeases") => to!(lease.lease_leases),
+            (Lease, "LeaseRevoke") => to!(lease.lease_revoke),
+            (Lease, "LeaseTimeToLive") => to!(lease.lease_time_to_live),
+            (Maintenance, "Alarm") => to!(maintenance.alarm),
+            (Maintenance, "Defragment") => to!(maintenance.defragment),
+            (Maintenance, "Downgrade") => to!(maintenance.downgrade),
+            (Maintenance, "Hash") => to!(maintenance.hash),
+            (Maintenance, "HashKV") => to!(maintenance.hash_kv),
+            (Maintenance, "MoveLeader") => to!(maintenance.move_leader),
+            (Maintenance, "Status") => to!(maintenance.status),
+            (Maintenance, "Snapshot") => to!(maintenance.snapshot),
+            (Auth, "AuthDisable") => to!(auth.auth_disable),
+            (Auth, "AuthEnable") => to!(auth.auth_enable),
+            (Auth, "AuthStatus") => to!(auth.auth_status),
+            (Auth, "Authenticate") => to!(auth.authenticate),
+            (Auth, "RoleAdd") => to!(auth.role_add),
+            (Auth, "RoleDelete") => to!(auth.role_delete),
+            (Auth, "RoleGet") => to!(auth.role_get),
+            (Auth, "RoleGrantPermission") => to!(auth.role_grant_permission),
+            (Auth, "RoleList") => to!(auth.role_list),
+            (Auth, "RoleRevokePermission") => to!(auth.role_revoke_permission),
+            (Auth, "UserAdd") => to!(auth.user_add),
+            (Auth, "UserChangePassword") => to!(auth.user_change_password),
+            (Auth, "UserDelete") => to!(auth.user_delete),
+            (Auth, "UserGet") => to!(auth.user_get),
+            (Auth, "UserGrantRole") => to!(auth.user_grant_role),
+            (Auth, "UserList") => to!(auth.user_list),
+            (Auth, "UserRevokeRole") => to!(auth.user_revoke_role),
+            (Health, "Check") => to!(health.check),
+            (Health, "List") => to!(health.list),
+            (Health, "Watch") => to!(health.watch),
+            (Lock, "Lock") => to!(lock.lock),
+            (Lock, "Unlock") => to!(lock.unlock),
+            (Election, "Campaign") => to!(election.campaign),
+            (Election, "Leader") => to!(election.leader),
+            (Election, "Proclaim") => to!(election.proclaim),
+            (Election, "Resign") => to!(election.resign),
+            (Election, "Observe") => to!(election.observe),
+            _ => Box::pin(std::future::ready(Err(unknown_method(&method.path).into_http()))),
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! Checks and counts the calls of a proxy, as a member does.
+
+use std::future::Future;
+
+use axum::http::{Request, Response};
+use tonic::body::Body;
+
+use crate::call_metrics::CallMetrics;
+use crate::method_metrics::Call;
+use crate::methods::RpcType;
+use crate::request_counter::count_request_messages;
+use crate::response_body::{ResponseBody, count_response};
+use crate::{header_checks, methods, status_compat};
+
+/// Passes a call to `service` and counts it, if it is a well-formed call of the client API.
+pub async fn serve<F: Future<Output = Response<Body>>>(
+    metrics: &CallMetrics,
+    mut request: Request<Body>,
+    service: impl FnOnce(Request<Body>) -> F,
+) -> Response<ResponseBody> {
+    let method = header_checks::check(&request).and_then(|()| {
+        let path = request.uri().path();
+        metrics.method(path).ok_or_else(|| status_compat::unknown_method(path))
+    });
+    let method = match method {
+        Ok(method) => method,
+        Err(status) => return status.into_http().map(ResponseBody::uncounted),
+    };
+    let call = Call::start(method.clone());
+    if method.rpc_type == RpcType::BidiStream {
+        request = count_request_messages(request, method.clone());
+    }
+    count_response(status_compat::convert_response(service(request).await, &method.path), call)
+}
+
+/// Whether the method at a path has one request and one response.
+pub fn is_unary(path: &str) -> bool {
+    methods::rpc_type(path) == Some(RpcType::Unary)
+}
