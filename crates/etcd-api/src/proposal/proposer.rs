@@ -122,6 +122,10 @@ impl Proposer {
     /// The error for a command without a reply.
     fn propose_error(&self, error: ProposeError, deadline: &Deadline) -> Error {
         match error {
+            // etcd's Go client repeats even a write that gets `DeadlineExceeded` before its own deadline.
+            ProposeError::Unknown if Instant::now() < deadline.at => {
+                self.timeout_cause(deadline.started)
+            }
             late @ (ProposeError::NotAccepted | ProposeError::Unknown) => {
                 // Without a leader no member accepts the proposal, and etcd returns the context's error.
                 // etcd accepts a proposal that waits in the queue here.
@@ -210,6 +214,15 @@ impl LeaderState {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn an_unknown_outcome_before_the_deadline_is_not_deadline_exceeded() {
+        let harness = crate::harness::Harness::alone().await;
+        let mut deadline = Deadline::own(Duration::from_secs(3600));
+        deadline.set_by = SetBy::Client;
+        let error = Proposer::new(&harness.api).propose_error(ProposeError::Unknown, &deadline);
+        assert_eq!(error.code(), tonic::Code::Unavailable);
+    }
 
     #[test]
     fn the_error_names_the_probable_cause_of_a_timeout_as_in_etcd() {
