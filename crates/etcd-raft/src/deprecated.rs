@@ -19,7 +19,7 @@ pub use crate::PeerMetrics as PeerFigures;
 #[deprecated(note = "renamed to `LogStats`")]
 pub use crate::LogStats as LogFacts;
 
-/// The earlier name of [`force_new_cluster`](crate::log::force_new_cluster).
+/// The earlier name of [`force_new_cluster`](crate::force_new_cluster).
 ///
 /// # Errors
 /// The log or the state cannot be read or written.

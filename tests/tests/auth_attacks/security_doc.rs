@@ -67,8 +67,14 @@ fn declared() -> BTreeSet<String> {
         methods.map(|method| format!("/{}/{}", method.parent_service().full_name(), method.name()));
     let mut declared: BTreeSet<String> = calls.collect();
     let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates/etcd-gateway/src");
-    for source in fs::read_dir(sources).expect("the gateway's sources") {
-        let text = fs::read_to_string(source.expect("an entry").path()).expect("text");
+    let mut pending = vec![sources];
+    while let Some(path) = pending.pop() {
+        if path.is_dir() {
+            let entries = fs::read_dir(path).expect("the gateway's sources");
+            pending.extend(entries.map(|entry| entry.expect("an entry").path()));
+            continue;
+        }
+        let text = fs::read_to_string(path).expect("text");
         let routes = text.split(".route(").skip(1);
         let paths = routes.map(|route| route.split('"').nth(1).expect("a path"));
         declared.extend(paths.map(str::to_owned));
