@@ -46,7 +46,9 @@ fn main() -> Result<()> {
 }
 
 fn checkout() -> PathBuf {
-    let manifest = Path::new(env!("CARGO_MANIFEST_DIR"));
+    // Checkouts may share a target directory, so this program may have been built in another one.
+    let manifest = std::env::var_os("CARGO_MANIFEST_DIR");
+    let manifest = manifest.map_or_else(|| env!("CARGO_MANIFEST_DIR").into(), PathBuf::from);
     manifest.ancestors().nth(2).expect("this crate is two levels below the root").to_path_buf()
 }
 
