@@ -66,7 +66,9 @@ fn a_wiped_member_with_state_new_and_silent_peers_elects_no_stale_member() {
     let mut cluster = Cluster::start(&recovery::config(3));
     recovery::lead(&cluster, 0);
     let [intact, wiped, stale] = &mut cluster.members[..] else { unreachable!("three members") };
-    stale.kill();
+    // The stale member must keep on disk that the other one has run, which was committed only a moment ago.
+    stale.client().put("a", "").expect("a healthy cluster");
+    stale.stop(Signal::TERM);
     let writes = Writes::through(intact, "key/", 50);
     intact.process().pause();
     wiped.kill();
