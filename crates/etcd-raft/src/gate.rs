@@ -21,7 +21,7 @@ use crate::tasks::Tasks;
 
 /// The message for removed members, as in etcd.
 const REMOVED: &str = "cannot process message from removed member";
-/// The most members whose addresses a rejoining member collects.
+/// The most members that the gate remembers beside those of the log.
 const MAX_CONTACTS: usize = 64;
 
 /// The other end of a stream.
@@ -59,6 +59,8 @@ struct State {
     contacts: Addresses,
     /// The members whose vote this one has taken because they lost their data.
     demoted: BTreeSet<u64>,
+    /// The members whose latest handshake shows that they take no proposals that are bound to a term.
+    without_binding: BTreeSet<u64>,
 }
 
 impl Gate {
@@ -129,7 +131,14 @@ impl Gate {
         let (record, last, receiver_ran) = (self.record(), self.log.last(), self.has_run(peer));
         let state = self.state.lock();
         let urls = state.addresses.get(&self.member.0).cloned().unwrap_or_default();
-        Handshake { record, is_leader: state.is_leader, last, urls, receiver_ran }
+        Handshake {
+            record,
+            is_leader: state.is_leader,
+            last,
+            urls,
+            receiver_ran,
+            binds_terms: true,
+        }
     }
 
     /// Whether a member is known to have run.
@@ -140,13 +149,14 @@ impl Gate {
     }
 
     /// Learns from the handshake of a member, unless that member is refused.
-    pub(crate) fn meet(
+    pub(crate) fn accept_handshake(
         &self,
         id: MemberId,
         handshake: Option<Handshake>,
     ) -> Result<Remote, Status> {
         let remote = Remote { id, record: handshake.as_ref().map(|it| it.record) };
-        let Some(Handshake { record: theirs, is_leader, last, urls, receiver_ran }) = handshake
+        self.set_binds_terms(id, handshake.as_ref().is_some_and(|it| it.binds_terms));
+        let Some(Handshake { record: theirs, is_leader, last, urls, receiver_ran, .. }) = handshake
         else {
             self.check(&remote)?;
             let is_member = self.state.lock().addresses.contains_key(&id.0);
@@ -178,6 +188,20 @@ impl Gate {
             self.add_contacts([(id.0, urls)]);
         }
         Ok(remote)
+    }
+
+    /// Whether a member takes proposals that are bound to a term. Releases up to 0.1.1 do not.
+    pub(crate) fn binds_terms(&self, id: MemberId) -> bool {
+        !self.state.lock().without_binding.contains(&id.0)
+    }
+
+    fn set_binds_terms(&self, id: MemberId, binds_terms: bool) {
+        let members = &mut self.state.lock().without_binding;
+        if binds_terms {
+            members.remove(&id.0);
+        } else if members.len() < MAX_CONTACTS {
+            members.insert(id.0);
+        }
     }
 
     pub(crate) fn is_behind(&self) -> bool {

@@ -164,7 +164,7 @@ impl<M: StateMachine> Shared<M> {
         let (gate, id) = (self.handler.peers.gate(), sender(request));
         let handshake = Handshake::read(request.metadata());
         gate.check_removed(&Remote { id, record: handshake.as_ref().map(|it| it.record) })?;
-        let remote = gate.meet(id, handshake)?;
+        let remote = gate.accept_handshake(id, handshake)?;
         gate.check_incoming(&remote).map(|()| remote)
     }
 

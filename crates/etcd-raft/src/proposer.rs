@@ -1,5 +1,9 @@
 //! Proposes commands in batches: appends them to the log if this member leads, else forwards them to the leader.
+//!
+//! A batch is bound to the term of its leader, and can enter the log in no other. So once this member has applied an
+//! entry of a later term, a batch that it has not applied never will be, and is proposed again.
 
+pub(crate) mod forwarding;
 mod queue;
 pub(crate) mod state_proposal;
 mod batch_window;
@@ -11,24 +15,27 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_proto::raftpb::{self, Message, MessageType, Proposal, ProposalBatch};
+use etcd_membership::MemberId;
+use etcd_proto::raftpb::{Proposal, ProposalBatch};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use openraft::errors::{ClientWriteError, RaftError};
+use openraft::errors::ClientWriteError;
+use openraft::impls::ProgressResponder;
 use prost::Message as _;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use crate::disk_space::{DiskSpace, DiskSpaces};
 use crate::leadership::leader::{Leader, LeaderWatch};
 use crate::network::{Peers, Purpose};
-use crate::openraft_types::Commands;
-use crate::peer::call::{CallError, DEFERRABLE};
+use crate::openraft_types::{Commands, Term};
+use crate::peer::call::CallError;
 use crate::proposer::batch_window::BatchWindow;
+use crate::proposer::forwarding::{ForwardResult, ForwardedBatch};
 use crate::proposer::queue::ProposalQueue;
 use crate::proposer::state_proposal::StateProposal;
 use crate::state_machine::adapter::OpenRaft;
-use crate::state_machine::waiters::Waiters;
+use crate::state_machine::waiters::{Sent, Waiters};
 use crate::tasks::Tasks;
 use crate::{Position, ProposeError, StateMachine};
 
@@ -41,35 +48,17 @@ const QUEUE: usize = 16 << 10;
 /// The pause before refused commands are proposed again, unless a new leader is known earlier.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// The leader may defer its response to a forwarded batch of up to so many commands: this member sees
-/// them in its log. Larger batches are a sign of full load, where the log is applied later.
-const DEFERRABLE_COMMANDS: usize = 16;
-
 /// The id of commands without a waiting caller.
 const NO_CALLER: u64 = 0;
-
-/// The `context` of a refusal for lack of disk space.
-pub(crate) const NO_DISK_SPACE: &[u8] = &[1];
 
 /// Commands to propose.
 pub(crate) enum Submission {
     /// A command of a caller on this member.
     Local(Proposal),
     /// A batch of another member, for which this one is the leader.
-    Forwarded { proposals: Vec<Proposal>, result: oneshot::Sender<ForwardResult> },
+    Forwarded(ForwardedBatch),
     /// Commands to build from the applied state.
     FromState(StateProposal),
-}
-
-/// The leader's response to a forwarded batch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ForwardResult {
-    /// It is committed in the entry at this index.
-    Appended(u64),
-    /// It is in no log: this member does not lead, or is transferring leadership.
-    Refused,
-    /// It is in no log: some commands need disk space that the leader lacks.
-    NoDiskSpace,
 }
 
 /// The queue of a member's [`Proposer`].
@@ -81,11 +70,14 @@ pub(crate) struct Proposer<M: StateMachine> {
     peers: Peers,
     waiters: Arc<Waiters<M::Reply>>,
     leader: LeaderWatch,
+    applied: watch::Receiver<Position>,
+    /// The earliest term to which a batch with an unknown outcome is bound.
+    unresolved_term: Option<u64>,
     disk_spaces: DiskSpaces,
     submissions: mpsc::Receiver<Submission>,
     /// Commands of callers on this member.
     local: ProposalQueue,
-    forwarded: VecDeque<(Vec<Proposal>, oneshot::Sender<ForwardResult>)>,
+    forwarded: VecDeque<ForwardedBatch>,
     /// Alternates with each entry, so that neither local nor forwarded commands can fill all entries.
     takes_forwarded_first: bool,
     state_proposals: VecDeque<StateProposal>,
@@ -118,25 +110,16 @@ impl Batch {
     }
 }
 
-/// A batch that is no longer in flight.
+/// A batch that has left the window.
+#[derive(Default)]
 struct Finished {
+    /// The commands of callers on this member that have no reply yet.
     local: Vec<Proposal>,
     forwarded: Vec<oneshot::Sender<ForwardResult>>,
-    outcome: Outcome,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Outcome {
-    /// Committed in the entry at this index. The callers get their replies when it is applied here.
-    Appended(u64),
-    /// Applied here before the leader's response.
-    Applied,
-    /// In no log: the member does not lead, or is transferring leadership.
-    Refused,
-    /// In no log: the leader lacks disk space for some commands.
-    NoDiskSpace,
-    /// It may be in a log. It must not be proposed again: the commands could take effect twice.
-    Unknown,
+    /// The term of the leader that got the batch.
+    term: u64,
+    /// `None` if the batch was applied here before the leader's response.
+    result: Option<ForwardResult>,
 }
 
 impl<M: StateMachine> Proposer<M> {
@@ -145,6 +128,7 @@ impl<M: StateMachine> Proposer<M> {
         peers: Peers,
         waiters: Arc<Waiters<M::Reply>>,
         leader: LeaderWatch,
+        applied: watch::Receiver<Position>,
         tasks: &Tasks,
     ) -> Submissions {
         let (sender, submissions) = mpsc::channel(QUEUE);
@@ -155,6 +139,8 @@ impl<M: StateMachine> Proposer<M> {
             disk_spaces,
             waiters,
             leader,
+            applied,
+            unresolved_term: None,
             submissions,
             local: ProposalQueue::default(),
             forwarded: VecDeque::new(),
@@ -192,6 +178,8 @@ impl<M: StateMachine> Proposer<M> {
                 Some(finished) = self.in_flight.next(), if !self.in_flight.is_empty() => {
                     self.finish(finished);
                 }
+                Some(term) = later_term(&mut self.applied, self.unresolved_term),
+                    if self.unresolved_term.is_some() => self.resolve(term),
                 changed = self.leader.changed_from(&leader) => {
                     if changed.is_err() {
                         return;
@@ -210,9 +198,7 @@ impl<M: StateMachine> Proposer<M> {
                 self.fail(&[proposal]);
             }
             Submission::Local(proposal) => self.local.push(proposal),
-            Submission::Forwarded { proposals, result } => {
-                self.forwarded.push_back((proposals, result));
-            }
+            Submission::Forwarded(batch) => self.forwarded.push_back(batch),
             Submission::FromState(proposal) => self.state_proposals.push_back(proposal),
         }
     }
@@ -220,7 +206,7 @@ impl<M: StateMachine> Proposer<M> {
     /// Proposes batches while there are commands, a leader, and room in the window. Returns the
     /// leader.
     fn dispatch(&mut self) -> Leader {
-        let leader = self.leader.current();
+        let (leader, term) = self.leader.current_with_term();
         while self.window.is_open(self.waiting_commands())
             && !self.is_state_proposal_in_flight
             && self.retry_at.is_none()
@@ -232,9 +218,7 @@ impl<M: StateMachine> Proposer<M> {
                 // Only the leader's state includes all earlier commands.
                 self.state_proposals.clear();
                 // A forwarded batch is never forwarded again.
-                for (_, result) in self.forwarded.drain(..) {
-                    let _ = result.send(ForwardResult::Refused);
-                }
+                self.forwarded.drain(..).for_each(|batch| batch.respond(ForwardResult::Refused));
             }
             match &leader {
                 Leader::Unknown => {
@@ -242,32 +226,32 @@ impl<M: StateMachine> Proposer<M> {
                     // No event signals that a quorum has confirmed this member again.
                     self.retry_at = Some(Instant::now() + RETRY_PAUSE);
                 }
-                Leader::This if self.state_proposals.is_empty() => self.append(),
-                Leader::This if self.in_flight.is_empty() => self.propose_from_state(),
+                Leader::This if self.state_proposals.is_empty() => self.append(term),
+                Leader::This if self.in_flight.is_empty() => self.propose_from_state(term),
                 Leader::This => break,
-                Leader::Other { member, urls } => self.forward(&leader, *member, urls),
+                Leader::Other { member, urls } => self.forward(&leader, term, *member, urls),
             }
         }
         leader
     }
 
     fn waiting_commands(&self) -> usize {
-        self.local.len() + self.forwarded.iter().map(|(batch, _)| batch.len()).sum::<usize>()
+        self.local.len() + self.forwarded.iter().map(|batch| batch.proposals.len()).sum::<usize>()
     }
 
     /// Appends a batch to this member's log.
-    fn append(&mut self) {
+    fn append(&mut self, term: u64) {
         if self.disk_spaces.own() != DiskSpace::Enough {
             self.reject_for_disk_space();
         }
         let (mut batch, mut forwarded) = (Batch::default(), Vec::new());
         if self.takes_forwarded_first {
-            self.take_forwarded(&mut batch, &mut forwarded);
+            self.take_forwarded(term, &mut batch, &mut forwarded);
         }
         self.takes_forwarded_first = !self.takes_forwarded_first;
-        let local = if batch.is_full() { Vec::new() } else { self.take_local() };
+        let local = if batch.is_full() { Vec::new() } else { self.take_local(Sent::Bound) };
         batch.extend(local.clone());
-        self.take_forwarded(&mut batch, &mut forwarded);
+        self.take_forwarded(term, &mut batch, &mut forwarded);
         if batch.proposals.is_empty() {
             return;
         }
@@ -275,23 +259,15 @@ impl<M: StateMachine> Proposer<M> {
         let raft = self.raft.clone();
         self.window.send();
         self.in_flight.push(Box::pin(async move {
-            let outcome = match raft.client_write(Commands(commands)).await {
-                Ok(written) => {
-                    // It is applied here, so the callers have their replies.
-                    let index = Position::of(Some(written.log_id)).index;
-                    let (local, outcome) = (Vec::new(), Outcome::Appended(index));
-                    return Finished { local, forwarded, outcome };
-                }
-                // Openraft returns this only before it appends.
-                Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Outcome::Refused,
-                Err(_) => Outcome::Unknown,
-            };
-            Finished { local, forwarded, outcome }
+            let result = write(&raft, commands, term).await;
+            // The callers have their replies when the entry is applied here.
+            let local = if let ForwardResult::Appended(_) = result { Vec::new() } else { local };
+            Finished { local, forwarded, term, result: Some(result) }
         }));
     }
 
     /// Builds commands from the state, and appends them. Nothing is in flight, so the state includes the whole log.
-    fn propose_from_state(&mut self) {
+    fn propose_from_state(&mut self, term: u64) {
         let Some((commands, applied)) =
             self.state_proposals.pop_front().and_then(StateProposal::build)
         else {
@@ -303,22 +279,21 @@ impl<M: StateMachine> Proposer<M> {
         self.is_state_proposal_in_flight = true;
         self.window.send();
         self.in_flight.push(Box::pin(async move {
-            if raft.client_write(Commands(commands)).await.is_ok() {
+            if let ForwardResult::Appended(_) = write(&raft, commands, term).await {
                 // The caller may be gone.
                 let _ = applied.send(count);
             }
-            Finished { local: Vec::new(), forwarded: Vec::new(), outcome: Outcome::Unknown }
+            Finished { result: Some(ForwardResult::Unknown), ..Finished::default() }
         }));
     }
 
     /// Rejects the commands that need disk space.
     fn reject_for_disk_space(&mut self) {
         let needs_disk_space = |proposal: &Proposal| M::needs_disk_space(&proposal.command);
-        for (proposals, result) in std::mem::take(&mut self.forwarded) {
-            match proposals.iter().any(needs_disk_space) {
-                // The other member may be gone.
-                true => drop(result.send(ForwardResult::NoDiskSpace)),
-                false => self.forwarded.push_back((proposals, result)),
+        for batch in std::mem::take(&mut self.forwarded) {
+            match batch.proposals.iter().any(needs_disk_space) {
+                true => batch.respond(ForwardResult::NoDiskSpace),
+                false => self.forwarded.push_back(batch),
             }
         }
         let rejected = self.local.extract(needs_disk_space);
@@ -343,102 +318,102 @@ impl<M: StateMachine> Proposer<M> {
     }
 
     /// Forwards a batch to the leader.
-    fn forward(&mut self, leader: &Leader, member: u64, urls: &[String]) {
-        let local = self.take_local();
+    fn forward(&mut self, leader: &Leader, term: u64, member: u64, urls: &[String]) {
+        let is_bound = self.peers.gate().binds_terms(MemberId(member));
+        let local = self.take_local(if is_bound { Sent::Bound } else { Sent::Untraceable });
         if local.is_empty() {
             return;
         }
         let connection = self.peers.connection(member, urls, Purpose::Propose);
         let applied = self.waiters.applied(local[0].id);
-        let context = if local.len() <= DEFERRABLE_COMMANDS { DEFERRABLE } else { b"" };
-        let entry = raftpb::Entry { data: encode(local.clone()), ..raftpb::Entry::default() };
-        let message = Message {
-            r#type: MessageType::MsgProp.into(),
-            entries: vec![entry],
-            context: Bytes::from_static(context),
-            ..Message::default()
-        };
-        let response = connection.call(message);
+        let commands = encode(local.clone());
+        let request = forwarding::request(commands, local.len(), is_bound.then_some(term));
+        let response = connection.call(request);
         let mut watch = self.leader.clone();
         let leader = leader.clone();
         self.window.send();
         self.in_flight.push(Box::pin(async move {
-            let outcome = tokio::select! {
+            let result = tokio::select! {
                 biased;
-                Ok(()) = applied => Outcome::Applied,
-                response = response => match response {
-                    Ok(response) if response.reject && response.context == NO_DISK_SPACE => {
-                        Outcome::NoDiskSpace
-                    }
-                    Ok(response) if response.reject => Outcome::Refused,
-                    Ok(response) => Outcome::Appended(response.index),
-                    Err(CallError::Refused(_) | CallError::NotSent(_)) => Outcome::Refused,
+                Ok(()) = applied => None,
+                response = response => Some(match response {
+                    Ok(response) => ForwardResult::from_wire(&response),
+                    Err(CallError::Refused(_) | CallError::NotSent(_)) => ForwardResult::Refused,
                     Err(CallError::Lost(_)) => {
                         watch.disconnected(member);
-                        Outcome::Unknown
+                        ForwardResult::Unknown
                     }
-                },
+                }),
                 // A former leader may never respond, and the new one must get the next batch.
-                _ = watch.changed_from(&leader) => Outcome::Unknown,
+                _ = watch.changed_from(&leader) => Some(ForwardResult::Unknown),
             };
-            Finished { local, forwarded: Vec::new(), outcome }
+            Finished { local, forwarded: Vec::new(), term, result }
         }));
     }
 
     /// Takes a batch of this member's commands. The caller keeps them, to propose them again if they are refused.
-    fn take_local(&mut self) -> Vec<Proposal> {
+    fn take_local(&mut self, sent: Sent) -> Vec<Proposal> {
         let mut local = self.local.take(BATCH_COMMANDS, BATCH_BYTES);
         local.extend(self.local.take_small(BATCH_COMMANDS - local.len(), M::may_overtake));
-        self.waiters.dispatch(&mut local, |proposal| proposal.id);
+        self.waiters.dispatch(&mut local, sent);
         local
     }
 
     /// Fills `batch` with batches of other members, and adds the senders of their results to `results`.
     fn take_forwarded(
         &mut self,
+        term: u64,
         batch: &mut Batch,
         results: &mut Vec<oneshot::Sender<ForwardResult>>,
     ) {
         while !batch.is_full()
-            && let Some((proposals, result)) = self.forwarded.pop_front()
+            && let Some(next) = self.forwarded.pop_front()
         {
-            batch.extend(proposals);
-            results.push(result);
+            if next.term.is_some_and(|bound| bound != term) {
+                next.respond(ForwardResult::Refused);
+            } else {
+                batch.extend(next.proposals);
+                results.push(next.result);
+            }
         }
     }
 
-    fn finish(&mut self, finished: Finished) {
+    fn finish(&mut self, Finished { local, forwarded, term, result }: Finished) {
         // The commands of a state proposal are alone in flight.
         self.is_state_proposal_in_flight = false;
-        match finished.outcome {
-            Outcome::Appended(_) | Outcome::Applied => self.window.commit(),
-            _ => self.window.discard(),
+        match result {
+            None | Some(ForwardResult::Appended(_)) => self.window.commit(),
+            Some(_) => self.window.discard(),
         }
-        let result = match finished.outcome {
-            Outcome::Appended(index) => Some(ForwardResult::Appended(index)),
-            Outcome::Refused => Some(ForwardResult::Refused),
-            Outcome::NoDiskSpace => Some(ForwardResult::NoDiskSpace),
-            Outcome::Applied | Outcome::Unknown => None,
-        };
-        for sender in finished.forwarded {
-            // Without a result the other member waits until its own log has the commands.
-            result.map(|result| sender.send(result));
+        let Some(result) = result else { return };
+        for sender in forwarded {
+            // The other member may be gone.
+            let _ = sender.send(result);
         }
-        match finished.outcome {
-            Outcome::Appended(index) => {
-                let ids = finished.local.iter().map(|proposal| proposal.id);
-                self.waiters.committed(ids, index);
+        match result {
+            ForwardResult::Appended(index) => {
+                self.waiters.committed(local.iter().map(|proposal| proposal.id), index);
             }
-            Outcome::Applied | Outcome::Unknown => {}
-            Outcome::Refused => self.retry(finished.local),
-            Outcome::NoDiskSpace => {
+            ForwardResult::Refused => self.retry(local),
+            ForwardResult::NoDiskSpace => {
                 let needs_disk_space = |proposal: &Proposal| M::needs_disk_space(&proposal.command);
-                let (rejected, others): (Vec<_>, _) =
-                    finished.local.into_iter().partition(needs_disk_space);
+                let (rejected, others): (Vec<_>, _) = local.into_iter().partition(needs_disk_space);
                 self.fail_for_disk_space(&rejected);
                 self.retry(others);
             }
+            ForwardResult::Unknown if local.is_empty() => {}
+            ForwardResult::Unknown => {
+                self.waiters.keep_unresolved(local, term);
+                self.unresolved_term = Some(self.unresolved_term.map_or(term, |it| it.min(term)));
+            }
         }
+    }
+
+    /// Proposes the commands again that terms before `applied_term` have lost.
+    fn resolve(&mut self, applied_term: u64) {
+        let lost = self.waiters.take_lost(applied_term);
+        self.unresolved_term = self.waiters.unresolved_term();
+        self.local.put_back(lost);
     }
 
     /// Puts refused commands back to the front of the queue.
@@ -456,6 +431,27 @@ impl<M: StateMachine> Proposer<M> {
         let waiters = &self.waiters;
         self.local.extract(|proposal| !waiters.is_waiting(proposal.id));
     }
+}
+
+/// Appends commands to this member's log if it leads in `term`, and waits until they are applied.
+async fn write<M: StateMachine>(raft: &OpenRaft<M>, commands: Bytes, term: u64) -> ForwardResult {
+    let (responder, written) = ProgressResponder::complete_only();
+    let request = raft.write(Commands(commands)).with_leader(Term::new(term)).responder(responder);
+    if request.await.is_err() {
+        return ForwardResult::Unknown;
+    }
+    match written.await {
+        Ok(Ok(written)) => ForwardResult::Appended(Position::of(Some(written.log_id)).index),
+        // Openraft returns this only before it appends.
+        Ok(Err(ClientWriteError::ForwardToLeader(_))) => ForwardResult::Refused,
+        Ok(Err(_)) | Err(_) => ForwardResult::Unknown,
+    }
+}
+
+/// The applied term, once it is later than `term`. `None` if raft has stopped.
+async fn later_term(applied: &mut watch::Receiver<Position>, term: Option<u64>) -> Option<u64> {
+    let term = term?;
+    applied.wait_for(|applied| applied.term > term).await.ok().map(|applied| applied.term)
 }
 
 fn encode(proposals: Vec<Proposal>) -> Bytes {

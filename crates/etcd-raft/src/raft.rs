@@ -432,6 +432,12 @@ impl<R: Send + 'static> Raft<R> {
         self.shared.leader.id().map(MemberId)
     }
 
+    /// As [`Raft::leader`], but waits for the result of an election. `None` once this member has had no contact with a
+    /// leader, or as the leader with a quorum, for two election timeouts.
+    pub async fn leader_after_election(&self) -> Option<MemberId> {
+        self.shared.leader.after_election().await.map(MemberId)
+    }
+
     /// Whether this member knew a leader at `moment` or later.
     pub fn had_leader_since(&self, moment: Instant) -> bool {
         self.shared.leader.was_alive_since(moment)

@@ -19,6 +19,9 @@ pub(crate) struct Handshake {
     pub(crate) urls: Vec<String>,
     /// Whether the sender knows that the receiver has run before.
     pub(crate) receiver_ran: bool,
+    /// Whether the sender takes proposals that are bound to a term.
+    #[serde(default)]
+    pub(crate) binds_terms: bool,
 }
 
 impl Handshake {

@@ -10,6 +10,7 @@ use openraft::errors::Fatal;
 use openraft::raft::VoteRequest;
 use tokio::time::sleep;
 
+use crate::leadership::leader_liveness::LeaderLiveness;
 use crate::network::Peers;
 use crate::openraft_metrics::{OpenRaftMetrics, ServerMetrics};
 use crate::openraft_types::{TypeConfig, Vote};
@@ -25,6 +26,7 @@ const FAILED_CHECKS: u32 = 2 * CHECKS_PER_TIMEOUT;
 pub(crate) async fn run<M: StateMachine>(
     raft: OpenRaft<M>,
     peers: Peers,
+    liveness: LeaderLiveness,
     election_timeout: Duration,
 ) {
     let (mut servers, metrics) = (ServerMetrics::of_servers(&raft), OpenRaftMetrics::of(&raft));
@@ -34,6 +36,7 @@ pub(crate) async fn run<M: StateMachine>(
         .await
     {
         let confirmed = (term, metrics.with(|it| peers.confirmations().by_quorum(term, it)));
+        liveness.confirmed(confirmed.1);
         failed = if last.replace(confirmed) == Some(confirmed) { failed + 1 } else { 0 };
         if failed >= FAILED_CHECKS {
             let own = metrics.with(|metrics| metrics.id);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 
 use etcd_membership::MemberId;
 use openraft::Instant as _;
@@ -15,6 +16,9 @@ use crate::openraft_metrics::{Ended, OpenRaftMetrics, ServerMetrics};
 use crate::openraft_types::TypeConfig;
 use crate::state_machine::adapter::OpenRaft;
 use crate::tasks::Tasks;
+
+/// How often a caller that waits for an election looks for its result.
+const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The member that takes commands and confirms read indexes.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -84,12 +88,23 @@ impl LeaderWatch {
     /// The leader, if this member heard it, or a quorum confirmed it, within two election timeouts. Otherwise it
     /// could neither commit commands nor confirm reads.
     pub(crate) fn current(&self) -> Leader {
+        self.current_with_term().0
+    }
+
+    /// The same, with the term in which it leads.
+    pub(crate) fn current_with_term(&self) -> (Leader, u64) {
         let state = self.state.borrow();
-        if self.is_alive_since(&state, Instant::now()) {
-            state.leader.clone()
-        } else {
-            Leader::Unknown
+        let is_alive = self.is_alive_since(&state, Instant::now());
+        (if is_alive { state.leader.clone() } else { Leader::Unknown }, state.epoch.0)
+    }
+
+    /// Waits until a leader is known, but only until the last one has been silent for two election timeouts.
+    pub(crate) async fn after_election(&self) -> Option<u64> {
+        // No event signals that a quorum has confirmed this member.
+        while self.id().is_none() && self.liveness.had_recent_leader() {
+            tokio::time::sleep(ELECTION_POLL_INTERVAL).await;
         }
+        self.id()
     }
 
     /// The id of [`LeaderWatch::current`].

@@ -59,7 +59,7 @@ impl<M: StateMachine> LeaderFailure<M> {
         }
     }
 
-    /// Campaigns if this leader fails. Returns after a campaign, successful or not.
+    /// Campaigns whenever this leader fails, until it sends a heartbeat again.
     async fn replace(&self, leader: u64, urls: &Arc<[String]>) {
         let interval = self.timing.heartbeat_interval;
         let connection = self.peers.connection(leader, urls, Purpose::Control);
@@ -73,14 +73,13 @@ impl<M: StateMachine> LeaderFailure<M> {
             let overdue =
                 last_heartbeat.unwrap_or_else(Instant::now) + interval * MISSED_HEARTBEATS;
             sleep_until(overdue).await;
-            if self.liveness.last_heartbeat() != last_heartbeat {
-                sleep(interval * REFUSED_INTERVALS).await;
-            } else if is_refused(&connection).await {
+            // A supervisor may have started a new process by now, which takes connections, but does not lead.
+            while self.liveness.last_heartbeat() == last_heartbeat {
                 self.campaign(leader).await;
                 // The other members may notice it later.
                 sleep(interval / 2).await;
-                return;
             }
+            sleep(interval * REFUSED_INTERVALS).await;
         }
     }
 

@@ -18,6 +18,8 @@ struct Shared {
     /// A leader that is silent for longer than this is lost.
     timeout: Duration,
     last: Mutex<Option<LastHeartbeat>>,
+    /// When a quorum last confirmed this member as the leader.
+    confirmed: Mutex<Option<Instant>>,
     epoch_started: Notify,
 }
 
@@ -35,8 +37,8 @@ struct LastHeartbeat {
 
 impl LeaderLiveness {
     pub(crate) fn new(timeout: Duration) -> LeaderLiveness {
-        let (last, epoch_started) = (Mutex::new(None), Notify::new());
-        LeaderLiveness { shared: Arc::new(Shared { timeout, last, epoch_started }) }
+        let (last, confirmed, epoch_started) = Default::default();
+        LeaderLiveness { shared: Arc::new(Shared { timeout, last, confirmed, epoch_started }) }
     }
 
     /// Notes a message of the leader of this term.
@@ -44,6 +46,18 @@ impl LeaderLiveness {
         if self.shared.heartbeat(leader, term, Instant::now()) {
             self.shared.epoch_started.notify_one();
         }
+    }
+
+    /// Notes when a quorum confirmed this member as the leader, if one has.
+    pub(crate) fn confirmed(&self, at: Option<Instant>) {
+        let mut confirmed = self.shared.confirmed.lock();
+        *confirmed = at.max(*confirmed);
+    }
+
+    /// Whether any leader, this member included, was alive within the timeout.
+    pub(crate) fn had_recent_leader(&self) -> bool {
+        let last = self.last_heartbeat().max(*self.shared.confirmed.lock());
+        last.is_some_and(|last| self.is_recent(last, Instant::now()))
     }
 
     /// Notes that a connection to this member broke.

@@ -44,9 +44,13 @@ async fn sample(leader: LeaderWatch, interval: Duration, detected: watch::Sender
     let mut ticks = interval_at(Instant::now() + interval, interval);
     // A process that was paused took one sample meanwhile, not many.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    let mut leaderless = 0;
+    let (mut leaderless, mut changes) = (0, leader.changes());
     loop {
         ticks.tick().await;
+        // Samples that fall into different elections are not in a row.
+        if std::mem::replace(&mut changes, leader.changes()) != changes {
+            leaderless = 0;
+        }
         leaderless = if leader.id().is_some() { 0 } else { leaderless + 1 };
         if leaderless >= LEADERLESS_SAMPLES {
             detected.send_replace(());

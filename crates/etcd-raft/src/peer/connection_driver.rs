@@ -223,7 +223,7 @@ impl ConnectionDriver {
         let first_url = self.failures.checked_rem(urls.len()).unwrap_or(0);
         urls.rotate_left(first_url);
         let (stream, metadata) = connector.open(&urls, metadata, limit).await?;
-        let remote = route.gate.meet(route.to, Handshake::read(&metadata))?;
+        let remote = route.gate.accept_handshake(route.to, Handshake::read(&metadata))?;
         self.check(&remote)?;
         if let Some(log) = &mut self.log {
             log.connected(route, stream.is_framed);

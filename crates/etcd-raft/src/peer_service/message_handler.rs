@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use etcd_budget::Pool;
 use etcd_membership::MemberId;
-use etcd_proto::raftpb::{Entry, Message, MessageType, ProposalBatch};
+use etcd_proto::raftpb::{Message, MessageType, ProposalBatch};
 use openraft::raft::{StreamAppendError, TransferLeaderRequest, VoteResponse};
 use prost::Message as _;
 use tokio::sync::{Semaphore, oneshot, watch};
@@ -21,8 +21,10 @@ use crate::openraft_metrics::ServerMetrics;
 use crate::openraft_types::{
     AppendEntriesRequest, LogId, RaftState, StreamAppendResult, Vote, vote_and_last_log_id,
 };
+use crate::peer::call::MSG_BOUND_PROP;
 use crate::peer::codec;
-use crate::proposer::{ForwardResult, NO_DISK_SPACE, Submission};
+use crate::proposer::Submission;
+use crate::proposer::forwarding::{ForwardResult, ForwardedBatch};
 use crate::read_index::leader_confirmation::confirm_leader;
 use crate::recovery::member_status::{Event, MemberStatus};
 use crate::snapshot::Snapshot;
@@ -87,7 +89,9 @@ impl<M: StateMachine> MessageHandler<M> {
             MessageType::MsgPreVote => Box::pin(self.pre_vote(&message)).await?,
             MessageType::MsgTimeoutNow => Box::pin(self.transfer(&message)).await?,
             MessageType::MsgReadIndex => Box::pin(self.read_index()).await,
-            MessageType::MsgProp => self.propose(message.entries).await?,
+            _ if kind == MessageType::MsgProp || message.r#type == MSG_BOUND_PROP => {
+                self.propose(message).await?
+            }
             MessageType::MsgMemberChange => {
                 Box::pin(reconfiguration::respond(&self.channels.member_changes, &message)).await?
             }
@@ -123,21 +127,26 @@ impl<M: StateMachine> MessageHandler<M> {
         Ok(codec::vote_response_to_wire(kind, &VoteResponse::new(vote, last, false)))
     }
 
-    /// If the candidate reports that the leader has failed, and this member agrees, the leader's lease ends: else
-    /// openraft would refuse other candidates for an election timeout.
+    /// The leader's lease ends if the candidate reports that the leader has failed, and this member agrees, or if the
+    /// candidate is that leader after a restart. Else openraft would refuse all candidates for an election timeout.
     async fn pre_vote(&self, message: &Message) -> Result<Message, Status> {
         let request = codec::vote_request_from_wire(message);
-        if codec::reports_failed_leader(message) && self.is_leader_silent() {
-            let (vote, last) =
-                self.raft.with_raft_state(vote_and_last_log_id).await.map_err(stopped)?;
-            let candidate = request.vote.leader_id.voted_for;
-            // Of two members that could lead, only one campaigns: else each could get half of the votes.
-            if (request.last_log_id, candidate) > (last, self.member.0) {
-                let end_lease = TransferLeaderRequest::new(vote, candidate, last);
-                let ended = self.raft.handle_transfer_leader(end_lease).await.map_err(stopped)?;
-                // Only the target of a transfer can fail here, and this member is not the target.
-                drop(ended);
-            }
+        let (vote, last) =
+            self.raft.with_raft_state(vote_and_last_log_id).await.map_err(stopped)?;
+        let (candidate, leader) = (request.vote.leader_id, vote.leader_id);
+        let has_resigned = vote.committed
+            && candidate.voted_for == leader.voted_for
+            && candidate.term > leader.term
+            && request.last_log_id >= last;
+        // Of two members that could lead, only one campaigns: else each could get half of the votes.
+        let has_failed = codec::reports_failed_leader(message)
+            && self.is_leader_silent()
+            && (request.last_log_id, candidate.voted_for) > (last, self.member.0);
+        if has_resigned || has_failed {
+            let end_lease = TransferLeaderRequest::new(vote, candidate.voted_for, last);
+            let ended = self.raft.handle_transfer_leader(end_lease).await.map_err(stopped)?;
+            // Only the target of a transfer can fail here, and this member is not the target.
+            drop(ended);
         }
         let response = self.raft.pre_vote(request).await.map_err(stopped)?;
         Ok(codec::vote_response_to_wire(MessageType::MsgPreVoteResp, &response))
@@ -338,35 +347,22 @@ MemberId(vote.leader_id.voted_for))))
         }
     }
 
-    async fn propose(&self, entries: Vec<Entry>) -> Result<Message, Status> {
+    async fn propose(&self, message: Message) -> Result<Message, Status> {
         // The member that forwards them bounds their bytes.
-        let bytes = entries.iter().map(|entry| entry.data.len()).sum();
+        let bytes = message.entries.iter().map(|entry| entry.data.len()).sum();
         let _memory = self.peers.budget().charge(Pool::Replication, bytes);
         let mut proposals = Vec::new();
-        for entry in entries {
+        for entry in message.entries {
             let batch = ProposalBatch::decode(entry.data)
                 .map_err(|error| Status::invalid_argument(error.to_string()))?;
             proposals.extend(batch.proposals);
         }
+        let term = (message.r#type == MSG_BOUND_PROP).then_some(message.term);
         let (sender, result) = oneshot::channel();
-        let submission = Submission::Forwarded { proposals, result: sender };
+        let submission = Submission::Forwarded(ForwardedBatch { proposals, term, result: sender });
         let queued = self.channels.submissions.send(submission).await;
         queued.map_err(|_| Status::unavailable("the member is stopping"))?;
-        let kind = MessageType::MsgPropResp.into();
-        match result.await {
-            Ok(ForwardResult::Refused) => {
-                Ok(Message { r#type: kind, reject: true, ..Message::default() })
-            }
-            Ok(ForwardResult::NoDiskSpace) => {
-                let context = Bytes::from_static(NO_DISK_SPACE);
-                Ok(Message { r#type: kind, reject: true, context, ..Message::default() })
-            }
-            // The result is unknown. The other member may retry only commands that are in no log.
-            Err(_) => Ok(Message { r#type: kind, ..Message::default() }),
-            Ok(ForwardResult::Appended(index)) => {
-                Ok(Message { r#type: kind, index, ..Message::default() })
-            }
-        }
+        Ok(result.await.unwrap_or(ForwardResult::Unknown).to_wire())
     }
 }
 

@@ -76,6 +76,7 @@ pub(super) fn start_tasks<M: StateMachine>(
     tasks.spawn(check_quorum::run(
         context.raft.clone(),
         context.peers.clone(),
+        liveness.clone(),
         context.timing.election_timeout,
     ));
     timers::start(
@@ -101,6 +102,7 @@ pub(super) fn start_tasks<M: StateMachine>(
         context.peers.clone(),
         waiters.clone(),
         leader.clone(),
+        context.applied.clone(),
         tasks,
     );
     let expiring = waiters.clone();

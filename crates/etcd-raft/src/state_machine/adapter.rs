@@ -195,9 +195,9 @@ impl<M: StateMachine> Applier<M> {
             return Err(io::Error::other(message));
         }
         self.published.members.send_replace(Arc::new(self.machine.members()));
-        self.publish_position();
         let index = self.applied.position.index;
         self.waiters.snapshot_installed(index);
+        self.publish_position();
         tracing::info!(index, term = self.applied.position.term, "applied snapshot");
         Ok(())
     }

@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use bytes::Bytes;
+use etcd_proto::raftpb::Proposal;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, sleep_until};
@@ -36,10 +38,21 @@ pub(crate) type ReplySender<R> = oneshot::Sender<Result<R, ProposeError>>;
 struct Waiter<R> {
     reply: ReplySender<R>,
     deadline: Instant,
-    /// Whether the proposal was sent to the leader, or appended here. Then it may take effect.
-    dispatched: bool,
+    /// Set once the proposal was sent to the leader, or appended here. Then it may take effect.
+    sent: Option<Sent>,
+    /// The term of the leader that got the proposal, and the command, while its outcome is unknown.
+    unresolved: Option<(u64, Bytes)>,
     /// The index of the proposal's entry, once the leader has returned it.
     index: Option<u64>,
+}
+
+/// Whether this member can learn that a proposal which it has sent will never be applied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Sent {
+    /// The proposal can enter the log in one term only, and this member applies each entry of that term.
+    Bound,
+    /// The leader may append the proposal in any term, or a snapshot may have it.
+    Untraceable,
 }
 
 impl<R> Waiters<R> {
@@ -67,7 +80,9 @@ impl<R> Waiters<R> {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let (reply, receiver) = oneshot::channel();
         let mut waiting = self.waiting.lock();
-        waiting.callers.insert(id, Waiter { reply, deadline, dispatched: false, index: None });
+        waiting
+            .callers
+            .insert(id, Waiter { reply, deadline, sent: None, unresolved: None, index: None });
         if waiting.due.is_none_or(|due| deadline < due) {
             waiting.due = Some(deadline);
             self.due_earlier.notify_one();
@@ -100,20 +115,21 @@ impl<R> Waiters<R> {
         waiting.due = waiting.callers.values().map(|waiter| waiter.deadline).min();
         self.notify_if_empty(&waiting.callers);
         drop(waiting);
-        for (_, Waiter { reply, dispatched, .. }) in expired {
+        for (_, Waiter { reply, sent, .. }) in expired {
             // A proposal that was not dispatched never takes effect. Another one may still be applied.
-            let error = if dispatched { ProposeError::Unknown } else { ProposeError::NotAccepted };
+            let error =
+                if sent.is_some() { ProposeError::Unknown } else { ProposeError::NotAccepted };
             // The caller may be gone.
             let _ = reply.send(Err(error));
         }
     }
 
     /// Marks proposals as dispatched. Those without a caller are removed from `proposals`.
-    pub(crate) fn dispatch<P>(&self, proposals: &mut Vec<P>, id: impl Fn(&P) -> u64) {
+    pub(crate) fn dispatch(&self, proposals: &mut Vec<Proposal>, sent: Sent) {
         let mut waiting = self.waiting.lock();
-        proposals.retain(|proposal| match waiting.callers.get_mut(&id(proposal)) {
+        proposals.retain(|proposal| match waiting.callers.get_mut(&proposal.id) {
             Some(waiter) => {
-                waiter.dispatched = true;
+                waiter.sent = Some(sent);
                 true
             }
             None => false,
@@ -138,17 +154,52 @@ impl<R> Waiters<R> {
         let mut waiting = self.waiting.lock();
         for id in ids {
             if let Some(waiter) = waiting.callers.get_mut(&id) {
-                waiter.dispatched = false;
+                waiter.sent = None;
             }
         }
     }
 
-    /// Notes that the leader has committed these proposals in the entry at `index`. Zero means that it did not
-    /// say where, like every leader of release 0.1.0.
-    pub(crate) fn committed(&self, ids: impl Iterator<Item = u64>, index: u64) {
-        if index == 0 {
-            return;
+    /// Keeps the commands of proposals that the leader of `term` may have appended, as long as their callers wait.
+    pub(crate) fn keep_unresolved(&self, proposals: Vec<Proposal>, term: u64) {
+        let mut waiting = self.waiting.lock();
+        for Proposal { id, command } in proposals {
+            if let Some(waiter) = waiting.callers.get_mut(&id) {
+                waiter.unresolved = Some((term, command));
+            }
         }
+    }
+
+    /// The earliest term of an unresolved proposal.
+    pub(crate) fn unresolved_term(&self) -> Option<u64> {
+        let waiting = self.waiting.lock();
+        waiting.callers.values().filter_map(|waiter| Some(waiter.unresolved.as_ref()?.0)).min()
+    }
+
+    /// Resolves the proposals of terms before `applied_term`, whose committed entries are all applied here. Returns
+    /// those that can never be applied, in the order of their ids. The others fail as unknown.
+    pub(crate) fn take_lost(&self, applied_term: u64) -> Vec<Proposal> {
+        let (mut waiting, mut lost) = (self.waiting.lock(), Vec::new());
+        let untraceable = waiting.callers.extract_if(|id, waiter| {
+            match (waiter.unresolved.take_if(|(term, _)| *term < applied_term), waiter.sent) {
+                (Some((_, command)), Some(Sent::Bound)) => {
+                    waiter.sent = None;
+                    lost.push(Proposal { id: *id, command });
+                    false
+                }
+                (unresolved, _) => unresolved.is_some(),
+            }
+        });
+        for (_, waiter) in untraceable {
+            // The caller may be gone.
+            let _ = waiter.reply.send(Err(ProposeError::Unknown));
+        }
+        self.notify_if_empty(&waiting.callers);
+        lost.sort_unstable_by_key(|proposal| proposal.id);
+        lost
+    }
+
+    /// Notes that the leader has committed these proposals in the entry at `index`.
+    pub(crate) fn committed(&self, ids: impl Iterator<Item = u64>, index: u64) {
         let mut waiting = self.waiting.lock();
         for id in ids {
             if let Some(waiter) = waiting.callers.get_mut(&id) {
@@ -161,9 +212,12 @@ impl<R> Waiters<R> {
     }
 
     /// Notes that a snapshot up to `index` was installed. Proposals up to there fail, since a snapshot has no
-    /// replies.
+    /// replies. It must be called before the snapshot's position is published.
     pub(crate) fn snapshot_installed(&self, index: u64) {
         let mut waiting = self.waiting.lock();
+        for waiter in waiting.callers.values_mut() {
+            waiter.sent = waiter.sent.and(Some(Sent::Untraceable));
+        }
         waiting.snapshot_index = index;
         self.fail_in_snapshot(&mut waiting);
     }
@@ -239,13 +293,38 @@ mod tests {
 
     type Reply = Result<u8, ProposeError>;
 
+    fn proposal(id: u64) -> Proposal {
+        Proposal { id, command: Bytes::from(id.to_string()) }
+    }
+
+    #[test]
+    fn only_a_bound_proposal_that_a_later_term_lacks_is_lost() {
+        let waiters = Waiters::<u8>::new(1);
+        let send = |sent, term| {
+            let (id, reply) = waiters.register(Instant::now() + Duration::from_secs(600));
+            waiters.dispatch(&mut vec![proposal(id)], sent);
+            waiters.keep_unresolved(vec![proposal(id)], term);
+            (id, reply)
+        };
+        let (_, mut before_snapshot) = send(Sent::Bound, 3);
+        waiters.snapshot_installed(12);
+        let (_, mut unbound) = send(Sent::Untraceable, 3);
+        let [(applied, _), (lost, _), (current, _)] = [3, 3, 4].map(|term| send(Sent::Bound, term));
+        assert_eq!(waiters.take_lost(3), []);
+        waiters.take([applied].into_iter());
+        assert_eq!(waiters.take_lost(4), [proposal(lost)]);
+        assert_eq!(before_snapshot.try_recv(), Ok(Err(ProposeError::Unknown)));
+        assert_eq!(unbound.try_recv(), Ok(Err(ProposeError::Unknown)));
+        assert_eq!(waiters.unresolved_term(), Some(4));
+        assert_eq!(waiters.take_lost(5), [proposal(current)], "each is lost once");
+    }
+
     #[tokio::test]
     async fn proposals_in_a_snapshot_fail() {
         let waiters = Waiters::<u8>::new(1);
         let register = || waiters.register(Instant::now() + Duration::from_secs(600));
         let [(early, early_reply), (late, late_reply), (next, mut next_reply)] =
             std::array::from_fn(|_| register());
-        waiters.committed([next].into_iter(), 0);
         waiters.committed([early].into_iter(), 10);
         waiters.snapshot_installed(12);
         assert_eq!(early_reply.await, Ok(Err(ProposeError::Unknown)));
@@ -271,7 +350,7 @@ mod tests {
         tokio::task::yield_now().await;
         let (_, sooner) = wait(2);
         let (answered, first) = wait(1);
-        waiters.dispatch(&mut vec![sent], |id| *id);
+        waiters.dispatch(&mut vec![proposal(sent)], Sent::Bound);
         let reply = waiters.take([answered].into_iter()).pop().flatten().expect("it waits");
         assert_eq!(reply.send(Ok(7)), Ok(()));
         let at = |reply: Reply| (Instant::now().duration_since(started).as_secs(), reply);

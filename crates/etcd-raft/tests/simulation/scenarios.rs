@@ -6,7 +6,7 @@ use etcd_membership::{Change, Member, MemberId};
 use etcd_raft::TransferError;
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::{Cluster, Config};
+use crate::cluster::{Cluster, Config, eventually};
 use crate::disk::{Crash, Speed, Syncs};
 use crate::member::{self, deadline};
 use crate::network::url;
@@ -162,6 +162,55 @@ fn the_first_write_after_a_snapshot_gets_its_reply() {
             cluster.heal();
         };
         assert_eq!(tokio::join!(write, heal).0, Ok(800));
+    });
+}
+
+#[test]
+fn writes_in_flight_outlast_the_crash_of_their_leader() {
+    check(1, async {
+        let cluster = Cluster::new(Config { members: 3, ..PAIR }).await;
+        // The crash comes before the leader has them, after it has committed them, and in between.
+        for delay_ms in (0..=24).step_by(4) {
+            let leader = cluster.leader();
+            let [one, other] = [1, 2].map(|step| (leader + step - 1) % 3 + 1);
+            let write = |id| cluster.member(id).expect("it runs").write();
+            assert_eq!(tokio::join!(write(one), write(other)), (true, true));
+            let crash = async {
+                sleep(Duration::from_millis(delay_ms)).await;
+                cluster.crash([leader], Crash::PowerCut).await;
+            };
+            assert_eq!(tokio::join!(write(one), write(other), crash), (true, true, ()));
+            cluster.recover().await;
+        }
+    });
+}
+
+#[test]
+fn a_leader_that_restarts_at_once_is_replaced_before_the_election_timeout() {
+    check(2, async {
+        let cluster = Cluster::new(Config { members: 3, ..PAIR }).await;
+        sleep(Duration::from_secs(1)).await;
+        let leader = cluster.leader();
+        cluster.crash([leader], Crash::Kill).await;
+        sleep(Duration::from_millis(50)).await;
+        cluster.start(leader).await;
+        let write = cluster.member(leader % 3 + 1).expect("it runs").write();
+        assert_eq!(timeout(Duration::from_millis(600), write).await, Ok(true));
+    });
+}
+
+#[test]
+fn a_deposed_leader_passes_its_writes_to_the_next() {
+    check(2, async {
+        let cluster = Cluster::new(Config { members: 3, ..PAIR }).await;
+        let leader = cluster.member(cluster.leader()).expect("it runs");
+        assert!(leader.clone().write().await);
+        cluster.cut(|from, to| from == leader.id || to == leader.id);
+        let heal = async {
+            eventually("another leader", || cluster.leader() != leader.id).await;
+            cluster.heal();
+        };
+        assert!(tokio::join!(leader.clone().write(), heal).0);
     });
 }
 
