@@ -3,6 +3,7 @@
 mod calls;
 mod fixture;
 mod listeners;
+mod revoked_watch;
 mod security_doc;
 
 use calls::{ANONYMOUS_CALLS, ANY_USER_CALLS, CallResult, Calls};

@@ -225,22 +225,26 @@ fn a_partitioned_leader_reports_errors_and_rejoins_as_a_follower() {
     });
 }
 
-/// Sends requests to both followers right after the leader is lost. Linearizable reads must fail
-/// with "leader changed". Returns the statuses of the puts.
+/// Sends requests to both followers right after the leader is lost. This server answers all of them
+/// after the election; etcd fails linearizable reads. Returns the statuses of the puts.
 #[track_caller]
 fn check_followers(urls: &[String; 2]) -> [String; 2] {
     let outcomes = runtime().block_on(async {
         tokio::join!(send_all(&urls[0], Metadata::Empty), send_all(&urls[1], Metadata::Empty))
     });
     [outcomes.0, outcomes.1].map(|[put, get, serializable]| {
-        get.assert_is(LEADER_CHANGED, Duration::ZERO..ELECTION_TIME);
+        if server_is_ours() {
+            put.assert_is(OK, Duration::ZERO..ELECTION_TIME);
+        }
+        let expected = if server_is_ours() { OK } else { LEADER_CHANGED };
+        get.assert_is(expected, Duration::ZERO..ELECTION_TIME);
         serializable.assert_immediate(OK);
         put.text
     })
 }
 
 #[test]
-fn reads_on_followers_of_a_killed_leader_fail_with_leader_changed() {
+fn requests_on_followers_of_a_killed_leader_wait_for_the_next_one() {
     let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();
     let urls = [1, 2].map(|step| cluster.members[(leader + step) % 3].client_url.clone());
@@ -279,7 +283,7 @@ fn a_login_waits_for_the_next_leader() {
 }
 
 #[test]
-fn puts_on_followers_of_a_paused_leader_time_out_and_apply_at_most_once() {
+fn puts_on_followers_of_a_paused_leader_apply_at_most_once() {
     let cluster = Cluster::start(&ClusterConfig::loopback(3));
     let leader = cluster.leader();
     let followers = [1, 2].map(|step| (leader + step) % 3);
@@ -293,14 +297,16 @@ fn puts_on_followers_of_a_paused_leader_time_out_and_apply_at_most_once() {
     let next =
         followers.iter().position(|&at| cluster.members[at].role().is_ok_and(|(_, leads)| leads));
     let next = next.expect("one of the two leads now");
-    // The remaining follower never lost its connection to the new leader.
-    assert_eq!(puts[1 - next], TIMED_OUT);
-    // An election takes two seconds at most, unless the votes were split.
-    assert!([LEADER_FAILED, TIMED_OUT].contains(&&*puts[next]), "{puts:?}");
+    if !server_is_ours() {
+        // The remaining follower never lost its connection to the new leader.
+        assert_eq!(puts[1 - next], TIMED_OUT);
+        // An election takes two seconds at most, unless the votes were split.
+        assert!([LEADER_FAILED, TIMED_OUT].contains(&&*puts[next]), "{puts:?}");
+    }
 
     cluster.members[leader].process().signal(Signal::CONT);
     let url = &cluster.members[leader].client_url;
-    // Two puts before, and two that timed out: each took effect once or never.
+    // Two puts before, and two during the pause: each took effect once or never.
     let mut attempts = 4;
     eventually(DETECTION_TIMEOUT, "the old leader follows", || {
         attempts += 1;

@@ -39,6 +39,7 @@ mod proxies;
 mod quota;
 mod reads;
 mod reconfiguration;
+mod restarts;
 mod restore;
 mod slowness;
 mod snapshot;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
+use tokio::sync::Notify;
 
 use crate::{SimpleTokens, Store};
 
@@ -24,6 +25,8 @@ struct Shared {
     newest: ArcSwap<Store>,
     /// How often `store` or `newest` was replaced.
     changes: AtomicU64,
+    /// Notified when `store` was replaced.
+    published: Notify,
     tokens: SimpleTokens,
 }
 
@@ -36,6 +39,7 @@ impl Auth {
             store: ArcSwap::new(Arc::clone(&store)),
             newest: ArcSwap::new(store),
             changes: AtomicU64::new(0),
+            published: Notify::new(),
             tokens: SimpleTokens::default(),
         };
         Auth { shared: Arc::new(shared) }
@@ -59,6 +63,7 @@ impl Auth {
             self.shared.store.store(Arc::clone(store));
             self.shared.is_enabled.store(store.is_enabled(), Ordering::Relaxed);
             self.shared.changes.fetch_add(1, Ordering::Release);
+            self.shared.published.notify_waiters();
         }
     }
 
@@ -99,6 +104,14 @@ impl Auth {
     /// checks its permissions again if it differs.
     pub fn changes(&self) -> u64 {
         self.shared.changes.load(Ordering::Acquire)
+    }
+
+    /// Completes once [`Auth::changes`] differs from `changes`; at the latest when that change is published.
+    pub async fn changed_since(&self, changes: u64) {
+        let published = self.shared.published.notified();
+        if self.changes() == changes {
+            published.await;
+        }
     }
 
     /// The simple tokens.

@@ -1,15 +1,19 @@
 //! The listeners for clients. gRPC and HTTP share one, or have one each. Metrics can have another one.
 
+use std::time::Duration;
+
 use axum::Router;
 use etcd_api::Services;
 use etcd_budget::Budget;
 use etcd_config::{Member, Monitoring, Url};
-use etcd_transport::{ClientListener, ListenOptions, ServerTls};
+use etcd_transport::{ClientListener, ListenOptions, RequestHandler, ServerTls};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::limits::SHUTDOWN_GRACE;
 use crate::{Error, limits};
+
+/// How long connections stay open at most after the shutdown. A stopping member drops them earlier.
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(10);
 
 /// The bound client listeners of a member.
 pub(crate) struct ClientListeners {
@@ -49,14 +53,9 @@ impl ClientListeners {
 
     /// Serves metrics and health on their own listener, if they have one. They are available even without a
     /// quorum.
-    pub(crate) fn serve_metrics(
-        &mut self,
-        http: Router,
-        tasks: &TaskTracker,
-        stop: &CancellationToken,
-    ) {
+    pub(crate) fn serve_metrics(&mut self, http: Router, tasks: &ListenerTasks) {
         if let Some(listener) = self.metrics.take() {
-            tasks.spawn(listener.serve(Router::new(), http, stop.clone()));
+            tasks.spawn(listener, Router::new(), http);
         }
     }
 
@@ -65,18 +64,33 @@ impl ClientListeners {
         grpc: Services,
         http: Router,
         budget: &Budget,
-        tasks: &TaskTracker,
-        stop: &CancellationToken,
+        tasks: &ListenerTasks,
     ) {
         let main_http = match self.http {
             None => http,
             Some(listener) => {
-                let listener = listener.with_budget(budget.clone());
-                tasks.spawn(listener.serve(Router::new(), http, stop.clone()));
+                tasks.spawn(listener.with_budget(budget.clone()), Router::new(), http);
                 Router::new()
             }
         };
-        tasks.spawn(self.main.with_budget(budget.clone()).serve(grpc, main_http, stop.clone()));
+        tasks.spawn(self.main.with_budget(budget.clone()), grpc, main_http);
+    }
+}
+
+/// The tasks of the listeners that serve.
+#[derive(Default)]
+pub(crate) struct ListenerTasks {
+    pub(crate) tasks: TaskTracker,
+    /// Closes the listeners, and asks their clients to leave.
+    pub(crate) shutdown: CancellationToken,
+    /// Drops the connections that are still open after that.
+    pub(crate) disconnect: CancellationToken,
+}
+
+impl ListenerTasks {
+    fn spawn(&self, listener: ClientListener, grpc: impl RequestHandler, http: Router) {
+        let listener = listener.with_disconnect(self.disconnect.clone());
+        self.tasks.spawn(listener.serve(grpc, http, self.shutdown.clone()));
     }
 }
 

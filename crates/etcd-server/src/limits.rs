@@ -1,14 +1,8 @@
 //! Resource limits of the process.
 
-use std::time::Duration;
-
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::Error;
-
-/// How long connections may stay open after the member starts to stop. Longer than it waits for pending
-/// commands and for the transfer of leadership, so that clients still get an error after that.
-pub(crate) const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 
 /// File descriptors that client connections cannot use (etcd: 150).
 const RESERVED_DESCRIPTORS: u64 = 150;

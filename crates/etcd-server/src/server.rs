@@ -3,12 +3,13 @@
 mod compactor_thread;
 mod background;
 mod serving;
+mod stopping;
 
 use std::time::Duration;
 
 use etcd_api::{Authentication, Metrics, Stopping};
 use etcd_apply::{Reply, Views};
-use etcd_bootstrap::{DataLoader, ETCD_VERSION, LoadedData, blocking, check_cluster_version};
+use etcd_bootstrap::{DataLoader, ETCD_VERSION, LoadedData, check_cluster_version};
 use etcd_config::{Auth, Config, Logging, Member, Monitoring, ResourceLimits, Tuning};
 use etcd_gateway::{AppState, ProbeMetrics, Profiling};
 use etcd_migration::DataPaths;
@@ -19,26 +20,18 @@ use etcd_raft::{Identity, Raft};
 use etcd_spans::{Recent, Spans};
 use etcd_transport::PeerListener;
 use prometheus::Registry;
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use self::compactor_thread::CompactorThread;
 use crate::certificate_metrics::CertificateMetrics;
-use crate::client_listeners::ClientListeners;
+use crate::client_listeners::{ClientListeners, ListenerTasks};
 use crate::spans::Tracers;
 use crate::traced_applier::TracedApplier;
 use crate::{Error, authentication, memory_lock, settings, spans, start_log, tls};
 
 /// The request timeout is this plus two election timeouts (etcd: 5 s).
 const BASE_REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a stopping member waits for the keys of its lock waiters to be deleted. Orphaned keys
-/// would block the lock queues.
-const LOCK_RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long a stopping member waits for pending commands.
-const DRAIN_TIMEOUT: Duration = Duration::from_millis(200);
-/// How long a stopping leader tries to transfer its leadership.
-const TRANSFER_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long a removed member keeps running (etcd: 1 s).
 const REMOVAL_DELAY: Duration = Duration::from_secs(1);
@@ -63,6 +56,7 @@ pub struct Server {
     peers: CancellationToken,
     /// Cancelled when a background task has panicked.
     task_panicked: CancellationToken,
+    listeners: ListenerTasks,
     client_tasks: TaskTracker,
     peer_tasks: TaskTracker,
 }
@@ -156,6 +150,7 @@ impl Server {
         tuning: &Tuning,
     ) -> Result<Server, Error> {
         let compactor = CompactorThread::start(&views, tuning)?;
+        let listeners = ListenerTasks::default();
         Ok(Server {
             paths,
             raft,
@@ -166,7 +161,8 @@ impl Server {
             metrics,
             spans,
             stopping: Stopping::default(),
-            clients: CancellationToken::new(),
+            clients: listeners.shutdown.clone(),
+            listeners,
             peers: CancellationToken::new(),
             task_panicked: CancellationToken::new(),
             client_tasks: TaskTracker::new(),
@@ -195,48 +191,6 @@ impl Server {
         tracing::info!("the member has been permanently removed from the cluster");
         tokio::time::sleep(REMOVAL_DELAY).await;
         tracing::warn!("data-dir used by this member must be removed");
-    }
-
-    /// Stops the member: refuses new requests, transfers leadership, deletes the keys of clients that wait for
-    /// locks, stops raft, and flushes the state, so that the next start need not apply any entries again.
-    pub async fn stop(self) {
-        tracing::info!("closing etcd server");
-        self.stopping.stop();
-        self.clients.cancel();
-        // Commands fail while leadership is transferred, so the pending ones should finish before.
-        let _ = tokio::time::timeout(DRAIN_TIMEOUT, self.raft.settled()).await;
-        if let Some(successor) = self.raft.successor() {
-            let deadline = Instant::now() + TRANSFER_TIMEOUT;
-            match self.raft.step_down(successor, deadline).await {
-                Ok(()) => {
-                    tracing::info!(new_leader_member_id = %successor, "leadership transfer finished")
-                }
-                Err(error) => tracing::warn!(%error, "leadership transfer failed"),
-            }
-        } else if !self.raft.status().is_leader() {
-            tracing::info!("skipped leadership transfer; local server is not leader");
-        }
-        // This member has stopped expiring leases, so it must not lead during this wait.
-        let _ = tokio::time::timeout(LOCK_RELEASE_TIMEOUT, self.stopping.released()).await;
-        self.raft.shutdown().await;
-        tracing::info!("stopping serving peer traffic");
-        self.peers.cancel();
-        self.client_tasks.close();
-        self.peer_tasks.close();
-        self.client_tasks.wait().await;
-        self.peer_tasks.wait().await;
-        tracing::info!("stopped serving peer traffic");
-        self.compactor.stop();
-        spans::stop(self.spans).await;
-        let Server { views, compactor, .. } = self;
-        blocking(move || {
-            compactor.join();
-            if let Err(error) = views.storage.flush() {
-                tracing::error!(%error, "could not flush the state");
-            }
-        })
-        .await;
-        tracing::info!("closed etcd server");
     }
 }
 

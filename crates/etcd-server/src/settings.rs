@@ -16,7 +16,6 @@ use etcd_raft::{Connect, Identity, Membership, Options};
 use etcd_transport::{ClientTls, DialOptions, Dialer, ListenOptions, Proxies, ServerTls};
 
 use crate::Error;
-use crate::limits::SHUTDOWN_GRACE;
 
 /// The timeout for dialling a peer is this plus the election timeout (etcd: 1 s).
 const BASE_DIAL_TIMEOUT: Duration = Duration::from_secs(1);
@@ -33,7 +32,6 @@ pub(crate) fn peer_options(member: &Member, tls: Option<ServerTls>) -> ListenOpt
     ListenOptions {
         urls: member.listen_peer_urls.iter().map(|url| url.as_str().to_owned()).collect(),
         tls,
-        shutdown_grace: SHUTDOWN_GRACE,
         share_port: member.socket_reuse_port,
         ..ListenOptions::default()
     }

@@ -62,6 +62,13 @@ impl ClientListener {
         self
     }
 
+    /// Ends the [grace period](ListenOptions::shutdown_grace) of a shutdown when `disconnect` is cancelled.
+    #[must_use]
+    pub fn with_disconnect(mut self, disconnect: CancellationToken) -> ClientListener {
+        self.0.limits.disconnect = disconnect;
+        self
+    }
+
     /// The bound TCP addresses, in the order of the URLs, without the socket files. A port that
     /// was given as 0 is the one the system chose.
     pub fn local_addresses(&self) -> Vec<SocketAddr> {

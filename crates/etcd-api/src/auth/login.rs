@@ -51,12 +51,7 @@ impl Login {
     ) -> Result<AuthenticateResponse, Status> {
         let deadline = || caller.deadline(&self.limits);
         let first = deadline();
-        // etcd's Go client logs in for each new watch stream, and gives the watch up if that fails.
-        while let Err(error) = make_linearizable(&self.raft, first).await {
-            if !matches!(error, Error::LeaderChanged) {
-                return Err(error.into());
-            }
-        }
+        make_linearizable(&self.raft, first).await?;
         loop {
             // Under load a check may wait for longer than the member's limit, so only the client's
             // applies.

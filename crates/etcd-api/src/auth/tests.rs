@@ -415,7 +415,6 @@ async fn a_watcher_is_canceled_with_the_reason_that_rejects_a_new_one() {
     let mut client = WatchClient::start(&fixture, Some(&fixture.ann), &["a"]).await;
     let revoke = AuthUserRevokeRoleRequest { name: "ann".to_owned(), role: "r".to_owned() };
     harness.auth().user_revoke_role(with_token(root, revoke)).await.expect("revoked");
-    write("a").await;
     let denied = format!("rpc error: code = PermissionDenied desc = {DENIED}");
     assert_eq!(client.canceled().await, (0, denied));
 

@@ -12,14 +12,18 @@ use crate::Error;
 /// The time limit for applying all committed entries (etcd: 1 s).
 pub(crate) const APPLY_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Waits until this member has applied all entries that were committed before this call.
+/// Waits until this member has applied all entries that were committed before this call. After an
+/// election it asks the new leader.
 pub(crate) async fn make_linearizable(raft: &Raft<Reply>, deadline: Deadline) -> Result<(), Error> {
-    raft.wait_for_read_index(deadline.at).await.map_err(|error| match (error, deadline.set_by) {
-        (ReadError::TimedOut, SetBy::Client) => Error::DeadlineExceeded,
-        (ReadError::TimedOut, SetBy::Member) => Error::Timeout,
-        (ReadError::LeaderChanged, _) => Error::LeaderChanged,
-        (ReadError::Stopped, _) => Error::Stopped,
-    })
+    loop {
+        return match (raft.wait_for_read_index(deadline.at).await, deadline.set_by) {
+            (Ok(()), _) => Ok(()),
+            (Err(ReadError::LeaderChanged), _) => continue,
+            (Err(ReadError::TimedOut), SetBy::Client) => Err(Error::DeadlineExceeded),
+            (Err(ReadError::TimedOut), SetBy::Member) => Err(Error::Timeout),
+            (Err(ReadError::Stopped), _) => Err(Error::Stopped),
+        };
+    }
 }
 
 /// Waits until this member has applied all committed entries.

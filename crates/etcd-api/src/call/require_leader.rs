@@ -49,7 +49,7 @@ impl Cancellation {
                 }
             };
             tokio::select! {
-                () = stopping.stopped() => Error::Stopped,
+                () = stopping.draining() => Error::Stopped,
                 () = leader_lost => Error::NoLeader,
             }
         });

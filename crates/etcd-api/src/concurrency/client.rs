@@ -222,7 +222,7 @@ impl Client {
                 Ok(notification) => Ok(notification),
                 Err(error) => Err(Error::other(error).into()),
             },
-            () = self.services.stopping.stopped() => Err(Error::Stopped.into()),
+            () = self.services.stopping.draining() => Err(Error::Stopped.into()),
         }
     }
 }

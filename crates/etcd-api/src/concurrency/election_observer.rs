@@ -54,8 +54,8 @@ impl ElectionObserver {
                 return Ok(self.is_permitted().await.then_some(response));
             }
             if let Err(status) = self.wait_for_change().await {
-                let is_stopping = self.client.services.stopping.is_stopping();
-                return if is_stopping { Err(status) } else { Ok(None) };
+                let is_draining = self.client.services.stopping.is_draining();
+                return if is_draining { Err(status) } else { Ok(None) };
             }
         }
     }

@@ -33,6 +33,10 @@ const UNRESERVED_RENEWALS: usize = 64;
 /// The memory of a renewal: its future, and its place in the queue for the leader.
 const RENEWAL_BYTES: usize = 1 << 10;
 
+/// The text that ends a stream when the member stops. etcd's Go client repeats a single renewal at another member
+/// only after a text that is not in its table of errors.
+const STOPPING: &str = "etcdserver: server stopped; renew at another member";
+
 /// The responses of a call.
 pub(crate) type Responses =
     Pin<Box<dyn Stream<Item = Result<LeaseKeepAliveResponse, Status>> + Send>>;
@@ -122,7 +126,10 @@ impl KeepAliveStream {
                 received = received(&mut self.requests), if has_room && self.requests.is_some() => {
                     self.take(received);
                 }
-                error = &mut self.cancellation => return Err(error.into()),
+                error = &mut self.cancellation => return Err(match error {
+                    Error::Stopped => Status::unavailable(STOPPING),
+                    error => error.into(),
+                }),
             }
         }
     }

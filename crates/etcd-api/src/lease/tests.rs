@@ -341,7 +341,8 @@ async fn streams_end_when_the_member_stops() {
     let mut stream = KeepAlive::open(&harness).await;
     assert_eq!(stream.renew(7).await, 0);
     harness.stopping.stop();
-    let stopped = (Code::Unavailable, "etcdserver: server stopped".to_owned());
+    let text = "etcdserver: server stopped; renew at another member";
+    let stopped = (Code::Unavailable, text.to_owned());
     assert_eq!(refused(stream.response().await), stopped);
 }
 

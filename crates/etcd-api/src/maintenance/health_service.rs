@@ -102,7 +102,7 @@ impl Watch {
         };
         let status = tokio::select! {
             status = next => status,
-            () = self.stopping.stopped() => return Err(Error::Stopped),
+            () = self.stopping.draining() => return Err(Error::Stopped),
         };
         self.sent = Some(status);
         Ok(status)

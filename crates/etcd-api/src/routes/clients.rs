@@ -9,18 +9,20 @@ use std::task::{Context, Poll, ready};
 use axum::body::HttpBody;
 use axum::http::{Request, Response};
 use bytes::Bytes;
-use etcd_grpc::method_metrics::Call;
+use etcd_grpc::method_metrics::{Call, MethodMetrics};
 use etcd_grpc::response_body::{ResponseBody, count_response};
 use etcd_grpc::status_compat;
 use etcd_spans::{Incoming, Spans};
 use etcd_transport::Connection;
+use futures_util::future::BoxFuture;
 use tonic::Status;
 use tower_service::Service;
 
-use crate::Api;
+use crate::call::require_leader::requires_leader;
 use crate::routes::handlers::{Handled, Handlers};
 use crate::routes::interceptor;
 use crate::routes::trace_guard::TraceGuard;
+use crate::{Api, Error};
 
 /// The gRPC services of a member. A call of any other method is answered with `Unimplemented`.
 pub fn routes(api: Api) -> Services {
@@ -60,7 +62,7 @@ struct Router {
 impl Router {
     /// Responds to a call, and traces it if it is sampled.
     #[cold]
-    fn respond_traced<B>(&self, spans: &Spans, mut request: Request<B>) -> ResponseFuture
+    fn respond_traced<B>(self: &Arc<Self>, spans: &Spans, mut request: Request<B>) -> ResponseFuture
     where
         B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
         B::Error: Into<axum::BoxError> + Send + Unpin,
@@ -86,7 +88,7 @@ impl Router {
     }
 
     /// Responds to a call. One that the interceptor refuses is not counted, as in etcd.
-    fn respond<B>(&self, request: Request<B>) -> ResponseFuture
+    fn respond<B>(self: &Arc<Self>, request: Request<B>) -> ResponseFuture
     where
         B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
         B::Error: Into<axum::BoxError> + Send + Unpin,
@@ -96,6 +98,41 @@ impl Router {
         if let Err(refusal) = interceptor::check(&self.api, &request, rpc_type) {
             return ResponseFuture(State::Refused(refusal));
         }
+        if requires_leader(request.headers()) && self.api.raft.leader().is_none() {
+            return self.clone().respond_after_election(method.cloned(), request);
+        }
+        self.call_handler(method, request)
+    }
+
+    /// Holds a call that requires a leader while one is elected. etcd's clients give a watch or a write up when they
+    /// get `NoLeader`.
+    #[cold]
+    fn respond_after_election<B>(
+        self: Arc<Self>,
+        method: Option<Arc<MethodMetrics>>,
+        request: Request<B>,
+    ) -> ResponseFuture
+    where
+        B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
+        B::Error: Into<axum::BoxError> + Send + Unpin,
+    {
+        ResponseFuture(State::Electing(Box::pin(async move {
+            match self.api.raft.leader_after_election().await {
+                Some(_) => self.call_handler(method.as_ref(), request).0,
+                None => State::Refused(Error::NoLeader.into()),
+            }
+        })))
+    }
+
+    fn call_handler<B>(
+        &self,
+        method: Option<&Arc<MethodMetrics>>,
+        request: Request<B>,
+    ) -> ResponseFuture
+    where
+        B: HttpBody<Data = Bytes> + Send + Unpin + 'static,
+        B::Error: Into<axum::BoxError> + Send + Unpin,
+    {
         let Some(method) = method else {
             return ResponseFuture(State::Refused(status_compat::unknown_method(
                 request.uri().path(),
@@ -112,6 +149,8 @@ pub struct ResponseFuture(State);
 enum State {
     /// No service gets the call.
     Refused(Status),
+    /// The call waits for a leader.
+    Electing(BoxFuture<'static, State>),
     /// A handler has the call.
     Counted(Handled, Option<Call>),
     /// Any of the others, with the trace that ends with it.
@@ -121,8 +160,12 @@ enum State {
 impl Future for ResponseFuture {
     type Output = Result<Response<ResponseBody>, Infallible>;
 
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        Poll::Ready(Ok(match &mut self.get_mut().0 {
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        Poll::Ready(Ok(match &mut self.0 {
+            State::Electing(next) => {
+                self.0 = ready!(next.as_mut().poll(cx));
+                return self.poll(cx);
+            }
             State::Refused(refusal) => refusal.clone().into_http().map(ResponseBody::uncounted),
             State::Counted(response, call) => {
                 let (Ok(response) | Err(response)) = ready!(response.as_mut().poll(cx));

@@ -6,7 +6,7 @@ use etcd_grpc::methods::RpcType;
 use etcd_grpc::{header_checks, methods};
 use tonic::Status;
 
-use crate::call::require_leader::requires_leader;
+use crate::call::caller::CLIENT_API_VERSION;
 use crate::{Api, Error};
 
 /// Accepts or rejects a call. Methods that etcd counts have an [`RpcType`] here.
@@ -33,14 +33,11 @@ fn check_member(
     if !methods::LEARNER_METHODS.contains(&path) && api.views.is_learner(api.member_id) {
         return Err(Error::NotSupportedForLearner);
     }
-    let version = find_header(headers, "client-api-version").map(|version| version.as_bytes());
+    let version = find_header(headers, CLIENT_API_VERSION).map(|version| version.as_bytes());
     let version = version.map(std::str::from_utf8).transpose();
     let version = version.map_err(|_| Error::InvalidClientApiVersion)?;
     if let Some(rpc_type) = rpc_type {
         api.metrics.requests().count_client_request(rpc_type, version);
-    }
-    if requires_leader(headers) && api.raft.leader().is_none() {
-        return Err(Error::NoLeader);
     }
     Ok(())
 }

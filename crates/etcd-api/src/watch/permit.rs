@@ -5,18 +5,23 @@ use std::time::Duration;
 
 use etcd_auth::{Identity, Right, Store};
 use etcd_grpc::deadline::Deadline;
+use etcd_grpc::header_lookup::find_header;
 use etcd_mvcc::KeyRange;
+use futures_util::future::BoxFuture;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use tonic::Status;
 
 use crate::authorization::authorizer::Authorizer;
-use crate::call::caller::Caller;
+use crate::call::caller::{CLIENT_API_VERSION, Caller};
 use crate::{Error, Limits};
 
 /// The rights of a watch stream's client.
-#[derive(Debug)]
 pub(crate) struct WatchPermit {
     /// The number of [changes](etcd_auth::Auth::changes) of users and roles when all watchers were
     /// checked.
     changes: u64,
+    /// Completes at the next change. A set polls it only after a wake-up, since it takes a lock that all streams share.
+    next_change: FuturesUnordered<BoxFuture<'static, ()>>,
     /// The client's identity when it was last authenticated.
     identity: Identity,
     request_timeout: Duration,
@@ -28,6 +33,7 @@ impl WatchPermit {
         let identity = Identity::anonymous();
         WatchPermit {
             changes: authorizer.auth().changes(),
+            next_change: FuturesUnordered::new(),
             identity,
             request_timeout: limits.request_timeout,
         }
@@ -36,6 +42,17 @@ impl WatchPermit {
     /// Whether users or roles have changed since the watchers were checked.
     pub(crate) fn is_outdated(&self, authorizer: &Authorizer) -> bool {
         self.changes != authorizer.auth().changes()
+    }
+
+    /// Completes when the permit is outdated.
+    pub(crate) async fn outdated(&mut self, authorizer: &Authorizer) {
+        while !self.is_outdated(authorizer) {
+            if self.next_change.is_empty() {
+                let (auth, changes) = (authorizer.auth().clone(), self.changes);
+                self.next_change.push(Box::pin(async move { auth.changed_since(changes).await }));
+            }
+            self.next_change.next().await;
+        }
     }
 
     /// Marks the watchers as checked against the current users and roles. The caller must check
@@ -93,6 +110,15 @@ impl WatchPermit {
         let now = Identity { revision: store.revision(), ..self.identity.clone() };
         !store.is_enabled() || store.check_keys(&now, Right::Read, key, range_end).is_ok()
     }
+}
+
+/// The status that ends the whole stream when one of its watchers has lost its permission, if the client needs that.
+///
+/// etcd's Go client closes the channel of a canceled watcher without an error. After `Unavailable` it creates all
+/// watchers of the stream again, and then shows why one is rejected.
+pub(crate) fn status_for_revocation(caller: &Caller) -> Option<Status> {
+    let is_go_client = find_header(caller.metadata().as_ref(), CLIENT_API_VERSION).is_some();
+    is_go_client.then(|| Status::unavailable("etcdserver: a watcher has lost its permission"))
 }
 
 fn reason(error: Error) -> String {

@@ -33,7 +33,7 @@ use crate::state::request_metrics::ClientStream;
 use crate::watch::encoder::EncodedWatchResponse;
 use crate::watch::events::events_within;
 use crate::watch::frames::WatchFrames;
-use crate::watch::permit::WatchPermit;
+use crate::watch::permit::{WatchPermit, status_for_revocation};
 use crate::{Api, Error, Limits, Metrics, Stopping};
 
 /// The watch id in responses that reject a watcher or concern the whole stream.
@@ -197,13 +197,14 @@ impl WatchCall {
                 // etcd answers a progress request even if more requests follow.
                 request = next_request(&mut self.requests), if !self.stream.has_pending_progress() =>
                 match self.count_failure(request)? {
-                    Some(request) => self.execute(request).await,
+                    Some(request) => self.execute(request).await?,
                     None => self.requests = None,
                 },
                 next = self.stream.next() => match next {
                     Ok(notification) => self.respond_to_all(notification).await?,
                     Err(error) => return Err(Error::other(error.to_string()).into()),
                 },
+                () = self.permit.outdated(&self.service.authorizer) => self.reauthorize().await?,
                 _ = self.progress.tick() => self.tick(),
                 error = &mut self.cancellation => return Err(error.into()),
             }
@@ -218,14 +219,16 @@ impl WatchCall {
         received
     }
 
-    async fn execute(&mut self, request: WatchRequest) {
+    async fn execute(&mut self, request: WatchRequest) -> Result<(), Status> {
         self.yield_in_burst(&request).await;
+        self.reauthorize().await?;
         let (started, before) = (Stopwatch::start(), self.responses.len());
         self.execute_request(request).await;
         if self.responses.len() > before {
             let metrics = self.service.metrics.requests();
             metrics.watch_control.record_duration(started.elapsed());
         }
+        Ok(())
     }
 
     /// Lets other clients run between the requests of a burst.
@@ -296,9 +299,6 @@ impl WatchCall {
         if start_revision < 0 {
             return Err(Status::from(Error::Compacted).message().to_owned());
         }
-        if self.permit.is_outdated(&self.service.authorizer) {
-            self.reauthorize_watchers().await;
-        }
         self.permit.authorize(&self.service.authorizer, &self.caller, &key, &range_end).await?;
         let budget = self.service.admission.budget();
         let is_guaranteed = self.watchers.len() < GUARANTEED_WATCHERS
@@ -322,17 +322,22 @@ impl WatchCall {
 
     /// Cancels watchers whose client has lost the permission to read their keys, with the reason
     /// that would reject a new watcher. etcd lets such watchers continue.
-    async fn reauthorize_watchers(&mut self) {
-        self.permit.mark_checked(&self.service.authorizer);
-        let ids: Vec<i64> = self.watchers.keys().copied().collect();
-        for id in ids {
+    async fn reauthorize(&mut self) -> Result<(), Status> {
+        let authorizer = &self.service.authorizer;
+        if !self.permit.is_outdated(authorizer) {
+            return Ok(());
+        }
+        self.permit.mark_checked(authorizer);
+        for id in Vec::from_iter(self.watchers.keys().copied()) {
             let Some(range) = self.stream.range(id) else { continue };
-            if let Err(reason) =
-                self.permit.reauthorize(&self.service.authorizer, &self.caller, range).await
-            {
+            let check = self.permit.reauthorize(&self.service.authorizer, &self.caller, range);
+            // Boxed: it is rare, and would make the future of every response larger.
+            if let Err(reason) = Box::pin(check).await {
+                status_for_revocation(&self.caller).map_or(Ok(()), Err)?;
                 self.cancel(id, reason);
             }
         }
+        Ok(())
     }
 
     /// Cancels a watcher. An unknown id gets no response, as in etcd.
@@ -374,10 +379,7 @@ impl WatchCall {
     }
 
     async fn respond(&mut self, notification: Notification) -> Result<(), Status> {
-        if self.permit.is_outdated(&self.service.authorizer) {
-            // Boxed: it is rare, and would make the future of every response larger.
-            Box::pin(self.reauthorize_watchers()).await;
-        }
+        self.reauthorize().await?;
         match notification {
             Notification::Changed(changed) => {
                 self.record_usage(&changed);

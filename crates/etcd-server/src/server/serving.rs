@@ -78,12 +78,12 @@ impl Server {
         if let Some(recent) = &recent {
             recent.journal.note("ready to serve client requests");
         }
-        listeners.serve(grpc, http, self.views.budget(), &self.client_tasks, &self.clients);
+        listeners.serve(grpc, http, self.views.budget(), &self.listeners);
     }
 
     pub(super) fn serve_metrics(&self, listeners: &mut ClientListeners, state: &AppState) {
         let metrics = etcd_gateway::metrics_routes(state.clone());
-        listeners.serve_metrics(metrics, &self.client_tasks, &self.clients);
+        listeners.serve_metrics(metrics, &self.listeners);
     }
 
     pub(super) fn serve_peers(&self, listener: PeerListener, state: AppState, api: Api) {

@@ -71,6 +71,8 @@ pub(crate) struct Limits {
     keepalive_interval: Option<Duration>,
     keepalive_timeout: Duration,
     shutdown_grace: Duration,
+    /// Ends the grace period early.
+    pub(crate) disconnect: CancellationToken,
     max_connections: usize,
     max_handshakes: usize,
     pub(crate) admission: Arc<Admission>,
@@ -84,6 +86,7 @@ impl Limits {
             keepalive_interval: options.keepalive_interval,
             keepalive_timeout: options.keepalive_timeout,
             shutdown_grace: options.shutdown_grace,
+            disconnect: CancellationToken::new(),
             max_connections: options.max_connections.min(Semaphore::MAX_PERMITS),
             max_handshakes: options.max_handshakes,
             admission: Admission::new(Budget::default(), Pool::Connections),
@@ -163,7 +166,7 @@ pub(crate) async fn serve(
 ) {
     // If the caller drops this future, the guards stop the tasks that it has spawned.
     let shutdown = shutdown.child_token();
-    let drop_now = CancellationToken::new();
+    let drop_now = limits.disconnect.child_token();
     let _guards = (shutdown.clone().drop_guard(), drop_now.clone().drop_guard());
     let grace = limits.shutdown_grace;
     let threads = Handle::current().metrics().num_workers();

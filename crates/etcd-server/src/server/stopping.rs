@@ -1,0 +1,81 @@
+//! Stops a member so that its clients get no error.
+
+use std::time::Duration;
+
+use etcd_bootstrap::blocking;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{BASE_REQUEST_TIMEOUT, Server};
+use crate::spans;
+
+/// How long a stopping member waits for the keys of its lock waiters to be deleted. Orphaned keys
+/// would block the lock queues.
+const LOCK_RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the last responses may take to be sent.
+const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
+
+impl Server {
+    /// Stops the member: transfers leadership, sends clients to other members, completes their requests, deletes the
+    /// keys of those that wait for locks, stops raft, and flushes the state, so that the next start need not apply any
+    /// entries again.
+    pub async fn stop(self) {
+        tracing::info!("closing etcd server");
+        // Only a leader expires leases, and that ends with `clients`.
+        self.transfer_leadership().await;
+        self.drain().await;
+        self.stopping.stop();
+        let _ = timeout(LOCK_RELEASE_TIMEOUT, self.stopping.released()).await;
+        self.raft.shutdown().await;
+        tracing::info!("stopping serving peer traffic");
+        self.peers.cancel();
+        let _ = timeout(FLUSH_TIMEOUT, self.listeners.tasks.wait()).await;
+        self.listeners.disconnect.cancel();
+        for tasks in [&self.listeners.tasks, &self.client_tasks, &self.peer_tasks] {
+            tasks.close();
+            tasks.wait().await;
+        }
+        tracing::info!("stopped serving peer traffic");
+        self.compactor.stop();
+        spans::stop(self.spans).await;
+        let Server { views, compactor, .. } = self;
+        blocking(move || {
+            compactor.join();
+            if let Err(error) = views.storage.flush() {
+                tracing::error!(%error, "could not flush the state");
+            }
+        })
+        .await;
+        tracing::info!("closed etcd server");
+    }
+
+    async fn transfer_leadership(&self) {
+        if let Some(successor) = self.raft.successor() {
+            let deadline = Instant::now() + self.raft.election_timeout() / 2;
+            match self.raft.step_down(successor, deadline).await {
+                Ok(()) => {
+                    tracing::info!(new_leader_member_id = %successor, "leadership transfer finished")
+                }
+                Err(error) => tracing::warn!(%error, "leadership transfer failed"),
+            }
+        } else if !self.raft.status().is_leader() {
+            tracing::info!("skipped leadership transfer; local server is not leader");
+        }
+    }
+
+    /// Sends GOAWAY, ends the streams, and serves all requests that clients have sent before they knew.
+    async fn drain(&self) {
+        self.clients.cancel();
+        self.stopping.drain();
+        self.listeners.tasks.close();
+        let settled = async {
+            // A client that reads nothing never leaves.
+            sleep(self.raft.election_timeout()).await;
+            timeout(BASE_REQUEST_TIMEOUT, self.raft.settled()).await
+        };
+        tokio::select! {
+            () = self.listeners.tasks.wait() => {}
+            None = self.raft.leader_after_election() => {}
+            _ = settled => {}
+        }
+    }
+}
