@@ -122,6 +122,17 @@ impl<'v> Buckets<'v> {
         })
     }
 
+    /// Writes all buckets of a state, but no pairs of the bucket `key`. It reads no revisions.
+    ///
+    /// # Errors
+    /// As [`write`](Buckets::write).
+    pub fn write_without_keys(
+        view: &'v View<'v>,
+        writer: &mut BoltWriter<'_>,
+    ) -> Result<(), Error> {
+        Buckets::of(view)?.visit(writer, |_| Ok(()))
+    }
+
     /// Visits all buckets. `keys` supplies the pairs of the bucket `key`.
     fn visit<V: Visitor>(
         &self,

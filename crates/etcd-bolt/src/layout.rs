@@ -8,14 +8,14 @@ use crate::tree_builder::Pages;
 use crate::{BoltWriter, Error};
 
 /// The first page after the two metas.
-const FIRST_PAGE: u64 = 2;
+pub(crate) const FIRST_PAGE: u64 = 2;
 
 /// The root page and the size of a file. The meta pages at the start of the file hold both, so the
 /// contents are traversed twice: once to measure, once to write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Layout {
-    root: u64,
-    pages: u64,
+    pub(crate) root: u64,
+    pub(crate) pages: u64,
 }
 
 impl Layout {
@@ -44,13 +44,18 @@ impl Layout {
         sink: &mut dyn Write,
         fill: impl FnOnce(&mut BoltWriter<'_>) -> Result<(), E>,
     ) -> Result<(), E> {
+        self.write_metas(sink)?;
+        if run(Some(sink), fill)? != self {
+            return Err(Error::Changed.into());
+        }
+        Ok(())
+    }
+
+    pub(crate) fn write_metas(self, sink: &mut dyn Write) -> Result<(), Error> {
         for (id, transaction) in [(0, 1), (1, 0)] {
             let page_size = u32::try_from(PAGE_SIZE).expect("it is small");
             let meta = Meta { page_size, root: self.root, pages: self.pages, transaction };
-            sink.write_all(&meta.encode_page(id)).map_err(Error::from)?;
-        }
-        if run(Some(sink), fill)? != self {
-            return Err(Error::Changed.into());
+            sink.write_all(&meta.encode_page(id))?;
         }
         Ok(())
     }

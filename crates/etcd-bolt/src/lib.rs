@@ -4,6 +4,7 @@
 //!   need not seek, and the receiver can get the size first.
 //! - [`BoltWriter`] takes buckets in name order and their pairs in key order.
 //! - [`LeafRun`] builds the pages of many pairs on any thread, and [`RunLayout`] measures them.
+//! - [`GrowingFile`] writes one bucket ahead of the others, to a file that can seek.
 //! - [`BoltReader`] opens a file, and [`Entries`] iterates over a bucket. Any damage of a file is
 //!   an error, and never a panic or an endless loop.
 //!
@@ -22,11 +23,13 @@ mod leaf_run;
 mod tree_builder;
 mod writer;
 mod layout;
+mod growing_file;
 mod reader;
 mod entries;
 
 pub use entries::{Content, Entries, Entry};
 pub use error::Error;
+pub use growing_file::GrowingFile;
 pub use layout::Layout;
 pub use leaf_run::{LeafRun, RunLayout};
 pub use page::PAGE_SIZE;

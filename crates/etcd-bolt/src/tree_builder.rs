@@ -4,7 +4,7 @@ use std::io::Write;
 
 use crate::node::{Node, bucket_value};
 use crate::page::{Kind, PAGE_SIZE};
-use crate::{Error, RunLayout};
+use crate::{Error, LeafRun, RunLayout};
 
 /// The minimum number of elements in a branch, as in bbolt.
 const BRANCH_MINIMUM: usize = 2;
@@ -88,6 +88,18 @@ impl Tree {
             self.write_leaf(pages)?;
         }
         self.leaf.push(u64::from(flags), key, value)
+    }
+
+    /// Appends the pairs of a run, and writes its pages.
+    pub(crate) fn push_run(
+        &mut self,
+        mut run: LeafRun,
+        pages: &mut Pages<'_>,
+    ) -> Result<(), Error> {
+        self.begin_run(&run.layout, pages)?;
+        let first = pages.end();
+        pages.write_encoded(run.finish(first)?)?;
+        self.end_run(&run.layout, first, pages)
     }
 
     /// Must be called before the pages of a run are written.

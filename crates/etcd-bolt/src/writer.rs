@@ -13,6 +13,8 @@ pub struct BoltWriter<'s> {
     /// The tree of the buckets.
     root: Tree,
     bucket: Option<OpenBucket>,
+    /// A bucket that was written ahead, until its turn comes.
+    adopted: Option<OpenBucket>,
 }
 
 struct OpenBucket {
@@ -33,7 +35,12 @@ impl std::fmt::Debug for BoltWriter<'_> {
 
 impl<'s> BoltWriter<'s> {
     pub(crate) fn new(pages: Pages<'s>) -> BoltWriter<'s> {
-        BoltWriter { pages, root: Tree::new(), bucket: None }
+        BoltWriter { pages, root: Tree::new(), bucket: None, adopted: None }
+    }
+
+    /// Makes the bucket `name` begin with the pairs of `tree`.
+    pub(crate) fn adopt(&mut self, name: Vec<u8>, tree: Tree) {
+        self.adopted = Some(OpenBucket { name, tree });
     }
 
     /// Begins the next bucket, which stays empty unless pairs follow.
@@ -43,7 +50,9 @@ impl<'s> BoltWriter<'s> {
     /// ends), `Io` from the sink.
     pub fn bucket(&mut self, name: &[u8]) -> Result<(), Error> {
         self.end_bucket()?;
-        self.bucket = Some(OpenBucket { name: name.to_vec(), tree: Tree::new() });
+        let adopted = self.adopted.take_if(|bucket| bucket.name == name);
+        self.bucket =
+            adopted.or_else(|| Some(OpenBucket { name: name.to_vec(), tree: Tree::new() }));
         Ok(())
     }
 
@@ -61,12 +70,9 @@ impl<'s> BoltWriter<'s> {
     ///
     /// # Errors
     /// As [`BoltWriter::pair`].
-    pub fn leaves(&mut self, mut run: LeafRun) -> Result<(), Error> {
+    pub fn leaves(&mut self, run: LeafRun) -> Result<(), Error> {
         let bucket = self.bucket.as_mut().ok_or(Error::NoBucket)?;
-        bucket.tree.begin_run(&run.layout, &mut self.pages)?;
-        let first = self.pages.end();
-        self.pages.write_encoded(run.finish(first)?)?;
-        bucket.tree.end_run(&run.layout, first, &mut self.pages)
+        bucket.tree.push_run(run, &mut self.pages)
     }
 
     /// Takes the place of [`BoltWriter::leaves`] while a file is measured.
@@ -83,6 +89,9 @@ impl<'s> BoltWriter<'s> {
 
     /// Writes the remaining pages. Returns the root page and the number of pages.
     pub(crate) fn finish(mut self) -> Result<(u64, u64), Error> {
+        if self.adopted.is_some() {
+            return Err(Error::NoBucket);
+        }
         self.end_bucket()?;
         let root = self.root.finish_pages(&mut self.pages)?;
         Ok((root, self.pages.end()))

@@ -5,7 +5,8 @@ use std::fs::File;
 use std::io::{Read as _, Seek as _, Write as _};
 
 use etcd_bolt::{
-    BoltReader, BoltWriter, Bucket, Content, Error, Layout, LeafRun, PAGE_SIZE, RunLayout,
+    BoltReader, BoltWriter, Bucket, Content, Error, GrowingFile, Layout, LeafRun, PAGE_SIZE,
+    RunLayout,
 };
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
@@ -105,6 +106,20 @@ proptest! {
         let reader = BoltReader::of(file(&bytes)).expect("a valid file");
         prop_assert_eq!(reader.byte_size(), bytes.len() as u64);
         prop_assert_eq!(read(&reader).expect("a valid file"), buckets);
+    }
+
+    #[test]
+    fn any_bucket_can_be_written_ahead(buckets in buckets(), ahead in any::<prop::sample::Index>()) {
+        prop_assume!(!buckets.is_empty());
+        let mut others = buckets.clone();
+        let (name, pairs) = others.iter_mut().nth(ahead.index(buckets.len())).expect("a bucket");
+        let file = file(&[]);
+        let mut growing = GrowingFile::new(file.try_clone()?, name)?;
+        std::mem::take(pairs).iter().try_for_each(|(key, value)| growing.pair(key, value))?;
+        growing.finish(|writer| fill(&others, writer))?;
+        let (bytes, reader) = (file.metadata()?.len(), BoltReader::of(file)?);
+        prop_assert_eq!(reader.byte_size(), bytes);
+        prop_assert_eq!(read(&reader)?, buckets);
     }
 
     #[test]
