@@ -40,6 +40,8 @@ pub struct Member {
     pub arguments: Vec<String>,
     /// Additional environment variables. No `ETCD_…` or `…_PROXY` variable is inherited.
     pub environment: Vec<(String, String)>,
+    /// The id of the user and the group that run the program, if root starts it in this network namespace.
+    pub user: Option<u32>,
     namespace: NetworkNamespace,
     log_file: PathBuf,
     process: Option<Process>,
@@ -57,6 +59,7 @@ impl Member {
             program: None,
             arguments: Vec::new(),
             environment: Vec::new(),
+            user: None,
             namespace,
             log_file: home.join(format!("{name}.log")),
             process: None,
@@ -112,9 +115,17 @@ impl Member {
 
     fn command(&self) -> Command {
         let program = self.program.clone().unwrap_or_else(server_program);
-        let mut command = match &self.namespace {
-            NetworkNamespace::Current => command_without_etcd_env(program),
-            NetworkNamespace::Named(name) => {
+        let mut command = match (&self.namespace, self.user) {
+            (NetworkNamespace::Current, None) => command_without_etcd_env(program),
+            (NetworkNamespace::Current, Some(id)) => {
+                // The user may have no access to the program's directory.
+                let ids = format!("--reuid {id} --regid {id} --clear-groups --pdeathsig keep");
+                let script = format!(r#"exec setpriv {ids} /proc/self/fd/9 "$@" 9< "$0""#);
+                let mut command = command_without_etcd_env("sh");
+                command.args(["-c", &script]).arg(program);
+                command
+            }
+            (NetworkNamespace::Named(name), _) => {
                 let mut command = command_without_etcd_env("ip");
                 command.args(["netns", "exec", name]).arg(program);
                 command

@@ -1,8 +1,10 @@
 //! An operator can move from etcd to this server and back, and no slip costs data.
 
+mod kills;
 mod as_root;
 mod debian;
 mod directories;
+mod exports;
 mod live;
 mod preflight;
 mod rollback;

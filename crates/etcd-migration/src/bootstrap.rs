@@ -1,18 +1,21 @@
 //! Bootstraps a cluster of this server from the data of another cluster.
 
+mod growing_database;
+
+use std::fs;
 use std::path::{Path, PathBuf};
 
-use etcd_apply::Applier;
 use etcd_membership::{ClusterId, MemberId, Members};
 use etcd_proto::leasepb::Lease;
 use etcd_raft::{Applied, HardState, Identity, LogImport, Position};
 use etcd_storage::{Batch, Log, LogOptions, Storage, StorageOptions, Table};
 use prost::Message as _;
 
+use crate::bootstrap::growing_database::GrowingDatabase;
 use crate::database::Database;
 use crate::directory::guard::{self, UNFINISHED};
-use crate::export::etcd_member::EtcdMember;
-use crate::files::{self, create, sync};
+use crate::export::etcd_member::{EtcdMember, adapt_state};
+use crate::files::{self, PARTIAL_SUFFIX, create, sync};
 use crate::import::cluster::Cluster;
 use crate::import::state;
 use crate::{Error, EtcdVersion};
@@ -36,6 +39,8 @@ pub struct Bootstrap {
     origin: Option<String>,
     wal_dir: Option<PathBuf>,
     etcd_version: Option<EtcdVersion>,
+    /// The database for etcd, once it is begun.
+    database: Option<GrowingDatabase>,
 }
 
 /// A member of a new cluster.
@@ -65,6 +70,7 @@ impl Bootstrap {
             origin: database.cluster_version()?,
             wal_dir: None,
             etcd_version: None,
+            database: None,
         })
     }
 
@@ -74,6 +80,26 @@ impl Bootstrap {
     /// It has a member's data, or an I/O error occurs.
     pub fn reserve(data_dir: &Path) -> Result<(), Error> {
         guard::reserve(data_dir)
+    }
+
+    /// Empties `wal_dir` if it has only what an interrupted [`Bootstrap::finish`] has copied there from
+    /// `directory`, and that is unchanged. Its data directory must still be reserved.
+    ///
+    /// # Errors
+    /// An I/O error occurs.
+    pub fn take_log_back(directory: &Path, wal_dir: &Path) -> Result<(), Error> {
+        let (original, mut names) = (directory.join(LOG), files::names(wal_dir)?);
+        names.retain(|name| name != "lost+found");
+        let is_copy = |name: &String| match name.strip_suffix(PARTIAL_SUFFIX) {
+            Some(whole) => original.join(whole).is_file(),
+            None => fs::read(original.join(name))
+                .is_ok_and(|bytes| fs::read(wal_dir.join(name)).is_ok_and(|it| it == bytes)),
+        };
+        if !names.is_empty() && names.iter().all(is_copy) {
+            names.iter().try_for_each(|name| files::remove(&wal_dir.join(name)))?;
+            sync(wal_dir)?;
+        }
+        Ok(())
     }
 
     /// Puts the log of the only local member into a directory of its own, which must be empty.
@@ -93,6 +119,25 @@ impl Bootstrap {
         &self.storage
     }
 
+    /// Does the work of [`Bootstrap::finish`] that grows with the revisions so far. Later changes of
+    /// the state may only append revisions.
+    ///
+    /// # Errors
+    /// An I/O error occurs.
+    pub fn prepare(&mut self) -> Result<(), Error> {
+        if self.etcd_version.is_none() {
+            // The first start reads the index files in place of the values.
+            etcd_mvcc::write_indexes(&self.storage)?;
+            return Ok(self.storage.flush()?);
+        }
+        let database = self.take_database()?;
+        self.database.insert(database).catch_up(&self.storage)
+    }
+
+    fn take_database(&mut self) -> Result<GrowingDatabase, Error> {
+        self.database.take().map_or_else(|| GrowingDatabase::create(&self.directory.join("db")), Ok)
+    }
+
     /// Writes the data directories of `local_members`, which must be empty or missing. `leases`
     /// replace those of the snapshot. The alarms and the version records of the other cluster are
     /// dropped.
@@ -100,35 +145,58 @@ impl Bootstrap {
     /// # Errors
     /// An I/O error occurs. Data directories that are already complete remain.
     pub fn finish(
-        self,
+        mut self,
         cluster: ClusterId,
         members: &Members,
         leases: &[Lease],
         local_members: &[LocalMember],
     ) -> Result<(), Error> {
-        let Bootstrap { directory, storage, origin, wal_dir, etcd_version } = self;
         let position = Position { term: FIRST_TERM, index: members.len() as u64 };
-        storage.commit(initial_batch(position, members, leases))?;
+        self.storage.commit(initial_batch(position, members, leases))?;
         let hard_state = HardState { term: FIRST_TERM, vote: MemberId(0), commit: position };
-        let open = |_| Applier::open(storage.clone()).map_err(Error::state(&directory));
-        let applier = etcd_version.map(open).transpose()?;
-        for LocalMember { id, data_dir } in local_members {
+        let mut database = None;
+        if self.etcd_version.is_some() {
+            adapt_state(&self.storage, self.etcd_version)?;
+            database = Some(self.take_database()?.finish(&self.storage)?);
+        }
+        let Bootstrap { directory, storage, origin, wal_dir, etcd_version: version, .. } = self;
+        for (number, LocalMember { id, data_dir }) in (1..).zip(local_members) {
             let (identity, member) = (Identity { member: *id, cluster }, data_dir.join(UNFINISHED));
             files::remove(&member)?;
-            if let Some((_, views)) = &applier {
-                EtcdMember { identity, views, hard_state, entries: &[], version: etcd_version }
-                    .write(&member)?;
+            if let Some(database) = &database {
+                let (members, applied, entries) = (members.clone(), position, Vec::new());
+                let cluster_version = None;
+                EtcdMember {
+                    identity,
+                    members,
+                    applied,
+                    hard_state,
+                    entries,
+                    version,
+                    cluster_version,
+                }
+                .write_log(&member)?;
+                let to = member.join("snap").join("db");
+                let is_last = number == local_members.len();
+                let moved = if is_last {
+                    fs::rename(database, &to)
+                } else {
+                    fs::copy(database, &to).map(drop)
+                };
+                moved.map_err(Error::io(&to))?;
+                files::sync_all(&member)?;
             } else {
                 write_member(&member, &storage, identity, hard_state)?;
                 EtcdVersion::note_origin(&member, origin.as_deref())?;
             }
             files::copy_owner(data_dir, &member)?;
             if let Some(wal_dir) = &wal_dir {
-                move_log(&member.join(if applier.is_some() { "wal" } else { LOG }), wal_dir)?;
+                let log = member.join(if database.is_some() { "wal" } else { LOG });
+                move_log(&log, &directory.join(LOG), wal_dir)?;
             }
         }
         // The members share files with the storage, so it is closed before one of them can start.
-        drop((applier, storage));
+        drop(storage);
         for LocalMember { data_dir, .. } in local_members {
             guard::replace(&data_dir.join("member"), &data_dir.join(UNFINISHED))?;
         }
@@ -174,13 +242,10 @@ fn write_member(
     guard::guard_snap(&member.join("snap"))
 }
 
-fn move_log(log: &Path, wal_dir: &Path) -> Result<(), Error> {
-    if !files::exists(wal_dir)? {
-        create(wal_dir)?;
-        files::copy_owner(log, wal_dir)?;
-        sync(files::parent(wal_dir))?;
-    }
+/// Copies a log to `wal_dir`, and keeps it as `original` for [`Bootstrap::take_log_back`].
+fn move_log(log: &Path, original: &Path, wal_dir: &Path) -> Result<(), Error> {
+    files::create_like(log, wal_dir)?;
     files::names(log)?.iter().try_for_each(|name| files::ensure_absent(&wal_dir.join(name)))?;
-    files::copy_missing(log, wal_dir)?;
-    files::remove(log)
+    files::rename(log, original)?;
+    files::copy_missing(original, wal_dir)
 }

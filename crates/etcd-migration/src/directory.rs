@@ -2,6 +2,7 @@
 
 pub(crate) mod paths;
 pub(crate) mod guard;
+pub(crate) mod exported_wal;
 pub(crate) mod etcd_version;
 pub(crate) mod member_lock;
 pub(crate) mod staging;

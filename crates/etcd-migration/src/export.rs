@@ -5,6 +5,7 @@ pub(crate) mod v2_members;
 pub(crate) mod etcd_member;
 mod uncommitted;
 pub(crate) mod rollback;
+pub(crate) mod delivery;
 
 use std::path::Path;
 use std::time::Duration;
@@ -12,9 +13,10 @@ use std::time::Duration;
 use etcd_membership::{MemberId, Members};
 use etcd_raft::{HardState, Identity, Position};
 
-use crate::directory::guard::{self, UNFINISHED};
+use crate::directory::exported_wal;
+use crate::directory::guard::{self, EXPORT, UNFINISHED};
 use crate::directory::member_lock::MemberLock;
-use crate::export::etcd_member::{EtcdMember, ensure_no_wal};
+use crate::export::etcd_member::EtcdMember;
 use crate::export::working_copy::WorkingCopy;
 use crate::{DataPaths, Error, EtcdVersion, files};
 
@@ -36,7 +38,9 @@ pub struct Exported {
 /// All log entries are applied, even those not known to be committed, as with
 /// `--force-new-cluster`.
 ///
-/// etcd empties a `--wal-dir` that has no WAL, so the member's own export also puts its WAL there.
+/// etcd empties a `--wal-dir` that has no WAL, so the export also puts its WAL there, in the place of an
+/// unused one. With `member` it leaves that to [`finish_export`](crate::finish_export) on the member's
+/// host, and until then every server refuses the new directory.
 ///
 /// # Errors
 /// The data are in use or corrupt, `target` is not empty, or `member` is unknown. No partial output
@@ -61,6 +65,7 @@ pub fn export_for(
         return Err(Error::data(target, "it is not empty: name a new folder"));
     }
     let lock = MemberLock::take(paths, Some(Duration::ZERO))?;
+    exported_wal::ensure_unused(&paths.etcd_wal())?;
     let is_new = !files::exists(target)?;
     let write = || {
         guard::reserve(target)?;
@@ -70,18 +75,22 @@ pub fn export_for(
         copy.apply_all()?;
         let (position, members) = (copy.views.applied(), copy.views.cluster().members.clone());
         let identity = identity_of(member, copy.identity, &members)?;
-        let wal_dir = paths.wal_dir.as_deref().filter(|_| identity == copy.identity);
-        wal_dir.map_or(Ok(()), ensure_no_wal)?;
         let hard_state = HardState { vote: MemberId(0), ..HardState::load(&copy.log)? };
         // A downgrade has set the cluster version that the operator wants.
         let is_downgraded = copy.views.cluster().downgrade.target.is_some();
         let version = version.or_else(|| EtcdVersion::origin(paths).filter(|_| !is_downgraded));
-        EtcdMember { identity, views: &copy.views, hard_state, entries: &[], version }
-            .write(&unfinished)?;
+        EtcdMember::of(identity, &copy.views, hard_state, version)
+            .write(&copy.views, &unfinished)?;
         drop(copy);
         files::copy_owner(&paths.member(), target)?;
-        wal_dir.map_or(Ok(()), |it| files::copy_missing(&unfinished.join("wal"), it))?;
-        guard::replace(&finished, &unfinished)?;
+        match (&paths.wal_dir, member) {
+            (Some(_), Some(_)) => files::rename(&unfinished, &target.join(EXPORT))?,
+            (Some(wal_dir), None) => {
+                exported_wal::replace(&unfinished.join("wal"), wal_dir)?;
+                guard::replace(&finished, &unfinished)?;
+            }
+            (None, _) => guard::replace(&finished, &unfinished)?,
+        }
         Ok(Exported { identity, position, members })
     };
     write().inspect_err(|_| {

@@ -7,9 +7,22 @@ use std::path::{Path, PathBuf};
 
 use crate::Error;
 
+/// The suffix of a file that is being copied.
+pub(crate) const PARTIAL_SUFFIX: &str = ".part";
+
 /// Creates a private directory and its parents.
 pub(crate) fn create(directory: &Path) -> Result<(), Error> {
     DirBuilder::new().recursive(true).mode(0o700).create(directory).map_err(Error::io(directory))
+}
+
+/// Creates a missing directory durably, for the owner of `model`.
+pub(crate) fn create_like(model: &Path, directory: &Path) -> Result<(), Error> {
+    if !exists(directory)? {
+        create(directory)?;
+        copy_owner(model, directory)?;
+        sync(parent(directory))?;
+    }
+    Ok(())
 }
 
 /// Writes a small file durably, for the owner of its directory.
@@ -67,7 +80,7 @@ pub(crate) fn copy_missing(from: &Path, to: &Path) -> Result<(), Error> {
     for name in names(from)? {
         let (from, to) = (from.join(&name), to.join(&name));
         if !exists(&to)? {
-            let partial = with_suffix(&to, ".part");
+            let partial = with_suffix(&to, PARTIAL_SUFFIX);
             remove(&partial)?;
             fs::copy(&from, &partial).map_err(Error::io(&partial))?;
             copy_owner(&from, &partial)?;

@@ -19,9 +19,9 @@ use etcd_storage::{LogOptions, Table};
 use etcd_wal::{Log, SnapshotFile, Wal};
 
 use crate::database::Database;
-use crate::directory::guard;
 use crate::directory::paths::BACKUP_SUFFIX;
 use crate::directory::staging::{self, Staging};
+use crate::directory::{exported_wal, guard};
 use crate::import::cluster::Cluster;
 use crate::import::entry::{EtcdEntry, V2_UNSUPPORTED};
 use crate::import::v2_store::V2Store;
@@ -73,9 +73,7 @@ impl EtcdDirectory {
         let has_log = Wal::exists(&paths.etcd_wal())?;
         // An export leaves a WAL beside this server's log.
         if !path.exists() && (!has_log || paths.state().exists()) {
-            if has_log {
-                ensure_export_is_unused(&paths.etcd_wal())?;
-            }
+            exported_wal::ensure_unused(&paths.etcd_wal())?;
             return reject_proxy(paths).map(|()| None);
         }
         let database = Database::open(&path)?;
@@ -104,7 +102,8 @@ impl EtcdDirectory {
         database: Database,
         wal: Wal,
     ) -> Result<EtcdDirectory, Error> {
-        reject_newer(&database)?;
+        reject_newer(database.storage_version()?.as_deref(), &database)?;
+        reject_newer(database.cluster_version()?.as_deref(), &database)?;
         let ReplayStart { snapshot: start, store } = ReplayStart::find(paths, &database, &wal)?;
         let database = database_covering(database, paths, start.index)?;
         let log = wal.log_after(&start)?;
@@ -176,9 +175,10 @@ impl EtcdDirectory {
                 file = %torn.file.display(), offset = torn.offset,
                 "the log ends with a record that was not written completely: it is ignored");
         }
+        let version = self.last_cluster_version()?;
+        reject_newer(version.as_deref(), &self.database)?;
         let staging = Staging::begin(&paths)?;
         self.convert(&staging.state(), &staging.log())?;
-        let version = self.last_cluster_version()?;
         EtcdVersion::note_origin(&paths.member(), version.as_deref())?;
         // The database stays locked during the commit, so that no etcd starts on the old files.
         staging.commit()?;
@@ -368,18 +368,6 @@ fn major_minor(version: &str) -> Option<(u64, u64)> {
     Some((major_minor.next()?.ok()?, major_minor.next()?.ok()?))
 }
 
-/// Fails if etcd has run on the WAL of an export: this server's data would lack its writes.
-fn ensure_export_is_unused(directory: &std::path::Path) -> Result<(), Error> {
-    let wal = Wal::open(directory)?;
-    let state = wal.hard_state();
-    if state.vote == 0 && wal.snapshots().last().is_some_and(|it| it.index == state.commit) {
-        return Ok(());
-    }
-    let reason = "an etcd has run on an export of these data, and may have newer ones: to go on \
-                  without those, move the files *.wal elsewhere";
-    Err(Error::data(directory, reason))
-}
-
 /// etcd up to 3.5 can be a proxy, which has no data.
 fn reject_proxy(paths: &DataPaths) -> Result<(), Error> {
     let proxy = paths.data_dir.join("proxy");
@@ -391,10 +379,9 @@ fn reject_proxy(paths: &DataPaths) -> Result<(), Error> {
     Ok(())
 }
 
-fn reject_newer(database: &Database) -> Result<(), Error> {
-    let versions = [database.storage_version()?, database.cluster_version()?];
-    let newest = versions.iter().flatten().filter_map(|text| Version::parse(text)).max();
-    let Some(newer) = newest.filter(|it| *it > EtcdVersion::NEWEST) else { return Ok(()) };
+fn reject_newer(version: Option<&str>, database: &Database) -> Result<(), Error> {
+    let newer = version.and_then(Version::parse).filter(|it| *it > EtcdVersion::NEWEST);
+    let Some(newer) = newer else { return Ok(()) };
     let (newer, own) = (newer.short(), EtcdVersion::NEWEST.short());
     let reason = format!(
         "invalid downgrade; it is of etcd {newer}, and this server imports up to {own}: run \

@@ -2,6 +2,7 @@
 //!
 //! - [`EtcdDirectory`] imports an etcd data directory when this server starts on it.
 //! - [`export`] writes this server's data as an etcd data directory; [`rollback()`] does so in place.
+//!   [`finish_export`] completes an export on another host.
 //! - [`Inspection`] checks a running etcd's directory, and [`guard_against_etcd`] keeps etcd out of ours.
 //! - [`SnapshotStatus`], [`KeyHistory`], [`SnapshotRestore`], [`Defragmentation`] and
 //!   [`VersionedStorage`] implement the commands of `etcdutl`.
@@ -27,6 +28,7 @@ pub use directory::etcd_version::EtcdVersion;
 pub use directory::guard::guard_against_etcd;
 pub use directory::paths::DataPaths;
 pub use error::Error;
+pub use export::delivery::finish_export;
 pub use export::rollback::{RollbackOptions, RollbackPlan, rollback};
 pub use export::{Exported, export, export_for};
 pub use import::EtcdDirectory;

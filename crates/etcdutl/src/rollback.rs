@@ -19,6 +19,16 @@ pub(crate) fn rollback(parsed: &ParsedArgs) -> Result<String, Failure> {
         ));
     }
     let data_dir = paths.data_dir.display();
+    if etcd_migration::finish_export(&paths, &options)? {
+        let wal_dir = paths.etcd_wal();
+        return Ok(match options.is_dry_run {
+            true => format!("the export {data_dir} can be finished\n"),
+            false => format!(
+                "the export is finished: start etcd with --data-dir {data_dir} --wal-dir {}\n",
+                wal_dir.display()
+            ),
+        });
+    }
     let Some(RollbackPlan { version, revision, suffix, .. }) =
         etcd_migration::rollback(&paths, &options)?
     else {

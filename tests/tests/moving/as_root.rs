@@ -1,8 +1,19 @@
 //! Root runs the commands for a member of another user.
 
-use etcd_tests::Fixture;
+use super::slips::walk;
+use etcd_tests::Release::{V3_4, V3_5, V3_6, V3_7};
 use etcd_tests::operator::{add_wal_dir, command, etcdutl, lone_member, serve, succeed};
+use etcd_tests::{Fixture, random};
+use rand::seq::IndexedRandom as _;
 use std::process::Command;
+
+#[test]
+fn no_slip_of_root_locks_the_members_user_out() {
+    let releases = [V3_4, V3_5, V3_6, V3_7];
+    for release in releases.sample(&mut random::rng(), random::usual_or_full(1, 4)) {
+        walk(*release, Some(65534));
+    }
+}
 
 #[test]
 fn all_new_files_belong_to_the_members_user() {
@@ -20,6 +31,7 @@ fn all_new_files_belong_to_the_members_user() {
     check(command("defrag --data-dir").arg(&member.data_dir));
     check(&mut etcdutl("export --to back", &member));
     check(&mut command("snapshot restore back --data-dir restored"));
-    run(Command::new("sh").args(["-c", "rm *.wal/*.wal"]));
+    check(&mut etcdutl("export --to other --member alone", &member));
+    check(&mut command("rollback --data-dir other --wal-dir other.wal"));
     check(&mut etcdutl("rollback --target-version 3.7", &member));
 }

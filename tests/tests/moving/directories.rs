@@ -1,11 +1,12 @@
 //! What other programs and commands make of a data directory.
 
-use etcd_tests::Fixture;
+use super::kills::Kills;
 use etcd_tests::Release::{V3_4, V3_5, V3_6, V3_7};
 use etcd_tests::operator::{
-    add_wal_dir, assert_fails, assert_refuses, bootstrap, command, etcdutl, listing, lone_member,
+    TIMEOUT, assert_fails, assert_refuses, bootstrap, command, etcdutl, listing, lone_member,
     serve, succeed,
 };
+use etcd_tests::{Fixture, Signal};
 
 #[test]
 fn every_etcd_refuses_a_directory_once_this_server_has_started_on_it() {
@@ -53,25 +54,38 @@ fn a_killed_members_directory_serves_as_a_snapshot_and_stays_unchanged() {
     }
 }
 
+/// The import is killed between its commit point and its guard.
 #[test]
-fn the_source_of_an_export_starts_until_etcd_has_used_their_wal_dir() {
-    let fixture = Fixture::new();
-    let mut member = lone_member(&fixture);
-    add_wal_dir(&mut member);
-    for (key, release) in [("k1", Some(V3_4)), ("k2", None)] {
-        serve(&mut member, release).put(key, "v").expect("a put");
+fn an_etcd_that_starts_amid_an_import_costs_no_key() {
+    for has_whole_log in [false, true] {
+        let fixture = Fixture::new();
+        let (mut member, kills) = (lone_member(&fixture), Kills::build(&fixture));
+        member.set_flag("--snapshot-count", if has_whole_log { "1000" } else { "2" });
+        let client = serve(&mut member, Some(V3_7));
+        for n in 0..9 {
+            client.put(&format!("k{n}"), "v").expect("a put");
+        }
+        member.stop(Signal::TERM);
+        (member.program, member.environment) = (None, kills.after_rename(3));
+        member.start();
+        member.take_process().wait_for_exit(TIMEOUT);
+        member.environment.clear();
+        let snap = member.data_dir.join("member/snap");
+        assert!(snap.with_extension("etcd").is_dir() && !snap.is_symlink());
+
+        if has_whole_log {
+            serve(&mut member, Some(V3_7)).put("k9", "v").expect("a put");
+            member.stop(Signal::TERM);
+            assert_refuses(&mut member, None, "snap.etcd: it is in the way: move it elsewhere");
+            std::fs::rename(snap.with_extension("etcd"), fixture.home().join("kept"))
+                .expect("moved");
+        } else {
+            assert_refuses(&mut member, Some(V3_7), "snapshot");
+            assert!(snap.join("db").is_file(), "etcd leaves an empty database");
+        }
+        let keys = serve(&mut member, None).get_prefix("k").expect("a range");
+        assert_eq!(keys.len(), 9 + usize::from(has_whole_log));
         member.kill();
+        assert_refuses(&mut member, Some(V3_7), "member/snap");
     }
-    let (source, back) = (member.data_dir.clone(), fixture.home().join("back"));
-    succeed(etcdutl("export --to back", &member).current_dir(fixture.home()));
-    for words in ["export --to again", "rollback"] {
-        assert_fails(etcdutl(words, &member).current_dir(fixture.home()), "WAL of an etcd");
-    }
-    for (directory, release) in [(source.clone(), None), (back, Some(V3_4))] {
-        member.set_data_dir(directory);
-        assert_eq!(serve(&mut member, release).get_prefix("k").expect("a range").len(), 2);
-        member.kill();
-    }
-    member.set_data_dir(source);
-    assert_refuses(&mut member, None, "may have newer ones");
 }

@@ -1,61 +1,57 @@
-//! A seeded walk through the steps of a move and a rollback, in any order, with forgotten flags and
+//! A seeded walk through the steps of a move, an export and a rollback, in any order, with forgotten flags and
 //! with kills. A server either has every key or refuses to start, and the way back stays open.
 
+use super::kills::Kills;
 use etcd_tests::operator::{TIMEOUT, add_wal_dir, command, etcdutl, lone_member, serve, succeed};
 use etcd_tests::{Fixture, Member, Release, random};
 use rand::RngExt as _;
 use std::process::Command;
 
 /// No import or rollback has more renames.
-const RENAMES: u32 = 13;
+const RENAMES: i32 = 14;
 
 #[test]
 fn from_etcd_3_4() {
-    walk(Release::V3_4);
+    walk(Release::V3_4, None);
 }
 
 #[test]
 fn from_etcd_3_5() {
-    walk(Release::V3_5);
+    walk(Release::V3_5, None);
 }
 
 #[test]
 fn from_etcd_3_6() {
-    walk(Release::V3_6);
+    walk(Release::V3_6, None);
 }
 
 #[test]
 fn from_etcd_3_7() {
-    walk(Release::V3_7);
+    walk(Release::V3_7, None);
 }
 
+/// The servers run as `user`, and `etcdutl` as the user of this process.
 #[expect(clippy::print_stderr, reason = "the steps of a failed walk are for a person")]
-fn walk(release: Release) {
+pub(crate) fn walk(release: Release, user: Option<u32>) {
     let mut random = random::rng();
     for has_wal_dir in [false, true] {
         let fixture = Fixture::new();
-        let library = fixture.home().join("kill.so").display().to_string();
-        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/moving/kill_at_rename.c");
-        succeed(Command::new("cc").args(["-shared", "-fPIC", "-o", &library, source]));
+        let kills = Kills::build(&fixture);
         let mut host = Host { member: lone_member(&fixture), release, keys: 0 };
+        host.member.user = user;
+        std::os::unix::fs::chown(fixture.home(), user, user).expect("the home is ours");
         if has_wal_dir {
             add_wal_dir(&mut host.member);
         }
         serve(&mut host.member, Some(release)).defragment().expect("the database is written");
         host.check_and_stop();
-        for _ in 0..random::rounds(random::usual_or_full(2, 20)) {
-            let steps = [(); 2].map(|()| random.random_range(1..=RENAMES));
+        for round in 0..random::rounds(random::usual_or_full(2, 20)) {
+            let steps = [RENAMES, RENAMES, 3].map(|last| random.random_range(1..=last));
             let (to_original, slips) = (random.random_bool(0.3), random.random::<[u8; 3]>());
             eprintln!(
                 "--wal-dir: {has_wal_dir}, kills: {steps:?}, to original: {to_original}, {slips:?}"
             );
-            let kill_at = |step: u32| {
-                vec![
-                    ("LD_PRELOAD".to_owned(), library.clone()),
-                    ("KILL_AT_RENAME".to_owned(), step.to_string()),
-                ]
-            };
-            host.member.environment = kill_at(steps[0]);
+            host.member.environment = kills.before_rename(steps[0]);
             host.try_start(None);
             host.member.kill();
             host.member.environment.clear();
@@ -63,12 +59,15 @@ fn walk(release: Release) {
             let imported = host.keys;
             serve(&mut host.member, None);
             host.check_and_stop();
+            if slips[1] & EXPORT != 0 {
+                let mut export = etcdutl("export", &host.member);
+                export.arg("--to").arg(fixture.home().join(format!("export-{round}")));
+                run_until_killed(export.envs(kills.before_rename(steps[2])));
+            }
             host.slip(slips[1]);
 
             let words = if to_original { "rollback --to-original" } else { "rollback" };
-            let status =
-                etcdutl(words, &host.member).envs(kill_at(steps[1])).status().expect("it runs");
-            assert!(matches!(status.code(), None | Some(0)), "{status}");
+            run_until_killed(etcdutl(words, &host.member).envs(kills.before_rename(steps[1])));
             if to_original {
                 host.keys = imported;
             }
@@ -83,10 +82,18 @@ fn walk(release: Release) {
     }
 }
 
+#[track_caller]
+fn run_until_killed(command: &mut Command) {
+    let status = command.status().expect("it runs");
+    assert!(matches!(status.code(), None | Some(0)), "{status}");
+}
+
 /// The slips, as bits.
 const ETCD: u8 = 1;
 const OURS: u8 = 2;
 const NO_WAL_DIR: u8 = 4;
+/// An export that is never used.
+const EXPORT: u8 = 8;
 
 struct Host {
     member: Member,

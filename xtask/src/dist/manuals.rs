@@ -9,7 +9,11 @@ use super::programs::Programs;
 const PAGES: [(&str, &str, &[&str]); 3] = [
     ("etcd", "replicated key-value store", &["gateway start", "grpc-proxy start"]),
     ("etcdctl", "command line client for etcd", &["top"]),
-    ("etcdutl", "tool for data directories and snapshots of etcd", &["export", "follow"]),
+    (
+        "etcdutl",
+        "tool for data directories and snapshots of etcd",
+        &["export", "follow", "preflight", "rollback"],
+    ),
 ];
 /// Where Debian's shells look below `/usr/share`; `*` is the program.
 const COMPLETIONS: [(&str, &str); 3] = [

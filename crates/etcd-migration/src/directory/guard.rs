@@ -26,6 +26,11 @@ In place of member/snap/db, copy the whole directory:    etcdutl snapshot restor
 const INCOMPLETE: &str =
     "etcdutl has not finished this directory: wait for the command, or run it again";
 
+const UNDELIVERED: &str = "an export with --member and --wal-dir is finished on that member's host, by \
+                           `etcdutl rollback --data-dir DIR --wal-dir DIR`";
+
+/// The name of the `member` directory of an export until its WAL is in the `--wal-dir`.
+pub(crate) const EXPORT: &str = "member.export";
 /// The name of the `member` directory until it is complete.
 pub(crate) const UNFINISHED: &str = "member.tmp";
 /// The directory in `member` of a rollback that must be finished.
@@ -74,7 +79,7 @@ pub(crate) fn reserve(data_dir: &Path) -> Result<(), Error> {
     }
     files::ensure_absent(&member)?;
     files::create(data_dir)?;
-    files::write(&member, INCOMPLETE)
+    files::write(&member, &format!("{INCOMPLETE}\n{UNDELIVERED}\n"))
 }
 
 /// Puts a directory in the place of a guard, atomically if the file system can.
@@ -92,6 +97,9 @@ pub(crate) fn replace(guard: &Path, directory: &Path) -> Result<(), Error> {
 /// Fails if a command has begun to write the directory, and has not finished.
 pub(crate) fn ensure_complete(paths: &DataPaths) -> Result<(), Error> {
     let member = paths.member();
+    if paths.data_dir.join(EXPORT).is_dir() {
+        return Err(Error::data(&member, UNDELIVERED));
+    }
     if member.is_file() || !member.exists() && paths.data_dir.join(UNFINISHED).exists() {
         return Err(Error::data(&member, INCOMPLETE));
     }

@@ -12,11 +12,12 @@ use etcd_raft::HardState;
 use serde::{Deserialize, Serialize};
 
 use crate::directory::etcd_version::ORIGIN;
+use crate::directory::exported_wal;
 use crate::directory::guard::{self, ROLLBACK};
 use crate::directory::member_lock::MemberLock;
 use crate::directory::paths::BACKUP_SUFFIX;
 use crate::directory::staging;
-use crate::export::etcd_member::{EtcdMember, ensure_no_wal};
+use crate::export::etcd_member::EtcdMember;
 use crate::export::uncommitted;
 use crate::export::working_copy::WorkingCopy;
 use crate::files::with_suffix;
@@ -73,7 +74,7 @@ pub fn rollback(
     }
     let lock = MemberLock::take(paths, options.lock_timeout)?;
     files::ensure_absent(&paths.etcd_database())?;
-    ensure_no_wal(&paths.etcd_wal())?;
+    exported_wal::ensure_unused(&paths.etcd_wal())?;
     files::remove(&unfinished)?;
     files::create(&unfinished)?;
     let plan = match prepare(paths, options, &lock, &unfinished) {
@@ -85,6 +86,7 @@ pub fn rollback(
         }
     };
     guard::guard_snap(&paths.etcd_snap())?;
+    exported_wal::retire(&paths.etcd_wal())?;
     files::rename(&unfinished, &committed)?;
     finish(paths, &plan).map(|()| Some(plan))
 }
@@ -181,11 +183,12 @@ fn convert(
     }
     let WorkingCopy { identity, views, log, .. } = &copy;
     let entries = rest.iter().map(|entry| uncommitted::convert(entry, views));
-    let entries = &entries
+    let entries = entries
         .collect::<Option<Vec<_>>>()
         .ok_or_else(|| refused("the member stopped amid requests that etcd's log cannot hold"))?;
     let hard_state = HardState::load(log)?;
-    EtcdMember { identity: *identity, views, hard_state, entries, version }.write(directory)?;
+    let member = EtcdMember { entries, ..EtcdMember::of(*identity, views, hard_state, version) };
+    member.write(views, directory)?;
     Ok(views.mvcc.revision())
 }
 
@@ -204,6 +207,7 @@ fn finish(paths: &DataPaths, plan: &RollbackPlan) -> Result<(), Error> {
             }
             None => restore_names(&wal)?,
         }
+        exported_wal::remove_retired(&wal)?;
         set_aside(paths, plan)?;
         match plan.revision {
             Some(_) => install(&staged.join("snap"), &snap)?,

@@ -4,7 +4,7 @@ use std::fs::{self, File, OpenOptions};
 
 use etcd_membership::MemberId;
 use etcd_migration::Error;
-use etcd_proto::etcdserverpb::Request;
+use etcd_proto::etcdserverpb::{InternalRaftRequest, Request};
 use etcd_proto::raftpb::{ConfChangeType, EntryType};
 use etcd_raft::{HardState, Position};
 use etcd_storage::{Log, LogOptions};
@@ -202,4 +202,17 @@ fn data_of_a_newer_etcd_are_refused_by_name() {
     etcd.set("meta", b"storageVersion", b"3.8.0");
     let error = find(&etcd.write(1)).expect_err("too new").to_string();
     assert!(error.contains("etcd 3.8"), "{error}");
+}
+
+#[test]
+fn a_newer_etcd_is_refused_if_only_its_log_has_its_version() {
+    let mut etcd = EtcdBuilder::bootstrapped();
+    let set = etcd_proto::membershippb::ClusterVersionSetRequest { ver: "3.8.0".to_owned() };
+    let request = InternalRaftRequest { cluster_version_set: Some(set), ..Default::default() };
+    etcd.append(EntryType::EntryNormal, request.encode_to_vec());
+    let paths = etcd.write(2);
+    let found = find(&paths).expect("readable").expect("there are data");
+    let error = found.import().expect_err("too new").to_string();
+    assert!(error.contains("etcd 3.8"), "{error}");
+    assert!(paths.etcd_snap().join("db").exists() && !paths.state().exists());
 }

@@ -1,0 +1,33 @@
+//! Kills a program at a chosen step of its work on the files.
+
+use etcd_tests::Fixture;
+use etcd_tests::operator::succeed;
+use std::process::Command;
+
+/// A preloaded library that counts renames, from 1.
+pub(crate) struct Kills {
+    library: String,
+}
+
+/// The variables for a program.
+pub(crate) type Environment = Vec<(String, String)>;
+
+impl Kills {
+    pub(crate) fn build(fixture: &Fixture) -> Kills {
+        let library = fixture.home().join("kill.so").display().to_string();
+        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/moving/kill_at_rename.c");
+        succeed(Command::new("cc").args(["-shared", "-fPIC", "-o", &library, source]));
+        Kills { library }
+    }
+
+    pub(crate) fn before_rename(&self, number: i32) -> Environment {
+        vec![
+            ("LD_PRELOAD".to_owned(), self.library.clone()),
+            ("KILL_AT_RENAME".to_owned(), number.to_string()),
+        ]
+    }
+
+    pub(crate) fn after_rename(&self, number: i32) -> Environment {
+        self.before_rename(-number)
+    }
+}
