@@ -2,7 +2,8 @@
 //! and compactions through.
 //!
 //! Each process raises an alarm of its own, and lifts it only if it has made no data directory. So
-//! the source stays unchanged from the first directory on, and all hosts get the same data.
+//! the source stays unchanged from the first directory on, and all hosts get the same data. If the
+//! process is killed, the next one for the same directory lifts its alarm.
 
 use std::cell::Cell;
 use std::hash::{BuildHasher as _, RandomState};
@@ -10,7 +11,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use etcd_membership::ClusterId;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType};
+use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType, StatusRequest};
 
 use crate::Error;
 use crate::source::{REQUEST_TIMEOUT, Source};
@@ -23,7 +24,8 @@ const RANDOM_BITS: u32 = 24;
 /// This process's alarm at the source.
 pub(crate) struct Fence<'s> {
     source: &'s Source,
-    id: u64,
+    /// The member id of the alarm.
+    pub(crate) id: u64,
     /// Set while the alarm may be active and must be lifted after a failure.
     is_raised: Cell<bool>,
 }
@@ -35,6 +37,17 @@ impl<'s> Fence<'s> {
         Fence { source, id, is_raised: Cell::new(false) }
     }
 
+    /// Lifts the alarm of an earlier process that has made no data directory. Returns whether it was
+    /// active.
+    pub(crate) async fn lift_abandoned(source: &Source, id: u64) -> Result<bool, Error> {
+        let fence = Fence { source, id, is_raised: Cell::new(false) };
+        let is_active = fence.alarm(AlarmAction::Get).await?.contains(&id);
+        if is_active {
+            fence.lift().await?;
+        }
+        Ok(is_active)
+    }
+
     pub(crate) async fn raise(&self) -> Result<(), Error> {
         // A request that fails or is dropped may still take effect.
         self.is_raised.set(true);
@@ -43,6 +56,17 @@ impl<'s> Fence<'s> {
 
     pub(crate) fn is_raised(&self) -> bool {
         self.is_raised.get()
+    }
+
+    /// Whether the source knows of any CORRUPT alarm. Unlike a list of the alarms, this costs it no
+    /// entry in its log.
+    pub(crate) async fn may_have_begun(&self) -> Result<bool, Error> {
+        let status = self.source.call(REQUEST_TIMEOUT, async |connection| {
+            let request = connection.request(StatusRequest {});
+            MaintenanceClient::new(connection.channel.clone()).status(request).await
+        });
+        let name = AlarmType::Corrupt.as_str_name();
+        Ok(status.await?.get_ref().errors.iter().any(|error| error.contains(name)))
     }
 
     /// Whether any host of the same new cluster has raised an alarm.

@@ -14,12 +14,12 @@ use crate::download::download;
 use crate::fence::Fence;
 use crate::leases::leases;
 use crate::local_copy::{LocalCopy, verify_checkpoint};
-use crate::output_dir::{OutputDir, check_wal_dir};
+use crate::output_dir::OutputDir;
 use crate::progress::Progress;
 use crate::signals::Signals;
 use crate::source::Source;
 use crate::watch::Watch;
-use crate::{Error, NewCluster, SourceOptions};
+use crate::{Error, NewCluster, SourceOptions, alarm_record};
 
 /// The delay before the copy restarts.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
@@ -27,6 +27,8 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The polling interval while the cut-over is pending.
 const CUT_OVER_INTERVAL: Duration = Duration::from_millis(50);
+/// The interval for asking a silent source whether another host has fenced it. Its clients wait that long.
+const FENCE_INTERVAL: Duration = Duration::from_millis(10);
 /// The longest time for which the copy may lag behind a fenced source.
 const FENCE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Without a fence: after this time without a change, the writers are assumed to have stopped.
@@ -86,13 +88,13 @@ pub fn follow(options: &Options) -> Result<CutOver, Error> {
 /// Like [`follow`], with further options.
 ///
 /// # Errors
-/// As [`follow`]. A fence is lifted, unless a data directory was made.
+/// As [`follow`]. A fence is lifted, unless a data directory was made. That of a killed process is
+/// lifted by the next call for its directory.
 pub fn follow_with(options: &Options, cut_over: &CutOverOptions) -> Result<CutOver, Error> {
     let plan = options.cluster.plan(&options.data_dir)?;
     if cut_over.wal_dir.is_some() && plan.local_members.len() > 1 {
         return Err(Error::Options("a --wal-dir is for one member: give --name".to_owned()));
     }
-    cut_over.wal_dir.as_deref().map_or(Ok(()), check_wal_dir)?;
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime =
@@ -101,7 +103,7 @@ pub fn follow_with(options: &Options, cut_over: &CutOverOptions) -> Result<CutOv
         let source = Source::new(&options.source)?;
         // Check that the source is reachable before the directory is created.
         source.revision().await?;
-        let output_dir = OutputDir::lock(&options.data_dir)?;
+        let output_dir = OutputDir::lock(&options.data_dir, cut_over.wal_dir.as_deref())?;
         plan.local_members.iter().try_for_each(|member| Bootstrap::reserve(&member.data_dir))?;
         let signals = Signals::listen().map_err(Error::io(&options.data_dir))?;
         let progress = Progress::new();
@@ -154,6 +156,7 @@ struct Follower<'f> {
 
 impl Follower<'_> {
     async fn run(&self) -> Result<CutOver, Error> {
+        self.succeed_earlier_run().await?;
         loop {
             let outcome = match self.copy().await {
                 Ok(copy) => self.replicate(copy).await,
@@ -170,6 +173,19 @@ impl Follower<'_> {
             }
             sleep(RESTART_DELAY).await;
         }
+    }
+
+    /// Lifts the alarm that a killed run has left, and records that of this one.
+    async fn succeed_earlier_run(&self) -> Result<(), Error> {
+        // This directory is the first that a cut-over completes.
+        let data_dir = &self.plan.local_members[0].data_dir;
+        if let Some(id) = alarm_record::read(data_dir)?
+            && Fence::lift_abandoned(self.source, id).await?
+        {
+            self.progress.print("the alarm of an interrupted cut-over is lifted");
+        }
+        let Some(fence) = &self.fence else { return Ok(()) };
+        alarm_record::write(data_dir, &self.output_dir.prepare_scratch_file()?, fence.id)
     }
 
     fn raised_fence(&self) -> Option<&Fence<'_>> {
@@ -193,9 +209,11 @@ impl Follower<'_> {
     async fn fenced_by_another_host(&self) {
         let Some(fence) = &self.fence else { return std::future::pending().await };
         loop {
-            sleep(CUT_OVER_INTERVAL).await;
-            if matches!(fence.has_begun().await, Ok(true)) {
-                return;
+            sleep(FENCE_INTERVAL).await;
+            match fence.may_have_begun().await {
+                Ok(false) => {}
+                Ok(true) if matches!(fence.has_begun().await, Ok(true)) => return,
+                _ => sleep(CUT_OVER_INTERVAL).await,
             }
         }
     }
@@ -206,16 +224,11 @@ impl Follower<'_> {
 
     /// Downloads a snapshot, and converts it to a state.
     async fn copy(&self) -> Result<LocalCopy, Error> {
-        self.output_dir.clear()?;
-        let directory = self.output_dir.unfinished();
-        let file = self.output_dir.prepare_snapshot_path()?;
+        let (directory, version) = (self.output_dir.unfinished(), self.cut_over.etcd_version);
+        let file = self.output_dir.prepare_scratch_file()?;
         download(self.source, &file, self.progress).await?;
         self.progress.show("importing the snapshot".to_owned());
-        let create = move || {
-            let copy = LocalCopy::create(&directory, &file)?;
-            std::fs::remove_file(&file).map_err(Error::io(&file))?;
-            Ok(copy)
-        };
+        let create = move || LocalCopy::create(&directory, &file, version);
         tokio::task::spawn_blocking(create).await.expect("it does not panic")
     }
 
@@ -226,6 +239,7 @@ impl Follower<'_> {
         let mut next_poll = Instant::now();
         let mut is_signalled = false;
         loop {
+            let mut is_fenced = false;
             tokio::select! {
                 response = watch.next(copy.watch_revision()) => {
                     copy.add(&response?)?;
@@ -233,7 +247,13 @@ impl Follower<'_> {
                 }
                 () = sleep_until(next_poll) => {}
                 () = self.signals.reached(1), if !is_signalled => is_signalled = true,
-                () = self.fenced_by_another_host(), if !is_signalled => is_signalled = true,
+                () = self.fenced_by_another_host(), if !is_signalled => {
+                    (is_signalled, is_fenced) = (true, true);
+                }
+            }
+            // Behind a fence the clients wait, and the cut-over syncs all at once.
+            if !is_fenced {
+                copy.prepare()?;
             }
             let is_due = is_signalled || (self.options.cut_over && catch_up.has_caught_up);
             match self.compare(&mut copy, &mut watch, &mut catch_up, is_due).await {
@@ -295,8 +315,6 @@ impl Follower<'_> {
         copy: &mut LocalCopy,
         watch: &mut Watch<'_>,
     ) -> Result<Vec<Lease>, Error> {
-        // This leaves little to sync while the clients wait.
-        copy.flush()?;
         fence.raise().await?;
         let (last, deadline) = (self.source.revision().await?, Instant::now() + FENCE_TIMEOUT);
         self.progress.print(&format!("the source is fenced at revision {last}"));
@@ -393,8 +411,7 @@ impl Follower<'_> {
 
     fn create_data_dirs(&self, copy: LocalCopy, leases: &[Lease]) -> Result<Vec<PathBuf>, Error> {
         let ClusterPlan { cluster, members, local_members } = &self.plan;
-        let CutOverOptions { wal_dir, etcd_version, .. } = self.cut_over.clone();
-        let bootstrap = copy.into_bootstrap().with_wal_dir(wal_dir).for_etcd(etcd_version);
+        let bootstrap = copy.into_bootstrap().with_wal_dir(self.cut_over.wal_dir.clone());
         let created = bootstrap.finish(*cluster, members, leases, local_members);
         // A supervisor may start a member as soon as its directory is there.
         if let Some(fence) = &self.fence

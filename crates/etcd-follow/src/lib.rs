@@ -13,6 +13,7 @@ mod progress;
 mod signals;
 mod cluster;
 mod output_dir;
+mod alarm_record;
 mod source;
 mod auth;
 mod fence;

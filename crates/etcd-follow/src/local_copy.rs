@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Instant;
 
-use etcd_migration::Bootstrap;
+use etcd_migration::{Bootstrap, EtcdVersion};
 use etcd_mvcc::{Mvcc, Replica};
 use etcd_proto::etcdserverpb::{HashKvResponse, WatchResponse};
 use etcd_storage::{Batch, Storage, StorageOptions};
@@ -25,16 +25,25 @@ pub(crate) struct LocalCopy {
     /// The time of the last added change, or of the creation of the copy.
     pub(crate) last_change: Instant,
     pub(crate) auth: AuthState,
+    /// The value of `changes` at the last [`LocalCopy::prepare`].
+    prepared_changes: u64,
 }
 
 impl LocalCopy {
-    /// Creates `directory`, and builds the copy in it from a snapshot.
-    pub(crate) fn create(directory: &Path, snapshot: &Path) -> Result<LocalCopy, Error> {
-        let bootstrap = Bootstrap::begin(directory, snapshot)?;
+    /// Creates `directory`, and builds the copy in it from a snapshot: for this etcd, or for this
+    /// server with `None`.
+    pub(crate) fn create(
+        directory: &Path,
+        snapshot: &Path,
+        version: Option<EtcdVersion>,
+    ) -> Result<LocalCopy, Error> {
+        let mut bootstrap = Bootstrap::begin(directory, snapshot)?.for_etcd(version);
+        std::fs::remove_file(snapshot).map_err(Error::io(snapshot))?;
+        bootstrap.prepare()?;
         let converter = EventConverter::new(Replica::load(bootstrap.storage())?);
         let auth = AuthState::load(bootstrap.storage())?;
         let last_change = Instant::now();
-        Ok(LocalCopy { bootstrap, converter, changes: 0, last_change, auth })
+        Ok(LocalCopy { bootstrap, converter, changes: 0, last_change, auth, prepared_changes: 0 })
     }
 
     /// The last revision whose changes have all arrived.
@@ -69,8 +78,12 @@ impl LocalCopy {
         self.commit(batch)
     }
 
-    pub(crate) fn flush(&self) -> Result<(), Error> {
-        Ok(self.bootstrap.storage().flush()?)
+    /// Does what the changes so far would otherwise add to the cut-over. Blocks on the disk.
+    pub(crate) fn prepare(&mut self) -> Result<(), Error> {
+        if std::mem::replace(&mut self.prepared_changes, self.changes) < self.changes {
+            self.bootstrap.prepare()?;
+        }
+        Ok(())
     }
 
     fn commit(&self, batch: Batch) -> Result<(), Error> {

@@ -5,25 +5,29 @@ use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
+use etcd_migration::Bootstrap;
+
 use crate::Error;
 
 /// The subdirectory of an incomplete copy.
 const UNFINISHED: &str = "follow.tmp";
 /// The subdirectory of the checkpoint that is verified after the cut-over.
 const CHECKPOINT: &str = "verify.tmp";
-/// The source's snapshot in the directory of an unfinished copy.
-const SNAPSHOT: &str = "snapshot.db";
+/// A temporary file in the directory of an unfinished copy.
+const SCRATCH: &str = "scratch";
 
 /// The output directory. It stays locked until this is dropped.
 #[derive(Debug)]
 pub(crate) struct OutputDir {
     path: PathBuf,
+    wal_dir: Option<PathBuf>,
     _lock: File,
 }
 
 impl OutputDir {
     /// Creates the directory, or takes one that holds nothing but what an interrupted copy left.
-    pub(crate) fn lock(path: &Path) -> Result<OutputDir, Error> {
+    /// The same must hold for `wal_dir`, which is not created.
+    pub(crate) fn lock(path: &Path, wal_dir: Option<&Path>) -> Result<OutputDir, Error> {
         let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
         created.map_err(Error::io(path))?;
         let lock = File::open(path).map_err(Error::io(path))?;
@@ -43,8 +47,10 @@ impl OutputDir {
                 return Err(Error::Options(format!("{}: {reason}", found.display())));
             }
         }
-        let output_dir = OutputDir { path: path.to_owned(), _lock: lock };
+        let output_dir =
+            OutputDir { path: path.to_owned(), wal_dir: wal_dir.map(Path::to_owned), _lock: lock };
         output_dir.clear()?;
+        wal_dir.map_or(Ok(()), check_wal_dir)?;
         Ok(output_dir)
     }
 
@@ -53,12 +59,13 @@ impl OutputDir {
         self.path.join(UNFINISHED)
     }
 
-    /// Creates the directory of the copy, and returns the path for the snapshot in it.
-    pub(crate) fn prepare_snapshot_path(&self) -> Result<PathBuf, Error> {
+    /// Empties the directory of the copy, and returns the path for a temporary file in it.
+    pub(crate) fn prepare_scratch_file(&self) -> Result<PathBuf, Error> {
+        self.clear()?;
         let directory = self.unfinished();
         let created = DirBuilder::new().mode(0o700).create(&directory);
         created.map_err(Error::io(&directory))?;
-        Ok(directory.join(SNAPSHOT))
+        Ok(directory.join(SCRATCH))
     }
 
     /// The directory of the checkpoint that is verified after the cut-over.
@@ -66,8 +73,13 @@ impl OutputDir {
         self.path.join(CHECKPOINT)
     }
 
-    /// Removes the incomplete copy and the checkpoint.
+    /// Removes the incomplete copy, its log and the checkpoint.
     pub(crate) fn clear(&self) -> Result<(), Error> {
+        if let Some(wal_dir) = &self.wal_dir
+            && self.path.join("member").is_file()
+        {
+            Bootstrap::take_log_back(&self.unfinished(), wal_dir)?;
+        }
         for directory in [self.unfinished(), self.checkpoint_dir()] {
             match fs::remove_dir_all(&directory) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -86,8 +98,8 @@ fn is_reserved(path: &Path) -> bool {
     if is_own { path.with_file_name("member") } else { path.join("member") }.is_file()
 }
 
-/// Creates no directory, and fails unless the log can go there.
-pub(crate) fn check_wal_dir(path: &Path) -> Result<(), Error> {
+/// Fails unless the log can go there.
+fn check_wal_dir(path: &Path) -> Result<(), Error> {
     let entries = match fs::read_dir(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         entries => entries.map_err(Error::io(path))?,
@@ -106,15 +118,15 @@ mod tests {
     fn only_leftovers_of_an_interrupted_copy_are_removed() {
         let temp_dir = tempfile::tempdir().expect("a temporary directory");
         let path = temp_dir.path().join("new");
-        let output_dir = OutputDir::lock(&path).expect("a new directory");
-        assert!(OutputDir::lock(&path).is_err(), "it is locked");
+        let output_dir = OutputDir::lock(&path, None).expect("a new directory");
+        assert!(OutputDir::lock(&path, None).is_err(), "it is locked");
         fs::create_dir(output_dir.unfinished()).expect("a directory");
         drop(output_dir);
-        let output_dir = OutputDir::lock(&path).expect("only a copy was begun there");
+        let output_dir = OutputDir::lock(&path, None).expect("only a copy was begun there");
         assert!(!output_dir.unfinished().exists());
         drop(output_dir);
         fs::create_dir(path.join("member")).expect("a directory");
-        let error = OutputDir::lock(&path).expect_err("there are data").to_string();
+        let error = OutputDir::lock(&path, None).expect_err("there are data").to_string();
         assert!(error.contains("new/member: it is in the way"), "{error}");
         assert!(path.join("member").exists());
     }

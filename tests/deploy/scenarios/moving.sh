@@ -58,10 +58,13 @@ live() {
   done
   for n in 1 2 3; do eventually grep "caught up" $2$n.log; done
   goes_on following
+  local signalled=${EPOCHREALTIME/./} ready
   kill $!
   for host in "${hosts[@]}"; do wait $host; done
+  ready=${EPOCHREALTIME/./}
   stop "${members[@]}"
   start $1 $2
+  say "the directories for $1 were ready $(((ready - signalled) / 1000)) ms after the signal"
   goes_on "live to $1"
 }
 

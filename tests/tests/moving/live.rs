@@ -1,5 +1,6 @@
 //! `etcdutl follow` with a fence, and with changes that no watch reports.
 
+use super::kills::Kills;
 use etcd_proto::authpb::Permission;
 use etcd_tests::Release::{V3_4, V3_7};
 use etcd_tests::cluster::eventually;
@@ -13,6 +14,7 @@ use tonic::Code;
 fn follow(source: &Member, target: &Member, flags: &[&str]) -> Process {
     let mut command = bootstrap("follow", target);
     command.args(["--from", &source.client_url]).args(flags);
+    command.envs(target.environment.iter().cloned());
     let log = File::create(target.data_dir.with_extension("follow")).expect("a log file");
     Process::start("follow", &command, log)
 }
@@ -82,6 +84,59 @@ fn a_failed_cut_over_lifts_the_fence_and_no_server_starts_on_its_directory() {
     let mut host = follow(&source, &target, &["--fence", "--cut-over", "--target-version=3.4"]);
     assert!(host.wait_for_exit(TIMEOUT).success());
     assert_eq!(serve(&mut target, Some(V3_4)).get_prefix("k").expect("a range").len(), 2);
+}
+
+#[test]
+fn the_same_command_lifts_the_fence_of_a_killed_one_and_takes_over_its_wal_dir() {
+    for (release, flag) in [(None, "--fence"), (Some(V3_7), "--target-version=3.7")] {
+        let fixture = Fixture::new();
+        let (source, mut target) = source_and_target(&fixture, V3_7);
+        let kills = Kills::build(&fixture);
+        // The first rename records the alarm, and the others are steps of the cut-over.
+        let steps = (2..10).flat_map(|step| [kills.before_rename(step), kills.after_rename(step)]);
+        let mut keys = 1;
+        for environment in steps {
+            target.environment = environment;
+            let mut host = follow(&source, &target, &["--fence", flag]);
+            host.wait_for_line("caught up", TIMEOUT);
+            keys += 1;
+            source.client().put(&format!("k{keys}"), "v").expect("no fence is left");
+            host.signal(Signal::TERM);
+            let status = host.wait_for_exit(TIMEOUT);
+            assert!(matches!(status.code(), None | Some(0)), "{status}");
+            assert_eq!(
+                source.client().put("late", "v").expect_err("the fence").code,
+                Code::DataLoss
+            );
+            if status.success() {
+                break;
+            }
+        }
+        assert!(keys > 2, "a run was killed");
+        target.environment.clear();
+        assert!(!follow(&source, &target, &["--fence"]).wait_for_exit(TIMEOUT).success());
+        assert_eq!(source.client().put("late", "v").expect_err("it stays").code, Code::DataLoss);
+        assert_eq!(serve(&mut target, release).get_prefix("k").expect("a range").len(), keys);
+    }
+}
+
+#[test]
+fn a_log_that_has_come_into_the_wal_dir_of_a_killed_run_is_kept() {
+    let fixture = Fixture::new();
+    let (source, mut target) = source_and_target(&fixture, V3_7);
+    target.environment = Kills::build(&fixture).after_rename(2);
+    assert_eq!(follow(&source, &target, &["--cut-over"]).wait_for_exit(TIMEOUT).code(), None);
+    target.environment.clear();
+    fs::remove_dir_all(target.flag("--wal-dir")).expect("a part of a log");
+    let mut other = lone_member(&fixture);
+    other.set_data_dir(fixture.home().join("other"));
+    other.set_flag("--wal-dir", target.flag("--wal-dir"));
+    serve(&mut other, None).put("other", "v").expect("a put");
+    other.kill();
+    let mut host = follow(&source, &target, &["--cut-over"]);
+    assert!(!host.wait_for_exit(TIMEOUT).success());
+    host.wait_for_line("give an empty --wal-dir", TIMEOUT);
+    assert_eq!(serve(&mut other, None).get_prefix("other").expect("a range").len(), 1);
 }
 
 /// Makes a change at the source just before the cut-over, and checks the new member.
