@@ -4,7 +4,9 @@ use super::kills::Kills;
 use etcd_proto::authpb::Permission;
 use etcd_tests::Release::{V3_4, V3_7};
 use etcd_tests::cluster::eventually;
-use etcd_tests::operator::{TIMEOUT, add_wal_dir, assert_refuses, bootstrap, lone_member, serve};
+use etcd_tests::operator::{
+    TIMEOUT, add_wal_dir, assert_refuses, bootstrap, command, lone_member, serve,
+};
 use etcd_tests::{
     Client, Cluster, ClusterConfig, Contents, Fixture, History, Member, Process, Release, Signal,
 };
@@ -65,6 +67,39 @@ fn three_hosts_move_and_return_without_a_failed_write_behind_the_proxy() {
     Contents::of(&cluster, cluster.wait_for_same_revision());
     record.check("etcd", &cluster.members[0].client().get_prefix("k/").expect("a range"));
     assert_eq!(client.leases(), Ok(vec![lease]));
+}
+
+/// The values fill several runs of pages, before the snapshot and after it.
+#[test]
+fn one_run_writes_the_databases_of_all_members_of_an_etcd() {
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(2));
+    let mut source = Member::standalone(cluster.home.path());
+    let (client, value) = (serve(&mut source, None), "v".repeat(100_000));
+    let put_eight = || {
+        let revisions = (0..8).map(|_| client.put("k", &value).expect("a put"));
+        revisions.max().expect("there are puts")
+    };
+    put_eight();
+    let new = cluster.home.path().join("new");
+    let mut command = command("follow --fence --target-version 3.7 --data-dir");
+    command.arg(&new).args(["--from", &source.client_url]);
+    command.args(
+        cluster.members[0].arguments.iter().filter(|it| it.starts_with("--initial-cluster=")),
+    );
+    let log = File::create(new.with_extension("follow")).expect("a log file");
+    let mut host = Process::start("follow", &command, log);
+    host.wait_for_line("caught up", TIMEOUT);
+    let revision = put_eight();
+    host.signal(Signal::TERM);
+    assert!(host.wait_for_exit(TIMEOUT).success());
+    for member in &mut cluster.members {
+        member.set_data_dir(new.join(&member.name));
+        member.program = Some(V3_7.server());
+    }
+    cluster.start_all();
+    let hash = |client: Client| client.hash_kv(revision).expect("a hash").hash;
+    let hashes = [&source, &cluster.members[0], &cluster.members[1]].map(|it| hash(it.client()));
+    assert_eq!(hashes, [hashes[0]; 3]);
 }
 
 #[test]
