@@ -92,7 +92,7 @@ wait $writer
 versions() { jq --raw-output "$1"'.metadata | .resourceVersion + " " + .name' "${@:2}"; }
 missing() { comm -23 <(versions "" written | sort) <(versions "$@" | sort); }
 api $maps > listed
-other_keys() { etcdctl get 0 : --limit 1 --write-out json | jq .count; }
+other_keys() { etcdctl get g --from-key --limit 1 --write-out json | jq .count; }
 prints $key other_keys
 prints "" missing '.items[]' listed
 eventually prints "" missing .object events
