@@ -1,6 +1,7 @@
 //! Full disks, I/O errors and corrupt files: acknowledged writes survive, and no client is served
 //! wrong data.
 
+mod accident;
 mod damaged_files;
 mod failing;
 mod failing_cluster;

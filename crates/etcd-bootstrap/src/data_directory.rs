@@ -212,6 +212,8 @@ pub(crate) fn move_damaged_data(paths: &DataPaths) -> Result<PathBuf, Error> {
             sync_parents(&to)?;
         }
     }
+    // The new data need its space. There may be none.
+    let _ = fs::remove_file(paths.state().join(etcd_storage::RESERVE_FILE));
     moved(&paths.member(), &kept)?;
     sync_parents(&kept)?;
     Ok(kept)

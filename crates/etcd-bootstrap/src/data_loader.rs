@@ -93,6 +93,7 @@ impl<'c> DataLoader<'c> {
     async fn load_own(&self) -> Result<LoadedData, Error> {
         import_etcd(self.location.paths.clone(), self.max_learners, self.dialer).await?;
         let mut data = self.open_directory().await?;
+        data.log.use_reserve_of(&data.storage);
         let is_restart = data.identity.is_some();
         let bootstrapped = self.identify(&mut data).await?;
         if self.force_new_cluster {

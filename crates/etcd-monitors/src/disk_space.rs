@@ -7,8 +7,7 @@ use etcd_apply::Reply;
 use etcd_bootstrap::blocking;
 use etcd_logging::REMINDER_INTERVAL;
 use etcd_raft::{DiskSpace, Raft};
-use etcd_storage::{Storage, WRITE_RESERVE_BYTES};
-use rustix::fs::statvfs;
+use etcd_storage::{Disk, Storage};
 use tokio::time::Instant;
 
 /// The pause between two checks is as long as the fastest writes take to fill the disk, within these
@@ -20,16 +19,7 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause between two transfers.
 const TRANSFER_PAUSE: Duration = Duration::from_secs(10);
 
-/// Bytes that must stay free for flushes, compactions and a new segment of the raft log.
-const RESERVE: u64 = 24 << 20;
 const FASTEST_BYTES_PER_MILLISECOND: u64 = 1 << 20;
-
-/// The free space and the size of a disk, in bytes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Disk {
-    free: u64,
-    size: u64,
-}
 
 /// Monitors the disks of some directories. Runs until it is dropped.
 pub async fn monitor(raft: Raft<Reply>, storage: Storage, directories: Vec<PathBuf>) {
@@ -41,16 +31,17 @@ pub async fn monitor(raft: Raft<Reply>, storage: Storage, directories: Vec<PathB
         tokio::time::sleep(std::mem::replace(&mut pause, POLL_INTERVAL)).await;
         let (paths, storage) = (directories.clone(), storage.clone());
         let (disks, borrowed) = blocking(move || {
+            storage.adjust_reserve();
             let before = storage.borrowed_bytes();
-            let disks: Vec<_> = paths.iter().map(|path| measure(path)).collect();
+            let disks: Vec<_> = paths.iter().map(|path| storage.disk(path).ok()).collect();
             (disks, before.max(storage.borrowed_bytes()))
         })
         .await;
         let states = directories.iter().zip(disks).filter_map(|(path, disk)| {
             let disk = disk?;
             // A rewrite soon gives its space back, so it is no reason to refuse puts.
-            let repaid = Disk { free: disk.free + borrowed, ..disk }.space(space).min(space);
-            let current = disk.space(space);
+            let repaid = classify(Disk::new(disk.free + borrowed, disk.size), space).min(space);
+            let current = classify(disk, space);
             Some((
                 if current == DiskSpace::Full { current } else { current.max(repaid) },
                 disk,
@@ -108,29 +99,18 @@ fn log(space: DiskSpace, disk: Disk, path: &Path) {
     }
 }
 
-/// Measures the disk of a path; `None` if the file system does not report its size.
-fn measure(path: &Path) -> Option<Disk> {
-    let stats = statvfs(path).ok()?;
-    let bytes = |blocks: u64| blocks.saturating_mul(stats.f_frsize);
-    let disk = Disk { free: bytes(stats.f_bavail), size: bytes(stats.f_blocks) };
-    (disk.size > 0).then_some(disk)
-}
-
-impl Disk {
-    /// Classifies the free space. A better state than `before` needs an extra margin (hysteresis),
-    /// so that the state does not flap.
-    fn space(self, before: DiskSpace) -> DiskSpace {
-        let at_least = |bytes: u64, space: DiskSpace| {
-            let margin = if before < space { bytes / 4 } else { 0 };
-            self.free >= bytes + margin
-        };
-        if at_least(WRITE_RESERVE_BYTES, DiskSpace::Enough) {
-            DiskSpace::Enough
-        } else if at_least(RESERVE, DiskSpace::Low) {
-            DiskSpace::Low
-        } else {
-            DiskSpace::Full
-        }
+/// A better state than `before` needs an extra margin (hysteresis), so that the state does not flap.
+fn classify(disk: Disk, before: DiskSpace) -> DiskSpace {
+    let at_least = |bytes: u64, space: DiskSpace| {
+        let margin = if before < space { bytes / 4 } else { 0 };
+        disk.free >= bytes + margin
+    };
+    if at_least(disk.low_bytes(), DiskSpace::Enough) {
+        DiskSpace::Enough
+    } else if at_least(disk.full_bytes(), DiskSpace::Low) {
+        DiskSpace::Low
+    } else {
+        DiskSpace::Full
     }
 }
 
@@ -139,24 +119,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_limit_of_free_space_is_the_same_on_large_disks() {
+    fn the_limits_of_free_space_are_lower_on_small_disks() {
         for (size_mib, free_mib, space) in [
             (1 << 20, 48, DiskSpace::Enough),
-            (100, 48, DiskSpace::Enough),
-            (100, 47, DiskSpace::Low),
-            (100, 24, DiskSpace::Low),
-            (100, 23, DiskSpace::Full),
-            (100, 0, DiskSpace::Full),
+            (1000, 47, DiskSpace::Low),
+            (1000, 24, DiskSpace::Low),
+            (1000, 23, DiskSpace::Full),
+            (100, 24, DiskSpace::Enough),
+            (100, 18, DiskSpace::Low),
+            (100, 17, DiskSpace::Full),
         ] {
-            let disk = Disk { free: free_mib << 20, size: size_mib << 20 };
-            assert_eq!(disk.space(DiskSpace::Enough), space, "{free_mib} of {size_mib} MiB");
+            let disk = Disk::new(free_mib << 20, size_mib << 20);
+            assert_eq!(classify(disk, DiskSpace::Enough), space, "{free_mib} of {size_mib} MiB");
         }
     }
 
     #[test]
     fn returning_to_a_better_state_needs_a_margin() {
-        let space =
-            |free_mib: u64, before| Disk { free: free_mib << 20, size: 100 << 20 }.space(before);
+        let space = |free_mib: u64, before| classify(Disk::new(free_mib << 20, 1 << 30), before);
         assert_eq!(space(59, DiskSpace::Low), DiskSpace::Low);
         assert_eq!(space(60, DiskSpace::Low), DiskSpace::Enough);
         assert_eq!(space(29, DiskSpace::Full), DiskSpace::Full);
@@ -169,13 +149,5 @@ mod tests {
         assert!(is_logged(DiskSpace::Full, DiskSpace::Full, REMINDER_INTERVAL));
         assert!(!is_logged(DiskSpace::Full, DiskSpace::Full, POLL_INTERVAL));
         assert!(!is_logged(DiskSpace::Enough, DiskSpace::Enough, REMINDER_INTERVAL));
-    }
-
-    #[test]
-    fn a_disk_is_measured() {
-        let directory = tempfile::tempdir().expect("a directory");
-        let disk = measure(directory.path()).expect("the file system reports its size");
-        assert!(disk.free <= disk.size, "{disk:?}");
-        assert_eq!(measure(&directory.path().join("missing")), None);
     }
 }

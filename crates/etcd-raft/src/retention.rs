@@ -13,7 +13,7 @@ use crate::state_machine::adapter::OpenRaft;
 
 /// The most bytes of entries that are kept for slow members, however few entries they are. A snapshot is cheaper than
 /// more of them.
-const CATCH_UP_BYTES: usize = 64 << 20;
+const CATCH_UP_BYTES: u64 = 64 << 20;
 /// The least time between two snapshots that are due by size.
 const SNAPSHOT_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -36,7 +36,8 @@ pub(crate) async fn purge_log<M: StateMachine>(
                 last = Some(snapshot);
                 log.snapshot_taken();
                 let by_count = snapshot.index.saturating_sub(catch_up_entries);
-                let by_bytes = log.index_within(CATCH_UP_BYTES).min(snapshot.index + 1);
+                let kept_bytes = log.retention_pins().within_free_space(CATCH_UP_BYTES);
+                let by_bytes = log.index_within(kept_bytes as usize).min(snapshot.index + 1);
                 let first_kept = metrics.with(|metrics| {
                     log.retention_pins().first_kept(by_count.max(by_bytes), |member, took| {
                         if peers.disconnected_for(member) > took {

@@ -20,23 +20,33 @@ pub(crate) fn read_twice<T>(
     path: &Path,
     mut read: impl FnMut() -> io::Result<T>,
 ) -> Result<T, Error> {
-    let is_damage =
-        |it: &io::Error| Errno::from_io_error(it).is_some_and(|it| DAMAGE.contains(&it));
-    let result = read().or_else(|error| if is_damage(&error) { read() } else { Err(error) });
+    let result = read().or_else(|error| if is_bad_sector(&error) { read() } else { Err(error) });
     result.map_err(|error| match error.kind() {
         io::ErrorKind::UnexpectedEof => Error::damaged(path, "the file is truncated"),
         io::ErrorKind::InvalidData => Error::damaged(path, error.to_string()),
-        _ if is_damage(&error) => Error::damaged(path, format!("reads fail: {error}")),
+        _ if is_bad_sector(&error) => Error::damaged(path, format!("reads fail: {error}")),
         _ => Error::from_io(path, &error),
     })
+}
+
+pub(crate) fn is_bad_sector(error: &io::Error) -> bool {
+    Errno::from_io_error(error).is_some_and(|it| DAMAGE.contains(&it))
 }
 
 /// Reads a whole file, with zeros in place of unreadable pages.
 pub(crate) fn read_around_errors(path: &Path) -> Result<Vec<u8>, Error> {
     let file = read_twice(path, || File::open(path))?;
     let mut bytes = vec![0; read_twice(path, || file.metadata())?.len() as usize];
-    for (page, offset) in bytes.chunks_mut(PAGE_BYTES).zip((0..).step_by(PAGE_BYTES)) {
-        let _ = read_twice(path, || file.read_exact_at(page, offset));
-    }
+    read_pages(&file, &mut bytes, 0);
     Ok(bytes)
+}
+
+/// Reads page by page, and skips those that fail.
+pub(crate) fn read_pages(file: &File, mut bytes: &mut [u8], mut offset: u64) {
+    while !bytes.is_empty() {
+        let len = bytes.len().min(PAGE_BYTES - offset as usize % PAGE_BYTES);
+        let (page, rest) = bytes.split_at_mut(len);
+        let _ = file.read_exact_at(page, offset).or_else(|_| file.read_exact_at(page, offset));
+        (bytes, offset) = (rest, offset + len as u64);
+    }
 }

@@ -3,10 +3,13 @@
 use std::path::Path;
 
 use crate::Error;
+use crate::disk::Disk;
+use crate::reserve_file::ReserveFile;
 
-/// With less free space than this, a member must refuse writes that make its state grow. The rest is
-/// for deletions, flushes and rewrites.
-pub const WRITE_RESERVE_BYTES: u64 = 48 << 20;
+/// Bytes that must stay free beside a write, for the small files of RocksDB.
+pub(crate) const FREE_BYTES_MIN: u64 = 4 << 20;
+/// With less free space, files that are no longer needed are removed at once, and rewrites begin sooner.
+pub(crate) const SHORT_BYTES: u64 = 192 << 20;
 
 /// How much of the disk a write must leave free.
 #[derive(Debug, Clone, Copy)]
@@ -30,25 +33,25 @@ impl Reserve {
     }
 }
 
-/// The free bytes on the disk of `directory`; the maximum if its file system reports no size.
-pub(crate) fn bytes(directory: &Path) -> Result<u64, Error> {
-    measure(directory).map(|[free, _]| free)
+/// The disk of a generation or a checkpoint. The reserve file counts as free.
+pub(crate) fn disk(directory: &Path) -> Result<Disk, Error> {
+    ReserveFile::beside(directory).disk(directory)
 }
 
-fn measure(directory: &Path) -> Result<[u64; 2], Error> {
-    let disk =
-        rustix::fs::statvfs(directory).map_err(|error| Error::from_io(directory, &error.into()))?;
-    let [free, size] = [disk.f_bavail, disk.f_blocks].map(|it| it.saturating_mul(disk.f_frsize));
-    Ok([if size == 0 { u64::MAX } else { free }, size])
+/// Whether a write that is not needed fits without the reserve file.
+pub(crate) fn has_spare(directory: &Path, bytes: u64) -> Result<bool, Error> {
+    Ok(Disk::measure(directory)?.free >= bytes + FREE_BYTES_MIN)
 }
 
-/// Fails with `NoSpace` unless the disk of `directory` has room for `bytes` and the reserve.
+/// Fails with `NoSpace` unless the disk of `directory` has room for `bytes` and the reserve. Takes the
+/// bytes from the reserve file if need be.
 pub(crate) fn check(directory: &Path, bytes: u64, reserve: Reserve) -> Result<(), Error> {
-    let [free, size] = measure(directory)?;
-    if free < bytes + reserve.bytes(size) {
-        return Err(Error::NoSpace { path: directory.display().to_string() });
-    }
-    Ok(())
+    let Disk { free, size } = Disk::measure(directory)?;
+    let needed = bytes + reserve.bytes(size);
+    let fits = free >= needed
+        || disk(directory)?.free >= needed
+            && ReserveFile::beside(directory).make_room(directory, bytes);
+    if fits { Ok(()) } else { Err(Error::NoSpace { path: directory.display().to_string() }) }
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use rocksdb::{
 use crate::batch::Change;
 use crate::column_families::{self, Family};
 use crate::conversion_pause::Pauses;
-use crate::free_space::{self, Reserve};
+use crate::free_space::{self, FREE_BYTES_MIN, Reserve};
 use crate::revisions::{
     Appender, Contents, IndexedFile, ReclaimPolicy, Replacement, Revisions, RowLocation,
 };
@@ -39,8 +39,13 @@ const UNSYNCED_BYTES: usize = 4 << 20;
 /// until concurrent commits have left little unsynced data.
 const SYNCS_MAX: usize = 4;
 
-/// Bytes that must stay free on the disk while RocksDB rewrites all its files.
-const FREE_BYTES_MIN: u64 = 4 << 20;
+/// How many bytes of rows a flush indexes, so that damage is local after a crash too. Under a heavier
+/// load it leaves them to the maintainer.
+const FLUSH_INDEX_BYTES: u32 = 4 << 20;
+/// How many more it indexes while commits wait.
+const BLOCKING_INDEX_BYTES: u32 = 64 << 10;
+/// How many the last flush before a stop indexes.
+const STOP_INDEX_BYTES: u32 = 64 << 20;
 
 /// All tables in one directory.
 pub(crate) struct Generation {
@@ -62,7 +67,7 @@ pub(crate) struct Generation {
     /// The first damage that a read has found outside the revision files, which keep their own.
     damage: OnceLock<Error>,
     /// About how many bytes the memtable holds.
-    pub(crate) unflushed_bytes: AtomicU64,
+    unflushed_bytes: AtomicU64,
     /// The most that the rewrite in progress takes of the disk.
     pub(crate) rewriting_bytes: AtomicU64,
     /// The most bytes that were in use since the last full compaction.
@@ -234,14 +239,6 @@ impl Generation {
         })
     }
 
-    /// Writes the index file of a closed file, if there is a summarizer.
-    pub(crate) fn write_index(&self, file: &IndexedFile) -> Result<(), Error> {
-        let Some(summarize) = self.revisions.summarizer.get() else { return Ok(()) };
-        let index = file.build_index(*summarize)?;
-        free_space::check(&self.path, index.len() as u64 + FREE_BYTES_MIN, Reserve::None)?;
-        self.unless_obsolete(file, || file.write_index(&index))
-    }
-
     /// Replaces a closed file by its other form.
     pub(crate) fn replace_file(&self, file: &IndexedFile, new: Replacement) -> Result<(), Error> {
         self.unless_obsolete(file, || {
@@ -252,14 +249,15 @@ impl Generation {
     }
 
     /// Calls `change` while no flush removes the file and no checkpoint links it.
-    fn unless_obsolete(
+    pub(crate) fn unless_obsolete(
         &self,
         file: &IndexedFile,
         change: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), Error> {
         let _flushing = self.flushing.lock();
         self.check_failure()?;
-        let is_used = self.revisions.closed().iter().any(|it| it.file.number == file.file.number);
+        let is_used =
+            self.revisions.contents().files().any(|it| it.file.number == file.file.number);
         if is_used { change() } else { Ok(()) }
     }
 
@@ -301,6 +299,14 @@ impl Generation {
     /// See [`Storage::flush`](crate::Storage::flush).
     pub(crate) fn flush(&self) -> Result<(), Error> {
         self.flush_locked(&mut self.flushing.lock(), ActiveFile::KeepOpen).map(drop)
+    }
+
+    /// See [`Storage::flush_before_stop`](crate::Storage::flush_before_stop).
+    pub(crate) fn flush_before_stop(&self) -> Result<(), Error> {
+        let mut flushing = self.flushing.lock();
+        self.flush_locked(&mut flushing, ActiveFile::KeepOpen)?;
+        self.index_newest(STOP_INDEX_BYTES);
+        Ok(())
     }
 
     /// See [`Storage::compact`](crate::Storage::compact).
@@ -415,6 +421,9 @@ impl Generation {
         flushing: &mut MutexGuard<'_, AutoCompaction>,
         active_file: ActiveFile,
     ) -> Result<Contents, Error> {
+        // Without room, the write that fails reports it.
+        let make_room = || free_space::check(&self.path, self.flush_bytes(), Reserve::None);
+        let _ = make_room();
         self.set_auto_compaction(flushing)?;
         for _ in 0..SYNCS_MAX {
             let unsynced = self.revisions.appender().take_unsynced();
@@ -424,6 +433,7 @@ impl Generation {
                 break;
             }
         }
+        self.index_newest(FLUSH_INDEX_BYTES);
         // Commits wait from here on until the appender is dropped.
         let mut appender = self.revisions.appender();
         // The last commit may have failed halfway.
@@ -433,10 +443,12 @@ impl Generation {
             ActiveFile::Close => appender.close_file()?,
         }
         appender.take_unsynced().sync()?;
+        self.index_newest(BLOCKING_INDEX_BYTES);
         let mut write = WriteBatch::default();
         appender.put_manifest(&mut write, Family::Others.handle(&self.db));
         let (flushed, obsolete) = (appender.contents(), appender.take_obsolete_files());
         self.write(write)?;
+        let _ = make_room();
         column_families::start_flush(&self.db).map_err(|error| self.error(&error))?;
         self.unflushed_bytes.store(0, Ordering::Relaxed);
         drop(appender);
@@ -445,12 +457,16 @@ impl Generation {
         Ok(flushed)
     }
 
+    /// About what a flush writes. Most of a memtable is overhead and replaced rows.
+    pub(crate) fn flush_bytes(&self) -> u64 {
+        (1 << 20) + self.unflushed_bytes.load(Ordering::Relaxed) / 4
+    }
+
     /// Turns RocksDB's own compactions on or off, depending on the free disk space.
     fn set_auto_compaction(&self, current: &mut AutoCompaction) -> Result<(), Error> {
-        let wanted = match self.check_free_space() {
-            Ok(()) => AutoCompaction::On,
-            Err(Error::NoSpace { .. }) => AutoCompaction::Off,
-            Err(error) => return Err(error),
+        let wanted = match free_space::has_spare(&self.path, self.in_use.sizes(&self.db).total)? {
+            true => AutoCompaction::On,
+            false => AutoCompaction::Off,
         };
         if *current != wanted {
             let is_on = wanted == AutoCompaction::On;

@@ -8,6 +8,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use crate::Error;
+use crate::reserve_file::RESERVE_FILE;
 
 /// The pointer file. It is replaced by a rename, so it is never half-written.
 const POINTER: &str = "generation";
@@ -91,7 +92,8 @@ impl Generations {
         let entries =
             fs::read_dir(&self.root).map_err(|error| Error::from_io(&self.root, &error))?;
         for entry in entries.flatten() {
-            if entry.path() != first && entry.file_name() != "generation.next" {
+            let is_own = ["generation.next", RESERVE_FILE].map(|it| entry.file_name() == it);
+            if entry.path() != first && !is_own.contains(&true) {
                 let reason = format!("found {:?}", entry.file_name());
                 return Err(Error::foreign(&self.root, reason));
             }

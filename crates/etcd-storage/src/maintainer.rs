@@ -1,9 +1,9 @@
-//! Background work on closed revision files: indexes, compresses and verifies them, one at a time.
+//! Background work on revision files: indexes, compresses and verifies them, one at a time.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use crate::free_space::Reserve;
+use crate::free_space::{self, Reserve};
 use crate::generation::Generation;
 use crate::revisions::{IndexedFile, Replacement};
 use crate::{Error, Storage};
@@ -29,6 +29,8 @@ const BUSY_CACHE_HITS: f64 = 10e3;
 const BUSY_SHARE: u32 = 16;
 /// The pause when there is no work, and the period over which appended bytes are counted.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The time between two parts of the index file of the active file.
+const ACTIVE_INDEX_PAUSE: Duration = Duration::from_secs(2);
 /// The time between the verifications of two files, and between two of the same file.
 const SCRUB_PAUSE: Duration = Duration::from_secs(2);
 const SCRUB_PERIOD: Duration = Duration::from_secs(24 * 3600);
@@ -61,6 +63,8 @@ pub struct Maintainer {
     next_conversion: Instant,
     /// When the next index of small rows is due.
     next_small_index: Instant,
+    /// When the index of the active file may next be extended.
+    next_active_index: Instant,
     next_scrub: Instant,
 }
 
@@ -95,18 +99,14 @@ impl Maintainer {
             heat_counted: now,
             next_conversion: now,
             next_small_index: now,
+            next_active_index: now,
             next_scrub: now,
         }
     }
 
-    /// Whether any file is large or damaged enough to be worked on. Does not block.
+    /// Whether there is any file to work on. Does not block.
     pub fn has_files(&self) -> bool {
-        self.storage
-            .generation()
-            .revisions
-            .contents()
-            .files()
-            .any(|file| file.is_large() || file.is_damaged())
+        self.storage.generation().revisions.contents().files().any(|file| file.bytes > 0)
     }
 
     /// Whether a file waits for [`Compression::Allowed`]. Does not block.
@@ -168,21 +168,29 @@ impl Maintainer {
         now: Instant,
         compression: Compression,
     ) -> Option<(Task, IndexedFile)> {
-        let files = generation.revisions.closed();
+        let contents = generation.revisions.contents();
+        let files: Vec<_> = contents.files().filter(|file| file.bytes > 0).cloned().collect();
         self.observe(generation, &files, now);
-        let find = |task, is_due: &dyn Fn(&IndexedFile, FileState) -> bool| {
-            let mut large = files.iter().filter(|file| file.is_large());
-            let found = large.find(|file| {
-                (task == Task::Verify || !file.is_damaged()) && is_due(file, self.state(file))
-            });
-            found.map(|file| (task, file.clone()))
-        };
-        let can_index = generation.revisions.summarizer.get().is_some();
+        let can_index = generation.revisions.summarizer.get().is_some()
+            && free_space::has_spare(&generation.path, 0).unwrap_or(true);
         // An index of small rows costs the most and saves the least, so it can wait.
         let is_small_due = !self.is_busy && !self.is_busy_reading && now >= self.next_small_index;
-        let index = find(Task::Index, &|file, _| {
-            can_index && !file.file.has_index() && (file.has_large_rows() || is_small_due)
-        });
+        let is_index_due = |file: &IndexedFile| {
+            can_index && file.can_extend_index() && (file.has_large_rows() || is_small_due)
+        };
+        let active = files.get(contents.closed.len());
+        if let Some(active) = active.filter(|it| now >= self.next_active_index && is_index_due(it))
+            && !self.is_busy
+        {
+            self.next_active_index = now + ACTIVE_INDEX_PAUSE;
+            return Some((Task::Index, active.clone()));
+        }
+        let find = |task, is_due: &dyn Fn(&IndexedFile, FileState) -> bool| {
+            let found = files.iter().find(|file| is_due(file, self.state(file)));
+            found.map(|file| (task, file.clone()))
+        };
+        let index = contents.closed.iter().find(|file| is_index_due(file));
+        let index = index.map(|file| (Task::Index, file.clone()));
         let verify = || {
             find(Task::Verify, &|_, state| {
                 now >= self.next_scrub && state.verified.is_none_or(|at| now >= at + SCRUB_PERIOD)
@@ -194,10 +202,10 @@ impl Maintainer {
             return urgent;
         }
         let compress =
-            self.next_to_compress(&files).filter(|_| compression == Compression::Allowed);
+            self.next_to_compress(&contents.closed).filter(|_| compression == Compression::Allowed);
         compress.map(|file| (Task::Compress, file.clone())).or_else(|| {
             find(Task::Decompress, &|file, state| {
-                state.hot_until.is_some() && file.file.is_compressed()
+                state.hot_until.is_some() && file.file.is_compressed() && !file.is_damaged()
             })
         })
     }
@@ -277,6 +285,7 @@ fn run(
     now: Instant,
 ) -> Result<(), Error> {
     match task {
+        Task::Index if file.unindexed_bytes() < file.bytes => return generation.write_index(file),
         Task::Index => generation.write_index(file)?,
         Task::Verify => file.verify()?,
         Task::Decompress => {
@@ -290,7 +299,7 @@ fn run(
             generation.replace_file(file, compressed)?;
         }
     }
-    // Each task has read all blocks.
+    // The task has read all blocks.
     state.verified = Some(now);
     Ok(())
 }

@@ -4,16 +4,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::Error;
-use crate::free_space::{self, WRITE_RESERVE_BYTES};
+use crate::free_space::{self, Reserve, SHORT_BYTES};
 use crate::generation::Generation;
 use crate::revisions::{IndexedFile, ReclaimPolicy, rewrite_bytes};
 
-/// With less free space, rewrites begin sooner, and the replaced files are removed at once.
-const SHORT_BYTES: u64 = 4 * WRITE_RESERVE_BYTES;
-/// What a rewrite leaves free while clients may write: a segment of the raft log, and a flush.
-const BUSY_MARGIN_BYTES: u64 = 26 << 20;
-/// What it leaves free otherwise, beside the unflushed changes.
-const IDLE_MARGIN_BYTES: u64 = 1 << 20;
+/// While clients may write, a rewrite stays this far from making the disk count as full.
+const BUSY_MARGIN_BYTES: u64 = 2 << 20;
 /// The number of obsolete revision files at which a flush is due: only a flush can remove them.
 const OBSOLETE_FILES_MAX: usize = 8;
 /// How long and how often a defragmentation waits for readers of replaced files, if it needs the space.
@@ -35,7 +31,7 @@ impl Generation {
     /// Whether rewrites should not wait for the next deletion.
     pub(crate) fn is_reclaim_urgent(&self) -> bool {
         self.revisions.contents().is_repairable()
-            || free_space::bytes(&self.path).is_ok_and(|free| free < SHORT_BYTES)
+            || free_space::disk(&self.path).is_ok_and(|disk| disk.free < SHORT_BYTES)
     }
 
     /// Rewrites all files with deleted rows. Fails with `NoSpace` if any did not fit.
@@ -65,19 +61,26 @@ impl Generation {
     /// Takes one step, and returns whether another may follow. The caller must hold the lock for
     /// deletions.
     pub(crate) fn reclaim_next(&self, mut policy: ReclaimPolicy) -> Result<bool, Error> {
-        let (borrowed, free) = (self.borrowed_bytes(), free_space::bytes(&self.path)?);
-        let is_short = free < SHORT_BYTES;
+        let (borrowed, disk) = (self.borrowed_bytes(), free_space::disk(&self.path)?);
+        let is_short = disk.free < SHORT_BYTES;
         if is_short && self.remove_obsolete_files()? {
             return Ok(true);
         }
         if is_short && policy == ReclaimPolicy::MostDeleted {
-            policy = ReclaimPolicy::ShortOfSpace;
+            policy = match disk.free < 2 * disk.low_bytes() {
+                true => ReclaimPolicy::NearlyFull,
+                false => ReclaimPolicy::ShortOfSpace,
+            };
         }
-        let margin =
-            if free.saturating_add(borrowed) < WRITE_RESERVE_BYTES { 0 } else { BUSY_MARGIN_BYTES };
-        let Some(room) = free.checked_sub(margin.max(self.flush_bytes())) else { return Ok(false) };
+        let accepts_puts = disk.free + borrowed >= disk.low_bytes();
+        let margin = if accepts_puts { disk.full_bytes() + BUSY_MARGIN_BYTES } else { 0 };
+        let room = disk.free.checked_sub(margin.max(self.flush_bytes()));
+        let Some(room) = room else { return Ok(false) };
         let Some(files) = self.revisions.pick(policy, room)? else { return Ok(false) };
-        self.rewriting_bytes.store(rewrite_bytes(&files), Ordering::Relaxed);
+        let bytes = rewrite_bytes(&files);
+        // If another program has taken the room meanwhile, the rewrite fails and cleans up.
+        let _ = free_space::check(&self.path, bytes, Reserve::None);
+        self.rewriting_bytes.store(bytes, Ordering::Relaxed);
         let done = self.rewrite(files, is_short);
         self.rewriting_bytes.store(0, Ordering::Relaxed);
         done
@@ -107,14 +110,9 @@ impl Generation {
     /// Flushes if that removes files and fits on the disk. Returns whether it did.
     fn remove_obsolete_files(&self) -> Result<bool, Error> {
         let has_files = self.revisions.appender().obsolete_files() > 0;
-        if !has_files || free_space::bytes(&self.path)? < self.flush_bytes() {
+        if !has_files || free_space::disk(&self.path)?.free < self.flush_bytes() {
             return Ok(false);
         }
         self.flush().map(|()| true)
-    }
-
-    /// About what a flush writes. Most of a memtable is overhead and replaced rows.
-    fn flush_bytes(&self) -> u64 {
-        IDLE_MARGIN_BYTES + self.unflushed_bytes.load(Ordering::Relaxed) / 4
     }
 }

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use rocksdb::ReadOptions;
 
 use crate::column_families::{self, Family};
+use crate::free_space::{self, FREE_BYTES_MIN, Reserve};
 use crate::frozen_revisions::FrozenRevisions;
 use crate::generation::{Generation, Maintenance};
 use crate::generations::Generations;
@@ -118,6 +119,8 @@ impl Storage {
         if reading.is_writable {
             return Ok(());
         }
+        // A start writes a few small files. If they do not fit, the open reports it.
+        let _ = free_space::check(&reading.path, FREE_BYTES_MIN, Reserve::None);
         let writing = match reading.open_to_write(options) {
             // Files of an interrupted install or compaction may fill the disk.
             Err(Error::NoSpace { .. }) => {
@@ -246,8 +249,7 @@ impl Storage {
     pub fn write_indexes(&self) -> Result<(), Error> {
         let generation = Guard::into_inner(self.writable()?);
         let files = generation.revisions.closed();
-        let mut missing = files.iter().filter(|file| file.is_large() && !file.file.has_index());
-        generation.record_damage(missing.try_for_each(|file| generation.write_index(file)))
+        generation.record_damage(files.iter().try_for_each(|file| generation.write_index(file)))
     }
 
     /// The row with the greatest key of `table`.
@@ -381,6 +383,12 @@ impl Storage {
         Guard::into_inner(self.writable()?).flush()
     }
 
+    /// Flushes, and indexes the newest rows, which the [`Maintainer`](crate::Maintainer) has had no
+    /// time for.
+    pub fn flush_before_stop(&self) -> Result<(), Error> {
+        Guard::into_inner(self.writable()?).flush_before_stop()
+    }
+
     /// Whether a flush is in progress. If so, a commit may have to wait for a disk sync.
     pub fn is_flushing(&self) -> bool {
         self.shared.current.load().is_flushing()
@@ -485,12 +493,6 @@ impl Storage {
     /// only to the most that was in use since the last [defragmentation](Storage::compact).
     pub fn database_sizes(&self) -> Sizes {
         self.shared.current.load().database_sizes()
-    }
-
-    /// What rewrites will give back to the disk: the file in progress, and replaced ones that are still
-    /// read. May block.
-    pub fn borrowed_bytes(&self) -> u64 {
-        self.generation().borrowed_bytes()
     }
 
     /// The size of the state, and how much of it is in use.

@@ -20,8 +20,8 @@ impl Summaries {
         self.contents.closed.len() + 1
     }
 
-    /// Passes the rows of a part to `visit` in key order, until it breaks. Reads values only if the
-    /// part has no usable index file.
+    /// Passes the rows of a part to `visit` in key order, until it breaks. Reads values only where
+    /// there is no usable index file.
     ///
     /// # Panics
     /// If there is no such part.

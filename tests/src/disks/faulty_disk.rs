@@ -4,12 +4,14 @@ mod faults;
 mod passthrough;
 
 use std::fs;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use fuser::{BackgroundSession, Config, MountOption};
+use rustix::fs::{Advice, fadvise};
 
 use crate::{Cluster, Member};
 use faults::Faults;
@@ -25,6 +27,8 @@ const THREADS: usize = 4;
 pub struct FaultyDisk {
     path: PathBuf,
     faults: Arc<Faults>,
+    /// Files with bad sectors stay open, so that their inodes are not reused.
+    pinned: Mutex<Vec<fs::File>>,
     session: Option<BackgroundSession>,
 }
 
@@ -57,7 +61,7 @@ impl FaultyDisk {
         let session = fuser::spawn_mount(passthrough, &path, &config);
         let session =
             session.expect("this test mounts a file system, which only root may: use sudo");
-        FaultyDisk { path, faults, session: Some(session) }
+        FaultyDisk { path, faults, pinned: Mutex::default(), session: Some(session) }
     }
 
     /// The mount point.
@@ -85,7 +89,22 @@ impl FaultyDisk {
         self.faults.plan(plan);
     }
 
-    /// Cancels the plan. Returns a description of the fault if it was injected.
+    /// Makes the page of a file at `offset` answer reads with `EIO`, also through a memory map.
+    ///
+    /// # Panics
+    ///
+    /// When there is no such file.
+    pub fn add_bad_sector(&self, path: &Path, offset: u64) {
+        let file = fs::File::open(path).expect("a file");
+        self.faults.add_bad_sector(file.metadata().expect("a file").ino(), offset);
+        self.pinned
+            .lock()
+            .expect("nothing panics under the lock")
+            .push(file.try_clone().expect("a file"));
+        fadvise(&file, 0, None, Advice::DontNeed).expect("its pages can be dropped");
+    }
+
+    /// Cancels the plan, and repairs all sectors. Returns a description of the fault if it was injected.
     pub fn heal(&self) -> Option<String> {
         self.faults.heal()
     }
@@ -93,6 +112,7 @@ impl FaultyDisk {
 
 impl Drop for FaultyDisk {
     fn drop(&mut self) {
+        drop(std::mem::take(&mut self.pinned));
         // Unmounts lazily, since a killed process may still have files open.
         let _ = Command::new("umount").arg("--lazy").arg(&self.path).status();
         drop(self.session.take());

@@ -1,9 +1,14 @@
 //! A file system that a test can fill.
 
 use std::fs::{self, File};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::process::Command;
+use std::time::{Duration, Instant};
+
+use rustix::fs::{FallocateFlags, fallocate};
+
+const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A small tmpfs that is unmounted on drop.
 pub struct SmallDisk {
@@ -23,20 +28,55 @@ impl SmallDisk {
         SmallDisk { path }
     }
 
-    /// Fills all but `spare_bytes` of the free space with a file, and returns its path.
+    /// Fills all but `spare_bytes` of the free space with a file, and returns its path. Members lose
+    /// their reserves, as if they had used them up.
     pub fn fill(&self, spare_bytes: usize) -> PathBuf {
-        let ballast = self.path.join("ballast");
-        let file = File::create(&ballast).expect("a file");
-        let block = vec![1; 64 << 10];
-        let mut length = 0;
-        let has_more = || {
-            rustix::fs::fstatvfs(&file)
-                .is_ok_and(|it| it.f_bavail * it.f_frsize > spare_bytes as u64)
-        };
-        while has_more() && file.write_all_at(&block, length).is_ok() {
-            length += block.len() as u64;
+        loop {
+            let open = |path: &PathBuf| File::options().write(true).open(path);
+            let reserves: Vec<_> = self.reserves().iter().flat_map(open).collect();
+            for reserve in &reserves {
+                // The lock keeps the member from taking the space again. A paused one may hold it.
+                let deadline = Instant::now() + LOCK_TIMEOUT;
+                while reserve.try_lock().is_err() && Instant::now() < deadline {
+                    std::thread::yield_now();
+                }
+                reserve.set_len(0).expect("it is writable");
+            }
+            let filler = self.fill_beside_reserves(spare_bytes);
+            if self.reserves().len() == reserves.len() {
+                return filler;
+            }
         }
-        ballast
+    }
+
+    /// Takes all but `spare_bytes` of what another program can get, and returns the path of its file.
+    pub fn fill_beside_reserves(&self, spare_bytes: usize) -> PathBuf {
+        let path = self.path.join("ballast");
+        let file = File::options().append(true).create(true).open(&path).expect("a file");
+        while let excess @ 1.. = self.free_bytes().saturating_sub(spare_bytes) {
+            let len = file.metadata().expect("a file").len();
+            // It fails if a member has written meanwhile.
+            let _ = fallocate(&file, FallocateFlags::empty(), len, excess.min(16 << 20) as u64);
+        }
+        path
+    }
+
+    /// The free space, without the reserves of members.
+    pub fn free_bytes(&self) -> usize {
+        let disk = rustix::fs::statvfs(&self.path).expect("it is mounted");
+        (disk.f_bavail * disk.f_frsize) as usize
+    }
+
+    /// The space that members hold in reserve.
+    pub fn reserved_bytes(&self) -> usize {
+        let files = self.reserves().into_iter().flat_map(fs::metadata);
+        files.map(|file| file.blocks() as usize * 512).sum()
+    }
+
+    fn reserves(&self) -> Vec<PathBuf> {
+        let data_dirs = fs::read_dir(&self.path).expect("it is mounted").flatten();
+        let paths = data_dirs.map(|entry| entry.path().join("member/state/etcd-reserve"));
+        paths.filter(|path| path.exists()).collect()
     }
 }
 

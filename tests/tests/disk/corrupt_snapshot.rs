@@ -1,8 +1,8 @@
 //! One byte in the files of a running leader is corrupted before it sends a snapshot.
 
-use super::workload;
+use super::accident::{Place, Victim};
+use super::workload::{self, PUTS};
 use etcd_tests::cluster::eventually;
-use etcd_tests::data_directory::corrupt_file;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Cluster, ClusterConfig, Scrape, Signal};
 
@@ -24,12 +24,12 @@ fn a_follower_keeps_its_state_when_the_leaders_snapshot_is_damaged() {
     cluster.members[lagging].stop(Signal::KILL);
     let metric = |name| Scrape::of(&cluster.members[leader].client_url).value(name);
     let last_index = metric("etcd_raft_log_last_index");
-    let record = workload::run(&cluster.members[healthy].client());
+    let record = workload::run_from(&cluster.members[healthy].client(), PUTS);
     eventually(workload::TIMEOUT, "a log purged past the member's last index", || {
         cluster.members[healthy].client().put("more", "").ok()?;
         (metric("etcd_raft_log_first_index") > last_index + 1.0).then_some(())
     });
-    corrupt_file(&cluster.members[leader].data_dir.join("member/state/00000001"), "revisions-");
+    Victim { place: Place::State, number: PUTS + 20 }.overwrite(&cluster.members[leader], b"y");
 
     cluster.members[lagging].start();
     let line = eventually(workload::TIMEOUT, "a snapshot", || {

@@ -1,8 +1,10 @@
 //! A file of a stopped member is removed, truncated, corrupted or replaced.
 
+use super::accident::{self, Place, Program, Served, Victim, check_rule};
 use super::case_selection::select;
-use super::workload::{self, KeyValues, TIMEOUT};
+use super::workload::{self, KEYS, KeyValues, PUTS, TIMEOUT};
 use etcd_tests::process::server_is_ours;
+use etcd_tests::revision_files::ROWS;
 use etcd_tests::{Fixture, Member, Signal};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -40,25 +42,78 @@ const DAMAGES: [Damage; 7] = [
     Damage::Revert,
 ];
 
-/// The member either serves all its data, or reports the damage and leaves its state unchanged.
+/// What overwrites the `x` of a value: one flipped bit, two, and a run of zeros.
+const VALUE_DAMAGES: [&[u8]; 3] = [b"y", b"yy", &[0; 100]];
+
+/// A killed member after two runs of the workload, and copies of its directory after each.
+struct Subject {
+    member: Member,
+    record: KeyValues,
+    earlier: PathBuf,
+    intact: PathBuf,
+}
+
+impl Subject {
+    fn new(fixture: &Fixture, program: Program) -> Subject {
+        let home = fixture.home().join(if program.is_some() { "etcd" } else { "ours" });
+        let mut member = workload::member(fixture, &home);
+        member.program = program;
+        let [earlier, intact] = ["earlier", "intact"].map(|name| home.join(name));
+        let client = member.start_serving().with_deadline(TIMEOUT);
+        workload::run(&client);
+        member.process().pause();
+        copy(&member.data_dir, &earlier);
+        member.process().signal(Signal::CONT);
+        let record = workload::run_from(&client, PUTS);
+        assert_eq!(record.len(), KEYS);
+        accident::kill_after(&mut member, 2 * PUTS - 1);
+        copy(&member.data_dir, &intact);
+        Subject { member, record, earlier, intact }
+    }
+
+    fn served_after(&mut self, victim: Victim, damage: &[u8]) -> Served {
+        copy(&self.intact, &self.member.data_dir);
+        // The newest values of a killed member may be only in its log.
+        if !victim.locate(&self.member).is_empty() {
+            victim.overwrite(&self.member, damage);
+        }
+        accident::start_and_count(&mut self.member, &self.record)
+    }
+}
+
+#[test]
+fn a_lone_member_with_a_damaged_value_serves_as_many_keys_as_etcd() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let (mut subjects, mut losses) = (BTreeMap::new(), 0);
+    // A third of the values are overwritten.
+    let cases = |place| {
+        let victims = (PUTS..2 * PUTS).map(move |number| Victim { place, number });
+        victims.flat_map(|victim| VALUE_DAMAGES.map(|damage| (victim, damage)))
+    };
+    let certain_loss = (Victim { place: Place::State, number: PUTS + 20 }, VALUE_DAMAGES[2]);
+    let selected = [select(cases(Place::State), 5), select(cases(Place::Log), 1)];
+    for (victim, damage) in selected.into_iter().flatten().chain([certain_loss]) {
+        let served = check_rule(KEYS, &format!("{victim:?} after {damage:?}"), |program| {
+            let subject = subjects.entry(program.clone());
+            subject.or_insert_with(|| Subject::new(&fixture, program)).served_after(victim, damage)
+        });
+        losses += usize::from(victim.place == Place::State && served.right < KEYS);
+    }
+    assert!(losses > 0, "no accident has hit a current value");
+}
+
+/// etcd has no counterpart of most of these files. The member either serves all that is not in the
+/// file, or reports the damage and leaves its state unchanged.
 #[test]
 fn a_member_with_a_damaged_file_serves_what_it_had_or_refuses_to_start() {
     if !server_is_ours() {
         return;
     }
     let fixture = Fixture::new();
-    let mut member = workload::member(&fixture, fixture.home());
-    let earlier = fixture.home().join("earlier");
-    member.start();
-    member.wait_until_ready();
-    workload::run(&member.client());
-    copy(&member.data_dir, &earlier);
-    workload::run(&member.client());
-    let record = workload::read(&member.client());
-    member.stop(Signal::KILL);
-    let intact = fixture.home().join("whole");
-    copy(&member.data_dir, &intact);
-
+    let Subject { mut member, record, earlier, intact } = Subject::new(&fixture, None);
     let (files, old) = (files(&intact), files(&earlier));
     let seeds = (0..).map(StdRng::seed_from_u64);
     let cases = files.keys().flat_map(|file| DAMAGES.map(|damage| (file, damage))).zip(seeds);
@@ -73,24 +128,35 @@ fn a_member_with_a_damaged_file_serves_what_it_had_or_refuses_to_start() {
             fs::write(&path, bytes).expect("a new file");
         }
         let context = format!("{} after {damage:?}", file.display());
-        if check(&mut member, &record, &context) {
+        let has_values = file.to_string_lossy().contains(ROWS);
+        let mut spared = record.clone();
+        if has_values && matches!(damage, Damage::Swap) {
+            let contents = String::from_utf8_lossy(&files[file]);
+            spared.retain(|_, value| !contents.contains(&**value));
+        }
+        if check(&mut member, &record, spared.len(), &context) {
             continue;
         }
+        assert!(!has_values || !matches!(damage, Damage::ChangeByte), "no start: {context}");
         // The failed start must not have changed anything that the next start needs.
         fs::write(&path, &files[file]).expect("the file is restored");
-        assert!(check(&mut member, &record, &context), "no start after the repair: {context}");
+        assert!(
+            check(&mut member, &record, KEYS, &context),
+            "no start after the repair: {context}"
+        );
     }
 }
 
-/// Starts the member twice and returns whether it serves. Either both starts serve all its data, or
-/// both fail and leave the state unchanged.
+/// Starts the member twice and returns whether it serves. Either both starts serve `spared` keys and
+/// no wrong one, or both fail and leave the state unchanged.
 #[track_caller]
-fn check(member: &mut Member, record: &KeyValues, context: &str) -> bool {
+fn check(member: &mut Member, record: &KeyValues, spared: usize, context: &str) -> bool {
     let serves = [(); 2].map(|()| {
         let before = files(&member.data_dir.join(STATE_DIR));
         member.start();
         if !member.stays_unready(TIMEOUT) {
-            assert!(workload::read(&member.client()) == *record, "the keys differ: {context}");
+            let served = accident::count(member, record);
+            assert!(served.right >= spared && served.wrong == 0, "{served:?}: {context}");
             member.stop(Signal::KILL);
             return true;
         }

@@ -1,10 +1,12 @@
 //! A member whose data is lost or damaged recovers it from its peers and keeps its id.
 
+use super::accident::{Place, Victim};
 use super::workload;
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::data_directory::corrupt_file;
 use etcd_tests::process::server_is_ours;
+use etcd_tests::revision_files::{INDEX, files};
 use etcd_tests::{Cluster, ClusterConfig, Member, Signal};
 use std::fs;
 
@@ -73,6 +75,10 @@ fn data_found_damaged_at_startup_is_moved_aside_and_replaced() {
         let id_before = id(&cluster.members[index]);
         cluster.members[index].stop(Signal::KILL);
         let data = cluster.members[index].data_dir.clone();
+        // A start reads values only where there is no index file.
+        for path in files(&cluster.members[index], INDEX).into_values() {
+            fs::remove_file(path).expect("a file");
+        }
         corrupt_file(&data.join("member").join(directory), name_part);
         cluster.members[index].start();
         cluster.members[index].wait_until_ready();
@@ -89,7 +95,7 @@ fn a_member_that_reads_damaged_data_exits_and_recovers_on_restart() {
     let (mut cluster, record) = cluster();
     let leader = cluster.leader();
     let id_before = id(&cluster.members[leader]);
-    corrupt_file(&cluster.members[leader].data_dir.join("member/state/00000001"), "revisions-");
+    Victim { place: Place::State, number: 20 }.overwrite(&cluster.members[leader], b"y");
     let client = cluster.members[leader].client();
     let read_fails = |key: &String| client.get(key, Consistency::Serializable).is_err();
     assert!(record.keys().any(read_fails), "nothing read was damaged");

@@ -1,7 +1,8 @@
-//! Injects a fault into one arbitrary file system call of a single member.
+//! Injects a fault into one arbitrary file system call of a single member, or fails its reads of a value.
 
+use super::accident::{self, Place, Program, Served, Victim, check_rule};
 use super::case_selection::select;
-use super::workload::{self, KeyValues, TIMEOUT};
+use super::workload::{self, KEYS, KeyValues, PUTS, TIMEOUT};
 use etcd_tests::faulty_disk::{Errno, Fault, FaultPlan, FaultyDisk};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Fixture, Member, Signal};
@@ -23,6 +24,46 @@ const FAULTS: [Fault; 9] = [
     Fault::Delay(Duration::from_secs(3)),
 ];
 
+/// A page holds parts of at most so many of the workload's values.
+const VALUES_PER_PAGE: usize = 3;
+
+#[test]
+fn a_lone_member_that_cannot_read_a_value_serves_as_many_keys_as_etcd() {
+    if !server_is_ours() {
+        return;
+    }
+    // etcd may still have the earlier values, but does not read them.
+    let victims = |place| (PUTS - KEYS..PUTS).map(move |number| Victim { place, number });
+    let selected = [select(victims(Place::State), 2), select(victims(Place::Log), 1)];
+    for victim in selected.into_iter().flatten() {
+        let served = check_rule(KEYS, &format!("{victim:?}"), |program| {
+            served_with_bad_sector(program, victim)
+        });
+        let is_local = (KEYS - VALUES_PER_PAGE..KEYS).contains(&served.right);
+        assert!(is_local || victim.place == Place::Log, "{served:?} after {victim:?}");
+    }
+}
+
+/// Also checks that this server has lost nothing once the sector can be read again.
+fn served_with_bad_sector(program: Program, victim: Victim) -> Served {
+    let fixture = Fixture::new();
+    let disk = FaultyDisk::mount(fixture.home());
+    let mut member = workload::member(&fixture, disk.path());
+    member.program = program;
+    let record = workload::run(&member.start_serving().with_deadline(TIMEOUT));
+    member.stop(Signal::TERM);
+    let sectors = victim.locate(&member);
+    assert!(!sectors.is_empty(), "{victim:?} is in no file");
+    sectors.iter().for_each(|(path, offset)| disk.add_bad_sector(path, *offset));
+    let served = accident::start_and_count(&mut member, &record);
+    if member.program.is_none() {
+        disk.heal();
+        assert_eq!(accident::start_and_count(&mut member, &record).right, KEYS, "{victim:?}");
+    }
+    served
+}
+
+/// No server can do better than to keep them all, so the rule needs no run of etcd.
 #[test]
 fn acknowledged_writes_survive_a_failed_file_system_call() {
     if !server_is_ours() {

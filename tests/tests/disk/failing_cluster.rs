@@ -1,7 +1,9 @@
-//! Injects a fault into one file system call of a member that sends or receives a snapshot.
+//! Injects a fault into one file system call of a member that sends or receives a snapshot, or fails
+//! its reads of a value.
 
+use super::accident::{self, Place, Victim};
 use super::case_selection::select;
-use super::workload::{self, KeyValues, TIMEOUT};
+use super::workload::{self, KEYS, KeyValues, PUTS, TIMEOUT};
 use etcd_tests::cluster::eventually;
 use etcd_tests::faulty_disk::{Errno, Fault, FaultPlan, FaultyDisk};
 use etcd_tests::process::server_is_ours;
@@ -35,6 +37,34 @@ fn a_cluster_loses_nothing_when_the_sender_of_a_snapshot_has_a_disk_that_fails()
 #[test]
 fn a_cluster_loses_nothing_when_the_receiver_of_a_snapshot_has_a_disk_that_fails() {
     check_all(Role::Receiver);
+}
+
+/// No server can do better than to serve all keys, so the rule needs no run of etcd.
+#[test]
+fn a_member_that_cannot_read_a_value_gets_all_keys_from_its_peers() {
+    if !server_is_ours() {
+        return;
+    }
+    let victims = |place| (PUTS - KEYS..PUTS).map(move |number| Victim { place, number });
+    for victim in [Place::State, Place::Log].into_iter().flat_map(|it| select(victims(it), 1)) {
+        let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+        let disk = FaultyDisk::mount(cluster.home.path());
+        cluster.members[0].set_data_dir(disk.path().join("data"));
+        cluster.start_all();
+        let record = workload::run(&cluster.members[1].client().with_deadline(TIMEOUT));
+        cluster.wait_for_same_revision();
+        let member = &mut cluster.members[0];
+        member.stop(Signal::TERM);
+        victim.locate(member).iter().for_each(|(path, offset)| disk.add_bad_sector(path, *offset));
+        eventually(2 * TIMEOUT, "all keys", || {
+            member.keep_running();
+            let served = member.is_ready().then(|| accident::count(member, &record))?;
+            assert_eq!(served.wrong, 0, "{victim:?}");
+            (served.right == record.len()).then_some(())
+        });
+        assert!(member.data_dir.join("member.damaged").exists(), "{victim:?} was readable");
+        member.kill();
+    }
 }
 
 fn check_all(role: Role) {

@@ -21,7 +21,7 @@ const NO_SPACE_ERROR: &str = "mvcc: database space exceeded";
 /// Enough for a lightly loaded member.
 const DISK_MEGABYTES: usize = 160;
 /// With this much free space a member rejects puts as a leader, but still works as a follower.
-const LOW_SPACE_BYTES: usize = 36 << 20;
+const LOW_SPACE_BYTES: usize = 23 << 20;
 
 /// The number of 1 MiB roles after which a RocksDB compaction needs more space than is free.
 const ROLES: usize = 50;

@@ -1,7 +1,7 @@
 //! A damaged value or a bad sector costs only the requests that need it.
 
 use super::marked_store::{
-    KEYS, LARGE, SMALL, VICTIM, compact, fill, locate, overwrite, put, served, stop,
+    KEYS, LARGE, SMALL, VICTIM, compact, fill, locate, overwrite, put, remove_indexes, served,
 };
 use super::workload::TIMEOUT;
 use etcd_proto::etcdserverpb::compare::CompareTarget;
@@ -37,10 +37,12 @@ fn a_lone_member_serves_as_many_keys_as_etcd_after_the_same_damage() {
         let [etcd, ours] = [Some(Release::V3_7.server()), None].map(|program| {
             let fixture = Fixture::new();
             let mut member = fixture.member(&[]);
-            let is_indexed = is_indexed && program.is_none();
             member.program = program;
             fill(&member.start_serving(), bytes);
-            stop(&mut member, is_indexed);
+            member.stop(Signal::TERM);
+            if !is_indexed {
+                remove_indexes(&member);
+            }
             overwrite(locate(&member), damage);
             compact(&member.start_serving()).expect("a compaction");
             member.stop(Signal::KILL);
@@ -64,7 +66,7 @@ fn damage_of_a_compacted_value_costs_nothing_and_is_rewritten() {
         fill(&client, LARGE);
         client.delete_prefix(VICTIM).expect("a delete");
         compact(&client).expect("a compaction");
-        stop(&mut member, false);
+        member.stop(Signal::TERM);
         let (file, offset) = locate(&member);
         if is_sector {
             sector.fail(&file, offset)
@@ -88,7 +90,7 @@ fn a_lost_value_fails_only_its_requests_until_it_is_deleted() {
     let mut member = fixture.member(&[]);
     let mut sector = BadSector::under(&mut member, fixture.home());
     fill(&member.start_serving(), LARGE);
-    stop(&mut member, true);
+    member.stop(Signal::TERM);
     let (file, offset) = locate(&member);
     sector.fail(&file, offset);
     let client = member.start_serving();
@@ -140,6 +142,8 @@ fn read_errors_that_pass_lose_nothing_and_bring_no_deleted_key_back() {
     fill(&client, SMALL);
     let (file, offset) = locate(&member);
     sector.fail(&file, offset);
+    // Then the compaction cannot find the row of the value.
+    remove_indexes(&member);
     client.get(VICTIM, Linearizable).expect_err("the sector is bad");
     client.delete_prefix(VICTIM).expect("a delete");
     client.put("padding", "").expect("a put");
@@ -158,7 +162,7 @@ fn a_member_with_a_bad_sector_recovers_from_its_peers() {
     fill(&cluster.members[0].client(), LARGE);
     cluster.wait_for_same_revision();
     let member = &mut cluster.members[2];
-    stop(member, true);
+    member.stop(Signal::TERM);
     let mut sector = BadSector::under(member, cluster.home.path());
     let (file, offset) = locate(member);
     sector.fail(&file, offset);

@@ -1,12 +1,10 @@
 //! A store in which a test can find each value on disk, and damage it.
 
-use super::workload::TIMEOUT;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{CompactionRequest, PutRequest, RequestOp, TxnRequest};
 use etcd_tests::client::Consistency;
-use etcd_tests::cluster::eventually;
 use etcd_tests::revision_files::{INDEX, ROWS, files};
-use etcd_tests::{Client, Failure, Member, Signal};
+use etcd_tests::{Client, Failure, Member};
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
@@ -29,21 +27,16 @@ fn pairs(bytes: usize) -> impl Iterator<Item = (String, String)> {
     })
 }
 
-/// Puts the keys, and enough beside them for an index file.
+/// Puts the keys, and a large one after them.
 pub(super) fn fill(client: &Client, bytes: usize) {
     let success = pairs(bytes).map(|(key, value)| put(&key, value)).collect();
     client.txn(TxnRequest { success, ..TxnRequest::default() }).expect("a txn");
     client.put("padding", &"x".repeat(1 << 20)).expect("a put");
 }
 
-/// Stops a member once its files have all values, and an index file if that is wanted.
-pub(super) fn stop(member: &mut Member, is_indexed: bool) {
-    member.stop(Signal::TERM);
-    if is_indexed {
-        member.start_serving();
-        eventually(TIMEOUT, "an index file", || files(member, INDEX).pop_first());
-        member.stop(Signal::TERM);
-    }
+/// Removes the index files, as if the member had been killed under a heavy load.
+pub(super) fn remove_indexes(member: &Member) {
+    files(member, INDEX).into_values().for_each(|path| fs::remove_file(path).expect("a file"));
 }
 
 /// The file and an offset within the first value of the victim, in this server's data or etcd's.

@@ -1,7 +1,7 @@
 //! `etcdutl verify` finds damage, and `etcdutl salvage` saves all else.
 
 use super::damaged_files::files;
-use super::marked_store::{KEYS, LARGE, VICTIM, fill, find, locate, overwrite, served, stop};
+use super::marked_store::{KEYS, LARGE, VICTIM, fill, find, locate, overwrite, served};
 use etcd_tests::client::Consistency::Linearizable;
 use etcd_tests::process::{built_program, server_is_ours};
 use etcd_tests::{Fixture, Member, Signal, data_directory};
@@ -25,7 +25,7 @@ fn check(damage: impl Fn(&Member), finding: &str) -> (usize, bool) {
     let fixture = Fixture::new();
     let mut member = fixture.member(&[]);
     fill(&member.start_serving(), LARGE);
-    stop(&mut member, true);
+    member.stop(Signal::TERM);
     member.start_serving().put("last", "put").expect("a put");
     assert!(etcdutl(&member, &["verify"]).expect_err("it runs").contains("in use"));
     member.stop(Signal::KILL);

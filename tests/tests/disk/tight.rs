@@ -1,5 +1,6 @@
 //! Whatever etcd gets through with a small disk or quota, this server does.
 
+use super::accident::Program;
 use super::marked_store::{compact, put};
 use super::workload::TIMEOUT;
 use etcd_proto::etcdserverpb::TxnRequest;
@@ -9,9 +10,10 @@ use etcd_tests::random::{self, usual_or_full};
 use etcd_tests::{Client, Cluster, ClusterConfig, Failure, Fixture, Member, Release, SmallDisk};
 use rand::rngs::StdRng;
 use rand::{Rng as _, RngExt as _, SeedableRng as _};
-use std::path::PathBuf;
 
 const MIB: usize = 1 << 20;
+/// A little less than the file that etcd allocates ahead for its WAL. A short life does without it.
+const SPARE_WAL_MIB: usize = 58;
 
 /// Puts values that do not compress. The keys with one first letter are a tenth of each file.
 fn write(client: &Client, keys: impl Iterator<Item = usize>, bytes: usize) -> Result<(), Failure> {
@@ -31,10 +33,10 @@ fn patient_client(member: &Member) -> Client {
     member.client().with_deadline(TIMEOUT * 10)
 }
 
-fn filled(members: usize, data_mib: usize) -> (Vec<SmallDisk>, Cluster, Client) {
+fn filled(members: usize, data_mib: usize, disk_mib: usize) -> (Vec<SmallDisk>, Cluster, Client) {
     let mut cluster = Cluster::prepare(&ClusterConfig::loopback(members));
     let mount = |member: &mut Member| {
-        let disk = SmallDisk::mount(cluster.home.path().join(&member.name), data_mib + 230);
+        let disk = SmallDisk::mount(cluster.home.path().join(&member.name), disk_mib);
         member.set_data_dir(disk.path.join("data"));
         disk
     };
@@ -58,7 +60,7 @@ fn rewrites_need_the_room_of_one_file_and_refuse_no_put() {
     if !server_is_ours() {
         return;
     }
-    let (disks, cluster, client) = filled(1, 130);
+    let (disks, cluster, client) = filled(1, 130, 1024);
     disks[0].fill(64 * MIB);
     std::thread::scope(|scope| {
         let cleaner = scope.spawn(|| {
@@ -74,9 +76,7 @@ fn rewrites_need_the_room_of_one_file_and_refuse_no_put() {
         }
     });
     eventually(TIMEOUT, "the space of the deleted keys", || {
-        rustix::fs::statvfs(&disks[0].path)
-            .ok()
-            .filter(|it| it.f_bavail * it.f_frsize > 110 * MIB as u64)
+        (disks[0].free_bytes() + disks[0].reserved_bytes() > 110 * MIB).then_some(())
     });
 }
 
@@ -85,7 +85,7 @@ fn a_cluster_whose_disks_are_all_full_gets_out_by_deleting_and_compacting() {
     if !server_is_ours() {
         return;
     }
-    let (disks, cluster, client) = filled(3, 72);
+    let (disks, cluster, client) = filled(3, 72, 300);
     // The leader is first, so that a new one has to find out what the full member has.
     for (disk, member) in disks.iter().zip(&cluster.members).cycle().skip(cluster.leader()).take(3)
     {
@@ -95,6 +95,54 @@ fn a_cluster_whose_disks_are_all_full_gets_out_by_deleting_and_compacting() {
     delete_tenths(&client, 0..9);
     eventually(TIMEOUT, "a put", || client.put("k", "v").ok());
     cluster.wait_for_same_revision();
+}
+
+/// Takes what the members give up, until each refuses puts and its disk has no byte free.
+fn fill_to_the_last_byte(disks: &[SmallDisk], cluster: &Cluster) {
+    eventually(TIMEOUT, "disks that stay full", || {
+        disks.iter().for_each(|disk| drop(disk.fill_beside_reserves(0)));
+        let is_noticed = |member: &Member| {
+            member.process().lines().iter().any(|line| {
+                line.contains("the disk is nearly full") || line.contains("the disk is full")
+            })
+        };
+        let is_full = disks.iter().all(|disk| disk.free_bytes() == 0);
+        (is_full && cluster.members.iter().all(is_noticed)).then_some(())
+    });
+}
+
+#[test]
+fn a_cluster_with_no_byte_free_restarts_and_gets_out_without_help() {
+    if !server_is_ours() {
+        return;
+    }
+    let (disks, mut cluster, client) = filled(3, 40, 200);
+    fill_to_the_last_byte(&disks, &cluster);
+    cluster.members.iter_mut().for_each(Member::kill);
+    disks.iter().for_each(|disk| drop(disk.fill_beside_reserves(0)));
+    cluster.start_all();
+    delete_tenths(&client, 0..9);
+    for member in &cluster.members {
+        patient_client(member).defragment().expect("a defragmentation");
+    }
+    eventually(TIMEOUT, "a put", || client.put("k", "v").ok());
+    cluster.wait_for_same_revision();
+}
+
+/// etcd goes on with the space that it has allocated for its WAL.
+#[test]
+fn puts_go_on_for_a_while_after_another_program_has_filled_the_disk() {
+    let (disks, _cluster, client) = filled(1, 4, 300);
+    write(&client, 0..40, MIB / 10).expect("there is room");
+    compact(&client).expect("a compaction");
+    if server_is_ours() {
+        eventually(TIMEOUT, "a reserve", || (disks[0].reserved_bytes() > 90 * MIB).then_some(()));
+    }
+    disks[0].fill_beside_reserves(0);
+    for _ in 0..20 {
+        write(&client, 0..10, MIB / 10).expect("a put");
+        compact(&client).expect("a compaction");
+    }
 }
 
 #[derive(Debug)]
@@ -109,30 +157,27 @@ struct Life {
 
 impl Life {
     /// Returns the greatest size of the database, and the most that was used of the disk.
-    fn run(&self, program: Option<PathBuf>, quota: i64, disk_mib: usize) -> (i64, usize) {
+    fn run(&self, program: Program, quota: i64, disk_mib: usize) -> Result<(i64, usize), Failure> {
         let (fixture, mut random) = (Fixture::new(), StdRng::seed_from_u64(self.seed));
         let disk = SmallDisk::mount(fixture.home().join("disk"), disk_mib);
         let mut member = fixture.member(&[&format!("--quota-backend-bytes={quota}")]);
         member.program = program;
         member.set_data_dir(disk.path.join("data"));
         member.start_serving();
-        let context = format!("{self:?} with a quota of {quota} on {disk_mib} MiB");
         let (client, keys) = (patient_client(&member), self.live_mib * MIB / self.value_bytes);
-        write(&client, 0..keys, self.value_bytes).expect(&context);
+        write(&client, 0..keys, self.value_bytes)?;
         let mut peak = (0, 0);
         for _ in 0..(2.0 / self.overwritten) as usize {
             let some = (0..keys).filter(|key| *key == 0 || random.random_bool(self.overwritten));
-            write(&client, some, self.value_bytes).expect(&context);
-            compact(&client).expect(&context);
-            let used =
-                rustix::fs::statvfs(&disk.path).map(|it| (it.f_blocks - it.f_bfree) * it.f_frsize);
-            peak.0 = client.status().expect(&context).db_size.max(peak.0);
-            peak.1 = (used.expect("a disk") as usize).div_ceil(MIB).max(peak.1);
+            write(&client, some, self.value_bytes)?;
+            compact(&client)?;
+            peak.0 = client.status()?.db_size.max(peak.0);
+            peak.1 = (disk_mib - disk.free_bytes() / MIB).max(peak.1);
             if random.random_bool(self.defrag_probability) {
-                client.defragment().expect(&context);
+                client.defragment()?;
             }
         }
-        peak
+        Ok(peak)
     }
 }
 
@@ -147,7 +192,7 @@ fn compacted_revisions_do_not_count_against_the_quota() {
     };
     let quota = 7 * MIB as i64;
     if server_is_ours() {
-        assert!(life.run(None, quota, 2000).0 < quota);
+        assert!(life.run(None, quota, 2000).expect("it fits").0 < quota);
     }
 }
 
@@ -163,10 +208,27 @@ fn a_random_life_fits_into_the_quota_and_the_disk_that_etcd_needs() {
             overwritten: random.random_range(0.05..0.5),
             defrag_probability: random.random_range(0.0..0.1),
         };
-        let (size, disk_mib) = life.run(Some(Release::V3_7.server()), 0, 2000);
+        let etcd = |quota, disk_mib| life.run(Some(Release::V3_7.server()), quota, disk_mib);
+        let (size, disk_mib) = etcd(0, 2000).expect("there is room");
         let quota = size + 2 * MIB as i64;
+        let smaller = Some(disk_mib - SPARE_WAL_MIB).filter(|it| etcd(quota, *it).is_ok());
+        let disk_mib = smaller.unwrap_or(disk_mib);
         if server_is_ours() {
-            assert!(life.run(None, quota, disk_mib).0 < quota, "{life:?}");
+            let ours = life.run(None, quota, disk_mib);
+            let fits = ours.as_ref().is_ok_and(|peak| peak.0 < quota);
+            assert!(fits, "{life:?} with a quota of {quota} on {disk_mib} MiB: {ours:?}");
         }
     }
+}
+
+#[test]
+fn a_life_fits_on_a_disk_that_holds_one_file_of_etcds_wal_and_its_database() {
+    let life = Life {
+        seed: 1,
+        live_mib: 12,
+        value_bytes: 100_000,
+        overwritten: 0.2,
+        defrag_probability: 0.0,
+    };
+    life.run(None, 0, 84).expect("it fits");
 }

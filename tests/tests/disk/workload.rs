@@ -10,7 +10,8 @@ use std::time::Duration;
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 const PREFIX: &str = "k";
-const PUTS: usize = 45;
+pub(crate) const PUTS: usize = 45;
+pub(crate) const KEYS: usize = PUTS * 2 / 3;
 /// After so many puts the store is compacted and defragmented.
 const COMPACTED_AFTER: usize = 25;
 /// Large enough that files grow beyond what a flush leaves in memory.
@@ -35,10 +36,20 @@ pub(crate) fn member(fixture: &Fixture, directory: &Path) -> Member {
 /// Runs the workload, stopping at the first failed put, and returns the acknowledged writes. Half
 /// of the keys are put twice.
 pub(crate) fn run(client: &Client) -> KeyValues {
+    run_from(client, 0)
+}
+
+/// How the value of the put with this number starts.
+pub(crate) fn mark(number: usize) -> String {
+    format!("value {number}:")
+}
+
+/// As [`run`], with puts that are numbered from `first` on.
+pub(crate) fn run_from(client: &Client, first: usize) -> KeyValues {
     let mut record = KeyValues::new();
     for number in 0..PUTS {
-        let key = format!("{PREFIX}{:03}", number % (PUTS * 2 / 3));
-        let value = format!("{number}-{}", "x".repeat(VALUE_BYTES));
+        let key = format!("{PREFIX}{:03}", number % KEYS);
+        let value = format!("{}{}", mark(first + number), "x".repeat(VALUE_BYTES));
         if client.put(&key, &value).is_err() {
             // The failed put may still have been applied.
             record.remove(&key);

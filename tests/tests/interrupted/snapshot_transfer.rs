@@ -195,10 +195,10 @@ fn has_applied(member: &Member) -> bool {
     member.process().find_line(APPLIED, Duration::ZERO).is_some()
 }
 
-/// Everything in a member's `state` but the pointer file.
+/// Everything in a member's `state` but the pointer file and the reserve of space.
 fn directories(member: &Member) -> Vec<PathBuf> {
     entries(&member.data_dir.join("member/state"))
-        .filter(|path| !path.ends_with("generation"))
+        .filter(|path| !path.ends_with("generation") && !path.ends_with("etcd-reserve"))
         .collect()
 }
 

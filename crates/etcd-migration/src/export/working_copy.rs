@@ -69,12 +69,12 @@ impl WorkingCopy {
     }
 }
 
-/// Copies recursively, without lock files.
+/// Copies recursively, without lock files and the reserve of disk space.
 pub(crate) fn copy(from: &Path, to: &Path) -> Result<(), Error> {
     if from.is_dir() {
         files::create(to)?;
         files::names(from)?.iter().try_for_each(|name| copy(&from.join(name), &to.join(name)))
-    } else if from.ends_with(LOCK) {
+    } else if from.ends_with(LOCK) || from.ends_with(etcd_storage::RESERVE_FILE) {
         Ok(())
     } else {
         // The copy must be writable even if a backup is not.

@@ -13,6 +13,9 @@ const MIN_LIMIT_BYTES: u64 = 1 << 30;
 /// A member that has installed a snapshot may acknowledge nothing for this long, or for as long as the snapshot took.
 const MIN_STALL_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// However short space is, the log may keep so many bytes of entries, and take as many between snapshots.
+const MIN_SHARE_BYTES: u64 = 4 << 20;
+
 /// The pins of one log. Indexes start at 0, as openraft's. Cheap to clone; clones share the pins.
 ///
 /// Without pins, a member that installs a snapshot more slowly than the others fill the log would find the entries
@@ -28,7 +31,7 @@ struct Shared {
     appended: AtomicU64,
     /// The size of the state at the last snapshot.
     state_bytes: AtomicU64,
-    /// The free space on the log's disk.
+    /// The free space on the log's disk; zero while it is unknown.
     free_bytes: AtomicU64,
     pins: Mutex<Pins>,
 }
@@ -82,7 +85,16 @@ impl RetentionPins {
     }
 
     pub(crate) fn set_free_bytes(&self, bytes: u64) {
-        self.shared.free_bytes.store(bytes, Ordering::Relaxed);
+        self.shared.free_bytes.store(bytes.max(1), Ordering::Relaxed);
+    }
+
+    /// Limits a number of bytes of entries to an eighth of the free space, so that the log leaves a small disk to
+    /// the state.
+    pub(crate) fn within_free_space(&self, bytes: u64) -> u64 {
+        match self.shared.free_bytes.load(Ordering::Relaxed) {
+            0 => bytes,
+            free => bytes.min((free / 8).max(MIN_SHARE_BYTES)),
+        }
     }
 
     /// The most bytes of entries that are kept after a snapshot. A larger state takes longer to send, but the entries

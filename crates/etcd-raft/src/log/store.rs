@@ -375,7 +375,8 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let appended = tail.appended_since_snapshot - before;
             may_linger = tail.last <= tail.leader_commit && appended <= LINGER_BYTES;
             self.shared.retention_pins.record_appended(appended);
-            if tail.appended_since_snapshot >= SNAPSHOT_BYTES {
+            let due_bytes = self.shared.retention_pins.within_free_space(SNAPSHOT_BYTES);
+            if tail.appended_since_snapshot >= due_bytes {
                 tail.appended_since_snapshot = 0;
                 self.shared.snapshot_due.notify_one();
             }

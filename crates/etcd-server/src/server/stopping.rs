@@ -40,7 +40,7 @@ impl Server {
         let Server { views, compactor, .. } = self;
         blocking(move || {
             compactor.join();
-            if let Err(error) = views.storage.flush() {
+            if let Err(error) = views.storage.flush_before_stop() {
                 tracing::error!(%error, "could not flush the state");
             }
         })

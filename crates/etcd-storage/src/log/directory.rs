@@ -5,14 +5,16 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use rustix::fs::{FallocateFlags, IFlags, fallocate, ioctl_getflags, ioctl_setflags};
 use rustix::io::{Errno, retry_on_intr};
 
 use super::index::Segment;
 use super::newest_frame::{self, FrameId, NewestFrame, PRIVATE};
-use crate::Error;
+use crate::free_space::SHORT_BYTES;
+use crate::reserve_file::ReserveFile;
+use crate::{Disk, Error};
 
 /// Length of a segment, unless a single group is longer. It is preallocated, so that a sync writes
 /// data and no metadata.
@@ -40,6 +42,8 @@ pub(super) struct Directory {
     sync: bool,
     spares: Vec<PathBuf>,
     newest: NewestFrame,
+    /// See [`Log::use_reserve_of`](super::Log::use_reserve_of).
+    pub(super) reserve: Arc<OnceLock<ReserveFile>>,
     _lock: File,
 }
 
@@ -59,7 +63,8 @@ impl Directory {
         let spares = names.iter().filter(|name| matches!(parse(name), Some((_, false))));
         let spares = spares.map(|name| path.join(name)).collect();
         let newest = NewestFrame::read(path)?;
-        Ok(Directory { path: path.to_owned(), sync, spares, newest, _lock: lock })
+        let (path, reserve) = (path.to_owned(), Arc::default());
+        Ok(Directory { path, sync, spares, newest, reserve, _lock: lock })
     }
 
     /// The numbers of the segments, ascending.
@@ -104,6 +109,9 @@ impl Directory {
         if let Some(spare) = &spare {
             std::fs::rename(spare, &path).map_err(with_path)?;
         } else {
+            if let Some(reserve) = self.reserve.get() {
+                reserve.make_room(&self.path, SEGMENT_BYTES);
+            }
             let mut options = OpenOptions::new();
             options.write(true).create(true).truncate(true).mode(PRIVATE);
             options
@@ -154,7 +162,7 @@ impl Directory {
         extended.map_err(|error| Error::from_io(&self.segment_path(segment.number), &error))
     }
 
-    /// Keeps an obsolete segment to be recycled, or removes it.
+    /// Keeps an obsolete segment to be recycled, or removes it, as it does if space is short.
     pub(super) fn recycle(&mut self, segment: Segment) -> Result<(), Error> {
         let Segment { number, file } = segment;
         let path = self.segment_path(number);
@@ -162,7 +170,8 @@ impl Directory {
         let has_standard_size =
             file.metadata().is_ok_and(|metadata| metadata.size() == SEGMENT_BYTES);
         let has_readers = Arc::into_inner(file).is_none();
-        if has_standard_size && !has_readers && self.spares.len() < SPARES_MAX {
+        let has_room = Disk::measure(&self.path).is_ok_and(|disk| disk.free >= SHORT_BYTES);
+        if has_standard_size && !has_readers && has_room && self.spares.len() < SPARES_MAX {
             let spare = path.with_extension(SPARE);
             std::fs::rename(&path, &spare).map_err(|error| Error::from_io(&path, &error))?;
             self.spares.push(spare);

@@ -17,7 +17,7 @@ mod salvage;
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, OnceLock, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -25,7 +25,8 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 
 use crate::failing_reads::read_twice;
-use crate::{Error, LogMetrics};
+use crate::reserve_file::ReserveFile;
+use crate::{Error, LogMetrics, Storage};
 use directory::Directory;
 pub(crate) use directory::lock_to_read;
 use index::{EntryHandle, LogIndex};
@@ -59,6 +60,7 @@ pub struct Log {
     log_index: Arc<RwLock<LogIndex>>,
     queue: Arc<LogQueue>,
     metrics: Arc<LogMetrics>,
+    reserve: Arc<OnceLock<ReserveFile>>,
     /// `None` while it is dropped, and in a simulation.
     writer: Option<JoinHandle<()>>,
     /// Takes the place of the queue in a simulation.
@@ -77,6 +79,7 @@ impl Log {
     /// `Io`.
     pub fn open(directory: &Path, options: &LogOptions) -> Result<Log, Error> {
         let files = Directory::open(directory, options.sync)?;
+        let reserve = files.reserve.clone();
         let (queue, metrics) = (Arc::new(LogQueue::default()), Arc::new(LogMetrics::default()));
         let (writer, log_index) = Writer::open(files, options.sync, metrics.clone())?;
         let submissions = queue.clone();
@@ -89,9 +92,16 @@ impl Log {
             log_index,
             queue,
             metrics,
+            reserve,
             writer: Some(writer),
             on_submit: None,
         })
+    }
+
+    /// Lets new segments take their space from the [reserve](Storage::adjust_reserve) of a state on the
+    /// same disk.
+    pub fn use_reserve_of(&self, storage: &Storage) {
+        self.reserve.get_or_init(|| storage.reserve());
     }
 
     /// Queues operations for the writer thread, and returns at once.

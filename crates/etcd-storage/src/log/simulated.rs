@@ -40,6 +40,7 @@ impl Log {
             log_index,
             queue: Arc::default(),
             metrics,
+            reserve: Arc::default(),
             writer: None,
             on_submit: Some(Box::new(on_submit)),
         };

@@ -12,9 +12,9 @@ use super::block::{BLOCK_BYTES, Rows};
 use super::block_builder::BlockBuilder;
 use super::contents::{Contents, RowLocation};
 use super::indexed_file::{IndexedFile, LARGE_FILE_BYTES};
-use super::row_file::{FILE_BYTES, RowFile};
+use super::row_file::RowFile;
 use super::row_key::RowKey;
-use crate::Error;
+use crate::{Disk, Error};
 
 /// Blocks are written once they have this many bytes, while they are still in the processor's cache.
 const WRITE_BYTES: usize = 256 << 10;
@@ -24,6 +24,8 @@ const WRITE_BYTES: usize = 256 << 10;
 pub(crate) struct Appender {
     directory: PathBuf,
     contents: Arc<RwLock<Contents>>,
+    /// The target size of a file: once it is reached, the file is closed and the next one created.
+    pub(super) file_bytes: u32,
     /// The number of the next new file.
     next_file: u64,
     /// The key of the last row that was appended.
@@ -82,6 +84,7 @@ impl Appender {
         Ok(Appender {
             directory: directory.to_owned(),
             contents,
+            file_bytes: Disk::measure(directory)?.file_bytes(),
             next_file,
             newest_key,
             builder: BlockBuilder::default(),
@@ -137,6 +140,8 @@ impl Appender {
             (contents.active.clone(), contents.buffer.clone())
         };
         let Some(active) = active else {
+            // The disk may have been resized.
+            self.file_bytes = Disk::measure(&self.directory)?.file_bytes();
             let file = Arc::new(self.create_file()?);
             contents.write().active = Some(IndexedFile::empty(file));
             return Ok(rows);
@@ -152,7 +157,7 @@ impl Appender {
         self.builder.reset(active.file.number, active.bytes, active.rows);
         Rows::new(&buffer).for_each(|row| self.builder.add(row));
         let mut left = Rows::new(rows);
-        while self.builder.end_offset() < FILE_BYTES
+        while self.builder.end_offset() < self.file_bytes
             && self.builder.finished().len() < WRITE_BYTES
             && let Some(row) = left.next()
         {
@@ -165,7 +170,7 @@ impl Appender {
     /// Writes the finished blocks and publishes them to readers. The rows of the unfinished block
     /// become the buffer; if the file is full, they are written as well, and the file is closed.
     fn write_blocks(&mut self, mut active: IndexedFile) -> Result<(), Error> {
-        let is_full = self.builder.end_offset() >= FILE_BYTES;
+        let is_full = self.builder.end_offset() >= self.file_bytes;
         if is_full {
             self.builder.finish_block();
         }

@@ -135,17 +135,25 @@ pub(super) fn correct_one_bit(block: &mut [u8], file: u64, offset: u32) {
     let Some(header) = block.first_chunk() else {
         return;
     };
+    let stored = BlockHeader::decode(header).checksum;
     let computed = checksum(block, file, offset);
-    let difference = computed ^ BlockHeader::decode(header).checksum;
-    if difference.is_power_of_two() {
-        return block[..4].copy_from_slice(&computed.to_le_bytes());
+    if correct_bit(&mut block[4..], computed ^ stored) {
+        let checksum = checksum(block, file, offset);
+        block[..4].copy_from_slice(&checksum.to_le_bytes());
     }
+}
+
+/// Flips the bit of `bytes` that makes their CRC-32C differ from the stored one by `difference`.
+/// Returns whether one bit, of them or of the stored checksum, explains it.
+pub(super) fn correct_bit(bytes: &mut [u8], difference: u32) -> bool {
     // What a flip of each bit does to the checksum, from the last bit backwards.
     let effects =
         std::iter::successors(Some(POLYNOMIAL), |it| Some((it >> 1) ^ (POLYNOMIAL * (it & 1))));
-    if let Some(bit) = effects.take((block.len() - 4) * 8).position(|it| it == difference) {
-        block[block.len() - 1 - bit / 8] ^= 0x80 >> (bit % 8);
+    let bit = effects.take(bytes.len() * 8).position(|it| it == difference);
+    if let Some(bit) = bit {
+        bytes[bytes.len() - 1 - bit / 8] ^= 0x80 >> (bit % 8);
     }
+    bit.is_some() || difference.is_power_of_two()
 }
 
 /// Covers the block's location too, so that a block that was read from elsewhere does not match.

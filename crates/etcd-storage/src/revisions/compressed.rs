@@ -7,8 +7,11 @@
 //! | frames | one zstd frame for each block |
 //! | trailer | the dictionary; then where each frame starts and the last one ends, in both forms |
 //!
-//! All numbers have four bytes and are little-endian.
+//! All numbers have four bytes and are little-endian. All blocks depend on the header and the trailer,
+//! so one flipped bit there is corrected, and a trailer with more damage is used as far as it goes.
+//! Readers verify each block, so neither can lead to a wrong value.
 
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::fs::File;
 use std::io::{self, BufWriter, ErrorKind, Write};
@@ -20,6 +23,7 @@ use bytes::Buf;
 use zstd_safe::{CCtx, CDict, DCtx};
 
 use super::block;
+use crate::failing_reads::{is_bad_sector, read_pages};
 
 /// No plain file starts like this: its first block would have 4 GiB. Another layout needs another digit.
 const MAGIC: &[u8; 8] = b"zst1\xff\xff\xff\xff";
@@ -36,7 +40,8 @@ thread_local! {
 pub(super) struct Compressed {
     pub(super) first_header: [u8; block::HEADER_LEN],
     layout: Layout,
-    /// Loaded by the first read, as a start does not need it.
+    is_header_corrected: bool,
+    /// Loaded by the first read that finds it intact, as a start does not need it.
     trailer: OnceLock<Trailer>,
 }
 
@@ -49,7 +54,7 @@ struct Layout {
     trailer_checksum: u32,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Trailer {
     dictionary: Vec<u8>,
     /// One more than there are frames.
@@ -66,7 +71,18 @@ struct Bound {
 impl Compressed {
     /// Decodes the start of a file of `len` bytes; `None` if the file is plain.
     pub(super) fn open(header: &[u8; HEADER_LEN], len: u64) -> io::Result<Option<Compressed>> {
-        let Some(mut fields) = header.strip_prefix(MAGIC) else { return Ok(None) };
+        let wrong_bits = MAGIC.iter().zip(header).map(|(one, other)| (one ^ other).count_ones());
+        if wrong_bits.sum::<u32>() > 1 {
+            return Ok(None);
+        }
+        let mut header = *header;
+        let (covered, stored) = header.split_at_mut(HEADER_LEN - 4);
+        let difference = crc32c::crc32c(covered) ^ (&*stored).get_u32_le();
+        let is_header_corrected = difference != 0;
+        if is_header_corrected && !block::correct_bit(covered, difference) {
+            return Err(invalid("its header is unreadable"));
+        }
+        let mut fields = &header[MAGIC.len()..];
         let mut first_header = [0; block::HEADER_LEN];
         fields.copy_to_slice(&mut first_header);
         let layout = Layout {
@@ -76,13 +92,10 @@ impl Compressed {
             dictionary_len: fields.get_u32_le(),
             trailer_checksum: fields.get_u32_le(),
         };
-        if fields.get_u32_le() != crc32c::crc32c(&header[..HEADER_LEN - 4]) {
-            return Err(invalid("its header is unreadable"));
-        }
         if len < u64::from(layout.trailer_offset) + u64::from(layout.trailer_len) {
             return Err(ErrorKind::UnexpectedEof.into());
         }
-        Ok(Some(Compressed { first_header, layout, trailer: OnceLock::new() }))
+        Ok(Some(Compressed { first_header, layout, is_header_corrected, trailer: OnceLock::new() }))
     }
 
     pub(super) fn plain_len(&self) -> u32 {
@@ -96,7 +109,7 @@ impl Compressed {
 
     /// Fills `target` with the plain form from `offset` on, where a block must start.
     pub(super) fn read(&self, file: &File, mut target: &mut [u8], offset: u32) -> io::Result<()> {
-        let Trailer { dictionary, bounds } = self.trailer(file)?;
+        let Trailer { dictionary, bounds } = &*self.trailer(file)?;
         let unreadable = |at: u32| invalid(&format!("the record at byte {at} is unreadable"));
         let first = bounds.binary_search_by_key(&offset, |bound| bound.plain);
         let bounds = &bounds[first.map_err(|_| unreadable(offset))?..];
@@ -124,20 +137,83 @@ impl Compressed {
         Ok(())
     }
 
-    fn trailer(&self, file: &File) -> io::Result<&Trailer> {
-        if let Some(trailer) = self.trailer.get() {
-            return Ok(trailer);
+    /// Fills `block` from its frame with each bit flipped in turn, until `is_right` accepts it.
+    pub(super) fn correct_frame(
+        &self,
+        file: &File,
+        block: &mut [u8],
+        offset: u32,
+        is_right: impl Fn(&[u8]) -> bool,
+    ) -> bool {
+        let Some(trailer) = self.trailer(file).ok().filter(|it| matches!(it, Cow::Borrowed(_)))
+        else {
+            return false;
+        };
+        let Some(pair) = trailer.bounds.windows(2).find(|pair| pair[0].plain == offset) else {
+            return false;
+        };
+        let mut frame = vec![0; (pair[1].stored - pair[0].stored) as usize];
+        file.read_exact_at(&mut frame, pair[0].stored.into()).is_ok()
+            && (0..frame.len() * 8).any(|bit| {
+                frame[bit / 8] ^= 1 << (bit % 8);
+                let decompressed = decompress(&frame, &trailer.dictionary, block);
+                frame[bit / 8] ^= 1 << (bit % 8);
+                decompressed.is_some() && is_right(block)
+            })
+    }
+
+    /// Fails unless the header and the trailer are intact.
+    pub(super) fn verify(&self, file: &File) -> io::Result<()> {
+        match self.trailer(file)? {
+            Cow::Owned(_) => Err(invalid("its table of frames is unreadable")),
+            _ if self.is_header_corrected => Err(invalid("its header is unreadable")),
+            _ => Ok(()),
         }
-        let mut bytes = vec![0; self.layout.trailer_len as usize];
-        file.read_exact_at(&mut bytes, u64::from(self.layout.trailer_offset))?;
+    }
+
+    /// A damaged trailer is owned by the caller, since the next read may succeed.
+    fn trailer(&self, file: &File) -> io::Result<Cow<'_, Trailer>> {
+        if let Some(trailer) = self.trailer.get() {
+            return Ok(Cow::Borrowed(trailer));
+        }
+        let Layout { plain_len, trailer_offset, trailer_len, dictionary_len, .. } = self.layout;
+        let mut bytes = vec![0; trailer_len as usize];
+        match file.read_exact_at(&mut bytes, trailer_offset.into()) {
+            Err(error) if is_bad_sector(&error) => {
+                read_pages(file, &mut bytes, trailer_offset.into());
+            }
+            read => read?,
+        }
+        let difference = crc32c::crc32c(&bytes) ^ self.layout.trailer_checksum;
+        if difference != 0 {
+            block::correct_bit(&mut bytes, difference);
+        }
         let (dictionary, bounds) = bytes
-            .split_at_checked(self.layout.dictionary_len as usize)
-            .filter(|_| crc32c::crc32c(&bytes) == self.layout.trailer_checksum)
+            .split_at_checked(dictionary_len as usize)
             .ok_or_else(|| invalid("its table of frames is unreadable"))?;
         let decode = |mut it: &[u8]| Bound { plain: it.get_u32_le(), stored: it.get_u32_le() };
-        let bounds = bounds.as_chunks::<8>().0.iter().map(|bound| decode(bound)).collect();
-        Ok(self.trailer.get_or_init(|| Trailer { dictionary: dictionary.to_vec(), bounds }))
+        let bounds = bounds.as_chunks::<8>().0.iter().map(|bound| decode(bound));
+        let bounds = bounds.filter(|it| it.plain <= plain_len && it.stored <= trailer_offset);
+        let trailer = Trailer { dictionary: dictionary.to_vec(), bounds: ascending(bounds) };
+        Ok(match difference {
+            0 => Cow::Borrowed(self.trailer.get_or_init(|| trailer)),
+            _ => Cow::Owned(trailer),
+        })
     }
+}
+
+/// Drops the bounds that are out of order.
+fn ascending(bounds: impl Iterator<Item = Bound>) -> Vec<Bound> {
+    let mut kept = Vec::with_capacity(bounds.size_hint().1.unwrap_or_default());
+    for bound in bounds {
+        let follows = |it: &Bound| it.plain < bound.plain && it.stored < bound.stored;
+        match &mut kept[..] {
+            [.., before, last] if !follows(last) && follows(before) => *last = bound,
+            [.., last] if !follows(last) => {}
+            _ => kept.push(bound),
+        }
+    }
+    kept
 }
 
 /// Decompresses a frame; `None` unless it fills `target` exactly.

@@ -82,7 +82,7 @@ impl Contents {
             .or_else(|| self.active.as_ref().filter(|_| index == self.closed.len()))
     }
 
-    pub(crate) fn files(&self) -> impl Iterator<Item = &IndexedFile> {
+    pub(crate) fn files(&self) -> impl DoubleEndedIterator<Item = &IndexedFile> {
         self.closed.iter().chain(&self.active)
     }
 

@@ -83,7 +83,7 @@ impl Replacement {
         let file = self.file.try_clone().map_err(failed)?;
         let new = RowFile::new(original.number, original.path.clone(), file)?;
         fs::rename(&self.path, &original.path).map_err(failed)?;
-        new.set_has_index(original.has_index());
+        new.set_coverage(original.coverage());
         Ok(new)
     }
 }

@@ -1,6 +1,6 @@
 //! What reads have found out about the damaged blocks of a file.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
@@ -22,6 +22,8 @@ pub struct LostRow {
 pub(super) struct FileDamage {
     /// The last finding for each block that has ever failed.
     pub(super) blocks: BTreeMap<usize, BlockDamage>,
+    /// Compressed blocks in which the search for a flipped bit has failed. It takes up to a second.
+    pub(super) uncorrectable: BTreeSet<usize>,
     /// See [`Storage::set_only_copy`](crate::Storage::set_only_copy).
     pub(super) is_only_copy: bool,
 }

@@ -10,7 +10,7 @@ use super::row_file::RowFile;
 use super::row_key::{RowKey, compare_keys};
 use crate::Error;
 
-/// Smaller files are neither indexed nor compressed.
+/// Smaller files are not compressed.
 pub(super) const LARGE_FILE_BYTES: u32 = 1 << 20;
 /// With smaller rows, a lookup in a compressed file would decompress many times what it needs.
 const LARGE_ROW_BYTES: u32 = 512;
@@ -33,8 +33,8 @@ impl IndexedFile {
         IndexedFile { file, blocks, deleted, bytes: 0, rows: 0 }
     }
 
-    /// Loads the block index of an existing file from its index file, or else from the headers of
-    /// its blocks. `bytes`, `rows` and `deleted` are what the manifest says of the file.
+    /// Loads the block index of an existing file from its index file, and the rest from the headers
+    /// of its blocks. `bytes`, `rows` and `deleted` are what the manifest says of the file.
     ///
     /// # Errors
     /// `Damaged` if the file does not match them.
@@ -49,13 +49,10 @@ impl IndexedFile {
         if len < u64::from(bytes) {
             return Err(damaged(format!("expected {bytes} bytes, found {len}")));
         }
-        if let Some(blocks) = (IndexFile { file: &file, bytes, rows }).read_blocks() {
-            file.set_has_index(true);
-            let (file, blocks, deleted) = (file.into(), blocks.into(), deleted.into());
-            return Ok(IndexedFile { file, blocks, deleted, bytes, rows });
-        }
-        let mut blocks: Vec<BlockHandle> = Vec::new();
-        let (mut offset, mut first_row) = (0, 0_u32);
+        let (mut blocks, coverage) = IndexFile { file: &file, bytes, rows }.read_blocks();
+        file.set_coverage(coverage);
+        let (mut offset, mut first_row) =
+            if coverage.bytes < bytes { (coverage.bytes, coverage.rows) } else { (bytes, rows) };
         while offset < bytes {
             let start = read_block_start(&file, offset, bytes)?;
             let ascends = |key: &RowKey| blocks.last().is_none_or(|last| last.first_key < *key);
@@ -75,6 +72,16 @@ impl IndexedFile {
 
     pub(super) fn index_file(&self) -> IndexFile<'_> {
         IndexFile { file: &self.file, bytes: self.bytes, rows: self.rows }
+    }
+
+    /// How many bytes at its end the index file does not cover.
+    pub(crate) fn unindexed_bytes(&self) -> u32 {
+        self.bytes.saturating_sub(self.file.coverage().bytes)
+    }
+
+    /// The first block at or after an offset.
+    pub(super) fn block_from(&self, offset: u32) -> usize {
+        self.blocks.partition_point(|block| block.offset < offset)
     }
 
     pub(crate) fn is_large(&self) -> bool {

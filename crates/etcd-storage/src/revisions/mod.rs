@@ -6,7 +6,7 @@
 //! neighbouring blocks with few, long reads.
 //!
 //! A deleted row is only marked in its file's deletion bitmap. Files with many deleted rows are
-//! rewritten without them. A closed file may be compressed, and may have an index file.
+//! rewritten without them. A closed file may be compressed. An index file follows each file.
 //!
 //! A manifest in RocksDB lists the files. A flush first syncs them, and then writes the manifest
 //! together with all other tables, so that after a crash all tables are of the same moment.
@@ -42,6 +42,7 @@ pub(crate) use block::{Rows, push_row};
 pub(crate) use contents::{Contents, RowLocation};
 pub(crate) use conversion::{Replacement, decompress_directory};
 pub use damage::LostRow;
+pub(crate) use index_file::IndexPart;
 pub(crate) use indexed_file::IndexedFile;
 pub(crate) use reclaim::{ReclaimPolicy, rewrite_bytes};
 pub(crate) use row_key::RowKey;

@@ -8,7 +8,7 @@ use super::block_reader::BlockReader;
 use super::contents::Contents;
 use super::conversion::Replacement;
 use super::indexed_file::IndexedFile;
-use super::row_file::{FILE_BYTES, RowFile};
+use super::row_file::RowFile;
 use super::store::Revisions;
 use crate::Error;
 use crate::free_space::Reserve;
@@ -21,6 +21,8 @@ const WRITE_BYTES: usize = 1 << 20;
 const DELETED_PERCENT_MAX: u64 = 30;
 /// What [`ReclaimPolicy::ShortOfSpace`] accepts, for each file.
 const DELETED_PERCENT_SHORT: u64 = 10;
+/// What [`ReclaimPolicy::NearlyFull`] accepts.
+const DELETED_PERCENT_FULL: u64 = 2;
 
 /// Which files are rewritten. Two neighbours that fit into one file are joined in any case, and
 /// a damaged file is rewritten unless it has lost live rows.
@@ -31,6 +33,8 @@ pub(crate) enum ReclaimPolicy {
     MostDeleted,
     /// Files in which more than `DELETED_PERCENT_SHORT` is deleted.
     ShortOfSpace,
+    /// Files in which more than `DELETED_PERCENT_FULL` is deleted: copying is better than refusing puts.
+    NearlyFull,
     /// Files with any deleted row.
     AnyDeleted,
 }
@@ -52,7 +56,8 @@ impl Revisions {
         let can_copy = |files: &[IndexedFile]| {
             rewrite_bytes(files) <= room && !files.iter().any(|it| must_wait(it) || it.has_losses())
         };
-        Ok(pick_files(&self.closed(), policy, can_copy).map(<[_]>::to_vec))
+        let file_bytes = self.appender().file_bytes;
+        Ok(pick_files(&self.closed(), policy, file_bytes, can_copy).map(<[_]>::to_vec))
     }
 
     /// Replaces files by a copy of their live rows. The next flush removes them.
@@ -77,8 +82,9 @@ impl Revisions {
         let deleted = active.deleted.rows();
         let is_picked = match policy {
             ReclaimPolicy::AnyDeleted => true,
-            ReclaimPolicy::ShortOfSpace if active.is_large() && deleted_percent(&active) >= 50 => {
-                true
+            ReclaimPolicy::ShortOfSpace if active.is_large() => deleted_percent(&active) >= 50,
+            ReclaimPolicy::NearlyFull if active.is_large() => {
+                deleted_percent(&active) >= DELETED_PERCENT_SHORT
             }
             _ => deleted == active.rows + buffered_rows,
         };
@@ -114,15 +120,14 @@ impl Revisions {
         mut new: IndexedFile,
         sources: &[IndexedFile],
     ) -> Result<IndexedFile, Error> {
-        if !new.is_large() {
-            return Ok(new);
-        }
         if let Some(summarize) = self.summarizer.get()
-            && sources.iter().any(|source| source.file.has_index())
+            && sources.iter().any(|source| source.file.coverage().bytes > 0)
+            && let Some(index) = new.build_index(*summarize)?
         {
-            new.write_index(&new.build_index(*summarize)?)?;
+            new.write_index(&index)?;
         }
-        if sources.iter().any(|source| source.file.is_compressed())
+        if new.is_large()
+            && sources.iter().any(|source| source.file.is_compressed())
             && let Some(compressed) = Replacement::compressed(&new, Reserve::None)?
         {
             new.file = Arc::new(compressed.install(&new.file)?);
@@ -167,15 +172,17 @@ fn deleted_percent(file: &IndexedFile) -> u64 {
 fn pick_files(
     closed: &[IndexedFile],
     policy: ReclaimPolicy,
+    file_bytes: u32,
     can_copy: impl Fn(&[IndexedFile]) -> bool,
 ) -> Option<&[IndexedFile]> {
     if let Some(empty) = closed.iter().position(IndexedFile::is_all_deleted) {
         return Some(&closed[empty..=empty]);
     }
-    let fit = |files: &[IndexedFile]| live_bytes(files) <= u64::from(FILE_BYTES) && can_copy(files);
+    let fit = |files: &[IndexedFile]| live_bytes(files) <= u64::from(file_bytes) && can_copy(files);
     let deleted: u64 = closed.iter().map(|file| file.deleted.bytes()).sum();
     let min_percent = match policy {
         ReclaimPolicy::AnyDeleted => 0,
+        ReclaimPolicy::NearlyFull => DELETED_PERCENT_FULL,
         ReclaimPolicy::ShortOfSpace => DELETED_PERCENT_SHORT,
         ReclaimPolicy::MostDeleted if deleted * 100 > live_bytes(closed) * DELETED_PERCENT_MAX => {
             DELETED_PERCENT_SHORT

@@ -67,7 +67,7 @@ fn open_files(directory: &Path, entries: Vec<FileEntry>) -> Result<Vec<IndexedFi
     let open = || -> Result<Vec<_>, Error> {
         let own = std::iter::from_fn(|| entries.lock().pop());
         own.map(|FileEntry { number, bytes, rows, deleted }| {
-            IndexedFile::open(RowFile::open(directory, number)?, bytes, rows, deleted)
+            IndexedFile::open(RowFile::open_damaged(directory, number)?, bytes, rows, deleted)
         })
         .collect()
     };
@@ -93,7 +93,7 @@ pub(super) fn remove_unlisted(directory: &Path, contents: &Contents) {
     for (path, kind, number) in file_names::list(directory) {
         let is_used = listed.get(&number).is_some_and(|file| match kind {
             FileKind::Rows => true,
-            FileKind::Index => file.has_index(),
+            FileKind::Index => file.coverage().bytes > 0,
             FileKind::Temporary => false,
         });
         if !is_used {

@@ -10,6 +10,9 @@ use super::damage::{BlockDamage, LostRow};
 use super::indexed_file::IndexedFile;
 use crate::Error;
 
+/// The longest block in which a flipped bit is corrected. Longer ones have a single row.
+const CORRECTED_BYTES_MAX: usize = 2 * block::BLOCK_BYTES;
+
 /// The rows of a damaged block. Lost ones have their key and length, but not their value.
 #[derive(Debug)]
 pub(super) struct Rescued {
@@ -44,21 +47,43 @@ impl IndexedFile {
         let (number, offset) = (self.file.number, self.blocks[block].offset);
         let mut bytes = vec![0; (self.block_end(block) - offset) as usize];
         let is_read = self.file.read(&mut bytes, offset).is_ok();
-        let may_guess = is_read && self.file.damage.lock().is_only_copy;
-        let is_corrected = may_guess && block::verify(&bytes, number, offset).is_none();
-        if is_corrected {
-            block::correct_one_bit(&mut bytes, number, offset);
+        if !is_read {
+            self.file.read_readable(&mut bytes, offset);
         }
-        let rows = bytes.get(HEADER_LEN..)?;
-        let is_well_formed = self.is_well_formed(block, rows);
-        let all_lost = || self.row_numbers(block).zip(Rows::new(rows)).map(lost_row).collect();
-        if is_well_formed && block::verify(&bytes, number, offset).is_some() {
-            // In a long block a wrong correction is too likely, so it only helps to identify the row.
-            let is_trusted = !is_corrected || bytes.len() <= 2 * block::BLOCK_BYTES;
-            return Some((rows.to_vec(), if is_trusted { Vec::new() } else { all_lost() }));
+        let verified = |bytes: &[u8]| {
+            let rows = block::verify(bytes, number, offset)?;
+            self.is_well_formed(block, rows).then(|| (rows.to_vec(), Vec::new()))
+        };
+        if let Some(intact) = verified(&bytes) {
+            return Some(intact);
         }
-        self.check_rows_by_index(block, rows)
-            .or_else(|| (may_guess && is_well_formed).then(|| (rows.to_vec(), all_lost())))
+        let corrected = self.correct_one_bit(block, &bytes);
+        // In a long block a wrong correction is too likely, so it only helps to identify the row.
+        let trusted = corrected.as_deref().filter(|it| it.len() <= CORRECTED_BYTES_MAX);
+        let checked = || self.check_rows_by_index(block, bytes.get(HEADER_LEN..)?);
+        trusted.and_then(verified).or_else(checked).or_else(|| {
+            let rows = corrected.as_deref().filter(|_| is_read)?.get(HEADER_LEN..)?;
+            let lost = self.row_numbers(block).zip(Rows::new(rows)).map(lost_row);
+            self.is_well_formed(block, rows).then(|| (rows.to_vec(), lost.collect()))
+        })
+    }
+
+    /// The block, corrected if it has one flipped bit; `None` if another member has a copy of it.
+    fn correct_one_bit(&self, block: usize, bytes: &[u8]) -> Option<Vec<u8>> {
+        let (mut corrected, offset) = (bytes.to_vec(), self.blocks[block].offset);
+        if !self.file.damage.lock().is_only_copy {
+            return None;
+        }
+        if !self.file.is_compressed() {
+            block::correct_one_bit(&mut corrected, self.file.number, offset);
+        } else if bytes.len() <= CORRECTED_BYTES_MAX
+            && !self.file.damage.lock().uncorrectable.contains(&block)
+            && !self.file.read_with_corrected_frame(&mut corrected, offset)
+        {
+            self.file.damage.lock().uncorrectable.insert(block);
+            corrected.copy_from_slice(bytes);
+        }
+        Some(corrected)
     }
 
     /// Whether the rows fill the block, and their keys fit between its neighbours.
@@ -72,12 +97,14 @@ impl IndexedFile {
             && keys.into_iter().chain(next).is_sorted_by(|a, b| a < b)
     }
 
-    /// Verifies each row by its own checksum in the index file; `None` without that file.
+    /// Verifies each row by its own checksum in the index file; `None` if that lacks the block.
     fn check_rows_by_index(&self, block: usize, bytes: &[u8]) -> Option<(Vec<u8>, Vec<LostRow>)> {
-        let (wanted, mut numbers) = (self.row_numbers(block), 0..);
+        let (wanted, index) = (self.row_numbers(block), self.index_file().read());
+        if index.coverage.rows < wanted.end {
+            return None;
+        }
         let (mut rows, mut lost) = (Vec::new(), Vec::new());
-        self.index_file().read_rows()?.visit(|Row { key, value: mut entry }| {
-            let number = numbers.next()?;
+        index.visit_rows(|number, Row { key, value: mut entry }| {
             if number >= wanted.end {
                 return Some(ControlFlow::Break(()));
             }

@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
@@ -14,10 +14,8 @@ use super::compressed::{self, Compressed};
 use super::damage::FileDamage;
 use super::file_names::{self, FileKind};
 use crate::Error;
-use crate::failing_reads::read_twice;
-
-/// The target size of a file: once it is reached, the file is closed and the next one created.
-pub(super) const FILE_BYTES: u32 = 32 << 20;
+use crate::failing_reads::{read_pages, read_twice};
+use crate::reserve_file::ReserveFile;
 
 /// An open file. Its number is unique within one state. Offsets and lengths are those of the plain
 /// form, also if the file is compressed.
@@ -27,10 +25,18 @@ pub(crate) struct RowFile {
     pub(crate) path: PathBuf,
     file: File,
     compressed: Option<Compressed>,
-    /// Whether it has an index file that is complete, and not known to be damaged.
-    has_index: AtomicBool,
+    coverage: Mutex<Coverage>,
     read_bytes: AtomicU64,
     pub(super) damage: Mutex<FileDamage>,
+}
+
+/// How much of a file its index file covers, with parts that are not known to be damaged.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Coverage {
+    pub(super) bytes: u32,
+    pub(super) rows: u32,
+    /// The length of those parts.
+    pub(super) index_len: u64,
 }
 
 impl RowFile {
@@ -44,18 +50,18 @@ impl RowFile {
         RowFile::open_with(directory, number, OpenOptions::new().read(true))
     }
 
-    /// Like [`RowFile::open`], but takes a file with an unreadable start for a plain one.
+    /// Like [`RowFile::open`], but takes a file with a damaged start for a plain one.
     pub(super) fn open_damaged(directory: &Path, number: u64) -> Result<RowFile, Error> {
         RowFile::open(directory, number).or_else(|error| {
             let path = directory.join(file_name(number));
-            let file = File::open(&path).map_err(|_| error)?;
+            let file = File::open(&path).ok().filter(|_| error.is_damage()).ok_or(error)?;
             Ok(RowFile::plain(number, path, file))
         })
     }
 
     fn plain(number: u64, path: PathBuf, file: File) -> RowFile {
-        let (has_index, read_bytes, damage) = Default::default();
-        RowFile { number, path, file, compressed: None, has_index, read_bytes, damage }
+        let (coverage, read_bytes, damage) = Default::default();
+        RowFile { number, path, file, compressed: None, coverage, read_bytes, damage }
     }
 
     fn open_with(directory: &Path, number: u64, options: &OpenOptions) -> Result<RowFile, Error> {
@@ -95,12 +101,12 @@ impl RowFile {
         self.compressed.is_some()
     }
 
-    pub(crate) fn has_index(&self) -> bool {
-        self.has_index.load(Ordering::Acquire)
+    pub(super) fn coverage(&self) -> Coverage {
+        *self.coverage.lock()
     }
 
-    pub(super) fn set_has_index(&self, has_index: bool) {
-        self.has_index.store(has_index, Ordering::Release);
+    pub(super) fn set_coverage(&self, coverage: Coverage) {
+        *self.coverage.lock() = coverage;
     }
 
     /// How many bytes were read since the last call.
@@ -132,8 +138,18 @@ impl RowFile {
     }
 
     pub(super) fn write(&self, bytes: &[u8], offset: u32) -> Result<(), Error> {
-        let written = self.file.write_all_at(bytes, u64::from(offset));
-        written.map_err(|error| Error::from_io(&self.path, &error))
+        let write = || {
+            let written = self.file.write_all_at(bytes, u64::from(offset));
+            written.map_err(|error| Error::from_io(&self.path, &error))
+        };
+        write().or_else(|error| match (&error, self.path.parent()) {
+            (Error::NoSpace { .. }, Some(directory))
+                if ReserveFile::beside(directory).make_room(directory, bytes.len() as u64) =>
+            {
+                write()
+            }
+            _ => Err(error),
+        })
     }
 
     /// Reads from the start of a block on.
@@ -145,19 +161,41 @@ impl RowFile {
         })
     }
 
+    /// Reads what it can of a block that has failed a read, and leaves the other bytes as they are.
+    pub(super) fn read_readable(&self, bytes: &mut [u8], offset: u32) {
+        if !self.is_compressed() {
+            read_pages(&self.file, bytes, offset.into());
+        }
+    }
+
+    /// Reads a block of a compressed file as it would be with one bit of its frame flipped. Returns
+    /// whether any bit makes its checksum right.
+    pub(super) fn read_with_corrected_frame(&self, bytes: &mut [u8], offset: u32) -> bool {
+        let is_right = |block: &[u8]| block::verify(block, self.number, offset).is_some();
+        let compressed = self.compressed.as_ref();
+        compressed.is_some_and(|it| it.correct_frame(&self.file, bytes, offset, is_right))
+    }
+
+    /// Fails if what belongs to no block is damaged, even if that costs no row.
+    pub(super) fn verify_form(&self) -> Result<(), Error> {
+        let Some(compressed) = &self.compressed else { return Ok(()) };
+        read_twice(&self.path, || compressed.verify(&self.file))
+    }
+
     pub(super) fn sync(&self) -> Result<(), Error> {
         self.file.sync_data().map_err(|error| Error::from_io(&self.path, &error))
     }
 
+    /// Links or copies the index file into another directory. The copy of a state is complete without it.
+    pub(super) fn link_index(&self, directory: &Path) {
+        let from = self.path_of(FileKind::Index);
+        let to = directory.join(FileKind::Index.name(self.number));
+        let _ = fs::hard_link(&from, &to).or_else(|_| copy(&from, &to));
+    }
+
     /// Creates a hard link to the file in another directory, or a copy if the file system has no
-    /// links. Does the same with its index file.
+    /// links.
     pub(super) fn link(&self, directory: &Path) -> Result<(), Error> {
-        if self.has_index() {
-            let from = self.path_of(FileKind::Index);
-            let to = directory.join(FileKind::Index.name(self.number));
-            // The copy is complete without it.
-            let _ = fs::hard_link(&from, &to).or_else(|_| copy(&from, &to));
-        }
         let path = directory.join(file_name(self.number));
         let linked = fs::hard_link(&self.path, &path).or_else(|error| match error.kind() {
             // NFS may create the link, lose the response and try again: then the link exists

@@ -86,10 +86,15 @@ fn open(
         return valid_runs(&whole, u32::MAX);
     };
     let whole = IndexedFile { bytes, rows, deleted: deleted.clone().into(), ..whole };
-    if let Some(blocks) = (IndexFile { file: &whole.file, bytes, rows }).read_blocks() {
+    let (blocks, coverage) = IndexFile { file: &whole.file, bytes, rows }.read_blocks();
+    if let Err(error) = whole.file.verify_form() {
+        visit(Salvaged::Damage(error));
+    }
+    if coverage.bytes >= bytes {
         return Ok(vec![IndexedFile { blocks: blocks.into(), ..whole }]);
     }
-    match whole.file.reopen().and_then(|file| IndexedFile::open(file, bytes, rows, deleted)) {
+    let file = RowFile::open_damaged(directory, number);
+    match file.and_then(|file| IndexedFile::open(file, bytes, rows, deleted)) {
         Ok(file) => return Ok(vec![file]),
         Err(error) => visit(Salvaged::Damage(error)),
     }

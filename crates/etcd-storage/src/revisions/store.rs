@@ -211,6 +211,9 @@ impl Contents {
     /// Creates hard links to all files in another directory. All rows must be in closed files.
     pub(crate) fn link(&self, directory: &Path) -> Result<(), Error> {
         self.files().try_for_each(|file| file.file.link(directory))?;
+        // An incomplete index file would grow while it is sent.
+        let indexed = self.files().filter(|file| file.unindexed_bytes() == 0);
+        indexed.for_each(|file| file.file.link_index(directory));
         let synced = std::fs::File::open(directory).and_then(|directory| directory.sync_all());
         synced.map_err(|error| Error::from_io(directory, &error))
     }

@@ -8,11 +8,12 @@ use bytes::Buf;
 use super::block::{Row, Rows};
 use super::block_reader::BlockReader;
 use super::compressed::len_of;
-use super::contents::Contents;
+use super::contents::{BlockLocation, Contents};
 use super::crc_combine;
 use super::file_names::FileKind;
-use super::index_file::EntryWriter;
+use super::index_file::{EntryWriter, Index, IndexPart};
 use super::indexed_file::IndexedFile;
+use super::row_file::Coverage;
 use crate::Error;
 
 /// Appends the summary of a value to a buffer: the part that is needed at a start. Readers get
@@ -48,11 +49,22 @@ impl<'r> RowSummary<'r> {
 }
 
 impl IndexedFile {
-    /// Reads all rows, and returns the contents of the index file.
-    pub(crate) fn build_index(&self, summarize: Summarizer) -> Result<Vec<u8>, Error> {
+    /// Whether the index file lacks blocks, none of which is known to be damaged.
+    pub(crate) fn can_extend_index(&self) -> bool {
+        let first = self.block_from(self.file.coverage().bytes);
+        first < self.blocks.len() && self.file.damage.lock().blocks.range(first..).next().is_none()
+    }
+
+    /// Reads the rows that the index file lacks, and returns its next part; `None` if it is complete.
+    pub(crate) fn build_index(&self, summarize: Summarizer) -> Result<Option<IndexPart>, Error> {
+        let before = self.file.coverage();
+        let first = self.block_from(before.bytes);
+        if first == self.blocks.len() {
+            return Ok(None);
+        }
         let (mut reader, mut entries) = (BlockReader::default(), EntryWriter::new());
         let mut entry = Vec::new();
-        for block in 0..self.blocks.len() {
+        for block in first..self.blocks.len() {
             for Row { key, value } in Rows::new(reader.read(self, block)?) {
                 entry.clear();
                 entry.extend(len_of(value).to_le_bytes());
@@ -61,15 +73,25 @@ impl IndexedFile {
                 entries.add(key, &entry);
             }
         }
-        self.index_file().encode(&self.blocks, entries)
+        self.index_file().encode(before, &self.blocks[first..], entries).map(Some)
     }
 
-    /// Stores the result of [`IndexedFile::build_index`].
-    pub(crate) fn write_index(&self, encoded: &[u8]) -> Result<(), Error> {
-        self.index_file().write(encoded).inspect(|()| self.file.set_has_index(true))
+    /// Stores the result of [`IndexedFile::build_index`]. Calls for one file must not overlap.
+    pub(crate) fn write_index(&self, part: &IndexPart) -> Result<(), Error> {
+        self.index_file().append(part)
     }
 
-    /// Reads all that is on disk, and records the damage. A damaged index file is marked as missing.
+    /// Reads the index file. If it has lost a part, it is marked as missing, and so written again.
+    fn read_index(&self) -> Index {
+        let expected = self.file.coverage().bytes.min(self.bytes);
+        let index = if expected > 0 { self.index_file().read() } else { Index::default() };
+        if index.coverage.bytes < expected {
+            self.file.set_coverage(Coverage::default());
+        }
+        index
+    }
+
+    /// Reads all that is on disk, and records the damage.
     pub(crate) fn verify(&self) -> Result<(), Error> {
         let record = |block, error: Error| match self.rescue(block, error) {
             Ok(_) | Err(Error::Damaged { .. }) => Ok(()),
@@ -78,13 +100,12 @@ impl IndexedFile {
         // Opened anew, so that nothing comes from memory, and nothing stays there.
         let file = self.file.reopen().map(Arc::new);
         let file = file.or_else(|error| record(0, error).map(|()| self.file.clone()))?;
+        file.verify_form().or_else(|error| record(0, error))?;
         let (copy, mut reader) = (IndexedFile { file, ..self.clone() }, BlockReader::default());
         for block in 0..copy.blocks.len() {
             reader.read(&copy, block).map(drop).or_else(|error| record(block, error))?;
         }
-        if copy.index_file().read_blocks().is_none() || copy.index_file().read_rows().is_none() {
-            self.file.set_has_index(false);
-        }
+        self.read_index();
         Ok(())
     }
 }
@@ -97,44 +118,43 @@ impl Contents {
         index: usize,
         mut visit: impl FnMut(RowSummary<'_>) -> ControlFlow<()>,
     ) -> Result<(), Error> {
-        // The damaged value of a lost row stands in for its summary.
-        let mut scan_values = |contents: Contents| {
-            BlockReader::with(|reader| {
-                let mut location = contents.seek(&[]);
-                while let Some(rows) = contents.rows(location, reader)?
-                    && rows
-                        .live()
-                        .all(|row| visit(RowSummary::whole(row.key, row.value)).is_continue())
-                {
-                    location = contents.next(location);
-                }
-                Ok(())
-            })
-        };
         let Some(file) = self.closed.get(index) else {
-            return scan_values(Contents { closed: Arc::default(), ..self.clone() });
+            let newer = Contents { closed: Arc::default(), ..self.clone() };
+            return newer.scan_values(newer.seek(&[]), visit);
         };
-        let has_index = file.file.has_index();
-        let Some(entries) = has_index.then(|| file.index_file().read_rows()).flatten() else {
-            if has_index {
-                file.file.set_has_index(false);
+        let (entries, mut flow) = (file.read_index(), ControlFlow::Continue(()));
+        let visited = entries.visit_rows(|number, Row { key, value: mut summary }| {
+            if number < file.rows && !file.deleted.contains(number) {
+                let value_len = summary.try_get_u32_le().ok()?;
+                let checksum = Some(summary.try_get_u32_le().ok()?);
+                flow = visit(RowSummary { key, summary, value_len, checksum });
             }
-            return scan_values(Contents {
-                closed: vec![file.clone()].into(),
-                ..Contents::default()
-            });
-        };
-        let mut numbers = 0..file.rows;
-        let visited = entries.visit(|Row { key, value: mut summary }| {
-            if file.deleted.contains(numbers.next()?) {
-                return Some(ControlFlow::Continue(()));
-            }
-            let value_len = summary.try_get_u32_le().ok()?;
-            let checksum = Some(summary.try_get_u32_le().ok()?);
-            Some(visit(RowSummary { key, summary, value_len, checksum }))
+            Some(flow)
         });
         visited.ok_or_else(|| {
             Error::damaged(&file.file.path_of(FileKind::Index), "an entry is unreadable")
+        })?;
+        let block = file.block_from(entries.coverage.bytes);
+        if flow.is_break() || block == file.blocks.len() {
+            return Ok(());
+        }
+        let alone = Contents { closed: vec![file.clone()].into(), ..Contents::default() };
+        alone.scan_values(BlockLocation::Block { file: 0, block }, visit)
+    }
+
+    /// The damaged value of a lost row stands in for its summary.
+    fn scan_values(
+        &self,
+        mut location: BlockLocation,
+        mut visit: impl FnMut(RowSummary<'_>) -> ControlFlow<()>,
+    ) -> Result<(), Error> {
+        BlockReader::with(|reader| {
+            while let Some(rows) = self.rows(location, reader)?
+                && rows.live().all(|row| visit(RowSummary::whole(row.key, row.value)).is_continue())
+            {
+                location = self.next(location);
+            }
+            Ok(())
         })
     }
 }

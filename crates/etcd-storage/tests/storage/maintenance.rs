@@ -145,7 +145,8 @@ fn a_crash_takes_a_compressed_file_back_to_the_last_flush() {
     drop(storage);
     fs::write(path(root, "revisions-e000000000000001"), "half a file").unwrap();
     let storage = open(root).unwrap();
-    assert_eq!(names(root), [FIRST.to_owned()].into(), "its index file is stale");
+    assert_eq!(names(root), [FIRST, FIRST_INDEX].map(str::to_owned).into());
+    assert_eq!(check(&storage, 0..OLD_ROWS).unwrap(), 0, "its index file covers more than is left");
     put(&storage, OLD_ROWS..OLD_ROWS + 5);
     check(&storage, 0..OLD_ROWS + 5).unwrap();
     storage.decompress().unwrap();
@@ -172,9 +173,9 @@ fn a_damaged_index_file_is_ignored_and_written_again() {
     for bytes in damaged(&original) {
         fs::write(&index, bytes).unwrap();
         let storage = open(root.path()).unwrap();
-        assert_eq!(check(&storage, 0..OLD_ROWS).unwrap(), OLD_ROWS as usize);
+        assert!(check(&storage, 0..OLD_ROWS).unwrap() > 0);
         maintain(&storage);
-        assert!(fs::read(&index).unwrap() == original && storage.damage().is_none());
+        assert!(check(&storage, 0..OLD_ROWS).unwrap() == 0 && storage.damage().is_none());
     }
     assert_eq!(check(&open(root.path()).unwrap(), 0..OLD_ROWS).unwrap(), 0);
 }
@@ -278,7 +279,8 @@ fn the_index_of_small_rows_waits_while_the_cache_serves_many_lookups() {
 fn check_that_small_index_waits_for(read: fn(&Storage)) {
     let root = tempfile::tempdir().expect("a directory");
     let (storage, mut batch) = (open(root.path()).expect("it opens"), Batch::new());
-    (0..5000_u32).for_each(|row| batch.put(Table::Key, &row.to_be_bytes(), &[7; 400]));
+    // These are more than a flush indexes.
+    (0..12_000_u32).for_each(|row| batch.put(Table::Key, &row.to_be_bytes(), &[7; 400]));
     storage.commit(batch).expect("committed");
     storage.flush().expect("flushed");
     drop(storage);

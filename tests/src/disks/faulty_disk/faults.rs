@@ -1,5 +1,6 @@
 //! The fault injector, which decides which call fails and how.
 
+use std::ops::Range;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -33,6 +34,8 @@ pub(super) struct Faults {
     planned: Mutex<Planned>,
     forbidden: Mutex<Vec<(&'static str, Errno)>>,
     slow: Mutex<Vec<(&'static str, Duration)>>,
+    /// Each is an inode and an offset.
+    bad_sectors: Mutex<Vec<(u64, u64)>>,
 }
 
 #[derive(Debug, Default)]
@@ -61,7 +64,20 @@ impl Faults {
         *self.planned.lock().expect(POISON) = Planned { plan: Some(plan), number, injected: None };
     }
 
+    pub(super) fn add_bad_sector(&self, inode: u64, offset: u64) {
+        self.bad_sectors.lock().expect(POISON).push((inode, offset));
+    }
+
+    pub(super) fn has_bad_sector(&self, inode: u64, bytes: Range<u64>) -> bool {
+        self.bad_sectors
+            .lock()
+            .expect(POISON)
+            .iter()
+            .any(|it| it.0 == inode && bytes.contains(&it.1))
+    }
+
     pub(super) fn heal(&self) -> Option<String> {
+        self.bad_sectors.lock().expect(POISON).clear();
         std::mem::take(&mut *self.planned.lock().expect(POISON)).injected
     }
 

@@ -255,7 +255,7 @@ impl Filesystem for Passthrough {
     fn read(
         &self,
         _: &Request,
-        _: INodeNo,
+        number: INodeNo,
         handle: FileHandle,
         offset: u64,
         size: u32,
@@ -263,6 +263,9 @@ impl Filesystem for Passthrough {
         _: Option<LockOwner>,
         reply: ReplyData,
     ) {
+        if self.faults.has_bad_sector(number.0, offset..offset + u64::from(size)) {
+            return reply.error(Errno::EIO);
+        }
         let read = || {
             let (file, mut bytes) = (self.opened(handle), vec![0; size as usize]);
             let mut len = 0;
