@@ -131,6 +131,26 @@ fn a_lost_value_fails_only_its_requests_until_it_is_deleted() {
 }
 
 #[test]
+fn a_delete_under_a_prefix_quota_reads_no_value() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let limits = fixture.home().join("limits.yaml");
+    std::fs::write(&limits, format!("prefixes:\n  k: {{max-keys: {KEYS}}}\n")).expect("a file");
+    let mut member = fixture.member(&[&format!("--limits-file={}", limits.display())]);
+    let mut sector = BadSector::under(&mut member, fixture.home());
+    let client = member.start_serving();
+    member.process().wait_for_line("updated the quotas of prefixes", TIMEOUT);
+    fill(&client, LARGE);
+    client.put("k", "").expect_err("the prefix is full");
+    let (file, offset) = locate(&member);
+    sector.fail(&file, offset);
+    client.delete_prefix("k").expect("a delete");
+    client.put("k", "").expect("the prefix is empty");
+}
+
+#[test]
 fn read_errors_that_pass_lose_nothing_and_bring_no_deleted_key_back() {
     if !server_is_ours() {
         return;
