@@ -9,9 +9,11 @@ use std::collections::VecDeque;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{CompactionRequest, PutRequest, RequestOp, TxnRequest};
-use etcd_tests::{Client, Fixture, Member, Resources, random};
+use etcd_tests::{Call, Client, Fixture, Member, Outcome, RawClient, Resources, random};
+use prost::Message as _;
 use rand::RngExt as _;
 use rand::distr::{Alphanumeric, SampleString as _};
 
@@ -23,41 +25,35 @@ const ROLLOUTS_PER_MINUTE: usize = 5;
 const EVENTS_PER_MINUTE: usize = 1000;
 const EVENT_MINUTES: usize = 60;
 const COMPACTION_MINUTES: usize = 5;
+/// On a busy machine a txn may time out.
+const ATTEMPTS: usize = 30;
 
 fn main() -> anyhow::Result<()> {
     let millions: usize = std::env::args().nth(1).map_or(Ok(50), |text| text.parse())?;
     let (fixture, mut random, start) = (Fixture::new(), random::rng(), Instant::now());
     let mut member = fixture.member(&[]);
-    let client = member.start_serving().with_deadline(Duration::from_secs(60));
-    let text = bytes::Bytes::from(Alphanumeric.sample_string(&mut random, 1 << 20));
-    let put = |prefix: &str, count: usize, bytes: usize, lease| {
-        let puts = (0..count).map(|number| {
-            let (key, value) = (
-                format!("/registry/{prefix}/{number}").into(),
-                text.slice(number * bytes..).slice(..bytes),
-            );
-            RequestOp {
-                request: Some(Request::RequestPut(PutRequest {
-                    key,
-                    value,
-                    lease,
-                    ..Default::default()
-                })),
-            }
-        });
-        for puts in puts.collect::<Vec<_>>().chunks(100) {
-            client.txn(TxnRequest { success: puts.to_vec(), ..Default::default() }).expect("a txn");
+    let client = member.start_serving().with_deadline(Duration::from_secs(600));
+    let text = Bytes::from(Alphanumeric.sample_string(&mut random, 1 << 20));
+    let raw = RawClient::connect(&member.client_url);
+    let send = |(calls, count): &(Vec<Call>, usize)| {
+        for call in calls {
+            let mut outcomes = (0..ATTEMPTS).map(|_| raw.send(call.clone()));
+            let outcome = outcomes.find(|outcome| *outcome != Outcome::Timeout);
+            assert!(matches!(outcome, Some(Outcome::Ok(_))), "a txn: {outcome:?}");
         }
-        count
+        *count
     };
+    let put = |prefix: &str, count, bytes, lease| send(&encode(&text, prefix, count, bytes, lease));
+    // Most updates are these, so the client has little to do.
+    let renewals = encode(&text, "leases", NODES, 400, 0);
     let mut updates: usize =
         (0..DEPLOYMENTS).map(|it| put(&format!("pods/{it}/0"), 100, 3000, 0)).sum();
     let (mut leases, mut revision, mut minute) = (VecDeque::new(), 1, 0);
     println!("seconds,updates,files,descriptors,memory MiB,disk MiB,in use MiB");
     while updates < millions * 1_000_000 {
         minute += 1;
-        updates += (0..6).map(|_| put("leases", NODES, 400, 0)).sum::<usize>();
-        let lease = client.grant(0, 3600).expect("a lease");
+        updates += (0..6).map(|_| send(&renewals)).sum::<usize>();
+        let lease = client.grant(0, 24 * 3600).expect("a lease");
         updates += put(&format!("events/{minute}"), EVENTS_PER_MINUTE, 600, lease);
         leases.push_back(lease);
         if leases.len() > EVENT_MINUTES
@@ -80,6 +76,27 @@ fn main() -> anyhow::Result<()> {
         }
     }
     Ok(())
+}
+
+/// The txns that put `count` values of `bytes` each, and that count.
+fn encode(
+    text: &Bytes,
+    prefix: &str,
+    count: usize,
+    bytes: usize,
+    lease: i64,
+) -> (Vec<Call>, usize) {
+    let put = |number: usize| {
+        let key = format!("/registry/{prefix}/{number}").into();
+        let value = text.slice(number * bytes..).slice(..bytes);
+        let put = PutRequest { key, value, lease, ..Default::default() };
+        RequestOp { request: Some(Request::RequestPut(put)) }
+    };
+    let txn = |first: usize| {
+        let success = (first..count.min(first + 100)).map(put).collect();
+        Call::new("KV/Txn").message(&TxnRequest { success, ..Default::default() }.encode_to_vec())
+    };
+    ((0..count).step_by(100).map(txn).collect(), count)
 }
 
 fn sample(member: &Member, client: &Client) -> anyhow::Result<String> {
