@@ -29,12 +29,12 @@ pub async fn monitor(raft: Raft<Reply>, storage: Storage, directories: Vec<PathB
     let mut logged_at = Instant::now();
     loop {
         tokio::time::sleep(std::mem::replace(&mut pause, POLL_INTERVAL)).await;
-        let (paths, storage) = (directories.clone(), storage.clone());
+        let (paths, state) = (directories.clone(), storage.clone());
         let (disks, borrowed) = blocking(move || {
-            storage.adjust_reserve();
-            let before = storage.borrowed_bytes();
-            let disks: Vec<_> = paths.iter().map(|path| storage.disk(path).ok()).collect();
-            (disks, before.max(storage.borrowed_bytes()))
+            state.adjust_reserve();
+            let before = state.borrowed_bytes();
+            let disks: Vec<_> = paths.iter().map(|path| state.disk(path).ok()).collect();
+            (disks, before.max(state.borrowed_bytes()))
         })
         .await;
         let states = directories.iter().zip(disks).filter_map(|(path, disk)| {
@@ -52,6 +52,7 @@ pub async fn monitor(raft: Raft<Reply>, storage: Storage, directories: Vec<PathB
         else {
             continue;
         };
+        storage.set_refuses_puts(current != DiskSpace::Enough);
         if is_logged(space, current, logged_at.elapsed()) {
             log(current, disk, path);
             (space, logged_at) = (current, Instant::now());

@@ -34,7 +34,7 @@ impl Disk {
     /// With fewer free bytes, a member must refuse writes that make its state grow. The rest is for
     /// deletions, flushes and the rewrite of one file.
     pub fn low_bytes(self) -> u64 {
-        (self.size / 16).clamp(24 << 20, 48 << 20)
+        ((20 << 20) + u64::from(self.file_bytes())).clamp(24 << 20, 48 << 20)
     }
 
     /// With fewer free bytes, the next segment of the raft log and a flush may not fit.
@@ -56,7 +56,7 @@ mod tests {
     #[test]
     fn the_limits_shrink_only_on_small_disks() {
         for (size_mib, limits_mib) in
-            [(50, [24, 18, 2]), (512, [32, 18, 16]), (1024, [48, 24, 32]), (1 << 20, [48, 24, 32])]
+            [(50, [24, 18, 2]), (512, [36, 18, 16]), (1024, [48, 24, 32]), (1 << 20, [48, 24, 32])]
         {
             let disk = Disk::new(0, size_mib << 20);
             let limits = [disk.low_bytes(), disk.full_bytes(), disk.file_bytes().into()];

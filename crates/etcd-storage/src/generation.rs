@@ -70,6 +70,8 @@ pub(crate) struct Generation {
     unflushed_bytes: AtomicU64,
     /// The most that the rewrite in progress takes of the disk.
     pub(crate) rewriting_bytes: AtomicU64,
+    /// See [`Storage::set_refuses_puts`](crate::Storage::set_refuses_puts).
+    pub(crate) refuses_puts: AtomicBool,
     /// The most bytes that were in use since the last full compaction.
     peak_bytes: AtomicU64,
     /// The number of unflushed bytes at which a flush is due.
@@ -199,6 +201,7 @@ impl Generation {
             damage: OnceLock::new(),
             unflushed_bytes: AtomicU64::new(0),
             rewriting_bytes: AtomicU64::new(0),
+            refuses_puts: AtomicBool::new(false),
             peak_bytes: AtomicU64::new(0),
             unflushed_limit: options.write_buffer_bytes,
             read_options: ReadOptions::default(),

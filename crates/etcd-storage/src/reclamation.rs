@@ -72,7 +72,8 @@ impl Generation {
                 false => ReclaimPolicy::ShortOfSpace,
             };
         }
-        let accepts_puts = disk.free + borrowed >= disk.low_bytes();
+        let accepts_puts =
+            disk.free + borrowed >= disk.low_bytes() && !self.refuses_puts.load(Ordering::Relaxed);
         let margin = if accepts_puts { disk.full_bytes() + BUSY_MARGIN_BYTES } else { 0 };
         let room = disk.free.checked_sub(margin.max(self.flush_bytes()));
         let Some(room) = room else { return Ok(false) };

@@ -1,6 +1,7 @@
 //! The disk space that a state has, and keeps in reserve.
 
 use std::path::Path;
+use std::sync::atomic::Ordering;
 
 use crate::reserve_file::ReserveFile;
 use crate::{Disk, Error, Storage};
@@ -26,6 +27,11 @@ impl Storage {
         {
             tracing::debug!(%error, "could not adjust the reserve of disk space");
         }
+    }
+
+    /// Sets whether the member refuses puts for lack of space. Then rewrites leave no room for them.
+    pub fn set_refuses_puts(&self, refuses_puts: bool) {
+        self.generation().refuses_puts.store(refuses_puts, Ordering::Relaxed);
     }
 
     /// What rewrites will give back to the disk: the file in progress, and replaced ones that are still

@@ -7,7 +7,9 @@ use etcd_proto::etcdserverpb::TxnRequest;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::random::{self, usual_or_full};
-use etcd_tests::{Client, Cluster, ClusterConfig, Failure, Fixture, Member, Release, SmallDisk};
+use etcd_tests::{
+    Client, Cluster, ClusterConfig, Failure, Fixture, Member, Release, Signal, SmallDisk,
+};
 use rand::rngs::StdRng;
 use rand::{Rng as _, RngExt as _, SeedableRng as _};
 
@@ -97,6 +99,20 @@ fn a_cluster_whose_disks_are_all_full_gets_out_by_deleting_and_compacting() {
     cluster.wait_for_same_revision();
 }
 
+/// Puts resume only with a quarter more space than they stop at, and rewrites must get there.
+#[test]
+fn a_member_that_refuses_puts_uses_all_its_room_for_rewrites() {
+    if !server_is_ours() {
+        return;
+    }
+    let (disks, cluster, client) = filled(1, 98, 1024);
+    disks[0].fill(44 * MIB);
+    cluster.members[0].process().wait_for_line("the disk is nearly full", TIMEOUT);
+    delete_tenths(&client, 0..2);
+    client.defragment().expect("a defragmentation");
+    eventually(TIMEOUT, "a put", || client.put("k", "v").ok());
+}
+
 /// Takes what the members give up, until each refuses puts and its disk has no byte free.
 fn fill_to_the_last_byte(disks: &[SmallDisk], cluster: &Cluster) {
     eventually(TIMEOUT, "disks that stay full", || {
@@ -132,13 +148,21 @@ fn a_cluster_with_no_byte_free_restarts_and_gets_out_without_help() {
 /// etcd goes on with the space that it has allocated for its WAL.
 #[test]
 fn puts_go_on_for_a_while_after_another_program_has_filled_the_disk() {
-    let (disks, _cluster, client) = filled(1, 4, 300);
-    write(&client, 0..40, MIB / 10).expect("there is room");
+    let (disks, cluster, client) = filled(1, 4, 300);
+    for _ in 0..3 {
+        write(&client, 0..40, MIB / 10).expect("there is room");
+    }
+    compact(&client).expect("a compaction");
+    // etcd reuses the pages that a compaction has freed only after another commit.
+    client.put("k", "v").expect("a put");
     compact(&client).expect("a compaction");
     if server_is_ours() {
         eventually(TIMEOUT, "a reserve", || (disks[0].reserved_bytes() > 90 * MIB).then_some(()));
     }
+    // Otherwise the member would give up its reserve to the program that is still writing.
+    cluster.members[0].process().pause();
     disks[0].fill_beside_reserves(0);
+    cluster.members[0].process().signal(Signal::CONT);
     for _ in 0..20 {
         write(&client, 0..10, MIB / 10).expect("a put");
         compact(&client).expect("a compaction");
