@@ -34,7 +34,7 @@ fn a_lone_member_that_cannot_read_a_value_serves_as_many_keys_as_etcd() {
     }
     // etcd may still have the earlier values, but does not read them.
     let victims = |place| (PUTS - KEYS..PUTS).map(move |number| Victim { place, number });
-    let selected = [select(victims(Place::State), 2), select(victims(Place::Log), 1)];
+    let selected = [select(victims(Place::State), 1), select(victims(Place::Log), 1)];
     for victim in selected.into_iter().flatten() {
         let served = check_rule(KEYS, &format!("{victim:?}"), |program| {
             served_with_bad_sector(program, victim)

@@ -1,12 +1,13 @@
 //! Whatever etcd gets through with a small disk or quota, this server does.
 
 use super::accident::Program;
+use super::case_selection::select;
 use super::marked_store::{compact, put};
 use super::workload::TIMEOUT;
 use etcd_proto::etcdserverpb::TxnRequest;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::random::{self, usual_or_full};
+use etcd_tests::random::usual_or_full;
 use etcd_tests::{
     Client, Cluster, ClusterConfig, Failure, Fixture, Member, Release, Signal, SmallDisk,
 };
@@ -180,14 +181,23 @@ struct Life {
 }
 
 impl Life {
-    /// Returns the greatest size of the database, and the most that was used of the disk.
-    fn run(&self, program: Program, quota: i64, disk_mib: usize) -> Result<(i64, usize), Failure> {
+    /// Returns the greatest size of the database, and the most that was used of the disk. The
+    /// error is `None` if the member does not start.
+    fn run(
+        &self,
+        program: Program,
+        quota: i64,
+        disk_mib: usize,
+    ) -> Result<(i64, usize), Option<Failure>> {
         let (fixture, mut random) = (Fixture::new(), StdRng::seed_from_u64(self.seed));
         let disk = SmallDisk::mount(fixture.home().join("disk"), disk_mib);
         let mut member = fixture.member(&[&format!("--quota-backend-bytes={quota}")]);
         member.program = program;
         member.set_data_dir(disk.path.join("data"));
-        member.start_serving();
+        member.start();
+        if member.stays_unready(TIMEOUT) {
+            return Err(None);
+        }
         let (client, keys) = (patient_client(&member), self.live_mib * MIB / self.value_bytes);
         write(&client, 0..keys, self.value_bytes)?;
         let mut peak = (0, 0);
@@ -223,10 +233,10 @@ fn compacted_revisions_do_not_count_against_the_quota() {
 /// The quota and the disk are the smallest that etcd has needed, with room for one more request.
 #[test]
 fn a_random_life_fits_into_the_quota_and_the_disk_that_etcd_needs() {
-    let mut random = random::rng();
-    for _ in 0..random::rounds(usual_or_full(1, 5)) {
+    for seed in select(0..10_000, usual_or_full(1, 5)) {
+        let mut random = StdRng::seed_from_u64(seed);
         let life = Life {
-            seed: random.random(),
+            seed,
             live_mib: random.random_range(1..usual_or_full(20, 150)),
             value_bytes: random.random_range(2000..4000) << random.random_range(0..8),
             overwritten: random.random_range(0.05..0.5),
