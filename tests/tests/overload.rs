@@ -10,3 +10,4 @@ mod floods;
 mod paging;
 mod response_memory;
 mod limits;
+mod open_files;

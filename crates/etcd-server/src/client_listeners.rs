@@ -38,17 +38,16 @@ impl ClientListeners {
                  url {url}: give each a port of its own"
             )));
         }
-        let options = |urls| options(member, urls, tls.clone());
-        let bind = |urls| Ok::<_, Error>(ClientListener::bind(options(urls)?)?);
-        // As in etcd, only this listener compares a client's address with the names in its certificate.
-        let bind_checking =
-            |urls| Ok::<_, Error>(ClientListener::bind_checking_names(options(urls)?)?);
+        let max = limits::max_connections()?;
+        let options = |urls, connections| options(member, urls, tls.clone(), connections);
+        let main = ClientListener::bind(options(main, max.clients))?;
+        let http = (!http.is_empty()).then(|| ClientListener::bind(options(http, max.clients)));
+        let http = http.transpose()?.map(|http| http.sharing_limits_with(&main));
         let metrics = &monitoring.listen_metrics_urls;
-        Ok(ClientListeners {
-            main: bind(main)?,
-            http: (!http.is_empty()).then(|| bind(http)).transpose()?,
-            metrics: (!metrics.is_empty()).then(|| bind_checking(metrics)).transpose()?,
-        })
+        // As in etcd, only this listener compares a client's address with the names in its certificate.
+        let metrics = (!metrics.is_empty())
+            .then(|| ClientListener::bind_checking_names(options(metrics, max.metrics)));
+        Ok(ClientListeners { main, http, metrics: metrics.transpose()? })
     }
 
     /// Serves metrics and health on their own listener, if they have one. They are available even without a
@@ -94,12 +93,16 @@ impl ListenerTasks {
     }
 }
 
-fn options(member: &Member, urls: &[Url], tls: Option<ServerTls>) -> Result<ListenOptions, Error> {
+fn options(
+    member: &Member,
+    urls: &[Url],
+    tls: Option<ServerTls>,
+    max_connections: usize,
+) -> ListenOptions {
     let interval = member.grpc_keepalive_interval;
     // Either zero turns pings off, as in etcd.
     let has_pings = !interval.is_zero() && !member.grpc_keepalive_timeout.is_zero();
-    let max_connections = limits::client_connections()?;
-    Ok(ListenOptions {
+    ListenOptions {
         urls: urls.iter().map(|url| url.as_str().to_owned()).collect(),
         tls,
         // Some clients read the announced limit as a signed number.
@@ -112,5 +115,5 @@ fn options(member: &Member, urls: &[Url], tls: Option<ServerTls>) -> Result<List
         max_handshakes: max_connections / 2,
         share_port: member.socket_reuse_port,
         ..ListenOptions::default()
-    })
+    }
 }

@@ -18,11 +18,19 @@ pub(crate) fn raise_open_files() {
     }
 }
 
-/// The maximum number of connections of a client listener, derived from the limit of open files.
+/// How many connections the limit of open files allows.
+pub(crate) struct MaxConnections {
+    /// At all client URLs together.
+    pub(crate) clients: usize,
+    /// At the metrics URLs: a quarter of the reserve, so that probes work while clients wait.
+    pub(crate) metrics: usize,
+}
+
+/// Divides the limit of open files.
 ///
 /// # Errors
 /// The limit is too low.
-pub(crate) fn client_connections() -> Result<usize, Error> {
+pub(crate) fn max_connections() -> Result<MaxConnections, Error> {
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     if limit <= RESERVED_DESCRIPTORS {
         return Err(Error::Configuration(format!(
@@ -31,6 +39,9 @@ pub(crate) fn client_connections() -> Result<usize, Error> {
         )));
     }
     let reserved = (limit / 8).clamp(RESERVED_DESCRIPTORS, RESERVED_DESCRIPTORS_MAX);
-    let connections = usize::try_from(limit - reserved).unwrap_or(usize::MAX);
-    Ok(connections.min(tokio::sync::Semaphore::MAX_PERMITS))
+    let clients = usize::try_from(limit - reserved).unwrap_or(usize::MAX);
+    Ok(MaxConnections {
+        clients: clients.min(tokio::sync::Semaphore::MAX_PERMITS),
+        metrics: reserved as usize / 4,
+    })
 }

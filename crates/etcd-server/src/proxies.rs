@@ -57,7 +57,7 @@ fn run(command: Command) -> Result<(), Failure> {
 }
 
 async fn serve(command: Command) -> Result<(), Failure> {
-    let connections = limits::client_connections()?;
+    let connections = limits::max_connections()?.clients;
     match command {
         Command::Gateway(flags) => {
             // Each client takes a second file descriptor, for its member.

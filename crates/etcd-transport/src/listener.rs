@@ -69,6 +69,13 @@ impl ClientListener {
         self
     }
 
+    /// Counts its connections and handshakes with those of `other`, against the limits of that.
+    #[must_use]
+    pub fn sharing_limits_with(mut self, other: &ClientListener) -> ClientListener {
+        self.0.limits.sockets = other.0.limits.sockets.clone();
+        self
+    }
+
     /// The bound TCP addresses, in the order of the URLs, without the socket files. A port that
     /// was given as 0 is the one the system chose.
     pub fn local_addresses(&self) -> Vec<SocketAddr> {

@@ -20,7 +20,7 @@ pub struct ListenOptions {
     pub keepalive_timeout: Duration,
     /// How long a TLS handshake may take.
     pub handshake_timeout: Duration,
-    /// The maximum number of concurrent TLS handshakes at one address. One more aborts the oldest.
+    /// The maximum number of concurrent TLS handshakes at all addresses. One more aborts the oldest.
     /// Without a limit they could use up `max_connections`.
     pub max_handshakes: usize,
     /// How long a client may take for its first bytes, and for the headers of an HTTP/1 request.
@@ -28,7 +28,7 @@ pub struct ListenOptions {
     /// How long open requests may take to end after the shutdown began. A watch never ends by
     /// itself, so with open watches this is how long a shutdown takes.
     pub shutdown_grace: Duration,
-    /// How many connections one address serves at a time; further ones wait to be accepted. etcd
+    /// How many connections all addresses serve at a time; further ones wait to be accepted. etcd
     /// uses the process's file descriptor limit minus 150.
     pub max_connections: usize,
     /// Whether other processes may listen on the same ports (`SO_REUSEPORT`). Ports that

@@ -64,6 +64,13 @@ pub(crate) struct Listener {
     pub(crate) policy: AcceptPolicy,
 }
 
+/// Bounds the sockets of all addresses that share it, since a process has one limit of open files.
+#[derive(Clone)]
+pub(crate) struct Sockets {
+    connections: Arc<Semaphore>,
+    handshakes: Arc<HandshakeLimiter>,
+}
+
 /// The limits and timeouts of a listener's connections.
 pub(crate) struct Limits {
     header_read_timeout: Duration,
@@ -73,8 +80,7 @@ pub(crate) struct Limits {
     shutdown_grace: Duration,
     /// Ends the grace period early.
     pub(crate) disconnect: CancellationToken,
-    max_connections: usize,
-    max_handshakes: usize,
+    pub(crate) sockets: Sockets,
     pub(crate) admission: Arc<Admission>,
 }
 
@@ -87,8 +93,12 @@ impl Limits {
             keepalive_timeout: options.keepalive_timeout,
             shutdown_grace: options.shutdown_grace,
             disconnect: CancellationToken::new(),
-            max_connections: options.max_connections.min(Semaphore::MAX_PERMITS),
-            max_handshakes: options.max_handshakes,
+            sockets: Sockets {
+                connections: Arc::new(Semaphore::new(
+                    options.max_connections.min(Semaphore::MAX_PERMITS),
+                )),
+                handshakes: HandshakeLimiter::new(options.max_handshakes),
+            },
             admission: Admission::new(Budget::default(), Pool::Connections),
         }
     }
@@ -211,8 +221,7 @@ fn log_listener(listener: &Listener, role: Role) {
 async fn accept_all(listener: Listener, shared: Arc<Shared>) {
     let Listener { acceptor, policy } = listener;
     let policy = Arc::new(policy);
-    let connections = Arc::new(Semaphore::new(shared.limits.max_connections));
-    let handshakes = HandshakeLimiter::new(shared.limits.max_handshakes);
+    let Sockets { connections, handshakes } = shared.limits.sockets.clone();
     let mut backoff = MIN_ACCEPT_BACKOFF;
     loop {
         let permit = tokio::select! {
