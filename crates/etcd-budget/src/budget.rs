@@ -1,4 +1,4 @@
-//! The budget: the capacity of each pool, and how much of it is used.
+//! The budget: one account of the memory that a member uses.
 
 use std::collections::BTreeMap;
 use std::panic::{RefUnwindSafe, UnwindSafe};
@@ -8,10 +8,10 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::fair_queue::FairQueue;
-use crate::holders::{Holders, largest};
+use crate::holders::{Holders, ScarceHoldings, largest};
 use crate::limit_log::LimitLog;
 use crate::rate_limits::Buckets;
 use crate::readers::Readers;
@@ -21,10 +21,9 @@ use crate::{Client, Cost, Error, Holder, Pool, RateLimits, Usage};
 const REFUSAL_DELAY: Duration = Duration::from_millis(500);
 /// A request that is further over its rate is refused.
 const MAX_THROTTLE: Duration = Duration::from_secs(2);
-/// Memory counts as tight for this long after a refusal.
-const TIGHT_AFTER_REFUSAL: Duration = Duration::from_secs(10);
-/// While memory is tight, the timeout of stalled clients is divided by this.
-const STALL_CHECKS: u32 = 20;
+/// The limit divided by this is the reserve: for Raft, for each client's first few small requests, and for what
+/// grows between two measurements.
+const RESERVE_DIVISOR: usize = 8;
 
 /// The limits of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +34,8 @@ pub struct Options {
     pub max_connections: usize,
     /// Watchers of all clients.
     pub max_watchers: usize,
-    /// How long a client may leave a response unread, or a request unfinished; zero for ever.
+    /// How long a client may leave a response unread, or a request unfinished, while others lack
+    /// the memory that it holds; zero for ever.
     pub stall_timeout: Duration,
 }
 
@@ -63,7 +63,7 @@ struct Shared {
     baseline: AtomicUsize,
     pools: [PoolState; Pool::ALL.len()],
     holders: Mutex<Holders>,
-    last_refusal: Mutex<Option<Instant>>,
+    scarce: Mutex<ScarceHoldings>,
     log: Mutex<LimitLog>,
     has_low_rate: AtomicBool,
     /// Written under the lock of `buckets`.
@@ -90,8 +90,8 @@ impl Budget {
         self.0.options.get().unwrap_or(&Options::UNLIMITED)
     }
 
-    /// Sets the bytes that the member needs without clients, and does the housekeeping. Call it
-    /// about once a second.
+    /// Sets the bytes that the member uses beside its pools, and does the housekeeping. Call it
+    /// at least once a second.
     pub fn update(&self, baseline: usize) {
         self.0.baseline.store(baseline, Relaxed);
         Pool::ALL.iter().for_each(|pool| self.grant(*pool, &mut self.queue(*pool)));
@@ -100,21 +100,26 @@ impl Budget {
         self.0.is_throttling.store(buckets.overflows(), Relaxed);
     }
 
-    /// The bytes that the member needs without clients. The pools divide the rest.
+    /// The bytes that the member uses beside its pools.
     pub fn baseline(&self) -> usize {
         self.0.baseline.load(Relaxed)
     }
 
-    /// The bytes that a pool may hold now.
+    /// The bytes that a pool may hold now. It depends on what all others hold.
     pub fn capacity(&self, pool: Pool) -> usize {
-        let available = self.options().memory_bytes.saturating_sub(self.baseline());
-        let mut capacity = pool.share(available);
-        if Pool::LONG_LIVED.contains(&pool) {
-            let others = Pool::LONG_LIVED.into_iter().filter(|other| *other != pool);
-            let taken = others.map(|other| self.used(other)).sum();
-            capacity = capacity.min((available / 2).saturating_sub(taken));
-        }
-        capacity.max(Pool::MIN_BYTES)
+        let others = Pool::ALL.iter().filter(|other| **other != pool);
+        let taken = self.baseline() + others.map(|other| self.used(*other)).sum::<usize>();
+        pool.capacity(self.usable_bytes().saturating_sub(taken))
+    }
+
+    /// Whether only the reserve is left.
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.baseline() + self.total_used() >= self.usable_bytes()
+    }
+
+    fn usable_bytes(&self) -> usize {
+        let limit = self.options().memory_bytes;
+        limit - limit / RESERVE_DIVISOR
     }
 
     /// The bytes that a pool holds.
@@ -147,12 +152,12 @@ impl Budget {
 
     /// The clients that hold or wait for the most bytes of a pool, in descending order.
     pub fn holders(&self, pool: Pool, rows: usize) -> Vec<(Client, usize)> {
-        largest(self.holdings(pool), rows)
+        largest(self.demands(pool), rows)
     }
 
     /// As [`Budget::holders`], by the name of the user, or of the host for clients without one.
     pub fn tenants(&self, pool: Pool, rows: usize) -> Vec<(String, usize)> {
-        let bytes = self.holdings(pool).into_iter().map(|(client, bytes)| (client.tenant(), bytes));
+        let bytes = self.demands(pool).into_iter().map(|(client, bytes)| (client.tenant(), bytes));
         largest(bytes, rows)
             .into_iter()
             .map(|(tenant, bytes)| (tenant.to_string(), bytes))
@@ -164,9 +169,14 @@ impl Budget {
         self.0.holders.lock().add(Arc::<H>::downgrade(holder));
     }
 
-    fn holdings(&self, pool: Pool) -> Vec<(Client, usize)> {
-        let mut all: Vec<_> =
-            self.queue(pool).demands().map(|(client, bytes)| (client.clone(), *bytes)).collect();
+    fn demands(&self, pool: Pool) -> Vec<(Client, usize)> {
+        let mut all = self.holdings(pool);
+        all.extend(self.queue(pool).awaited());
+        all
+    }
+
+    pub(crate) fn holdings(&self, pool: Pool) -> Vec<(Client, usize)> {
+        let mut all = self.queue(pool).held();
         let holders = self.0.holders.lock().all();
         for holder in holders.iter().filter_map(Weak::upgrade) {
             if let bytes @ 1.. = holder.bytes(pool) {
@@ -187,6 +197,17 @@ impl Budget {
         (self.options().memory_bytes / 8192).clamp(64 << 10, 128 << 10)
     }
 
+    /// The flow-control window of a stream: what a client can send of a request that waits for memory.
+    pub fn stream_window_bytes(&self) -> usize {
+        (self.options().memory_bytes / 2048).clamp(64 << 10, 2 << 20)
+    }
+
+    /// The flow-control window of a connection. The requests that wait never fill it, or they would block those
+    /// that they wait for.
+    pub fn connection_window_bytes(&self) -> usize {
+        512 * self.stream_window_bytes()
+    }
+
     /// Checks that a response that cannot be paged may take `bytes`: a quarter of the limit.
     ///
     /// # Errors
@@ -197,29 +218,6 @@ impl Budget {
         }
         self.report("response-size", client);
         Err(Error::TooLarge)
-    }
-
-    /// Completes when a client that stalls from now on has had its time.
-    pub async fn stall_timeout(self) {
-        let timeout = self.options().stall_timeout;
-        if timeout.is_zero() {
-            return std::future::pending().await;
-        }
-        for _ in 0..STALL_CHECKS {
-            sleep(timeout / STALL_CHECKS).await;
-            if self.is_tight() {
-                return;
-            }
-        }
-    }
-
-    /// Whether others lack memory that stalled clients may hold.
-    fn is_tight(&self) -> bool {
-        [Pool::Lists, Pool::History, Pool::Snapshots].into_iter().any(|pool| self.waiting(pool) > 0)
-            || [Pool::Streams, Pool::Events, Pool::Responses]
-                .into_iter()
-                .any(|pool| self.is_full(pool))
-            || self.0.last_refusal.lock().is_some_and(|at| at.elapsed() < TIGHT_AFTER_REFUSAL)
     }
 
     /// Runs a step of a long read on a blocking thread. As many run at a time as there are
@@ -276,7 +274,6 @@ impl Budget {
 
     /// Reports that a pool has no room for a client, and returns the error after a delay.
     pub async fn refuse(&self, pool: Pool, client: &Client) -> Error {
-        *self.0.last_refusal.lock() = Some(Instant::now());
         self.report(pool.name(), client);
         sleep(refusal_delay()).await;
         Error::Exhausted
@@ -340,6 +337,10 @@ impl Budget {
 
     pub(crate) fn queue(&self, pool: Pool) -> MutexGuard<'_, FairQueue> {
         self.0.pools[pool as usize].queue.lock()
+    }
+
+    pub(crate) fn scarce_holdings(&self) -> MutexGuard<'_, ScarceHoldings> {
+        self.0.scarce.lock()
     }
 
     /// Grants the first reservations of a queue while they fit. One of any size is

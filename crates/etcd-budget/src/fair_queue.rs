@@ -14,7 +14,7 @@ pub(crate) type Ticket = (u128, u64);
 pub(crate) struct FairQueue {
     /// The bytes that each client holds or waits for. Invariant: no entry is zero or empty.
     demands: HashMap<Tenant, HashMap<Client, usize>>,
-    waiting: BTreeMap<Ticket, (usize, oneshot::Sender<()>)>,
+    waiting: BTreeMap<Ticket, (Client, usize, oneshot::Sender<()>)>,
     virtual_time: u128,
     sequence: u64,
 }
@@ -30,12 +30,22 @@ impl FairQueue {
     }
 
     /// How many clients of the same tenant hold or wait for bytes.
-    pub(crate) fn tenant_clients(&self, client: &Client) -> usize {
+    fn tenant_clients(&self, client: &Client) -> usize {
         self.demands.get(&client.tenant()).map_or(0, HashMap::len)
     }
 
-    pub(crate) fn demands(&self) -> impl Iterator<Item = (&Client, &usize)> {
-        self.demands.values().flatten()
+    /// The bytes that each client holds.
+    pub(crate) fn held(&self) -> Vec<(Client, usize)> {
+        let mut held: HashMap<_, _> =
+            self.demands.values().flatten().map(|(it, bytes)| (it.clone(), *bytes)).collect();
+        for (client, bytes) in self.awaited() {
+            held.entry(client).and_modify(|held| *held -= bytes);
+        }
+        held.into_iter().collect()
+    }
+
+    pub(crate) fn awaited(&self) -> impl Iterator<Item = (Client, usize)> {
+        self.waiting.values().map(|(client, bytes, _)| (client.clone(), *bytes))
     }
 
     /// Records that a reservation of a client has changed its size.
@@ -62,7 +72,7 @@ impl FairQueue {
         self.sequence += 1;
         let finish = self.virtual_time + self.demand(client) as u128 * clients as u128;
         let (grant, granted) = oneshot::channel();
-        self.waiting.insert((finish, self.sequence), (bytes, grant));
+        self.waiting.insert((finish, self.sequence), (client.clone(), bytes, grant));
         ((finish, self.sequence), granted)
     }
 
@@ -73,8 +83,8 @@ impl FairQueue {
 
     /// Grants the first demand if it fits, and returns its bytes.
     pub(crate) fn grant(&mut self, fits: impl Fn(usize) -> bool) -> Option<usize> {
-        let first = self.waiting.first_entry().filter(|first| fits(first.get().0))?;
-        let ((finish, _), (bytes, grant)) = first.remove_entry();
+        let first = self.waiting.first_entry().filter(|first| fits(first.get().1))?;
+        let ((finish, _), (_, bytes, grant)) = first.remove_entry();
         self.virtual_time = finish;
         // A waiter that is being dropped finds its ticket gone, and releases the bytes.
         let _ = grant.send(());

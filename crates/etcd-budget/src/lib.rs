@@ -1,6 +1,6 @@
 //! Admission control: how much memory clients may take, who gets it next, and how often they may ask.
 //!
-//! - [`Budget`] divides the memory of a member into [`Pool`]s.
+//! - [`Budget`] is the account of the memory of a member. A [`Pool`] says what bytes are used for.
 //! - A [`Charge`] counts bytes with atomic operations alone. A [`Reservation`] belongs to a
 //!   [`Client`], and can be waited for in a fair queue. A [`Holder`] names the client of its charges.
 //! - [`RateLimits`] bound the requests and bytes a second of users and key prefixes.
@@ -22,14 +22,18 @@ mod readers;
 mod usage;
 mod budget;
 mod reservation;
+mod stalls;
+mod deprecated;
 #[cfg(test)]
 mod tests;
 
 pub use budget::{Budget, Charge, Options};
 pub use client::Client;
+#[expect(deprecated, reason = "programs that use the earlier names still compile")]
+pub use deprecated::MAX_WAIT;
 pub use error::Error;
 pub use holders::Holder;
 pub use pool::Pool;
 pub use rate_limits::{Rate, RateLimits};
-pub use reservation::{MAX_WAIT, Reservation};
+pub use reservation::Reservation;
 pub use usage::{Cost, Usage};

@@ -1,4 +1,4 @@
-//! The parts of the budget. Each kind of load has its own, so that it cannot starve another.
+//! The kinds of memory in the account, and how much of the free memory each may take.
 
 /// What memory is used for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -12,11 +12,11 @@ pub enum Pool {
     Watchers,
     /// Connections to the peer listener.
     Peers,
-    /// Large requests, from their first byte until their response.
+    /// Large requests, from their admission until their response.
     Requests,
     /// Large commands on their way through the log.
     Proposals,
-    /// Responses with few keys, which do not queue behind lists.
+    /// Responses with few keys, and the operations of large txns with their results.
     Responses,
     /// Lists, snapshots and other long responses.
     Lists,
@@ -26,7 +26,7 @@ pub enum Pool {
     History,
     /// Hashes of the whole store.
     Hashes,
-    /// Requests on long-lived streams that their handlers have not read yet.
+    /// What HTTP/2 may buffer of requests that wait for memory or for their handler.
     UnreadRequests,
     /// Commands of medium size on their way through the log. Further ones wait for [`Pool::Proposals`].
     MediumProposals,
@@ -59,9 +59,6 @@ impl Pool {
     /// The least capacity of a pool in bytes. [`Pool::Hashes`] and [`Pool::Snapshots`] never have more.
     pub const MIN_BYTES: usize = 8 << 20;
 
-    /// These pools share half of the budget.
-    pub(crate) const LONG_LIVED: [Pool; 3] = [Pool::Connections, Pool::Streams, Pool::Watchers];
-
     /// The name in metrics and in the log.
     pub fn name(self) -> &'static str {
         match self {
@@ -83,21 +80,20 @@ impl Pool {
         }
     }
 
-    /// The most that the pool gets of a budget of `bytes`.
-    pub(crate) fn share(self, bytes: usize) -> usize {
-        let percent = bytes / 100;
-        match self {
-            Pool::Connections | Pool::Streams | Pool::Watchers => 45 * percent,
-            Pool::Lists => 17 * percent,
-            Pool::Requests => 7 * percent,
-            Pool::History => 5 * percent,
+    /// The most that the pool may hold while all others leave `left` bytes.
+    pub(crate) fn capacity(self, left: usize) -> usize {
+        let bytes = match self {
+            // This memory cannot be waited for, so a lack of it means a refusal.
+            Pool::Connections | Pool::Streams | Pool::Watchers | Pool::UnreadRequests => left,
             // Small writes wait in the log behind these, however much memory there is.
-            Pool::Proposals => (5 * percent).min(32 << 20),
-            Pool::MediumProposals => percent.min(16 << 20),
-            Pool::Responses | Pool::Events => 4 * percent,
-            Pool::UnreadRequests => 3 * percent,
-            Pool::Peers | Pool::Replication => 2 * percent,
+            Pool::Proposals | Pool::Replication => (left / 32).min(32 << 20),
+            Pool::MediumProposals => (left / 64).min(16 << 20),
             Pool::Hashes | Pool::Snapshots => 0,
-        }
+            // Most of these wait for the log next, and those behind them need room to wait.
+            Pool::Requests => left / 4,
+            // Bulk work leaves as much free as it takes, so it starves nothing else.
+            _ => left / 2,
+        };
+        bytes.max(Pool::MIN_BYTES)
     }
 }

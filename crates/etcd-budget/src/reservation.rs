@@ -1,18 +1,12 @@
 //! Bytes of a pool that belong to a client.
 
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
 
 use crate::fair_queue::{FairQueue, Ticket};
 use crate::{Budget, Client, Error, Pool};
 
-/// The maximum number of new requests that wait for a pool. The second half of the queue is for
-/// clients that have nothing in the pool, and the last quarter for tenants with few clients in it.
+/// While memory is exhausted, a queue of this length takes no more requests of the clients that are in it.
 pub(crate) const MAX_WAITING: usize = 2048;
-/// Up to this many clients of a tenant are few.
-const FEW_CLIENTS: usize = 16;
-/// How long a new request waits at most.
-pub const MAX_WAIT: Duration = Duration::from_secs(30);
 
 /// Bytes that a client holds until this is dropped.
 #[derive(Debug)]
@@ -34,27 +28,36 @@ impl Budget {
     /// Waits in the fair queue for the memory of a new request.
     ///
     /// # Errors
-    /// `Exhausted` if the queue is full, or after 30 seconds.
+    /// `Exhausted` if not even the waiting requests have room.
     pub async fn reserve(
         &self,
         pool: Pool,
         client: &Client,
         bytes: usize,
     ) -> Result<Reservation, Error> {
-        let has_place = {
+        let is_in_long_queue = {
             let queue = self.queue(pool);
-            let places = match (queue.demand(client), queue.tenant_clients(client)) {
-                (0, ..FEW_CLIENTS) => MAX_WAITING,
-                (0, _) => MAX_WAITING / 4 * 3,
-                _ => MAX_WAITING / 2,
-            };
-            queue.len() < places
+            queue.len() >= MAX_WAITING && queue.demand(client) > 0
         };
-        let granted = self.reservation(pool, client.clone()).wait_for(bytes);
-        if has_place && let Ok(reservation) = tokio::time::timeout(MAX_WAIT, granted).await {
-            return Ok(reservation);
+        if is_in_long_queue && self.is_exhausted() {
+            return Err(self.refuse(pool, client).await);
         }
-        Err(self.refuse(pool, client).await)
+        Ok(self.reservation(pool, client.clone()).wait_for(bytes).await)
+    }
+
+    /// Counts bytes of a request that its client can send although nobody reads them. `None` if there is no
+    /// room, or if they would block the connection. A client's first such request may use the reserve.
+    pub fn count_unread(&self, client: &Client, bytes: usize) -> Option<Reservation> {
+        let pool = Pool::UnreadRequests;
+        let mut memory = self.reservation(pool, client.clone());
+        let has_room = memory.resize_if(bytes, |_, queue, used| match queue.demand(client) {
+            0 => used <= self.capacity(pool) + Pool::MIN_BYTES / 2,
+            earlier => {
+                used <= self.capacity(pool)
+                    && earlier + bytes <= self.connection_window_bytes() / 8 * 7
+            }
+        });
+        has_room.then_some(memory)
     }
 }
 
@@ -94,6 +97,20 @@ impl Reservation {
         }
         self.ticket = None;
         self
+    }
+
+    /// Like [`Reservation::wait_for`], for a request of which `unread` bytes are buffered during a wait.
+    ///
+    /// # Errors
+    /// `Exhausted` if those have no room: see [`Budget::count_unread`]. The caller frees them, and then
+    /// [refuses](Budget::refuse) the request.
+    pub async fn wait_for_request(&mut self, bytes: usize, unread: usize) -> Result<(), Error> {
+        if !self.try_resize(bytes) {
+            self.resize(0);
+            let _unread = self.budget.count_unread(&self.client, unread).ok_or(Error::Exhausted)?;
+            *self = self.budget.reservation(self.pool, self.client.clone()).wait_for(bytes).await;
+        }
+        Ok(())
     }
 
     /// Resizes it if there is room and nobody waits. The second half of a pool is for clients

@@ -5,14 +5,15 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::select_all;
-use tokio::time::{Instant, advance};
+use tokio::time::{Instant, advance, timeout};
 
 use crate::limit_log::LimitLog;
-use crate::reservation::{MAX_WAIT, MAX_WAITING};
+use crate::reservation::MAX_WAITING;
 use crate::{Budget, Client, Cost, Error, Options, Pool, Rate, RateLimits, Reservation};
 
 const POOL: Pool = Pool::Lists;
 const ALL: usize = Pool::MIN_BYTES;
+const DAY: Duration = Duration::from_secs(24 * 3600);
 
 fn client(user: &str, port: u16) -> Client {
     Client { address: Some(([127, 0, 0, 1], port).into()), user: user.to_owned() }
@@ -61,54 +62,72 @@ async fn dropped_waiters_leave_nothing_behind() {
     assert_eq!((budget.used(POOL), budget.waiting(POOL), budget.holders(POOL, 9)), (0, 0, vec![]));
 }
 
+/// A budget of 256 MiB, of which 160 are free and 32 the reserve.
+fn roomy() -> Budget {
+    let (budget, stall_timeout) = (Budget::default(), Duration::from_secs(100));
+    budget.configure(Options { memory_bytes: 256 << 20, stall_timeout, ..Options::UNLIMITED });
+    budget.update(64 << 20);
+    budget
+}
+
+#[test]
+fn bulk_work_takes_half_of_what_is_left_and_clients_all_of_it() {
+    let budget = roomy();
+    let mib = || [Pool::Lists, Pool::History, Pool::Streams].map(|it| budget.capacity(it) >> 20);
+    assert_eq!(mib(), [80, 80, 160]);
+    let _lists = budget.charge(Pool::Lists, 80 << 20);
+    assert_eq!(mib(), [80, 40, 80]);
+    budget.update(250 << 20);
+    assert_eq!(mib(), [8, 8, 8]);
+}
+
 #[tokio::test(start_paused = true)]
-async fn a_full_queue_refuses_slowly_and_keeps_places_for_others() {
+async fn a_request_waits_until_there_is_room() {
+    let ((budget, held), client) = (full().await, client("a", 1));
+    let mut waiting = Box::pin(budget.reserve(POOL, &client, 1));
+    assert!(timeout(DAY, &mut waiting).await.is_err());
+    drop(held);
+    assert_eq!(waiting.await.map(|memory| memory.bytes()), Ok(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_memory_a_long_queue_refuses_slowly_and_only_those_in_it() {
     let (budget, _held) = full().await;
-    let flood =
-        async { (0..MAX_WAITING / 2).map(|_| queue(&budget, client("flood", 1))).collect() };
+    let flood = async { (0..MAX_WAITING).map(|_| queue(&budget, client("flood", 1))).collect() };
     let _flood: Vec<_> = tokio::task::unconstrained(flood).await;
-    for (user, wait) in [("flood", Duration::ZERO), ("other", MAX_WAIT)] {
+    let start = Instant::now();
+    assert_eq!(budget.reserve(POOL, &client("flood", 1), 1).await.err(), Some(Error::Exhausted));
+    assert!((500..=1002).contains(&start.elapsed().as_millis()));
+    assert!(timeout(DAY, budget.reserve(POOL, &client("other", 1), 1)).await.is_err());
+}
+
+#[test]
+fn unread_requests_never_fill_the_window_of_their_connection() {
+    let budget = roomy();
+    let unread = |port| budget.count_unread(&client("a", port), budget.stream_window_bytes());
+    let _all: Vec<_> = (0..1000).map_while(|_| unread(1)).collect();
+    assert_eq!(budget.used(Pool::UnreadRequests), budget.connection_window_bytes() / 8 * 7);
+    assert!(unread(2).is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_stalled_holders_of_what_others_wait_for_make_way_and_the_largest_first() {
+    let budget = roomy();
+    let seconds = async |port| {
         let start = Instant::now();
-        assert_eq!(budget.reserve(POOL, &client(user, 1), 1).await.err(), Some(Error::Exhausted));
-        assert!((500..=1002).contains(&(start.elapsed() - wait).as_millis()));
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_connections_of_one_user_do_not_take_all_places() {
-    let (budget, _held) = full().await;
-    let clients: Vec<_> = (0..MAX_WAITING as u16).map(|port| client("flood", port)).collect();
-    let mut flood: Vec<_> =
-        clients.iter().map(|it| Box::pin(budget.reserve(POOL, it, 1))).collect();
-    flood
-        .iter_mut()
-        .for_each(|it| assert!(tokio::task::unconstrained(it).now_or_never().is_none()));
-    let (before, other) = (budget.waiting(POOL), client("other", 1));
-    let mut other = Box::pin(budget.reserve(POOL, &other, 1));
-    assert!((&mut other).now_or_never().is_none());
-    assert_eq!(budget.waiting(POOL), before + 1);
-}
-
-#[tokio::test(start_paused = true)]
-async fn stalled_clients_get_less_time_while_others_wait() {
-    let (budget, _held) = full().await;
-    let start = Instant::now();
-    budget.clone().stall_timeout().await;
-    assert_eq!(start.elapsed().as_secs(), 100);
-    let _waiting = queue(&budget, client("a", 1));
-    budget.stall_timeout().await;
-    assert_eq!(start.elapsed().as_secs(), 105);
-}
-
-#[tokio::test(start_paused = true)]
-async fn stalled_clients_get_less_time_while_a_snapshot_waits_for_a_thread() {
-    let (budget, _held) = full().await;
-    let reserve = || budget.reservation(Pool::Snapshots, client("a", 1)).wait_for(ALL);
-    let (_running, mut waiting) = (reserve().await, Box::pin(reserve()));
-    assert!((&mut waiting).now_or_never().is_none());
-    let start = Instant::now();
-    budget.clone().stall_timeout().await;
-    assert_eq!(start.elapsed().as_secs(), 5);
+        let ended = timeout(DAY, budget.must_make_way(&client("", port))).await;
+        ended.ok().map(|()| start.elapsed().as_secs())
+    };
+    let hold = |pool, port, mib: usize| {
+        let mut memory = budget.reservation(pool, client("a", port));
+        memory.resize(mib << 20);
+        memory
+    };
+    let _held = [hold(POOL, 1, 79), hold(POOL, 2, 1), hold(Pool::History, 3, 1)];
+    assert_eq!(seconds(1).await, None, "nobody waits");
+    let _waiting = queue(&budget, client("a", 4));
+    let all = [seconds(1).await, seconds(2).await, seconds(3).await, seconds(4).await];
+    assert_eq!(all, [Some(5), Some(100), None, None]);
 }
 
 #[tokio::test(start_paused = true)]

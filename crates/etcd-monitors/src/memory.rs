@@ -12,8 +12,10 @@ use etcd_storage::StorageOptions;
 use self::system::CgroupLimit;
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// What a busy member needs without data: its code, the end of the log, and buffers.
-const FIXED_BYTES: usize = 96 << 20;
+/// The interval while clients hold memory, or little is left.
+const BUSY_INTERVAL: Duration = Duration::from_millis(50);
+/// What a member needs without data. The baseline is never less, since pools also count bytes that are only promised.
+const FIXED_BYTES: usize = 40 << 20;
 /// The memory of a key in the index.
 const KEY_BYTES: usize = 100;
 
@@ -45,7 +47,7 @@ pub fn storage_options(budget: &Options) -> StorageOptions {
     }
 }
 
-/// Shrinks the pools by the resident memory and socket buffers that none of them counts. Runs until it is dropped.
+/// Tells the budget the resident memory and socket buffers that no pool counts. Runs until it is dropped.
 pub async fn monitor(views: Views) {
     let (budget, mut has_warned) = (views.budget(), false);
     let limit = budget.options().memory_bytes;
@@ -64,6 +66,7 @@ pub async fn monitor(views: Views) {
             tracing::warn!(resident, limit, counted, "resident memory exceeds the memory limit");
         }
         has_warned = resident > limit || has_warned && resident > limit / 4 * 3;
-        tokio::time::sleep(INTERVAL).await;
+        let is_busy = counted > limit / 64 || used > limit / 4 * 3;
+        tokio::time::sleep(if is_busy { BUSY_INTERVAL } else { INTERVAL }).await;
     }
 }

@@ -15,6 +15,7 @@ use http::Version;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio_util::sync::CancellationToken;
 
 use crate::admission::read_batch::ReadBatch;
 use crate::socket::MAX_PACKET_BYTES;
@@ -22,9 +23,9 @@ use crate::socket::coalescing_writer::MAX_COPIED;
 use crate::{Connection, Remote};
 
 /// The buffers and the task of a connection.
-const CONNECTION_BYTES: usize = 48 << 10;
+const CONNECTION_BYTES: usize = 24 << 10;
 /// The state of a stream, with a tiny request and response.
-const STREAM_BYTES: usize = 12 << 10;
+const STREAM_BYTES: usize = 4 << 10;
 /// Headers up to this size are accepted even if there is no room.
 const GUARANTEED_HEADER_BYTES: usize = 128 << 10;
 /// A request up to this size is part of [`STREAM_BYTES`], and a response up to this size is never refused.
@@ -41,6 +42,8 @@ const MAX_WRITE_BUFFER_BYTES: usize = 128 << 10;
 const READ_BUFFER_BYTES: usize = 32 << 10;
 /// What a stream is assumed to buffer while its client does not read it.
 pub(crate) const STALLED_STREAM_BYTES: usize = 48 << 10;
+/// A connection with more streams is closed if they take the member over its limit.
+const MANY_STREAMS: usize = 64;
 /// A connection is idle after this time without a request.
 const IDLE_TIME: Duration = Duration::from_secs(1);
 /// How often a connection that waits looks for room.
@@ -103,6 +106,7 @@ impl Admission {
             is_http1: AtomicBool::new(false),
             had_large_headers: AtomicBool::new(false),
             no_room: self.no_room.subscribe(),
+            cut_off: CancellationToken::new(),
             place: Mutex::new(place),
         });
         self.budget.add_holder(&account);
@@ -148,6 +152,8 @@ pub(crate) struct Account {
     is_http1: AtomicBool,
     had_large_headers: AtomicBool,
     no_room: watch::Receiver<()>,
+    /// Cancelled when its client has stalled, and must make way.
+    cut_off: CancellationToken,
     place: Mutex<Place>,
 }
 
@@ -180,8 +186,19 @@ impl Account {
         has_room
     }
 
-    /// Counts the first data of a response until h2 has sent them. `None` if they are refused: responses have
-    /// overfilled the pool by a quarter, and this client has not taken its earlier ones.
+    /// Whether the connection may go on. Its streams were admitted by their headers, and their small requests come later.
+    pub(crate) fn admit_data(&self) -> bool {
+        let must_close = self.streams.load(Relaxed) > MANY_STREAMS
+            && !self.admission.is_for_peers()
+            && self.admission.budget.is_overdrawn_by(Pool::Streams);
+        if must_close {
+            self.report(Pool::Streams.name());
+        }
+        !must_close
+    }
+
+    /// Counts the first data of a response until h2 has sent them. `None` if they are refused: only the reserve
+    /// is left, and this client has not taken its earlier ones.
     pub(crate) fn admit_response(self: Arc<Self>, data: Bytes) -> Option<Bytes> {
         let budget = &self.admission.budget;
         if self.admission.is_for_peers() {
@@ -189,7 +206,7 @@ impl Account {
         }
         if data.len() > TINY_BYTES
             && self.unsent.load(Relaxed) >= GUARANTEED_UNSENT_BYTES
-            && budget.used(Pool::Streams) / 5 > budget.capacity(Pool::Streams) / 4
+            && budget.is_full(Pool::Streams)
         {
             self.report("unsent-responses");
             return None;
@@ -247,6 +264,10 @@ impl Account {
 
     /// Completes when the connection has to make way, or has had its time beyond a full pool.
     pub(crate) async fn evicted(&self) {
+        self.cut_off.run_until_cancelled(self.lost_place()).await;
+    }
+
+    async fn lost_place(&self) {
         if let Some(until) = self.spare_until() {
             if timeout_at(until, self.displaced()).await.is_ok() {
                 return;
@@ -271,6 +292,10 @@ impl Account {
     /// Completes when an evicted connection can be dropped, although its client ignores the GOAWAY.
     /// HTTP/1 closes by itself after its response.
     pub(crate) async fn drained(&self) {
+        self.cut_off.run_until_cancelled(self.requests_ended()).await;
+    }
+
+    async fn requests_ended(&self) {
         if let Some(until) = self.spare_until() {
             return sleep_until(until + SPARE_DRAIN_TIME).await;
         }
@@ -317,7 +342,10 @@ impl Account {
             .then(|| self.admission.budget.charge(Pool::Streams, bytes))
     }
 
-    /// Completes when a client that reads nothing from now on has had its time. Counts `unsent` bytes meanwhile.
+    /// Closes the connection when a client that reads nothing from now on must make way. Counts `unsent` bytes meanwhile.
+    ///
+    /// hyper can reset a stream that waits for its window only with CANCEL, after which etcd's clients give up a watch.
+    /// After the loss of a connection they resume.
     pub(crate) async fn stall_timeout(self: Arc<Self>, unsent: usize) {
         if self.admission.is_for_peers() {
             return std::future::pending().await;
@@ -325,8 +353,9 @@ impl Account {
         let budget = &self.admission.budget;
         self.stalled.fetch_add(unsent, Relaxed);
         let _stalled = Stalled { account: &self, memory: budget.charge(Pool::Streams, unsent) };
-        budget.clone().stall_timeout().await;
+        budget.must_make_way(&self.client).await;
         self.report("stalled-client");
+        self.cut_off.cancel();
     }
 }
 

@@ -169,7 +169,7 @@ fn the_announced_limit_of_streams_fits_a_signed_number() {
         return;
     }
     assert_announced_streams(&["--memory-limit=200000GiB"], i32::MAX);
-    assert_announced_streams(&["--memory-limit=1GiB"], 16_384);
+    assert_announced_streams(&["--memory-limit=1GiB"], 131_072);
     assert_announced_streams(&["--memory-limit=1GiB", "--max-concurrent-streams=50000"], 50_000);
 }
 

@@ -273,6 +273,7 @@ impl Floods {
         for (name, flood, mib, pool) in [
             ("unread gets", RawFlood::unread_gets("medium"), 30, "streams"),
             ("concurrent puts", RawFlood::concurrent_puts(), 7, "streams"),
+            ("unfinished puts", RawFlood::unfinished_puts(), 6, "unread-requests"),
             ("data after JSON requests", RawFlood::data_after_json_requests(), 7, "streams"),
             ("unfinished headers", RawFlood::unfinished_header(), 10, "streams"),
             ("many headers", RawFlood::many_headers(), 16, "streams"),
@@ -427,7 +428,7 @@ impl Floods {
 }
 
 /// The highest resident memory since the last call.
-fn take_peak_mib(member: &Member) -> usize {
+pub(crate) fn take_peak_mib(member: &Member) -> usize {
     let process = format!("/proc/{}", member.process().id());
     let status = std::fs::read_to_string(format!("{process}/status")).expect("the member lives");
     let peak = status.split_once("VmHWM:").and_then(|(_, rest)| rest.split_whitespace().next());

@@ -1,54 +1,82 @@
 //! The limits of streams, connections and watchers.
 
 use super::calls::{
-    Call, EVERYTHING_JSON, REFUSAL, TIMEOUT, debug_page, enable_auth, everything, fill, log_in,
-    used, wait_for_metric,
+    Call, REFUSAL, TIMEOUT, debug_page, enable_auth, everything, fill, log_in, put, txn, used,
+    wait_for_metric,
 };
+use super::floods::take_peak_mib;
+use etcd_proto::etcdserverpb::kv_client::KvClient;
 use etcd_proto::etcdserverpb::watch_client::WatchClient;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::stalled_clients::watch_from;
+use etcd_tests::stalled_clients::{self, watch_from};
 use etcd_tests::{Cluster, ClusterConfig, Fixture, Scrape, Signal};
+use futures_util::future::{join_all, try_join_all};
+use http_body_util::BodyExt as _;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
+use std::time::Duration;
 use tokio::runtime::Runtime;
 use tonic::transport::Endpoint;
 
 #[test]
-fn a_client_that_does_not_read_loses_that_stream_alone() {
+fn a_stalled_client_stays_until_others_lack_what_it_holds() {
     if !server_is_ours() {
         return;
     }
     let fixture = Fixture::new();
-    let member = fixture.start(&["--stalled-client-timeout=3s"]);
+    let member = fixture.start(&["--stalled-client-timeout=2s", "--memory-limit=128MiB"]);
     let (client, url, runtime) =
         (member.client(), &member.client_url, Runtime::new().expect("threads"));
-    fill(&client, 800, 20_000);
-    let (mut quiet, mut unread, _lists) = runtime.block_on(async {
+    fill(&client, 400, 20_000);
+    let (mut paused, list) = runtime.block_on(async {
         let endpoint =
             Endpoint::from_shared(url.clone()).expect("a URL").initial_stream_window_size(65_535);
         let mut watch = WatchClient::new(endpoint.connect().await.expect("a connection"));
-        let mut open = async |request| {
-            watch.watch(tokio_stream::once(request)).await.expect("a stream").into_inner()
-        };
-        let lists = (
-            Call::grpc(url, "KV/Range", &everything()).open().await,
-            Call::http(url, "/v3/kv/range", EVERYTHING_JSON).open().await,
-        );
-        (open(watch_from("quiet", "", 1)).await, open(watch_from("k/", "k0", 1)).await, lists)
+        let stream = watch.watch(tokio_stream::once(watch_from("k/", "k0", 1))).await;
+        let list = Call::grpc(url, "KV/Range", &everything());
+        // The load is that they pause for longer than the timeout.
+        let paused = (stream.expect("a stream").into_inner(), list.open().await);
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        paused
     });
-    wait_for_metric(&member, "etcd_budget_limit_reached_total{limit=\"stalled-client\"}", 3.0);
-    eventually(TIMEOUT, "free pools", || {
-        (used(&member, "lists") + used(&member, "history") == 0.0).then_some(())
+    let stalled = "etcd_budget_limit_reached_total{limit=\"stalled-client\"}";
+    assert!(!Scrape::of(url).has(stalled));
+
+    // Each of these gets its turn only when an earlier one has made way.
+    let lists = vec![Call::grpc(url, "KV/Range", &everything()); 200];
+    let _unread = runtime.block_on(join_all(lists.into_iter().map(Call::open)));
+    let line = member.process().wait_for_line(r#""limit":"stalled-client""#, TIMEOUT);
+    assert!(line.contains(r#""remote":"127.0.0.1:"#), "{line}");
+    runtime.block_on(async {
+        // etcd's clients do not resume after a reset with CANCEL.
+        let error = list.into_body().collect().await.expect_err("it has held a list for longest");
+        assert!(!format!("{error:?}").contains("CANCEL"), "{error:?}");
+        let mut events = 0;
+        while events < 400 {
+            events += paused.message().await.expect("no error").expect("a response").events.len();
+        }
     });
-    client.put("quiet", "").expect("a put");
-    let ended = async {
-        while let Ok(Some(_)) = unread.message().await {}
-        while quiet.message().await.expect("no error").expect("a response").events.is_empty() {}
-    };
-    runtime
-        .block_on(async { tokio::time::timeout(TIMEOUT, ended).await })
-        .expect("a reset and an event");
+}
+
+#[test]
+fn a_burst_of_large_writes_waits_for_memory() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--memory-limit=192MiB", "--unsafe-no-fsync"]);
+    Runtime::new().expect("threads").block_on(async {
+        let client = KvClient::new(stalled_clients::connect(&member.client_url).await);
+        let write = txn([put("k", vec![7; 1_000_000])]);
+        let writes = vec![(client, write); 200].into_iter();
+        let writes = writes.map(async |(mut client, write)| client.txn(write).await.map(drop));
+        try_join_all(writes).await.expect("no write is refused");
+    });
+    assert!(
+        Scrape::of(&member.client_url).has("etcd_budget_limit_reached_total{limit=\"requests\"}")
+    );
+    assert!(take_peak_mib(&member) < 192);
 }
 
 #[test]
@@ -100,14 +128,14 @@ fn a_websocket_message_without_room_gets_the_refusal() {
         return;
     }
     let fixture = Fixture::new();
-    let member = fixture.start(&["--memory-limit=128MiB"]);
+    let member = fixture.start(&["--memory-limit=128MiB", "--max-request-bytes=10000000"]);
     let put = |bytes| {
         let json = format!(r#"{{"key":"dw==","value":"{}"}}"#, "A".repeat(bytes));
         Call::http(&member.client_url, "/v3/kv/put", json).over_websocket()
     };
     Runtime::new().expect("threads").block_on(async {
-        assert!(put(200_000).await.contains(r#""revision":"2""#));
-        assert!(put(2_000_000).await.contains(REFUSAL));
+        assert!(put(2_000_000).await.contains(r#""revision":"2""#));
+        assert!(put(12_000_000).await.contains(REFUSAL));
     });
 }
 
@@ -120,8 +148,7 @@ fn idle_connections_make_way_and_watchers_are_bounded() {
     let member = fixture.start(&["--max-client-connections=2", "--max-watchers=1"]);
     let runtime = Runtime::new().expect("threads");
     let mut stream = runtime.block_on(async {
-        let mut watch =
-            WatchClient::new(etcd_tests::stalled_clients::connect(&member.client_url).await);
+        let mut watch = WatchClient::new(stalled_clients::connect(&member.client_url).await);
         let requests = tokio_stream::iter(["a", "b"].map(|key| watch_from(key, "", 0)));
         watch.watch(requests).await.expect("a stream").into_inner()
     });
@@ -174,12 +201,14 @@ fn the_log_names_the_user_of_a_stalled_stream() {
         return;
     }
     let fixture = Fixture::new();
-    let member = fixture.start(&["--stalled-client-timeout=1s", "--bcrypt-cost=4"]);
+    let member =
+        fixture.start(&["--stalled-client-timeout=1s", "--bcrypt-cost=4", "--memory-limit=128MiB"]);
     let (client, runtime) = (member.client(), Runtime::new().expect("threads"));
     fill(&client, 200, 20_000);
     enable_auth(&client, &["root"]);
     let list = Call::grpc(&member.client_url, "KV/Range", &everything());
-    let _unread = runtime.block_on(list.with_metadata("token", log_in(&member, "root")).open());
+    let lists = vec![list.with_metadata("token", log_in(&member, "root")); 200];
+    let _unread = runtime.block_on(join_all(lists.into_iter().map(Call::open)));
     let line = eventually(TIMEOUT, "a stalled client", || {
         member
             .process()

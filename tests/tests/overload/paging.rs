@@ -5,7 +5,7 @@ use bytes::Bytes;
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{
-    Fixture, Member, Outcome, RawClient, Signal, churn, http_client, stalled_clients,
+    Fixture, Member, Outcome, RawClient, Scrape, Signal, churn, http_client, stalled_clients,
 };
 use http_body_util::BodyExt as _;
 use pb::request_op::Request as Op;
@@ -13,7 +13,7 @@ use pb::response_op::Response;
 use prost::Message as _;
 use tokio::runtime::Runtime;
 
-/// With this limit, no list of the data has memory to spare.
+/// The least limit.
 const TIGHT: &[&str] = &["--memory-limit=128MiB", "--stalled-client-timeout=0"];
 const KEYS: usize = 600;
 const VALUE_BYTES: usize = 20_000;
@@ -171,7 +171,15 @@ fn a_list_of_scattered_small_records_has_large_pages_only_if_memory_is_spare() {
     member.stop(Signal::TERM);
     member.set_flag("--memory-limit", "128MiB");
     member.start_serving();
-    assert!((1.0..1e6).contains(&list(&member)));
+    // Unread lists take the spare memory.
+    let (url, mut unread) = (&member.client_url, Vec::new());
+    let shorter = pb::RangeRequest { limit: 5000, ..everything() };
+    let capacity = || Scrape::of(url).value("etcd_budget_capacity_bytes{pool=\"lists\"}");
+    while used(&member, "lists") < capacity() / 2.0 {
+        unread.push(runtime.block_on(Call::grpc(url, "KV/Range", &shorter).open()));
+    }
+    let before = used(&member, "lists");
+    assert!((1.0..1e6).contains(&(list(&member) - before)));
 }
 
 fn delete_returning(key: &'static str, range_end: &'static str) -> pb::DeleteRangeRequest {

@@ -1,20 +1,17 @@
 //! The order in which requests are served while lists have filled their pool.
 
-use super::calls::{
-    Call, REFUSAL, TIMEOUT, enable_auth, everything, fill, log_in, wait_for_metric,
-};
+use super::calls::{Call, TIMEOUT, debug_page, enable_auth, everything, fill, log_in};
 use etcd_proto::etcdserverpb as pb;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Fixture, Member, Scrape, WatchRecorder, http_client, stalled_clients};
+use etcd_tests::{Fixture, Member, Scrape, WatchRecorder, http_client};
+use futures_util::future::try_join_all;
 use http::Response;
 use hyper::body::Incoming;
 use pb::kv_client::KvClient;
 use std::sync::mpsc;
-use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
-use tokio::task::JoinSet;
-use tonic::Code;
+use tonic::transport::Endpoint;
 
 const WAITING: &str = "etcd_budget_waiting{pool=\"lists\"}";
 const KEYS: usize = 400;
@@ -22,8 +19,6 @@ const VALUE_BYTES: usize = 20_000;
 
 /// Lists that nobody reads.
 struct UnreadLists {
-    /// How many wait for the pool.
-    waiting: usize,
     admitted: Vec<Response<Incoming>>,
     /// Keeps those that are admitted later.
     _later: mpsc::Receiver<Response<Incoming>>,
@@ -31,7 +26,7 @@ struct UnreadLists {
 
 /// Opens more lists than the pool has room for.
 fn fill_pool(member: &Member, runtime: &Runtime, list: Call) -> UnreadLists {
-    const LISTS: usize = 150;
+    const LISTS: usize = 300;
     let ((sender, later), mut unread) = (mpsc::channel(), Vec::new());
     for (list, sender) in vec![(list, sender); LISTS] {
         runtime.spawn(async move { sender.send(list.open().await) });
@@ -42,7 +37,7 @@ fn fill_pool(member: &Member, runtime: &Runtime, list: Call) -> UnreadLists {
         (waiting + unread.len() == LISTS).then_some(waiting)
     });
     assert!(waiting > LISTS / 2, "only {waiting} wait");
-    UnreadLists { waiting, admitted: unread, _later: later }
+    UnreadLists { admitted: unread, _later: later }
 }
 
 #[test]
@@ -51,8 +46,12 @@ fn the_list_of_one_user_passes_the_many_of_another() {
         return;
     }
     let fixture = Fixture::new();
-    let member =
-        fixture.start(&["--memory-limit=192MiB", "--stalled-client-timeout=0", "--bcrypt-cost=4"]);
+    let member = fixture.start(&[
+        "--memory-limit=128MiB",
+        "--stalled-client-timeout=0",
+        "--bcrypt-cost=4",
+        "--enable-pprof",
+    ]);
     let (client, runtime) = (member.client(), Runtime::new().expect("threads"));
     fill(&client, KEYS, VALUE_BYTES);
     enable_auth(&client, &["root", "flood"]);
@@ -61,34 +60,39 @@ fn the_list_of_one_user_passes_the_many_of_another() {
         ["flood", "root"].map(|user| list.clone().with_metadata("token", log_in(&member, user)));
     let lists = fill_pool(&member, &runtime, flood);
     let other = runtime.spawn(other.read(usize::MAX));
-    wait_for_metric(&member, WAITING, (lists.waiting + 1) as f64);
+    eventually(TIMEOUT, "the list of the other user", || {
+        (debug_page(&member).contains(" lists  root\n")).then_some(())
+    });
     // The next lists of the flood stay unread too, and fill the pool again.
     drop(lists.admitted);
     assert!(runtime.block_on(other).expect("no panic") > Some(KEYS * VALUE_BYTES));
 }
 
 #[test]
-fn a_list_without_a_place_in_the_queue_is_refused_slowly() {
+fn lists_wait_in_a_long_queue_until_there_is_room() {
     if !server_is_ours() {
         return;
     }
+    const MORE: usize = 1100;
     let fixture = Fixture::new();
-    let member = fixture.start(&["--memory-limit=256MiB", "--stalled-client-timeout=0"]);
+    let member = fixture.start(&["--memory-limit=160MiB", "--stalled-client-timeout=0"]);
     let (url, runtime) = (&member.client_url, Runtime::new().expect("threads"));
     fill(&member.client(), KEYS, VALUE_BYTES);
-    let _lists = fill_pool(&member, &runtime, Call::grpc(url, "KV/Range", &everything()));
-    let (refusal, took) = runtime.block_on(async {
-        let client = KvClient::new(stalled_clients::connect(url).await);
-        let list = |mut client: KvClient<_>| async move {
-            let started = Instant::now();
-            (client.range(everything()).await.expect_err("the pool is full"), started.elapsed())
-        };
-        // One connection gets half of the 2,048 places.
-        let mut lists: JoinSet<_> = vec![client; 1024].into_iter().map(list).collect();
-        lists.join_next().await.expect("a list").expect("no panic")
+    let lists = fill_pool(&member, &runtime, Call::grpc(url, "KV/Range", &everything()));
+    let client = runtime.block_on(Endpoint::from_shared(url.clone()).expect("a URL").connect());
+    let client = KvClient::new(client.expect("a connection"));
+    let list = |mut client: KvClient<_>| async move {
+        client
+            .range(pb::RangeRequest { revision: 2, count_only: true, ..everything() })
+            .await
+            .map(drop)
+    };
+    let more = runtime.spawn(try_join_all(vec![client; MORE].into_iter().map(list)));
+    eventually(TIMEOUT, "a long queue", || {
+        (Scrape::of(url).value(WAITING) >= MORE as f64).then_some(())
     });
-    assert_eq!((refusal.code(), refusal.message()), (Code::Unavailable, REFUSAL));
-    assert!(took >= Duration::from_millis(500), "{took:?}");
+    drop(lists);
+    runtime.block_on(more).expect("no panic").expect("no list is refused");
 }
 
 #[test]
@@ -102,7 +106,7 @@ fn what_a_cluster_needs_to_live_passes_the_lists_that_wait() {
     fill(&client, 800, 20_000);
     let (runtime, list) =
         (Runtime::new().expect("threads"), Call::grpc(url, "KV/Range", &everything()));
-    // No list is read, so the pool stays full. A list that is refused comes again.
+    // No list is read, so the pool stays full.
     for list in vec![list; 10] {
         runtime.spawn(async move {
             let mut unread = Vec::new();

@@ -51,7 +51,8 @@ impl RawFlood {
     pub(crate) fn unread_renewals() -> RawFlood {
         let renewal = with_prefix(&LeaseKeepAliveRequest { id: 1 }.encode_to_vec());
         let head = head("/etcdserverpb.Lease/LeaseKeepAlive", GRPC);
-        RawFlood::streams(&head, &renewal.repeat(2_000_000 / renewal.len()))
+        // A stream that exceeds its window would be reset.
+        RawFlood::many_streams(&head, &renewal.repeat(125_000 / renewal.len()), 64)
     }
 
     pub(crate) fn unread_json_renewals() -> RawFlood {
@@ -79,6 +80,12 @@ impl RawFlood {
         RawFlood::http2(calls("/etcdserverpb.KV/Put", &put, 250))
     }
 
+    /// Each stream fills its window, and the request waits for memory or stalls.
+    pub(crate) fn unfinished_puts() -> RawFlood {
+        let head = head("/etcdserverpb.KV/Put", GRPC);
+        RawFlood::many_streams(&head, &with_prefix(&vec![0; 1_000_000])[..125_000], 50)
+    }
+
     pub(crate) fn unfinished_websocket_message() -> RawFlood {
         let length = 8_000_000_u64;
         // A masked text frame with a length of 64 bits. The mask is zero.
@@ -99,11 +106,15 @@ impl RawFlood {
 
     /// Four streams, which every connection may have. None ends.
     fn streams(head: &[u8], body: &[u8]) -> RawFlood {
+        RawFlood::many_streams(head, body, 4)
+    }
+
+    fn many_streams(head: &[u8], body: &[u8], count: usize) -> RawFlood {
         let stream = |id| {
             let data = body.chunks(FRAME_BYTES).map(|part| frame(DATA, 0, id, part));
             [header_frames(id, head, END_HEADERS), data.collect::<Vec<_>>().concat()].concat()
         };
-        RawFlood::http2([1, 3, 5, 7].map(stream).concat())
+        RawFlood::http2((1..).step_by(2).take(count).flat_map(stream).collect())
     }
 
     /// Returns the connection, unless the member has closed it meanwhile.

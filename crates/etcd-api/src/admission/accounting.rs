@@ -173,7 +173,7 @@ impl Admission {
     /// The memory for the response of a short read. Without it, the read queues like a long one.
     pub(crate) fn try_reserve(&self, caller: &Caller, bytes: usize) -> Option<Reservation> {
         let mut memory = self.budget().reservation(Pool::Responses, self.client(caller));
-        memory.try_resize(bytes).then_some(memory)
+        memory.try_spare(bytes).then_some(memory)
     }
 }
 

@@ -7,7 +7,7 @@ use std::task::{Context, Poll, ready};
 use axum::body::HttpBody;
 use axum::http::Request;
 use bytes::Bytes;
-use etcd_budget::{Client, Pool, Reservation};
+use etcd_budget::{Pool, Reservation};
 use etcd_grpc::method_metrics::MethodMetrics;
 use etcd_grpc::request_counter::RequestCounter;
 use etcd_transport::{Connection, read_ahead};
@@ -16,8 +16,9 @@ use http_body::Frame;
 use tonic::Status;
 use tonic::body::Body;
 
+use crate::Error;
 use crate::admission::accounting::{Admission, SMALL_BYTES};
-use crate::admission::unary_request::{decoded_bytes, refusal};
+use crate::admission::unary_request::decoded_bytes;
 use crate::call::caller::Caller;
 
 /// Compressed messages need no reservation up to this estimate. A renewal or an ordinary watch request would
@@ -43,7 +44,6 @@ where
         small: if is_compressed { SMALL_COMPRESSED_BYTES } else { SMALL_BYTES },
         limit: admission.limits.max_message_bytes(),
         memory: budget.reservation(Pool::Streams, client.clone()),
-        client: client.clone(),
     };
     // The JSON gateway reads ahead itself.
     match request.extensions().get::<Connection>() {
@@ -59,7 +59,6 @@ struct MessageAdmission {
     limit: usize,
     /// The decoder's buffer, which keeps the size of the largest message for as long as the stream is open.
     memory: Reservation,
-    client: Client,
 }
 
 impl MessageAdmission {
@@ -81,7 +80,8 @@ impl MessageAdmission {
     }
 
     fn refusal(&self) -> BoxFuture<'static, Status> {
-        refusal(self.memory.budget().clone(), Pool::Streams, self.client.clone())
+        let (budget, client) = (self.memory.budget().clone(), self.memory.client().clone());
+        Box::pin(async move { Error::from(budget.refuse(Pool::Streams, &client).await).into() })
     }
 }
 

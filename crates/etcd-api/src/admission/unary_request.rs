@@ -1,21 +1,18 @@
-//! Counts a large request against the budget as soon as its length has arrived.
-//!
-//! A request that does not fit is refused and not queued: while it waited unread, it would fill the
-//! flow-control window of its connection, and so block the requests that it waits for.
+//! Reads a large request once the budget has room for it. Until then, flow control stops its client.
 
-use std::pin::Pin;
-use std::sync::{Arc, Mutex, OnceLock};
-use std::task::{Context, Poll, ready};
+use std::sync::Arc;
 
-use axum::body::HttpBody;
 use axum::http::Request;
 use bytes::Bytes;
-use etcd_budget::{Budget, Client, Pool, Reservation};
+use etcd_budget::{Pool, Reservation};
 use etcd_grpc::decoder;
 use etcd_proto::grpc_framing::MessageCounter;
 use etcd_transport::Connection;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, pending};
+use futures_util::stream::try_unfold;
 use http_body::Frame;
+use http_body_util::{BodyExt as _, StreamBody};
+use parking_lot::Mutex;
 use tonic::Status;
 use tonic::body::Body;
 
@@ -24,16 +21,7 @@ use crate::admission::accounting::{Admission, SMALL_BYTES};
 use crate::call::caller::Caller;
 
 /// The memory of a request. The caller keeps it for as long as the decoded message.
-pub(crate) type RequestMemory = Arc<OnceLock<Mutex<Reservation>>>;
-
-/// Frees what a compressed request has reserved beyond its real size.
-fn shrink(memory: &RequestMemory, bytes: usize) {
-    if let Some(Ok(mut reserved)) = memory.get().map(Mutex::lock)
-        && bytes < reserved.bytes()
-    {
-        reserved.resize(bytes);
-    }
-}
+pub(crate) type RequestMemory = Arc<Mutex<Option<Reservation>>>;
 
 /// The most bytes that a message of length `len` takes in the decoder.
 pub(crate) fn decoded_bytes(is_compressed: bool, len: usize, limit: usize) -> usize {
@@ -46,24 +34,29 @@ pub(crate) fn decoded_bytes(is_compressed: bool, len: usize, limit: usize) -> us
     }
 }
 
-/// The status of a request for which `pool` has no room. It is ready after the delay of a refusal.
-pub(crate) fn refusal(budget: Budget, pool: Pool, client: Client) -> BoxFuture<'static, Status> {
-    Box::pin(async move { Error::from(budget.refuse(pool, &client).await).into() })
-}
-
 /// Reads a request of one message.
 ///
 /// # Errors
 /// The response to a request that is refused.
 pub(crate) async fn read<M: Send + 'static>(
     admission: &Arc<Admission>,
-    request: Request<Body>,
+    mut request: Request<Body>,
     decode: fn(Bytes) -> Result<M, Status>,
 ) -> Result<(Caller, M, Option<RequestMemory>), axum::http::Response<Body>> {
-    let (request, memory) = admit(admission, request);
+    let memory = RequestMemory::default();
+    // The JSON gateway counts its requests itself.
+    if request.extensions().get::<Connection>().is_some() {
+        let caller = Caller::peek(&request);
+        request = request.map(|body| Upload::wrap(body, admission, caller, &memory));
+    }
     let mut first = Some(memory.clone());
     let decode = move |message: Bytes| {
-        first.take().inspect(|memory| shrink(memory, message.len()));
+        // A compressed request has reserved more than its real size.
+        if let Some(memory) = first.take()
+            && let Some(memory) = &mut *memory.lock()
+        {
+            memory.resize(message.len().min(memory.bytes()));
+        }
         decode(message)
     };
     let (caller, message) =
@@ -71,114 +64,87 @@ pub(crate) async fn read<M: Send + 'static>(
     Ok((caller, message, Some(memory)))
 }
 
-fn admit<B>(admission: &Arc<Admission>, request: Request<B>) -> (Request<Body>, RequestMemory)
-where
-    B: HttpBody<Data = Bytes> + Send + 'static,
-    B::Error: Into<axum::BoxError>,
-{
-    let (request, memory) = (request.map(Body::new), RequestMemory::default());
-    // The JSON gateway counts its requests itself.
-    if request.extensions().get::<Connection>().is_none() {
-        return (request, memory);
-    }
-    let caller = Caller::peek(&request);
-    let request = request.map(|body| {
-        Body::new(AdmittedBody {
-            body: Some(body),
-            admission: admission.clone(),
-            caller,
-            client: None,
-            counter: MessageCounter::default(),
-            received: 0,
-            memory: memory.clone(),
-            failure: None,
-        })
-    });
-    (request, memory)
-}
-
-struct AdmittedBody {
-    /// `None` once it is refused, which discards what else arrives.
-    body: Option<Body>,
+/// The body of a request, which waits for memory as soon as the length of its message has arrived.
+struct Upload {
+    body: Body,
     admission: Arc<Admission>,
     caller: Caller,
-    /// The caller with its user, once a large request is admitted.
-    client: Option<Client>,
     counter: MessageCounter,
-    /// The bytes that have arrived since the time limit was started.
-    received: usize,
     memory: RequestMemory,
-    /// The delay of a refusal, or the time limit of an admitted request.
-    failure: Option<BoxFuture<'static, Status>>,
+    /// Completes if the client stalls with a reservation, and must make way.
+    stall: BoxFuture<'static, ()>,
+    /// The bytes that have arrived since `stall` was started.
+    received: usize,
 }
 
-impl AdmittedBody {
-    /// The limit is for each part, as a busy member may take long for the whole.
-    fn start_time_limit(&mut self) {
-        let Some(client) = self.client.clone() else { return };
-        let budget = self.admission.budget().clone();
-        self.received = 0;
-        self.failure = Some(Box::pin(async move {
-            budget.clone().stall_timeout().await;
-            budget.report("stalled-client", &client);
-            Error::Timeout.into()
-        }));
-    }
-
-    fn inspect(&mut self, data: &[u8]) {
-        self.received += data.len();
-        if self.received >= SMALL_BYTES {
-            self.start_time_limit();
-        }
-        let (mut bytes, limit) = (0, self.admission.limits.max_message_bytes());
-        self.counter.visit(data, |is_compressed, len| {
-            bytes = bytes.max(decoded_bytes(is_compressed, len, limit));
+impl Upload {
+    fn wrap(
+        body: Body,
+        admission: &Arc<Admission>,
+        caller: Caller,
+        memory: &RequestMemory,
+    ) -> Body {
+        let upload = Box::new(Upload {
+            body,
+            admission: admission.clone(),
+            caller,
+            counter: MessageCounter::default(),
+            memory: memory.clone(),
+            stall: Box::pin(pending()),
+            received: 0,
         });
-        if bytes <= SMALL_BYTES {
-            return;
-        }
-        let (budget, client) =
-            (self.admission.budget().clone(), self.admission.client(&self.caller));
-        let new = || Mutex::new(budget.reservation(Pool::Requests, client.clone()));
-        // The decoder also buffers the messages that a client sends after the first.
-        let is_admitted = self
-            .memory
-            .get_or_init(new)
-            .lock()
-            .is_ok_and(|mut memory| bytes <= memory.bytes() || memory.try_resize(bytes));
-        if is_admitted {
-            self.client = Some(client);
-            self.start_time_limit();
-        } else {
-            self.body = None;
-            self.failure = Some(refusal(budget, Pool::Requests, client));
-        }
+        let next = async |mut upload: Box<Upload>| {
+            Ok::<_, Status>(upload.next().await?.map(|frame| (frame, upload)))
+        };
+        Body::new(StreamBody::new(try_unfold(upload, next)))
     }
-}
 
-impl HttpBody for AdmittedBody {
-    type Data = Bytes;
-    type Error = Status;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        if let Some(body) = &mut self.body
-            && let Poll::Ready(frame) = Pin::new(body).poll_frame(cx)
-        {
-            if let Some(Ok(frame)) = &frame
-                && let Some(data) = frame.data_ref()
-            {
-                self.inspect(data);
-            }
-            if self.body.is_some() {
-                return Poll::Ready(frame);
-            }
+    async fn next(&mut self) -> Result<Option<Frame<Bytes>>, Status> {
+        let frame = tokio::select! {
+            biased;
+            frame = self.body.frame() => frame.transpose()?,
+            () = &mut self.stall => return Err(Error::from(etcd_budget::Error::Exhausted).into()),
+        };
+        let Some(data) = frame.as_ref().and_then(Frame::data_ref) else { return Ok(frame) };
+        let (mut bytes, mut sent, limit) = (0, 0, self.admission.limits.max_message_bytes());
+        self.counter.visit(data, |is_compressed, len| {
+            (bytes, sent) = (bytes.max(decoded_bytes(is_compressed, len, limit)), sent.max(len));
+        });
+        self.received += data.len();
+        if bytes > SMALL_BYTES {
+            Box::pin(self.reserve(bytes, sent)).await?;
         }
-        let Some(failure) = &mut self.failure else { return Poll::Pending };
-        let status = ready!(failure.as_mut().poll(cx));
-        (self.body, self.failure) = (Some(Body::empty()), None);
-        Poll::Ready(Some(Err(status)))
+        if bytes > SMALL_BYTES || self.received >= SMALL_BYTES {
+            self.restart_stall();
+        }
+        Ok(frame)
+    }
+
+    /// Waits for the memory of a message that has `sent` bytes on the wire.
+    async fn reserve(&mut self, bytes: usize, sent: usize) -> Result<(), Error> {
+        let (budget, client) = (self.admission.budget(), self.admission.client(&self.caller));
+        let earlier = self.memory.lock().take();
+        let mut memory =
+            earlier.unwrap_or_else(|| budget.reservation(Pool::Requests, client.clone()));
+        // The decoder also buffers the messages that a client sends after the first.
+        let unread = memory.bytes() + sent.min(budget.stream_window_bytes() + self.received);
+        if memory.wait_for_request(bytes.max(memory.bytes()), unread).await.is_err() {
+            self.body = Body::empty();
+            return Err(budget.refuse(Pool::UnreadRequests, &client).await.into());
+        }
+        *self.memory.lock() = Some(memory);
+        Ok(())
+    }
+
+    /// The time is for each part, as a busy member may take long for the whole.
+    fn restart_stall(&mut self) {
+        self.received = 0;
+        if let Some(memory) = &*self.memory.lock() {
+            let (budget, client) = (memory.budget().clone(), memory.client().clone());
+            self.stall = Box::pin(async move {
+                budget.must_make_way(&client).await;
+                budget.report("stalled-client", &client);
+            });
+        }
     }
 }

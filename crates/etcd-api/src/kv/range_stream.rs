@@ -147,7 +147,7 @@ struct Call {
 type MessageSlot = (OwnedPermit<Part>, Reservation);
 
 impl Call {
-    /// Each message queues for its own memory. Only the first can be refused.
+    /// Each message queues for its own memory.
     async fn send(mut self: Box<Self>, sorted: Option<RangeRequest>) -> Result<(), Error> {
         if let Some(request) = sorted
             && self.is_one_message().await?
@@ -157,12 +157,7 @@ impl Call {
         let (budget, client) =
             (self.handler.admission.budget().clone(), self.handler.admission.client(&self.caller));
         while let Ok(permit) = self.sender.clone().reserve_owned().await {
-            let memory = match self.parts.list {
-                None => budget.reserve(Pool::Lists, &client, FIRST_BYTES).await?,
-                Some(_) => {
-                    budget.reservation(Pool::Lists, client.clone()).wait_for(FIRST_BYTES).await
-                }
-            };
+            let memory = budget.reserve(Pool::Lists, &client, FIRST_BYTES).await?;
             let read;
             let unread = self.parts.unread_bytes();
             let step = move || (self.read((permit, memory)), self);

@@ -232,12 +232,13 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_snapshot_that_gets_no_thread_in_time_is_refused() {
+    async fn a_snapshot_waits_for_a_thread() {
         let (budget, client) = (Budget::default(), Client::default());
         let mut running = take_all_threads(&budget, &client).await;
-        assert!(matches!(admit(&budget, &client).await, Err(etcd_budget::Error::Exhausted)));
+        let mut waiting = Box::pin(admit(&budget, &client));
+        assert!((&mut waiting).now_or_never().is_none());
         running.pop();
-        assert!(admit(&budget, &client).await.is_ok());
+        assert!(waiting.await.is_ok());
     }
 
     #[tokio::test(start_paused = true)]

@@ -15,7 +15,7 @@ pub(super) fn collect(api: &Api, families: &mut Families) {
     );
     families.int_gauge(
         "etcd_budget_baseline_bytes",
-        "Memory that no pool gets.",
+        "Memory in use that no pool counts.",
         budget.baseline() as u64,
     );
     let mut by_pool = |name, help, read: fn(&Budget, Pool) -> usize| {

@@ -157,7 +157,7 @@ pub(crate) const FLAGS: &[Flag] = &[
         Kind::Uint32,
         "4294967295",
         "Maximum number of concurrent streams of one client connection.\n    \
-         The default stands for one stream for each 64KiB of --memory-limit.",
+         The default stands for one stream for each 8KiB of --memory-limit.",
     ),
     Flag::new(
         "grpc-keepalive-min-time",

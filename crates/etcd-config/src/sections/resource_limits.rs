@@ -69,7 +69,8 @@ pub(crate) const FLAGS: &[Flag] = &[
         "stalled-client-timeout",
         Kind::Duration,
         "2m",
-        "A stream that is not read ends after this, or a 20th of it while memory is tight.",
+        "While others lack memory that a stalled client holds, it is disconnected after this,\n    \
+         or after a 20th of it if it holds much.",
     ),
     Flag::new(
         "limits-file",

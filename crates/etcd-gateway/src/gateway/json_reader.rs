@@ -1,11 +1,12 @@
 //! Splits a request body into JSON values as it arrives.
 
-use std::pin::pin;
+use std::time::Duration;
 
 use axum::body::{Body, HttpBody as _};
 use bytes::{Bytes, BytesMut};
 use etcd_budget::{Budget, Client, Pool, Reservation};
 use etcd_nesting::with_stack;
+use futures_util::future::OptionFuture;
 use http_body_util::BodyExt;
 use prost_reflect::MessageDescriptor;
 use tonic::{Code, Status};
@@ -22,6 +23,8 @@ const INLINE_BYTES: usize = 32 << 10;
 const COPIES: usize = 2;
 /// The task yields after this many values, since one read may bring thousands.
 const VALUES_PER_YIELD: usize = 16;
+/// How long the rest of a refused request is read.
+const DISCARD_TIME: Duration = Duration::from_secs(30);
 
 /// Reads JSON values from a body.
 pub(crate) struct JsonReader {
@@ -32,7 +35,6 @@ pub(crate) struct JsonReader {
     values: usize,
     has_ended: bool,
     drops_body: bool,
-    client: Client,
     /// The memory of the last value, reserved until the next value is read.
     memory: Reservation,
 }
@@ -53,18 +55,8 @@ impl Value {
 
 impl JsonReader {
     pub(crate) fn new(body: Body, limit: usize, budget: Budget, client: Client) -> JsonReader {
-        let memory = budget.reservation(Pool::Requests, client.clone());
-        let buffer = BytesMut::new();
-        JsonReader {
-            body,
-            limit,
-            buffer,
-            values: 0,
-            has_ended: false,
-            drops_body: false,
-            client,
-            memory,
-        }
+        let (memory, buffer) = (budget.reservation(Pool::Requests, client), BytesMut::new());
+        JsonReader { body, limit, buffer, values: 0, has_ended: false, drops_body: false, memory }
     }
 
     /// Discards what follows the first value. HTTP/2 would otherwise buffer it until the call ends.
@@ -85,7 +77,7 @@ impl JsonReader {
             self.memory.resize(0);
         }
         let mut progress = 0;
-        let mut stalled = pin!(self.memory.budget().clone().stall_timeout());
+        let mut stalled = None;
         loop {
             let (buffer, limit) = (std::mem::take(&mut self.buffer), self.limit);
             let bytes = buffer.len() - scanned;
@@ -114,23 +106,26 @@ impl JsonReader {
                     false => Err(GatewayError::invalid("unexpected EOF")),
                 };
             }
-            let is_large = self.buffer.len() > SMALL_BYTES;
-            if is_large {
-                self.reserve().await?;
-            }
             // The timeout is for each part, as a busy member may take long for the whole.
             if self.buffer.len() > progress + SMALL_BYTES {
+                self.reserve().await?;
                 progress = self.buffer.len();
-                stalled.set(self.memory.budget().clone().stall_timeout());
+                stalled = Some(Box::pin(self.must_make_way()));
             }
             tokio::select! {
                 biased;
                 read = self.read() => read?,
-                () = &mut stalled, if is_large => {
-                    self.memory.budget().report("stalled-client", &self.client);
-                    return Err(GatewayError::deadline_exceeded());
-                }
+                Some(error) = OptionFuture::from(stalled.as_mut()) => return Err(error),
             }
+        }
+    }
+
+    fn must_make_way(&self) -> impl Future<Output = GatewayError> + use<> {
+        let (budget, client) = (self.memory.budget().clone(), self.memory.client().clone());
+        async move {
+            budget.must_make_way(&client).await;
+            budget.report("stalled-client", &client);
+            GatewayError::new(Code::Unavailable, etcd_budget::Error::Exhausted.to_string())
         }
     }
 
@@ -155,32 +150,34 @@ impl JsonReader {
         if bytes <= INLINE_BYTES {
             return Ok(step());
         }
-        let result = self.memory.budget().read_large(&self.client, step).await;
+        let result = self.memory.budget().read_large(self.memory.client(), step).await;
         result.ok_or_else(|| GatewayError::new(Code::Unavailable, "etcdserver: server stopped"))
     }
 
-    /// Reserves the memory of a large value: all of it, if the body has told its length.
+    /// Waits for the memory of a large value: all of it if the body has told its length, else twice what has arrived.
     async fn reserve(&mut self) -> Result<(), GatewayError> {
-        let rest = usize::try_from(self.body.size_hint().lower()).unwrap_or(usize::MAX);
-        if self.memory.try_resize(COPIES * self.buffer.len().saturating_add(rest).min(self.limit)) {
+        let (arrived, told) = (self.buffer.len(), self.body.size_hint().exact());
+        let rest = told.map_or(arrived, |rest| usize::try_from(rest).unwrap_or(usize::MAX));
+        let bytes = COPIES * arrived.saturating_add(rest).min(self.limit);
+        let unread = arrived + rest.min(self.memory.budget().stream_window_bytes());
+        let has_enough = COPIES * (arrived + SMALL_BYTES) <= self.memory.bytes();
+        if has_enough || self.memory.wait_for_request(bytes, unread).await.is_ok() {
             tokio::task::yield_now().await;
             return Ok(());
         }
         self.buffer = BytesMut::new();
-        self.memory.resize(0);
         // A client that is still sending would see a reset in place of the refusal.
-        let (body, budget) = (&mut self.body, self.memory.budget());
-        let mut discarded = 0;
-        while discarded < self.limit {
-            let frame = tokio::select! {
-                biased;
-                frame = body.frame() => frame,
-                () = budget.clone().stall_timeout() => None,
-            };
-            let Some(Ok(frame)) = frame else { break };
-            discarded += frame.data_ref().map_or(0, Bytes::len);
-        }
-        let error = budget.refuse(Pool::Requests, &self.client).await;
+        let (body, limit) = (&mut self.body, self.limit);
+        let discard = async {
+            let mut discarded = 0;
+            while discarded < limit
+                && let Some(Ok(frame)) = body.frame().await
+            {
+                discarded += frame.data_ref().map_or(0, Bytes::len);
+            }
+        };
+        let refusal = self.memory.budget().refuse(Pool::UnreadRequests, self.memory.client());
+        let (error, _) = tokio::join!(refusal, tokio::time::timeout(DISCARD_TIME, discard));
         Err(GatewayError::new(Code::Unavailable, error.to_string()))
     }
 
@@ -237,6 +234,7 @@ fn scan(scanner: &mut Scanner, json: &[u8], start: usize) -> Result<Option<usize
 #[cfg(test)]
 mod tests {
     use std::convert::Infallible;
+    use std::pin::pin;
 
     use super::*;
 
@@ -307,23 +305,31 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_large_value_times_out_only_without_progress() {
-        use std::time::Duration;
-        let (budget, stall_timeout) = (Budget::default(), Duration::from_secs(10));
-        budget.configure(etcd_budget::Options { stall_timeout, ..etcd_budget::Options::UNLIMITED });
-        for (seconds, is_read) in [(6, true), (12, false)] {
+    async fn a_large_value_times_out_only_without_progress_and_while_others_wait() {
+        use futures_util::FutureExt as _;
+        let (budget, stall_timeout) = (Budget::default(), Duration::from_secs(200));
+        let options = etcd_budget::Options::UNLIMITED;
+        budget.configure(etcd_budget::Options { memory_bytes: 0, stall_timeout, ..options });
+        for (seconds, others, is_read) in [(6, 1, true), (1000, 0, true), (12, 1, false)] {
             let parts = futures_util::stream::unfold(0, move |part| async move {
                 tokio::time::sleep(Duration::from_secs(seconds)).await;
-                let text = if part < 4 { " ".repeat(SMALL_BYTES + 1) } else { "{}".to_owned() };
+                let text = if part < 2 { " ".repeat(600_000) } else { "{}".to_owned() };
                 Some((Ok::<_, std::io::Error>(text), part + 1))
             });
             let mut values = JsonReader::new(
                 Body::from_stream(parts),
-                1 << 20,
+                4 << 20,
                 budget.clone(),
                 Client::default(),
             );
-            assert_eq!(values.next().await.is_ok(), is_read);
+            let other = Client::at(Some(([10, 0, 0, 1], 1).into()));
+            let crowd = async {
+                tokio::time::sleep(Duration::from_secs(seconds + 1)).await;
+                let wait = |_| budget.reserve(Pool::Requests, &other, Pool::MIN_BYTES).map(drop);
+                futures_util::future::join_all((0..others).map(wait)).await
+            };
+            let read = async move { values.next().await.is_ok() };
+            assert_eq!(tokio::join!(read, crowd).0, is_read);
         }
     }
 }

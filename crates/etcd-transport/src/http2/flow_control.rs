@@ -1,4 +1,4 @@
-//! The HTTP/2 windows with which connections receive.
+//! The HTTP/2 windows with which connections receive, unless a memory limit sets them.
 
 /// The flow-control window of one stream, in bytes. The largest request within etcd's default
 /// limits and most batches fit, so they need not wait for a round trip. HTTP/2's default of 64 KiB

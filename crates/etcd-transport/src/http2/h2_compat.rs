@@ -44,6 +44,9 @@ impl FrameReader {
         if self.rewriter.settings.is_exceeded() {
             return Err(io::Error::other("too many SETTINGS frames"));
         }
+        if !self.account.admit_data() {
+            return Err(io::Error::other("no memory for the requests of the connection"));
+        }
         if std::mem::take(&mut self.rewriter.header_memory.has_large_request) {
             // Stop reading, so that h2 starts the request: `Mux` counts its headers from then on.
             self.account.read_batch.end();

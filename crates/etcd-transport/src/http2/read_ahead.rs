@@ -1,30 +1,27 @@
 //! Reads the request body of a long-lived HTTP/2 stream ahead of its handler.
 //!
 //! h2 buffers up to a flow-control window for each stream that is not read, and does not tell how much it holds.
-//! So after each poll of the stream, what its handler has left moves into a queue that the budget counts.
+//! So after each poll of the stream, what its handler has left moves into a small buffer. While that is full, the budget
+//! counts the window.
 
 use std::cell::Cell;
-use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker, ready};
 
 use axum::BoxError;
 use bytes::{Bytes, BytesMut};
-use etcd_budget::{Budget, Client, Pool, Reservation};
+use etcd_budget::{Budget, Charge, Client, Pool, Reservation};
 use futures_util::future::{self, BoxFuture};
 use hyper::body::{Body, Frame};
 use parking_lot::Mutex;
 use tonic::Status;
 
-use crate::http2::flow_control::STREAM_WINDOW;
-
-/// Small frames are joined to chunks of this size. A queue of one chunk needs no reservation.
+/// The handler gets at most this much at a time, or the decoder's buffer would grow to the size of a frame and stay so.
+/// A shorter backlog is counted with its stream.
 const CHUNK_BYTES: usize = 16 << 10;
-/// The second half of the pool is for queues up to this size, such as the renewals of 16,000 leases.
-const SHORT_QUEUE_BYTES: usize = 256 << 10;
-/// The longest queue, if that is at most a fifth of the pool. Beyond it flow control stops the client.
-const MAX_QUEUE_BYTES: usize = 4 << 20;
+/// What a long-lived call takes beyond an ordinary stream.
+const CALL_BYTES: usize = 8 << 10;
 
 thread_local! {
     /// Passes a new queue from [`read_ahead`] to the stream's future. hyper gives a service no access to that future.
@@ -32,7 +29,7 @@ thread_local! {
 }
 
 /// Returns a body with the same data, which count against [`Pool::UnreadRequests`] until they are read. It fails with
-/// `Unavailable` if the pool has no room. Trailers are dropped.
+/// `Unavailable` if there is no room. Trailers are dropped.
 ///
 /// A service must call it in its `call` or its future, not on another task.
 pub fn read_ahead<B>(
@@ -45,10 +42,10 @@ where
 {
     let queue = Arc::new(Mutex::new(Queue {
         source: Source::Open(body),
-        chunks: VecDeque::new(),
-        bytes: 0,
-        is_full: false,
-        memory: budget.reservation(Pool::UnreadRequests, client.clone()),
+        unread: BytesMut::new(),
+        window: None,
+        _call: budget.charge(Pool::Streams, CALL_BYTES),
+        budget: budget.clone(),
         client,
         reader: None,
         is_drained: false,
@@ -84,32 +81,35 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Send + Unpin> AnyQueue for Q
         if std::mem::take(&mut self.is_drained) {
             return;
         }
-        while !self.is_full
+        while self.unread.len() < CHUNK_BYTES
             && matches!(self.source, Source::Open(_))
             && let Poll::Ready(data) = self.poll_source(cx)
         {
-            self.push(&data);
+            self.unread.extend_from_slice(&data);
             if let Some(reader) = self.reader.take() {
                 reader.wake();
             }
+        }
+        if self.unread.len() >= CHUNK_BYTES && self.window.is_none() {
+            self.count_window();
         }
     }
 }
 
 struct Queue<B> {
     source: Source<B>,
-    chunks: VecDeque<BytesMut>,
-    bytes: usize,
-    /// Nothing is added until it is empty, and `memory` includes the window.
-    is_full: bool,
-    memory: Reservation,
+    unread: BytesMut,
+    /// Counts what h2 may hold, from when `unread` is full until the handler has read all that there is.
+    window: Option<Reservation>,
+    _call: Charge,
+    budget: Budget,
     client: Client,
     reader: Option<Waker>,
     /// The handler has read all that there is, so the next [`ReadAhead::fill`] has nothing to do.
     is_drained: bool,
 }
 
-/// What follows the chunks.
+/// What follows the unread bytes.
 enum Source<B> {
     Open(B),
     Failing(BoxFuture<'static, Status>),
@@ -131,21 +131,12 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Queue<B> {
         Poll::Ready(Bytes::new())
     }
 
-    fn push(&mut self, data: &[u8]) {
-        match self.chunks.back_mut() {
-            Some(last) if last.len() + data.len() <= CHUNK_BYTES => last.extend_from_slice(data),
-            _ => self.chunks.extend(data.chunks(CHUNK_BYTES).map(BytesMut::from)),
-        }
-        self.bytes += data.len();
-        if self.bytes <= CHUNK_BYTES.max(self.memory.bytes()) {
-            return;
-        }
-        let budget = self.memory.budget().clone();
-        self.is_full = self.bytes >= MAX_QUEUE_BYTES.min(budget.capacity(Pool::UnreadRequests) / 5);
-        let window = if self.is_full { STREAM_WINDOW as usize } else { 0 };
-        if !self.reserve(self.bytes.next_multiple_of(CHUNK_BYTES) + window) {
-            self.clear();
-            let client = self.client.clone();
+    fn count_window(&mut self) {
+        let bytes = self.unread.len() + self.budget.stream_window_bytes();
+        self.window = self.budget.count_unread(&self.client, bytes);
+        if self.window.is_none() {
+            let (budget, client) = (self.budget.clone(), self.client.clone());
+            self.unread = BytesMut::new();
             self.source = Source::Failing(Box::pin(async move {
                 Status::unavailable(budget.refuse(Pool::UnreadRequests, &client).await.to_string())
             }));
@@ -153,28 +144,11 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Queue<B> {
     }
 
     fn pop(&mut self) -> Option<Bytes> {
-        let chunk = self.chunks.pop_front()?;
-        self.bytes -= chunk.len();
-        if self.bytes == 0 && self.memory.bytes() > 0 {
-            self.clear();
+        match self.unread.len() {
+            0 => None,
+            1..=CHUNK_BYTES => Some(std::mem::take(&mut self.unread).freeze()),
+            _ => Some(self.unread.split_to(CHUNK_BYTES).freeze()),
         }
-        Some(chunk.freeze())
-    }
-
-    fn reserve(&mut self, bytes: usize) -> bool {
-        if bytes > SHORT_QUEUE_BYTES {
-            return self.memory.try_spare(bytes);
-        }
-        let has_room = !self.memory.budget().is_full(Pool::UnreadRequests);
-        if has_room {
-            self.memory.resize(bytes);
-        }
-        has_room
-    }
-
-    fn clear(&mut self) {
-        (self.chunks, self.bytes, self.is_full) = (VecDeque::new(), 0, false);
-        self.memory.resize(0);
     }
 }
 
@@ -201,17 +175,19 @@ impl<B: Body<Data = Bytes, Error: Into<BoxError>> + Unpin> Body for QueuedBody<B
                     queue.source = Source::Ended;
                     return Poll::Ready(Some(Err(status)));
                 }
-                Source::Ended => return Poll::Ready(None),
+                Source::Ended => {
+                    queue.window = None;
+                    return Poll::Ready(None);
+                }
             }
             let Poll::Ready(data) = queue.poll_source(cx) else {
-                queue.is_drained = true;
+                (queue.is_drained, queue.window) = (true, None);
                 queue.reader.get_or_insert_with(|| cx.waker().clone()).clone_from(cx.waker());
                 return Poll::Pending;
             };
             match data.len() {
                 1..=CHUNK_BYTES => return Poll::Ready(Some(Ok(Frame::data(data)))),
-                // A large frame is split into chunks, or the decoder's buffer would grow to its size and stay so.
-                _ => queue.push(&data),
+                _ => queue.unread.extend_from_slice(&data),
             }
         }
     }
@@ -246,38 +222,22 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_long_queue_stops_the_client_and_counts_its_window() {
+    async fn a_backlog_stops_the_client_and_counts_its_window() {
         let budget = small_budget();
+        let _short = unread(&budget, CHUNK_BYTES - 1, None);
+        assert_eq!(budget.used(Pool::UnreadRequests), 0);
         let (data, body) = unread(&budget, 5 << 20, None);
-        assert_eq!(budget.used(Pool::UnreadRequests) >> 20, 3);
+        assert_eq!(budget.used(Pool::UnreadRequests), 17_000 + budget.stream_window_bytes());
         assert_eq!(body.collect().await.expect("a body").to_bytes(), data);
         assert_eq!(budget.used(Pool::UnreadRequests), 0);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn long_queues_leave_room_for_short_ones() {
+    async fn a_backlog_without_room_is_refused() {
         let budget = small_budget();
-        let (_, first) = unread(&budget, 5 << 20, None);
-        let (_, second) = unread(&budget, 5 << 20, None);
-        assert_eq!(second.collect().await.expect_err("no room").code(), Code::Unavailable);
-        let mut short = Vec::new();
-        for _ in 0..16 {
-            short.push(unread(&budget, SHORT_QUEUE_BYTES, None));
-        }
-        for (data, body) in short {
-            assert_eq!(body.collect().await.expect("a body").to_bytes(), data);
-        }
-        drop(first);
-        assert_eq!(budget.used(Pool::UnreadRequests), 0);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn the_smallest_pool_holds_the_renewals_of_twice_100_000_leases() {
-        let budget = small_budget();
-        let bodies = [unread(&budget, 1_600_000, None), unread(&budget, 1_600_000, None)];
-        for (data, body) in bodies {
-            assert_eq!(body.collect().await.expect("a body").to_bytes(), data);
-        }
+        let _others = budget.charge(Pool::UnreadRequests, 2 * Pool::MIN_BYTES);
+        let (_, body) = unread(&budget, 5 << 20, None);
+        assert_eq!(body.collect().await.expect_err("no room").code(), Code::Unavailable);
     }
 
     #[tokio::test(start_paused = true)]

@@ -1,4 +1,4 @@
-//! Counts the response of an HTTP/2 stream, and resets the stream if its client does not read it.
+//! Counts the response of an HTTP/2 stream, and notices if its client does not read it.
 //!
 //! hyper polls a body until that is pending, or until flow control stops a frame. So a stream that
 //! is pending right after a frame waits for its client. Only then does it get a timer.
@@ -28,6 +28,8 @@ thread_local! {
 /// The result of the last poll of a body.
 #[derive(Clone, Copy)]
 enum BodyPoll {
+    /// The first data, which are counted by themselves.
+    First,
     Ready,
     Pending,
     NoRoom,
@@ -58,7 +60,10 @@ impl<B: Body<Data = Bytes>> Body for ObservedBody<B> {
             && let Some(account) = ACCOUNT.take()
         {
             match account.admit_response(std::mem::take(data)) {
-                Some(counted) => *data = counted,
+                Some(counted) => {
+                    *data = counted;
+                    BODY_POLL.set(Some(BodyPoll::First));
+                }
                 None if *this.is_grpc => *frame = refusal(),
                 None => {
                     BODY_POLL.set(Some(BodyPoll::NoRoom));
@@ -88,7 +93,7 @@ fn refusal() -> Frame<Bytes> {
 }
 
 pin_project! {
-    /// hyper's future of a stream, which ends early if its client stalls.
+    /// hyper's future of a stream, which has a timer while its client stalls.
     pub(crate) struct TimedStream<F> {
         #[pin]
         future: F,
@@ -129,14 +134,16 @@ impl<F: Future<Output = ()>> Future for TimedStream<F> {
             this.stream.request = None;
         }
         match BODY_POLL.get() {
-            Some(BodyPoll::Ready) => {
-                *this.timeout =
-                    Some(Box::pin(this.stream.account.clone().stall_timeout(STALLED_STREAM_BYTES)))
+            Some(last @ (BodyPoll::First | BodyPoll::Ready)) => {
+                let unsent = if matches!(last, BodyPoll::First) { 0 } else { STALLED_STREAM_BYTES };
+                *this.timeout = Some(Box::pin(this.stream.account.clone().stall_timeout(unsent)))
             }
             Some(BodyPoll::Pending) => *this.timeout = None,
             Some(BodyPoll::NoRoom) => return Poll::Ready(()),
             None => {}
         }
-        this.timeout.as_mut().map_or(Poll::Pending, |timeout| timeout.as_mut().poll(cx))
+        // The stream ends with its connection. Dropped before that, it would be reset with CANCEL.
+        this.timeout.take_if(|timeout| timeout.as_mut().poll(cx).is_ready());
+        Poll::Pending
     }
 }

@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_budget::{Budget, Pool};
+use etcd_budget::{Budget, Options, Pool};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -54,9 +54,9 @@ const MAX_ACCEPT_BACKOFF: Duration = Duration::from_secs(1);
 
 /// A limit of streams from this number on counts as not set.
 const UNLIMITED_STREAMS: u32 = i32::MAX.unsigned_abs();
-/// A connection may then have one stream for this many bytes of the memory limit. That bounds the small
-/// responses that h2 keeps for a client that does not read them.
-const MEMORY_PER_STREAM: usize = 64 << 10;
+/// A connection may then have one stream for this many bytes of the memory limit, which is more watches than fit. It
+/// bounds the refusals that h2 keeps for a client that does not read them.
+const MEMORY_PER_STREAM: usize = 8 << 10;
 
 /// One bound address.
 pub(crate) struct Listener {
@@ -132,6 +132,11 @@ impl Limits {
             let budget = &self.admission.budget;
             http.http1().max_buf_size(http1_buffer_bytes(budget));
             http.http2().max_send_buf_size(budget.send_buffer_bytes());
+            if *budget.options() != Options::UNLIMITED {
+                http.http2()
+                    .initial_stream_window_size(budget.stream_window_bytes() as u32)
+                    .initial_connection_window_size(budget.connection_window_bytes() as u32);
+            }
         }
         http
     }
