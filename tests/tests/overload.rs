@@ -11,3 +11,4 @@ mod paging;
 mod response_memory;
 mod limits;
 mod open_files;
+mod decoded_size;

@@ -1,6 +1,6 @@
 //! `etcd gateway start` and `etcd grpc-proxy start` in front of real members.
 
-mod setup;
+pub(crate) mod setup;
 mod watch_stream;
 mod flags;
 mod gateway;

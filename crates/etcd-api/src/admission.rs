@@ -3,3 +3,4 @@
 pub(crate) mod accounting;
 pub(crate) mod unary_request;
 pub(crate) mod request_stream;
+pub(crate) mod txn_request;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Instant;
 
 use bytes::Bytes;
-use etcd_nesting::{Malformed, decode_txn};
+use etcd_nesting::{Malformed, count_operations, decode_txn};
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::response_op::Response;
 use etcd_proto::etcdserverpb::{
@@ -19,6 +19,7 @@ use etcd_proto::etcdserverpb::{
 use etcd_proxy_config::GrpcProxyFlags;
 use futures_util::StreamExt as _;
 use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 use tonic::Status;
 
 use crate::caller::Caller;
@@ -34,6 +35,10 @@ use crate::upstream::Upstream;
 /// The deepest txn whose response the proxy can rewrite: prost decodes 100 nested messages, and each
 /// level has two.
 const MAX_REWRITTEN_LEVELS: usize = 40;
+/// The compares and operations of all txns that are decoded at a time: about 50 MiB with their results.
+const MAX_DECODED_OPERATIONS: usize = 128 << 10;
+/// A txn with no more than these does not count.
+const FEW_OPERATIONS: usize = 64;
 
 /// The KV service. Its responses are encoded.
 pub(crate) struct Kv {
@@ -43,6 +48,7 @@ pub(crate) struct Kv {
     /// Only with `--experimental-leasing-prefix`.
     pub(crate) owner: Option<KeyOwner>,
     cache: Mutex<Cache>,
+    decoded_operations: Semaphore,
     /// With `--experimental-serializable-ordering`, the highest revision of any response, or zero.
     highest_revision: Option<AtomicI64>,
 }
@@ -70,6 +76,7 @@ impl Kv {
             metrics,
             namespace: Namespace::new(namespace),
             cache: Mutex::default(),
+            decoded_operations: Semaphore::new(MAX_DECODED_OPERATIONS),
             highest_revision: flags.experimental_serializable_ordering.then(AtomicI64::default),
         }
     }
@@ -140,6 +147,13 @@ impl Kv {
     }
 
     pub(crate) async fn txn(&self, caller: &Caller, mut message: Bytes) -> Result<Bytes, Status> {
+        let _decoded = match count_operations(&message) {
+            ..=FEW_OPERATIONS => None,
+            count @ ..=MAX_DECODED_OPERATIONS => {
+                self.decoded_operations.acquire_many(count as u32).await.ok()
+            }
+            _ => return self.forward_undecoded_txn(caller, &message).await,
+        };
         let mut txn = decode_txn(message.clone()).map_err(|error| match error {
             Malformed::Wire(error) => Status::internal(error.to_string()),
             error => Status::internal(format!("failed to decode Protobuf message: {error}")),
@@ -171,6 +185,17 @@ impl Kv {
             )));
         }
         self.write(caller, Request::RequestTxn(txn.into_inner())).await
+    }
+
+    /// Leaves a txn that is too large to decode to a member, unless it would have to be rewritten.
+    async fn forward_undecoded_txn(&self, caller: &Caller, txn: &Bytes) -> Result<Bytes, Status> {
+        if !self.namespace.is_empty() || self.owner.is_some() || self.highest_revision.is_some() {
+            return Err(Status::invalid_argument(format!(
+                "grpc-proxy: txn has more than {MAX_DECODED_OPERATIONS} operations"
+            )));
+        }
+        let _written = self.invalidation(vec![KeyRange::ALL]);
+        self.upstream.call(caller, methods::TXN, txn).await
     }
 
     /// Executes a put, a delete, or a txn that is shallow enough.

@@ -5,7 +5,9 @@ use std::ops::RangeInclusive;
 use bytes::{Buf as _, Bytes};
 use etcd_proto::etcdserverpb::request_op::Request;
 use etcd_proto::etcdserverpb::{RequestOp, TxnRequest};
-use prost::encoding::{DecodeContext, WireType, check_wire_type, decode_key, decode_varint};
+use prost::encoding::{
+    DecodeContext, WireType, check_wire_type, decode_key, decode_varint, skip_field,
+};
 use prost::{DecodeError, Message as _};
 
 use crate::Deep;
@@ -45,6 +47,27 @@ pub enum Malformed {
 /// The bytes are not a valid txn, or it is nested too deeply.
 pub fn decode_txn(bytes: Bytes) -> Result<Deep<TxnRequest>, Malformed> {
     merge_txn(TxnRequest::default(), bytes)
+}
+
+/// Counts the compares and operations of an encoded txn at all levels, without decoding them. Each takes two bytes on the
+/// wire at least, and over a hundred decoded. Of malformed bytes it counts at least what [`decode_txn`] makes before it fails.
+pub fn count_operations(mut rest: &[u8]) -> usize {
+    // The length of `rest` at the end of each open message. Operations and txns alternate.
+    let (mut ends, mut count) = (Vec::new(), 0);
+    while ends.len() < MAX_DEPTH
+        && let Ok((field, wire_type)) = decode_key(&mut rest)
+    {
+        let is_in_txn = ends.len().is_multiple_of(2);
+        count += usize::from(is_in_txn && matches!(field, COMPARE | SUCCESS | FAILURE));
+        if matches!((is_in_txn, field), (true, SUCCESS | FAILURE) | (false, TXN)) {
+            let Ok(length) = decode_varint(&mut rest) else { break };
+            ends.push((rest.len() as u64).saturating_sub(length));
+        } else if skip_field(wire_type, field, &mut rest, DecodeContext::default()).is_err() {
+            break;
+        }
+        while ends.pop_if(|end| rest.len() as u64 <= *end).is_some() {}
+    }
+    count
 }
 
 /// Merges `bytes` into `txn`, as protobuf does when a message field occurs twice.
@@ -109,7 +132,13 @@ impl Decoder {
     }
 
     fn close_operation(&mut self) {
-        if let Some(OpenOperation { operation, list, .. }) = self.operations.pop() {
+        if let Some(OpenOperation { mut operation, list, .. }) = self.operations.pop() {
+            if let Some(Request::RequestTxn(txn)) = &mut operation.request {
+                // A list of one has room for four.
+                txn.compare.shrink_to_fit();
+                txn.success.shrink_to_fit();
+                txn.failure.shrink_to_fit();
+            }
             let parent = &mut self.txn().txn;
             match list {
                 List::Success => parent.success.push(operation),

@@ -125,12 +125,24 @@ fn operation() -> impl Strategy<Value = RequestOp> {
     })
 }
 
+fn operations(txn: &TxnRequest) -> usize {
+    let own = txn.compare.len() + txn.success.len() + txn.failure.len();
+    own + crate::Nested::inner(txn).map(operations).sum::<usize>()
+}
+
+#[test]
+fn compares_and_operations_are_counted_at_any_depth() {
+    let innermost = [field(1, b""), field(9, &put()), field(3, b""), put()].concat();
+    assert_eq!(count_operations(&nested(4000, &innermost)), 3999 + 3);
+}
+
 proptest! {
     #[test]
     fn whatever_is_written_is_read_the_same(success in proptest::collection::vec(operation(), 0..4)) {
         let txn = TxnRequest { success, ..TxnRequest::default() };
         let bytes = encode(&txn);
         prop_assert_eq!(&bytes, &txn.encode_to_vec());
+        prop_assert_eq!(count_operations(&bytes), operations(&txn));
         let read = decode_txn(bytes).expect("it was just written");
         prop_assert_eq!(levels(&*read), levels(&txn));
         prop_assert_eq!(&*read, &txn);
@@ -150,6 +162,7 @@ proptest! {
         }
         bytes.truncate(cut.index(bytes.len()) + 1);
         let ours = decode_txn(bytes.clone().into()).ok().map(Deep::into_inner);
+        prop_assert!(count_operations(&bytes) >= ours.as_ref().map_or(0, operations));
         prop_assert_eq!(ours, TxnRequest::decode(Bytes::from(bytes)).ok());
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! - [`decode_txn`] and [`decode_command`] decode requests and log entries without recursion.
 //!   [`decode_parts`] decodes a command without memory for every kind of request.
+//! - [`count_operations`] tells beforehand how large a txn becomes.
 //! - [`Deep`] owns a nested message, and drops it without recursion. [`Deep::visit`] runs recursive
 //!   code on a stack that is large enough; [`with_stack`] does so for code that consumes the
 //!   message.
@@ -20,7 +21,7 @@ mod command;
 mod deprecated;
 
 pub use command::{CommandParts, decode_command, decode_parts};
-pub use decode::{MAX_DEPTH, Malformed, decode_txn};
+pub use decode::{MAX_DEPTH, Malformed, count_operations, decode_txn};
 pub use deep::Deep;
 #[expect(deprecated, reason = "programs that use the earlier names still compile")]
 pub use deprecated::{LIMIT, with_room};

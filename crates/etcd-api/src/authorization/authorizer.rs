@@ -9,6 +9,7 @@ use etcd_raft::{Raft, ReadError};
 
 use crate::authorization::auth_log;
 use crate::call::caller::Caller;
+use crate::call::read_index::make_linearizable;
 use crate::{Api, Authentication, Error};
 
 /// Identifies callers, and checks their permissions.
@@ -119,6 +120,15 @@ impl Authorizer {
         deadline: Deadline,
     ) -> Result<Identity, Error> {
         self.permit(caller, deadline, Views::check_authenticated).await
+    }
+
+    /// Refuses a write without a user while authentication is enabled, so that it costs no member a log entry.
+    pub(crate) async fn refuse_anonymous_write(&self, deadline: Deadline) -> Result<(), Error> {
+        // This member may not have applied yet that authentication is disabled.
+        make_linearizable(&self.raft, deadline).await?;
+        // The error of an alarm comes first, as in etcd, and the applier knows which.
+        let has_alarm = self.views.cluster().alarms.iter().next().is_some();
+        if self.views.auth.is_enabled() && !has_alarm { Err(Error::UserEmpty) } else { Ok(()) }
     }
 
     /// Checks that users and roles have not changed since an identity was checked.

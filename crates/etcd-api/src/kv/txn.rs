@@ -17,7 +17,8 @@ use prost::Message as _;
 use tokio::time::Instant;
 use tonic::{Response, Status};
 
-use crate::admission::accounting::{Admission, SMALL_BYTES, holding};
+use crate::admission::accounting::{Admission, COMMAND_COPIES, SMALL_BYTES, holding};
+use crate::admission::txn_request::ReceivedTxn;
 use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::call::read_index::make_linearizable;
@@ -85,12 +86,28 @@ impl TxnHandler {
         })
     }
 
-    /// Executes a txn, which may be nested deeply.
+    /// Executes a txn of this member.
     pub(crate) async fn execute_txn(
         self: &Arc<Self>,
         caller: &Caller,
         request: Deep<TxnRequest>,
     ) -> Result<TxnResult, Status> {
+        self.execute_received(caller, ReceivedTxn::Small(request)).await
+    }
+
+    /// Executes a txn, which may be nested deeply.
+    pub(crate) async fn execute_received(
+        self: &Arc<Self>,
+        caller: &Caller,
+        received: ReceivedTxn,
+    ) -> Result<TxnResult, Status> {
+        let (request, memory) = match received {
+            ReceivedTxn::Small(request) => (request, None),
+            ReceivedTxn::Large(large) => {
+                let (request, memory) = Box::pin(large.decode(&self.admission, caller)).await?;
+                (request, Some(memory))
+            }
+        };
         let summary = request.visit(RequestSummary::txn);
         let (key, operation_bytes) = summary.txn_cost();
         let request_bytes =
@@ -110,7 +127,11 @@ impl TxnHandler {
         let _step = caller.step("txn", || request.visit(span_attributes::txn));
         let (ExecutedTxn { mut result, succeeded, bytes }, ended) = match is_read_only(&request) {
             true => self.read_txn(caller, request, deadline).await?,
-            false => self.write_txn(caller, request, &key, request_bytes, deadline).await?,
+            false => {
+                let decoded_bytes = memory.as_ref().map_or(0, Reservation::bytes);
+                self.write_txn(caller, request, &key, request_bytes, decoded_bytes, deadline)
+                    .await?
+            }
         };
         if !succeeded {
             stats.txn_failed();
@@ -126,6 +147,7 @@ impl TxnHandler {
         request: Deep<TxnRequest>,
         key: &Bytes,
         bytes: usize,
+        decoded_bytes: usize,
         mut deadline: Deadline,
     ) -> Result<(ExecutedTxn, Instant), Error> {
         self.value_check.check_needed_values(caller, &request, deadline).await?;
@@ -137,7 +159,9 @@ impl TxnHandler {
             paging = memory.map(|memory| (PagedResults::default(), memory));
             deadline = caller.deadline(&self.limits);
         }
-        let proposal = self.admission.reserve_proposal(caller, bytes).await?;
+        // Every member decodes it again, even if its client leaves.
+        let proposed_bytes = bytes + decoded_bytes / COMMAND_COPIES;
+        let proposal = self.admission.reserve_proposal(caller, proposed_bytes).await?;
         if proposal.is_some() {
             deadline = caller.deadline(&self.limits);
         }

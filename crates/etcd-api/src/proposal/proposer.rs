@@ -81,6 +81,10 @@ impl Proposer {
         }
     }
 
+    pub(crate) fn is_too_large(&self, command: &EncodedCommand) -> bool {
+        command.len_in_etcd(self.member_id) > self.limits.max_request_bytes
+    }
+
     pub(crate) async fn propose_encoded(
         &self,
         mut command: EncodedCommand,
@@ -88,7 +92,7 @@ impl Proposer {
         traced: Option<&Request>,
     ) -> Result<(Reply, Instant), Error> {
         let kind = command.kind();
-        let reply = if command.len_in_etcd(self.member_id) > self.limits.max_request_bytes {
+        let reply = if self.is_too_large(&command) {
             Err(Error::RequestTooLarge)
         } else {
             let (paged, command) =

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use etcd_apply::{CommandResponse, Reply};
+use etcd_apply::{CommandResponse, Kind, Reply};
 use etcd_grpc::deadline::Deadline;
 use etcd_proto::etcdserverpb::RequestHeader;
 use etcd_raft::Raft;
@@ -52,6 +52,12 @@ impl Writer {
         if !identity.is_anonymous() {
             let (username, auth_revision) = (identity.user, identity.revision);
             command.append_header(&RequestHeader { username, auth_revision, id: 0 });
+        } else if self.authorizer.auth().is_enabled()
+            && matches!(command.kind(), Kind::Put | Kind::DeleteRange | Kind::Txn)
+            && !self.proposer.is_too_large(&command)
+        {
+            let refused = Box::pin(self.authorizer.refuse_anonymous_write(*deadline)).await;
+            refused.map_err(|error| note_failure(traced, error))?;
         }
         let reply = self.proposer.propose_encoded(command, deadline, traced).await;
         if matches!(reply, Ok((Err(etcd_apply::Refusal::PREFIX_QUOTA), _))) {

@@ -25,6 +25,7 @@ use tonic::body::Body;
 
 use crate::Api;
 use crate::admission::accounting::Admission;
+use crate::admission::txn_request::ReceivedTxn;
 use crate::admission::{request_stream, unary_request};
 use crate::auth::service::AuthService;
 use crate::call::caller::Caller;
@@ -135,8 +136,8 @@ impl Handlers {
             RANGE => serve!(self, request, decoder::message, |caller, range| {
                 self.ranges.execute_range(&caller, &range)
             }),
-            TXN => serve!(self, request, decoder::txn, |caller, txn| {
-                self.txns.execute_txn(&caller, txn)
+            TXN => serve!(self, request, ReceivedTxn::new, |caller, txn| {
+                self.txns.execute_received(&caller, txn)
             }),
             DELETE_RANGE => serve!(self, request, decoder::message, |caller, delete| {
                 self.deletes.execute_delete(&caller, delete)
