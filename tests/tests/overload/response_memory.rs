@@ -121,3 +121,27 @@ fn the_memory_of_a_range_does_not_grow_with_its_keys() {
         assert!(kvs.into_iter().map(|kv| kv.key).eq((0..KEYS).map(key)));
     }
 }
+
+#[test]
+fn keys_that_were_deleted_elsewhere_do_not_make_an_empty_response_too_large() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let member = fixture.start(&["--memory-limit=128MiB", "--unsafe-no-fsync"]);
+    let client = member.client().with_deadline(TIMEOUT);
+    // Eight bytes for each of them in each range would be over a quarter of the limit.
+    fill(&client, 35_000, 3);
+    client.delete_prefix("k/").expect("a delete");
+    let revision = client.put("other", "").expect("a put");
+    let empty = Op::RequestRange(pb::RangeRequest {
+        key: "e/".into(),
+        range_end: "e0".into(),
+        revision,
+        ..Default::default()
+    });
+    for first in [empty.clone(), put("other", "")] {
+        let response = client.txn(txn([vec![first], vec![empty.clone(); 127]].concat()));
+        assert_eq!(response.expect("a txn").responses.len(), 128);
+    }
+}

@@ -64,34 +64,41 @@ pub(crate) fn estimate_range_keys(views: &Views, request: &RangeRequest) -> i64 
     if is_plain(request) && (1..=INLINE_KEYS).contains(&request.limit) {
         return request.limit;
     }
-    count_keys(views, request) as i64
+    count_keys(views, request, 0) as i64
 }
 
-/// The most keys that a range selects before its limit applies.
+/// The most keys that a range selects before its limit applies. At a past revision that includes all deleted keys of the store.
 pub(crate) fn max_keys(views: &Views, request: &RangeRequest) -> usize {
     match request {
         RangeRequest { count_only: true, .. } => 0,
         _ if request.range_end.is_empty() => 1,
         RangeRequest { revision: 1.., .. } => {
             let deleted = views.mvcc.indexed_keys().saturating_sub(views.mvcc.live_keys() as usize);
-            count_keys(views, request) + deleted
+            count_keys(views, request, 0) + deleted
         }
-        _ => count_keys(views, request),
+        _ => count_keys(views, request, 0),
     }
 }
 
-/// How many keys a range has at the current revision.
-fn count_keys(views: &Views, request: &RangeRequest) -> usize {
+/// Like [`max_keys`], but exact. At a past revision it visits each key of the range.
+pub(crate) fn exact_keys(views: &Views, request: &RangeRequest) -> usize {
+    if request.count_only { 0 } else { count_keys(views, request, request.revision) }
+}
+
+/// How many keys a range has at a revision, or at the current one if that cannot be read.
+fn count_keys(views: &Views, request: &RangeRequest, revision: i64) -> usize {
     let count = RangeQuery {
         key: request.key.clone(),
         range_end: request.range_end.clone(),
+        revision,
         content: Content::CountOnly,
         ..RangeQuery::default()
     };
-    views
-        .mvcc
-        .range(&count)
-        .map_or_else(|_| views.mvcc.indexed_keys(), |result| result.count as usize)
+    match views.mvcc.range(&count) {
+        Ok(result) => result.count as usize,
+        Err(_) if revision > 0 => count_keys(views, request, 0),
+        Err(_) => views.mvcc.indexed_keys(),
+    }
 }
 
 /// An estimate of how many keys a txn reads.
@@ -111,7 +118,11 @@ pub(crate) fn estimate_txn_keys(views: &Views, request: &TxnRequest) -> i64 {
 
 /// The most key-values that a range in a write reads.
 pub(crate) fn returned_keys(views: &Views, range: &RangeRequest) -> i64 {
-    let keys = max_keys(views, range) as i64;
+    after_limit(range, max_keys(views, range)) as i64
+}
+
+/// How many of the `keys` of a range are read.
+pub(crate) fn after_limit(range: &RangeRequest, keys: usize) -> usize {
     let is_limited = range.limit > 0 && range.sort_target != SortTarget::Value as i32;
-    if is_limited { range.limit.min(keys) } else { keys }
+    if is_limited { keys.min(range.limit as usize) } else { keys }
 }

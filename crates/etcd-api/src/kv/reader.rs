@@ -15,9 +15,10 @@ use crate::call::caller::Caller;
 use crate::call::response_header::ResponseHeaders;
 use crate::call::txn_kinds::operations;
 use crate::kv::estimates::{
-    INLINE_BYTES, INLINE_KEYS, INLINE_KEYS_WITHOUT_BYTE_LIMIT, are_short, estimate_range_keys,
-    estimate_txn_keys, is_key_order, is_plain, max_keys, returned_keys,
+    INLINE_BYTES, INLINE_KEYS, INLINE_KEYS_WITHOUT_BYTE_LIMIT, after_limit, are_short,
+    estimate_range_keys, estimate_txn_keys, exact_keys, is_key_order, is_plain, max_keys,
 };
+use crate::kv::pager::RANGE_BYTES;
 use crate::kv::range_encoder::EncodedRangeResponse;
 use crate::kv::response_stream::{Contents, LongResponse, ReadResponse};
 use crate::{Api, Error, Limits};
@@ -37,7 +38,7 @@ const SORTED_KEY_BYTES: usize = 80;
 /// A selection that needs more memory counts as a large read of its user.
 const LARGE_SELECTION_BYTES: usize = 4000 * SORTED_KEY_BYTES;
 /// The memory that a range keeps for each key until its response is sent, if the list cannot spill to disk.
-pub(crate) const KEPT_KEY_BYTES: usize = 8;
+const KEPT_KEY_BYTES: usize = 8;
 
 /// What the log says about a range.
 pub(crate) struct RangeSummary {
@@ -46,6 +47,23 @@ pub(crate) struct RangeSummary {
     pub(crate) bytes: usize,
     /// The start of the read itself, after any wait for the budget.
     pub(crate) started: Instant,
+}
+
+/// Where a range is about to be read.
+enum Place<'p> {
+    /// The task of its request, which serves other clients too.
+    Task(&'p Reader),
+    /// A blocking thread, with the memory to find the keys.
+    Thread(&'p mut Reservation),
+}
+
+/// How a range is read.
+enum Method {
+    OneKey,
+    /// At once, unless it has more than so many bytes. Then it is paged.
+    Whole(usize),
+    /// It is measured in the index, and read as its client takes it. That needs a thread.
+    Paged,
 }
 
 enum Read {
@@ -78,13 +96,10 @@ impl Reader {
         request: &RangeRequest,
         started: Instant,
     ) -> Result<(ReadResponse<EncodedRangeResponse>, RangeSummary, Instant), Error> {
-        let inline_keys = || if is_plain(request) { INLINE_KEYS } else { self.inline_keys() };
-        let short = if request.range_end.is_empty() {
-            Some(self.views.stored_range(request).map(RangeResult::from))
-        } else if estimate_range_keys(&self.views, request) <= inline_keys() {
-            self.views.range_within(request, INLINE_BYTES).transpose()
-        } else {
-            None
+        let short = match choose(request, Place::Task(self)) {
+            Method::OneKey => Some(self.views.stored_range(request).map(RangeResult::from)),
+            Method::Whole(bytes) => self.views.range_within(request, bytes).transpose(),
+            Method::Paged => None,
         };
         if let Some(short) = short {
             let (result, ended) = timed(&self.views, started, short)?;
@@ -116,13 +131,11 @@ impl Reader {
         caller: &Caller,
         request: &RangeRequest,
     ) -> Result<(Box<LongResponse>, RangeSummary, Instant), Error> {
-        let (bytes, request) = (selection_bytes(&self.views, request), request.clone());
+        let bytes = selection_bytes(request, max_keys(&self.views, request));
+        let request = request.clone();
         let read = self.read_admitted(caller, bytes, move |views, memory| {
-            let started = Instant::now();
-            Ok((
-                started,
-                timed(views, started, read_whole_or_freeze(views, &request, bytes, memory))?,
-            ))
+            let (started, method) = (Instant::now(), choose(&request, Place::Thread(memory)));
+            Ok((started, timed(views, started, read_on_thread(views, &request, &method))?))
         });
         let ((started, (read, ended)), memory) = read.await?;
         let header = |revision| self.headers.with_leader(self.headers.header(revision));
@@ -149,19 +162,37 @@ impl Reader {
         caller: &Caller,
         request: &TxnRequest,
     ) -> Result<(FrozenTxn, Reservation), Error> {
-        let ranges = operations(request).map(|operation| match &operation.request {
-            Some(Request::RequestRange(range)) => {
-                (selection_bytes(&self.views, range), returned_keys(&self.views, range) as usize)
-            }
-            _ => (0, 0),
-        });
-        // The ranges are selected one after the other, and each keeps the list of its keys.
-        let (largest, kept) = ranges.fold((0, 0), |(largest, kept), (bytes, keys)| {
-            (bytes.max(largest), kept + keys * KEPT_KEY_BYTES)
-        });
-        self.admission.budget().check_whole(&self.admission.client(caller), kept)?;
-        let request = request.clone();
-        self.read_admitted(caller, largest + kept, move |views, _| views.frozen_txn(&request)).await
+        let ranges: Vec<_> = ranges(request).cloned().collect();
+        let (bytes, request) = (self.selections_bytes(caller, ranges).await?, request.clone());
+        self.read_admitted(caller, bytes, move |views, _| views.frozen_txn(&request)).await
+    }
+
+    /// The memory to find the keys of the ranges of a txn. They are selected one after the other, and each keeps the list
+    /// of what it returns.
+    ///
+    /// # Errors
+    /// These lists would never fit.
+    pub(crate) async fn selections_bytes(
+        &self,
+        caller: &Caller,
+        ranges: Vec<RangeRequest>,
+    ) -> Result<usize, Error> {
+        let views = self.views.clone();
+        let measure = move |count: fn(&Views, &RangeRequest) -> usize| {
+            ranges.iter().fold((0, 0), |(largest, kept), range| {
+                let keys = count(&views, range);
+                let list = RANGE_BYTES + after_limit(range, keys) * KEPT_KEY_BYTES;
+                (selection_bytes(range, keys).max(largest), kept + list)
+            })
+        };
+        let (mut largest, mut kept) = measure(max_keys);
+        if kept > CLIENT_PAGE_BYTES {
+            let (budget, client) = (self.admission.budget(), self.admission.client(caller));
+            let exact = budget.read_large(&client, move || measure(exact_keys));
+            (largest, kept) = exact.await.ok_or(Error::Stopped)?;
+            budget.check_whole(&client, kept)?;
+        }
+        Ok(largest + kept)
     }
 
     /// Waits for the budget, and reads on a blocking thread. That owns the memory, as it goes on
@@ -186,12 +217,8 @@ impl Reader {
     /// Executes a read-only txn on this member's state; `None` if it is not short.
     pub(crate) fn short_txn(&self, request: &TxnRequest) -> Result<Option<TxnResponse>, Error> {
         let keys = estimate_txn_keys(&self.views, request);
-        let ranges = operations(request).filter_map(|operation| match &operation.request {
-            Some(Request::RequestRange(range)) => Some(range),
-            _ => None,
-        });
-        let is_short =
-            keys <= self.inline_keys() || keys <= INLINE_KEYS && are_short(&self.views, ranges);
+        let is_short = keys <= self.inline_keys()
+            || keys <= INLINE_KEYS && are_short(&self.views, ranges(request));
         Ok(is_short.then(|| self.views.read_txn(request)).transpose()?)
     }
 
@@ -204,18 +231,33 @@ impl Reader {
     }
 }
 
-fn read_whole_or_freeze(
+/// Chooses how a range is read.
+fn choose(request: &RangeRequest, place: Place<'_>) -> Method {
+    match place {
+        Place::Task(_) if request.range_end.is_empty() => Method::OneKey,
+        Place::Task(reader) => {
+            let few = if is_plain(request) { INLINE_KEYS } else { reader.inline_keys() };
+            let has_few_keys = estimate_range_keys(&reader.views, request) <= few;
+            if has_few_keys { Method::Whole(INLINE_BYTES) } else { Method::Paged }
+        }
+        Place::Thread(memory) => {
+            // A limit of bytes applies only to values in key order.
+            let is_client_page = is_plain(request)
+                && !request.keys_only
+                && memory.bytes() <= FIRST_BYTES + CLIENT_PAGE_KEYS * PLAIN_KEY_BYTES;
+            let is_whole = is_client_page && memory.try_spare(memory.bytes() + CLIENT_PAGE_BYTES);
+            if is_whole { Method::Whole(CLIENT_PAGE_BYTES) } else { Method::Paged }
+        }
+    }
+}
+
+fn read_on_thread(
     views: &Views,
     request: &RangeRequest,
-    selection_bytes: usize,
-    memory: &mut Reservation,
+    method: &Method,
 ) -> Result<Read, etcd_apply::Error> {
-    // `range_within` applies its limit of bytes only to values in key order.
-    let can_give_up = is_plain(request) && !request.keys_only;
-    if can_give_up
-        && selection_bytes <= CLIENT_PAGE_KEYS * PLAIN_KEY_BYTES
-        && memory.try_spare(memory.bytes() + CLIENT_PAGE_BYTES)
-        && let Some(result) = views.range_within(request, CLIENT_PAGE_BYTES)?
+    if let Method::Whole(bytes) = method
+        && let Some(result) = views.range_within(request, *bytes)?
     {
         return Ok(Read::Whole(result));
     }
@@ -229,9 +271,15 @@ fn read_whole_or_freeze(
     Ok(Read::Whole(RangeResult { kvs, count, more, revision }))
 }
 
-/// The memory that it takes to find the keys of a range.
-pub(crate) fn selection_bytes(views: &Views, request: &RangeRequest) -> usize {
-    let keys = max_keys(views, request);
+fn ranges(txn: &TxnRequest) -> impl Iterator<Item = &RangeRequest> {
+    operations(txn).filter_map(|operation| match &operation.request {
+        Some(Request::RequestRange(range)) => Some(range),
+        _ => None,
+    })
+}
+
+/// The memory that it takes to find the `keys` of a range.
+fn selection_bytes(request: &RangeRequest, keys: usize) -> usize {
     match (is_plain(request), usize::try_from(request.limit)) {
         (true, Ok(limit @ 1..)) => keys.min(limit) * PLAIN_KEY_BYTES,
         _ if is_key_order(request) => keys * PLAIN_KEY_BYTES,

@@ -18,8 +18,7 @@ use crate::authorization::authorizer::Authorizer;
 use crate::call::caller::Caller;
 use crate::call::txn_kinds::operations;
 use crate::kv::estimates::{are_short, returned_keys};
-use crate::kv::pager::RANGE_BYTES;
-use crate::kv::reader::{FIRST_BYTES, KEPT_KEY_BYTES, Reader, selection_bytes};
+use crate::kv::reader::{FIRST_BYTES, Reader};
 use crate::kv::response_layout::OperationResult;
 use crate::kv::response_stream::{Contents, LongResponse};
 use crate::{Api, Error};
@@ -57,7 +56,7 @@ impl WritePaging {
         {
             return self.reserve_without_permission(caller, error, deadline).map(Some);
         }
-        let ranges = std::slice::from_ref(range);
+        let ranges = vec![range.clone()];
         if are_short(&self.views, ranges.iter()) {
             return Ok(None);
         }
@@ -91,7 +90,7 @@ impl WritePaging {
         if ranges.len() * bytes <= OWN_PUTS_BYTES && are_short(&self.views, ranges.iter()) {
             return Ok(None);
         }
-        self.reserve_selections(caller, &ranges).await.map(Some)
+        self.reserve_selections(caller, ranges).await.map(Some)
     }
 
     /// An empty reservation, after a failed permission check. The command is still proposed, because this member may
@@ -108,24 +107,15 @@ impl WritePaging {
         Ok(self.admission.budget().reservation(Pool::Lists, self.admission.client(caller)))
     }
 
-    /// Waits for the memory to find the keys of `ranges`. They are selected one after the other, and each keeps only
-    /// what it returns.
+    /// Waits for the memory to find the keys of `ranges`.
     async fn reserve_selections(
         &self,
         caller: &Caller,
-        ranges: &[RangeRequest],
+        ranges: Vec<RangeRequest>,
     ) -> Result<Reservation, Error> {
-        let (client, mut largest, mut kept) = (self.admission.client(caller), 0, 0);
-        for range in ranges {
-            largest = selection_bytes(&self.views, range).max(largest);
-            kept += RANGE_BYTES + returned_keys(&self.views, range) as usize * KEPT_KEY_BYTES;
-        }
-        self.admission.budget().check_whole(&client, kept)?;
-        Ok(self
-            .admission
-            .budget()
-            .reserve(Pool::Lists, &client, FIRST_BYTES + largest + kept)
-            .await?)
+        let bytes = FIRST_BYTES + self.reader.selections_bytes(caller, ranges).await?;
+        let client = self.admission.client(caller);
+        Ok(self.admission.budget().reserve(Pool::Lists, &client, bytes).await?)
     }
 
     /// Measures what a write has returned, and makes a response of it.
