@@ -47,6 +47,7 @@ pub use fields::{Fields, field_bytes, put_field_header};
 pub use index::KeyState;
 pub use key_range::KeyRange;
 pub use large_range::frozen_range::FrozenRange;
+pub use large_range::frozen_versions::FrozenVersions;
 pub use large_range::range_pages::RangePages;
 pub use load::write_indexes;
 pub use metrics::{Metrics, Operations};

@@ -46,26 +46,25 @@ impl Change {
         Ok(Change { kind, kv, record, byte_size, previous: OnceLock::new() })
     }
 
+    /// The revision at which the key has its previous value; `None` for a created key.
+    pub fn previous_revision(&self) -> Option<i64> {
+        let KeyValue { create_revision, mod_revision, .. } = self.kv;
+        (self.kind != Kind::Put || create_revision != mod_revision).then_some(mod_revision - 1)
+    }
+
     /// The previous key-value. `None` for a created key, and if the revision is compacted, as in etcd. This
     /// reads storage and may block for a moment.
     pub fn previous(&self, mvcc: &Mvcc) -> Option<KeyValue> {
-        let KeyValue { create_revision, mod_revision, .. } = self.kv;
-        if self.kind == Kind::Put && create_revision == mod_revision {
-            return None;
-        }
+        let revision = self.previous_revision()?;
         // This check comes first, as another watcher may have cached the value before the
         // compaction.
-        if mod_revision - 1 < mvcc.compact_revision() {
+        if revision < mvcc.compact_revision() {
             return None;
         }
         if let Some(kept) = self.previous.get() {
             return kept.as_deref().cloned();
         }
-        let query = RangeQuery {
-            key: self.kv.key.clone(),
-            revision: mod_revision - 1,
-            ..RangeQuery::default()
-        };
+        let query = RangeQuery { key: self.kv.key.clone(), revision, ..RangeQuery::default() };
         let record = mvcc.range(&query).ok().and_then(|mut found| found.kvs.pop());
         let bytes = record.as_ref().map_or(0, Bytes::len);
         let previous = record.and_then(|record| KeyValue::decode(record).ok());

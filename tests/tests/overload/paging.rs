@@ -3,10 +3,9 @@
 use super::calls::{Call, EVERYTHING_JSON, TIMEOUT, everything, fill, put, txn, used};
 use bytes::Bytes;
 use etcd_proto::etcdserverpb as pb;
+use etcd_proto::grpc_framing::MessageReader;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{
-    Fixture, Member, Outcome, RawClient, Scrape, Signal, churn, http_client, stalled_clients,
-};
+use etcd_tests::{Fixture, Member, Outcome, RawClient, Scrape, Signal, churn, http_client};
 use http_body_util::BodyExt as _;
 use pb::request_op::Request as Op;
 use pb::response_op::Response;
@@ -267,33 +266,52 @@ fn a_slow_reader_of_deleted_values_takes_little_memory_and_outlives_a_compaction
 }
 
 #[test]
-fn the_previous_values_in_the_events_of_one_revision_arrive_whole() {
+fn previous_values_in_events_are_paged_and_outlive_a_compaction() {
     if !server_is_ours() {
         return;
     }
+    // Together they are over a quarter of the limit.
+    const DELETED: usize = 1800;
     let fixture = Fixture::new();
-    let member = fixture.start(TIGHT);
-    let client = member.client();
-    fill(&client, KEYS, VALUE_BYTES);
-    let served = client.delete(delete_returning("k/1", "k/2")).expect("a delete");
-    assert_eq!(served.prev_kvs.len(), 111);
-    let revision = served.header.expect("a header").revision + 1;
-    client.delete_prefix("k/").expect("a delete");
-    let events = Runtime::new().expect("threads").block_on(async {
-        let mut request = stalled_clients::watch_from("k/", "k0", revision);
-        if let Some(pb::watch_request::RequestUnion::CreateRequest(create)) =
-            &mut request.request_union
-        {
-            create.prev_kv = true;
-        }
-        let channel = stalled_clients::connect(&member.client_url).await;
-        let mut watch =
-            pb::watch_client::WatchClient::new(channel).max_decoding_message_size(usize::MAX);
-        let mut stream =
-            watch.watch(tokio_stream::once(request)).await.expect("a stream").into_inner();
-        stream.message().await.expect("the watcher is created");
-        stream.message().await.expect("no error").expect("a response").events
+    let member = fixture.start(&[TIGHT, &["--unsafe-no-fsync"]].concat());
+    let (client, runtime) = (member.client(), Runtime::new().expect("threads"));
+    fill(&client, DELETED, VALUE_BYTES);
+    client.put("k/5/long", &"v".repeat(100_000)).expect("a put");
+    let expected = client.range(everything()).expect("a range").kvs;
+    let streams = [false, true].map(|fragment| {
+        let (key, range_end) = ("k/".into(), "k0".into());
+        let create = pb::WatchCreateRequest {
+            key,
+            range_end,
+            prev_kv: true,
+            fragment,
+            ..Default::default()
+        };
+        let request_union = Some(pb::watch_request::RequestUnion::CreateRequest(create));
+        let call =
+            Call::grpc(&member.client_url, "Watch/Watch", &pb::WatchRequest { request_union });
+        (fragment, runtime.block_on(call.messages::<pb::WatchResponse>(1)).1)
     });
-    let previous = events.into_iter().filter_map(|event| event.prev_kv);
-    assert_eq!(previous.map(|kv| kv.value.len()).sum::<usize>(), (KEYS - 111) * VALUE_BYTES);
+    client.delete_prefix("k/").expect("a delete");
+    let streams = streams.map(|(fragment, mut body)| {
+        let first = runtime.block_on(body.frame());
+        (fragment, first.into_iter(), body)
+    });
+    let revision = client.put("other", "").expect("a put");
+    client.compact(pb::CompactionRequest { revision, physical: true }).expect("a compaction");
+    client.defragment().expect("a defragmentation");
+    assert!((1.0..2e6).contains(&(used(&member, "lists") + used(&member, "responses"))));
+    for (is_fragmented, first, mut body) in streams {
+        let mut frames = first.chain(std::iter::from_fn(|| runtime.block_on(body.frame())));
+        let (mut reader, mut responses) = (MessageReader::default(), Vec::new());
+        while responses.last().is_none_or(|it: &pb::WatchResponse| it.fragment) {
+            let frame = frames.next().expect("an open stream").expect("an unbroken response");
+            reader.push(frame.into_data().expect("no status"));
+            let messages = std::iter::from_fn(|| reader.next_message());
+            responses.extend(messages.map(|it| pb::WatchResponse::decode(it).expect("a response")));
+        }
+        assert_eq!(responses.len(), if is_fragmented { 18 } else { 1 });
+        let events = responses.into_iter().flat_map(|response| response.events);
+        assert!(events.filter_map(|event| event.prev_kv).eq(expected.iter().cloned()));
+    }
 }

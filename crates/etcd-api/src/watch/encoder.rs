@@ -33,6 +33,8 @@ pub(crate) enum EncodedWatchResponse {
     Message(Header, Box<Decoded>),
     /// A response with the events of changes, whose encoded form all watchers share.
     Changed(Header, Changed),
+    /// A part of responses that are encoded already, with their prefixes.
+    Part(Bytes),
 }
 
 #[derive(Debug)]
@@ -64,6 +66,7 @@ impl EncodedWatchResponse {
         match self {
             EncodedWatchResponse::Message(_, decoded) => decoded.events.len(),
             EncodedWatchResponse::Changed(_, changed) => changed.count(),
+            EncodedWatchResponse::Part(_) => 0,
         }
     }
 
@@ -82,9 +85,11 @@ impl EncodedWatchResponse {
                 decoded.fields.encoded_len()
                     + message::encoded_len_repeated(EVENTS, &decoded.events),
             ),
-            EncodedWatchResponse::Changed(header, changed) => {
-                (header, id_len(changed.id) + changed.iter().map(field_len).sum::<usize>())
-            }
+            EncodedWatchResponse::Changed(header, changed) => (
+                header,
+                id_len(changed.id) + changed.iter().map(|it| field_len(it, 0)).sum::<usize>(),
+            ),
+            EncodedWatchResponse::Part(_) => return Ok(()),
         };
         let header = headers.field(header);
         check_len(header.len() + len)?;
@@ -93,7 +98,8 @@ impl EncodedWatchResponse {
         target.put_slice(header);
         match self {
             EncodedWatchResponse::Message(_, decoded) => decoded.fields.encode_raw(target),
-            EncodedWatchResponse::Changed(_, Changed { id: 0, .. }) => {}
+            EncodedWatchResponse::Changed(_, Changed { id: 0, .. })
+            | EncodedWatchResponse::Part(_) => {}
             EncodedWatchResponse::Changed(_, changed) => {
                 int64::encode(WATCH_ID, &changed.id, target)
             }
@@ -116,13 +122,14 @@ impl EncodedWatchResponse {
                 while target.len() < FRAME_BYTES {
                     let change = changes.next()?;
                     *next += 1;
-                    put_field_start(change, target);
+                    put_field_start(change, 0, target);
                     if change.record.len() > FRAME_BYTES {
                         return Some(change.record.clone());
                     }
                     target.put_slice(&change.record);
                 }
             }
+            EncodedWatchResponse::Part(_) => {}
         }
         None
     }
@@ -167,16 +174,16 @@ fn event_len(change: &Change) -> usize {
     event_type + prost::encoding::bytes::encoded_len(EVENT_KV, &change.record)
 }
 
-/// The length of the event with its field's key and length.
-fn field_len(change: &Change) -> usize {
-    let len = event_len(change);
+/// The length of the event with its field's key and length, if `more` bytes follow its record.
+pub(crate) fn field_len(change: &Change, more: usize) -> usize {
+    let len = event_len(change) + more;
     key_len(EVENTS) + encoded_len_varint(len as u64) + len
 }
 
-/// Appends an event up to its record.
-fn put_field_start(change: &Change, target: &mut impl BufMut) {
+/// Appends an event up to its record, which `more` bytes follow.
+pub(crate) fn put_field_start(change: &Change, more: usize, target: &mut impl BufMut) {
     encode_key(EVENTS, WireType::LengthDelimited, target);
-    encode_varint(event_len(change) as u64, target);
+    encode_varint((event_len(change) + more) as u64, target);
     let event_type = event_type(change);
     if event_type != EventType::Put {
         int32::encode(EVENT_TYPE, &(event_type as i32), target);
@@ -194,7 +201,7 @@ mod tests {
 
     use super::*;
     use crate::harness::Harness;
-    use crate::watch::events::events;
+    use crate::watch::events::events_within;
 
     /// All changes of keys below `c`, for a watcher with this id.
     async fn changes(harness: &Harness, id: i64) -> Changed {
@@ -226,7 +233,7 @@ mod tests {
             let response = WatchResponse {
                 header: Some(header),
                 watch_id: id,
-                events: events(&changed, |_| None),
+                events: events_within(&changed, usize::MAX, |_| None).expect("no limit").0,
                 ..WatchResponse::default()
             };
             assert_eq!(response.events.len(), 4);

@@ -47,6 +47,10 @@ impl WatchFrames {
             }
             self.current = None;
             let Poll::Ready(Some(response)) = self.responses.as_mut().poll_next(cx)? else { break };
+            if let EncodedWatchResponse::Part(part) = response {
+                self.after_buffer = Some(Ok(part));
+                break;
+            }
             response.encode_start(&mut self.headers, &mut self.buffer)?;
             self.current = Some((response, 0));
         }

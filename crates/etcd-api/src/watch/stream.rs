@@ -10,7 +10,6 @@ use etcd_budget::{Client, Cost, Pool, Reservation};
 use etcd_grpc::response_body::Held;
 use etcd_grpc::status_compat;
 use etcd_grpc::status_compat::is_failure;
-use etcd_grpc::watch_fragments::fragments;
 use etcd_metrics::Stopwatch;
 use etcd_mvcc::{KeyRange, Mvcc};
 use etcd_proto::etcdserverpb::watch_create_request::FilterType;
@@ -33,13 +32,13 @@ use crate::state::request_metrics::ClientStream;
 use crate::watch::encoder::EncodedWatchResponse;
 use crate::watch::events::events_within;
 use crate::watch::frames::WatchFrames;
+use crate::watch::paged_events::{ReservedEvents, Wanted};
 use crate::watch::permit::{WatchPermit, status_for_revocation};
 use crate::{Api, Error, Limits, Metrics, Stopping};
 
 /// The watch id in responses that reject a watcher or concern the whole stream.
 const NO_WATCHER: i64 = -1;
-/// The maximum number of previous values that are read on the task of the stream. More are read on
-/// a thread that may block.
+/// The maximum number of previous values that are read on the task of the stream. More are paged.
 const INLINE_PREVIOUS: usize = 64;
 
 /// The maximum number of responses that are made in a row: polling for requests costs more than a
@@ -55,8 +54,8 @@ const WATCHER_BYTES: usize = 768;
 const GUARANTEED_WATCHERS: usize = 4;
 /// The reason for which a watcher beyond the limits is rejected.
 const TOO_MANY_WATCHERS: &str = "etcdserver: too many watchers";
-/// The most that the events of a response take before their memory is reserved.
-const UNRESERVED_BYTES: usize = 4 << 20;
+/// The most that events with previous values take unless they are paged. No fragment has to be shorter.
+const INLINE_BYTES: usize = 500 << 10;
 /// Events are recorded for the debug page in portions of this length.
 const RECORDED_BYTES: usize = 1 << 20;
 
@@ -120,8 +119,8 @@ pub(crate) struct WatchCall {
     steps: HashMap<i64, LongStep>,
     /// Responses to send.
     responses: VecDeque<EncodedWatchResponse>,
-    /// The parts of a batch that was too large, the earliest last. They precede all notifications.
-    split: Vec<Changed>,
+    /// A long response, which follows `responses` and precedes all else.
+    paged: Option<Box<ReservedEvents>>,
     progress: Interval,
     /// Watchers whose progress notification is due, until the queue has room for it.
     due: VecDeque<i64>,
@@ -175,7 +174,7 @@ impl WatchCall {
             watchers: BTreeMap::new(),
             steps: HashMap::new(),
             responses: VecDeque::new(),
-            split: Vec::new(),
+            paged: None,
             progress,
             due: VecDeque::new(),
             cancellation,
@@ -188,9 +187,10 @@ impl WatchCall {
             if let Some(response) = self.responses.pop_front() {
                 return Ok(response);
             }
-            if let Some(changed) = self.split.pop() {
-                Box::pin(self.respond_to_all(Notification::Changed(changed))).await?;
-                continue;
+            if let Some(paged) = self.paged.take() {
+                let part;
+                (part, self.paged) = Box::pin(paged.next()).await?;
+                return Ok(EncodedWatchResponse::Part(part));
             }
             self.request_due_progress();
             tokio::select! {
@@ -357,7 +357,7 @@ impl WatchCall {
         self.respond(first).await?;
         // The next response may wait for the memory that this one holds until it is sent.
         while self.responses.len() < RESPONSES_AT_ONCE
-            && self.split.is_empty()
+            && self.paged.is_none()
             && !self.responses.back().is_some_and(EncodedWatchResponse::has_reservation)
         {
             let Some(next) = self.stream.next_ready() else { break };
@@ -369,10 +369,12 @@ impl WatchCall {
 
     /// Records the total time that building the queued responses took.
     fn record_response_time(&self, took: Duration) {
-        let events: usize = self.responses.iter().map(EncodedWatchResponse::events).sum();
+        let paged = self.paged.iter().map(|paged| paged.count());
+        let events: usize =
+            self.responses.iter().map(EncodedWatchResponse::events).chain(paged).sum();
         if events > 0 {
-            let (metrics, responses) =
-                (self.service.metrics.requests(), self.responses.len() as u64);
+            let responses = self.responses.len() as u64 + u64::from(self.paged.is_some());
+            let metrics = self.service.metrics.requests();
             metrics.watch_events.record_batch(took, responses);
             metrics.watch_single_events.record_batch(took / (events as u32).max(1), 1);
         }
@@ -434,47 +436,34 @@ impl WatchCall {
             return Ok(());
         }
         let mvcc = previous.then_some(&self.service.views.mvcc);
-        let inline = (changed.count() <= INLINE_PREVIOUS)
-            .then(|| events_within(&changed, UNRESERVED_BYTES, |change| change.previous(mvcc?)));
-        let (events, memory) = match inline {
-            Some((events, ..=SMALL_BYTES)) => (events, None),
-            inline => {
-                let changed = Arc::new(changed);
-                match Box::pin(large_events(
-                    &self.service,
-                    &self.client,
-                    Arc::clone(&changed),
-                    mvcc.cloned(),
-                    inline,
-                ))
-                .await
-                {
-                    Ok((events, memory)) => (events, Some(memory)),
-                    Err(Error::Other(reason)) => {
-                        match changed.halves() {
-                            Some([earlier, later]) => self.split.extend([later, earlier]),
-                            None => self.cancel(id, reason),
-                        }
-                        return Ok(());
-                    }
-                    Err(error) => return Err(error.into()),
-                }
-            }
-        };
-        let response = WatchResponse {
-            header: Some(header.fields),
-            watch_id: id,
-            events,
-            ..WatchResponse::default()
-        };
-        let encoded = |response| EncodedWatchResponse::message(header, response, memory.clone());
-        if fragmented {
-            let max_bytes = self.service.limits.max_message_bytes();
-            self.responses.extend(fragments(response, max_bytes).into_iter().map(encoded));
-        } else {
-            self.responses.push_back(encoded(response));
+        if let Some((events, memory)) = self.inline_events(&changed, mvcc) {
+            let response = WatchResponse { watch_id: id, events, ..WatchResponse::default() };
+            self.responses.push_back(EncodedWatchResponse::message(header, response, memory));
+            return Ok(());
         }
+        let max_bytes = fragmented.then(|| self.service.limits.max_message_bytes());
+        let wanted = Wanted { header, previous: mvcc.cloned(), max_bytes };
+        let budget = self.service.admission.budget();
+        self.paged =
+            Some(Box::pin(ReservedEvents::new(changed, wanted, budget, &self.client)).await?);
         Ok(())
+    }
+
+    /// Makes a few short events at once. Unless they are small, they need memory to spare.
+    fn inline_events(
+        &self,
+        changed: &Changed,
+        mvcc: Option<&Mvcc>,
+    ) -> Option<(Vec<Event>, Option<Held>)> {
+        let changed = Some(changed).filter(|changed| changed.count() <= INLINE_PREVIOUS)?;
+        let (events, bytes) = events_within(changed, INLINE_BYTES, |it| it.previous(mvcc?))?;
+        if bytes <= SMALL_BYTES {
+            return Some((events, None));
+        }
+        let budget = self.service.admission.budget();
+        let mut memory = budget.reservation(Pool::Responses, self.client.clone());
+        // They are encoded into a buffer, too.
+        memory.try_spare(2 * bytes).then(|| (events, Some(Held::new(memory))))
     }
 
     fn send(&mut self, response: WatchResponse) {
@@ -514,45 +503,6 @@ impl WatchCall {
             header: Some(self.service.headers.header(revision)),
             ..WatchResponse::default()
         }
-    }
-}
-
-/// The events of a large response, with previous values from `mvcc`, and their memory. `made` has
-/// them if they were made already. If they do not fit, they are made again after a wait.
-async fn large_events(
-    service: &WatchService,
-    client: &Client,
-    changed: Arc<Changed>,
-    mvcc: Option<Mvcc>,
-    mut made: Option<(Vec<Event>, usize)>,
-) -> Result<(Vec<Event>, Held), Error> {
-    let budget = service.admission.budget();
-    let mut memory = budget.reservation(Pool::Responses, client.clone());
-    loop {
-        let limit = memory.bytes().max(UNRESERVED_BYTES);
-        // The thread reserves the events itself, as this future may not be polled for long.
-        let reserve = move |(events, bytes)| match bytes <= limit && memory.try_resize(bytes) {
-            true => Ok((events, Held::new(memory))),
-            false => Err(bytes),
-        };
-        let reserved = match made.take() {
-            Some(made) => reserve(made),
-            None => {
-                let (changed, mvcc) = (changed.clone(), mvcc.clone());
-                let make = move || {
-                    reserve(events_within(&changed, limit, |change| {
-                        change.previous(mvcc.as_ref()?)
-                    }))
-                };
-                budget.read(make).await.ok_or(Error::Stopped)?
-            }
-        };
-        let bytes = match reserved {
-            Ok(reserved) => return Ok(reserved),
-            Err(bytes) => bytes,
-        };
-        budget.check_whole(client, bytes)?;
-        memory = budget.reservation(Pool::Lists, client.clone()).wait_for(bytes).await;
     }
 }
 

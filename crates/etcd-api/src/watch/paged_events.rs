@@ -1,0 +1,196 @@
+//! Encodes many or long events page by page, and reads their previous values as the client takes them.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use bytes::{BufMut as _, Bytes, BytesMut};
+use etcd_budget::{Budget, Client, Pool, Reservation};
+use etcd_grpc::unary_fast_path::check_len;
+use etcd_mvcc::{FrozenVersions, Mvcc, field_bytes};
+use etcd_proto::etcdserverpb::WatchResponse;
+use etcd_proto::grpc_framing::put_prefix;
+use etcd_watch::{Change, Changed};
+use prost::Message as _;
+use prost::encoding::{WireType, encode_key, encode_varint};
+use tonic::Status;
+
+use crate::Error;
+use crate::call::response_header::Header;
+use crate::watch::encoder::{FRAME_BYTES, field_len, put_field_start};
+
+/// A page ends after the event that takes it to this length.
+const PAGE_BYTES: usize = 64 << 10;
+/// The field `prev_kv` of an event.
+const EVENT_PREV_KV: u32 = 3;
+
+/// What a watcher wants of a response.
+pub(crate) struct Wanted {
+    pub(crate) header: Header,
+    /// The store, if events have previous values.
+    pub(crate) previous: Option<Mvcc>,
+    /// Fragments have less than this length.
+    pub(crate) max_bytes: Option<usize>,
+}
+
+/// The unsent part of a response, or of its fragments.
+pub(crate) struct PagedEvents {
+    changed: Changed,
+    previous: Option<FrozenVersions>,
+    /// The index of the first event of each message, and what precedes that.
+    heads: VecDeque<(usize, BytesMut)>,
+    /// The index of the next event to encode, and the length from there on.
+    next: usize,
+    unread: usize,
+    /// What is left of the last page.
+    parts: VecDeque<Bytes>,
+}
+
+/// Events with their memory.
+pub(crate) struct ReservedEvents {
+    events: PagedEvents,
+    memory: Arc<Reservation>,
+}
+
+/// Bytes that keep their memory reserved until they are sent.
+struct Part(Bytes, #[expect(dead_code, reason = "it is only dropped")] Arc<Reservation>);
+
+impl AsRef<[u8]> for Part {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl ReservedEvents {
+    /// Measures the events in the index, and waits for the memory of their pages.
+    pub(crate) async fn new(
+        changed: Changed,
+        wanted: Wanted,
+        budget: &Budget,
+        client: &Client,
+    ) -> Result<Box<ReservedEvents>, Status> {
+        let measured = budget.read(move || PagedEvents::measure(changed, &wanted));
+        let events = measured.await.ok_or(Error::Stopped)??;
+        let longest = (0..events.changed.count()).map(|at| events.previous_len(at)).max();
+        let list = events.previous.as_ref().map_or(0, FrozenVersions::memory_bytes);
+        // One page is read while the transport has the one before.
+        let pages = 2 * (PAGE_BYTES + longest.unwrap_or(0)) + budget.send_buffer_bytes();
+        let memory = budget.reservation(Pool::Lists, client.clone()).wait_for(list + pages).await;
+        Ok(Box::new(ReservedEvents { events, memory: Arc::new(memory) }))
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.events.changed.count()
+    }
+
+    /// The next bytes to send, and itself unless these are the last.
+    pub(crate) async fn next(
+        mut self: Box<Self>,
+    ) -> Result<(Bytes, Option<Box<ReservedEvents>>), Error> {
+        if self.events.parts.is_empty() {
+            let (budget, unread) = (self.memory.budget().clone(), self.events.unread);
+            let read = budget.read_page(unread, move || self.events.read_page().map(|()| self));
+            self = read.await.ok_or(Error::Stopped)??;
+        }
+        let part = self.events.parts.pop_front().expect("a page has an event");
+        let part = Bytes::from_owner(Part(part, Arc::clone(&self.memory)));
+        let has_more = self.events.unread > 0 || !self.events.parts.is_empty();
+        Ok((part, has_more.then_some(self)))
+    }
+}
+
+impl PagedEvents {
+    fn measure(changed: Changed, wanted: &Wanted) -> Result<PagedEvents, Status> {
+        let versions = changed.iter().map(|it| Some((&it.kv.key[..], it.previous_revision()?)));
+        let previous = wanted.previous.as_ref().map(|mvcc| mvcc.reader().frozen_versions(versions));
+        let (heads, parts) = Default::default();
+        let mut events = PagedEvents { changed, previous, heads, next: 0, unread: 0, parts };
+        events.unread = events.lens(0).sum();
+        let messages = events.messages(wanted);
+        for (number, (first, len)) in messages.iter().enumerate() {
+            let fragment = number + 1 < messages.len();
+            let mut fields = Vec::new();
+            wanted.header.put_field(&mut fields);
+            WatchResponse { watch_id: events.changed.id, fragment, ..WatchResponse::default() }
+                .encode_raw(&mut fields);
+            check_len(fields.len() + len)?;
+            let mut head = BytesMut::new();
+            put_prefix(fields.len() + len, &mut head);
+            head.put_slice(&fields);
+            events.heads.push_back((*first, head));
+        }
+        Ok(events)
+    }
+
+    /// The index of the first event of each message, and the length of its events. Fragments end where those of etcd do.
+    fn messages(&self, wanted: &Wanted) -> Vec<(usize, usize)> {
+        let (header, watch_id) = (Some(wanted.header.fields), self.changed.id);
+        let empty = |fragment| {
+            WatchResponse { header, watch_id, fragment, ..WatchResponse::default() }.encoded_len()
+        };
+        let Some(max_bytes) = wanted.max_bytes.filter(|max| empty(false) + self.unread >= *max)
+        else {
+            return vec![(0, self.unread)];
+        };
+        let (mut messages, room) = (Vec::new(), max_bytes.saturating_sub(empty(true)));
+        for (index, len) in self.lens(0).enumerate() {
+            match messages.last_mut() {
+                Some((_, bytes)) if *bytes + len < room => *bytes += len,
+                _ => messages.push((index, len)),
+            }
+        }
+        messages
+    }
+
+    /// The lengths of the events from `first` on.
+    fn lens(&self, first: usize) -> impl Iterator<Item = usize> {
+        let changes = self.changed.iter().skip(first).zip(first..);
+        changes.map(|(change, index)| field_len(change, self.previous_len(index)))
+    }
+
+    /// The length of the field with the previous key-value.
+    fn previous_len(&self, index: usize) -> usize {
+        self.previous.as_ref().and_then(|previous| previous.len_at(index)).map_or(0, field_bytes)
+    }
+
+    fn read_page(&mut self) -> Result<(), etcd_mvcc::Error> {
+        let (first, mut end, mut bytes) = (self.next, self.next, 0);
+        for len in self.lens(first) {
+            (end, bytes) = (end + 1, bytes + len);
+            if bytes >= PAGE_BYTES {
+                break;
+            }
+        }
+        let previous = self.previous.as_ref().map(|previous| previous.read(first..end));
+        let mut previous = previous.transpose()?.into_iter().flatten();
+        let mut page = BytesMut::with_capacity(bytes.min(PAGE_BYTES + FRAME_BYTES));
+        for (change, index) in self.changed.iter().skip(first).zip(first..end) {
+            if let Some((_, head)) = self.heads.pop_front_if(|(at, _)| *at == index) {
+                page.put_slice(&head);
+            }
+            put_event(change, previous.next().flatten(), &mut page, &mut self.parts);
+        }
+        self.parts.extend((!page.is_empty()).then(|| page.freeze()));
+        (self.next, self.unread) = (end, self.unread - bytes);
+        Ok(())
+    }
+}
+
+/// Appends an event to `page`. A long record is not copied: it follows the page in `parts`.
+fn put_event(
+    change: &Change,
+    previous: Option<Bytes>,
+    page: &mut BytesMut,
+    parts: &mut VecDeque<Bytes>,
+) {
+    let mut put = |record: &Bytes, page: &mut BytesMut| match record.len() > FRAME_BYTES {
+        true => parts.extend([page.split().freeze(), record.clone()]),
+        false => page.put_slice(record),
+    };
+    put_field_start(change, previous.as_ref().map_or(0, |it| field_bytes(it.len())), page);
+    put(&change.record, page);
+    if let Some(previous) = previous {
+        encode_key(EVENT_PREV_KV, WireType::LengthDelimited, page);
+        encode_varint(previous.len() as u64, page);
+        put(&previous, page);
+    }
+}
