@@ -11,4 +11,5 @@ mod paging;
 mod response_memory;
 mod limits;
 mod open_files;
+mod honest_loads;
 mod decoded_size;

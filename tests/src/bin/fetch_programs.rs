@@ -9,7 +9,7 @@ fn main() {
     Etcdctl::debian();
     Etcdctl::newest();
     Etcdutl::newest();
-    for name in ["contender", "reference", "steady", "workload"] {
+    for name in ["contender", "honest", "reference", "steady", "workload"] {
         golang::build_in("3.7", &format!("./{name}"), &format!("{name}-3.7.5"));
     }
     golang::build("./x509_cases", "x509-cases");
