@@ -33,7 +33,7 @@ pub(crate) type Messages = BoxStream<'static, Result<SnapshotResponse, Status>>;
 
 /// The maximum number of snapshots that are sent at a time. Each has a thread, which waits for its
 /// client.
-const MAX_SNAPSHOTS: usize = 64;
+const MAX_SNAPSHOTS: usize = 1024;
 /// The memory of a snapshot while it is measured, which reads whole index files.
 const MEASURING_BYTES: usize = 10 << 20;
 /// Its memory while it is sent: its thread, its pages, its messages and the send buffers.
