@@ -57,6 +57,10 @@ impl Server {
         }
         // All entries that were in the log before this start are applied.
         self.views.auth.tokens().catch_up();
+        if self.views.auth.is_enabled() && self.views.cluster().members.len() > 1 {
+            // etcd's Go client logs in just before it opens a stream, and gives up if that token is unknown here.
+            tokio::time::sleep(member.election_timeout / 2).await;
+        }
         Ok(self)
     }
 

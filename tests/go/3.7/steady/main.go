@@ -57,6 +57,8 @@ var (
 		sync.Mutex
 		calls, failures int
 		slowest         time.Duration
+		// The operation of the slowest call.
+		operation string
 	}
 )
 
@@ -75,7 +77,7 @@ func main() {
 	for number := 0; ; number++ {
 		waitForProgress()
 		totals.Lock()
-		log.Printf("step %d: %d calls, %d failures, the slowest took %v", number, totals.calls, totals.failures, totals.slowest.Round(time.Millisecond))
+		log.Printf("step %d: %d calls, %d failures, the slowest was a %s of %v", number, totals.calls, totals.failures, totals.operation, totals.slowest.Round(time.Millisecond))
 		totals.Unlock()
 		<-steps
 	}
@@ -142,7 +144,9 @@ func call(ctx context.Context, operation string, work func(context.Context) erro
 	totals.Lock()
 	defer totals.Unlock()
 	totals.calls++
-	totals.slowest = max(totals.slowest, time.Since(start))
+	if took := time.Since(start); took > totals.slowest {
+		totals.slowest, totals.operation = took, operation
+	}
 	return err == nil
 }
 
