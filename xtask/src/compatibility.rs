@@ -42,9 +42,11 @@ const RE_EXPORTS: &[&str] = &[
 const RENAMED: [(&str, &str); 2] =
     [("etcd_figures", "etcd_metrics"), ("etcd_visitors", "etcd_test_certificates")];
 /// The JSON format is unstable. A wrapper enables it for rustdoc alone, since build scripts that saw
-/// the variable would have everything compiled again.
+/// the variable would have everything compiled again. Without its private fields, a struct would seem
+/// open to literals.
 const RUSTDOC_JSON: &str = r#"#!/bin/sh
-RUSTC_BOOTSTRAP=1 exec rustdoc -Zunstable-options --output-format=json --document-hidden-items "$@"
+RUSTC_BOOTSTRAP=1 exec rustdoc -Zunstable-options --output-format=json \
+    --document-hidden-items --document-private-items "$@"
 "#;
 
 /// Options of `compatibility`.
