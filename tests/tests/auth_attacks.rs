@@ -8,6 +8,7 @@ mod security_doc;
 
 use calls::{ANONYMOUS_CALLS, ANY_USER_CALLS, CallResult, Calls};
 use etcd_proto::etcdserverpb as pb;
+use etcd_tests::cluster::eventually;
 use etcd_tests::process::{Signal, server_is_ours};
 use fixture::{Fixture, jwt};
 use pb::request_op::Request as Operation;
@@ -275,8 +276,9 @@ fn no_secret_is_in_the_log() {
     assert_eq!(rejected, Err((Code::Unauthenticated, INVALID.to_owned())));
     fixture.try_login("ann", "a-wrong-password");
     fixture.login("ann", "a-new-password");
-    let log = fixture.log();
-    assert!(log.contains("invalid authentication was requested"), "the failed login is logged");
+    let log = eventually(Duration::from_secs(30), "the failed login in the log", || {
+        Some(fixture.log()).filter(|log| log.contains("invalid authentication was requested"))
+    });
     for secret in ["a-new-password", "a-wrong-password", "$2a$", &token, &fixture.root] {
         assert!(!log.contains(secret), "{secret}");
     }
