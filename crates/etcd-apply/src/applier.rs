@@ -11,6 +11,8 @@ mod txn_tests;
 mod watch_tests;
 #[cfg(test)]
 mod nesting_tests;
+#[cfg(test)]
+mod author_tests;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +29,8 @@ use etcd_proto::etcdserverpb::{
     AlarmResponse, AlarmType, CompactionResponse, DeleteRangeRequest, LeaseRevokeResponse,
     TxnRequest,
 };
+use etcd_proto::historypb::Author;
+use prost::Message as _;
 use etcd_raft::{
     Applied, Entry, Membership, Payload, Position, Proposal, StateMachine, StateMachineError,
 };
@@ -34,6 +38,10 @@ use etcd_storage::{Batch, Storage};
 use etcd_watch::{EventBatch, Hub};
 
 use crate::auth::log::AuthLog;
+use crate::authors::field::take_author;
+use crate::authors::log_clock::LogClock;
+use crate::authors::row::Authorship;
+use crate::authors::writer::AuthorWriter;
 use crate::command::Command;
 use crate::command::alarm_checks::check_alarms;
 use crate::command::permission_checks::PermissionChecks;
@@ -60,6 +68,13 @@ pub struct Applier {
     position: Position,
     /// The id of the proposal that is executed.
     proposal_id: u64,
+    /// The Unix time of the entry that is executed; zero if it has none.
+    time_micros: i64,
+    /// The encoded `historypb.Author` of the batch's latest proposal; empty if it has none. It shares the
+    /// buffer of the entry.
+    author: Bytes,
+    clock: LogClock,
+    authors: AuthorWriter,
     /// The views share the cluster, so the first change of a batch copies it.
     cluster: Arc<Cluster>,
     /// The events of the current batch, for watchers.
@@ -96,13 +111,14 @@ impl Applier {
         let quotas = QuotaTracker::load(&storage, &writer.reader())?;
         views.publish_quotas(&quotas.0);
         let applier = Applier {
+clock: LogClock::load(&storage)?,
             storage,
             writer,
             leases,
             quotas,
             auth,
             position,
-            proposal_id: 0,
+            proposal_id: 0, time_micros: 0, author: Bytes::new(), authors: AuthorWriter::default(),
             cluster,
             events,
             paged: Vec::new(),
@@ -116,13 +132,15 @@ impl Applier {
     pub(crate) fn execute_and_commit(
         &mut self,
         entries: &[Entry],
+times_micros: &[i64],
         applied: &Applied,
         stopwatch: &mut Stopwatch,
     ) -> Result<Vec<Reply>, Error> {
         self.events = self.views.hub.event_batch();
         let mut batch = Batch::with_capacity(entries.iter().map(batch_bytes).sum());
         let mut replies = Vec::new();
-        for entry in entries {
+        for (at, entry) in entries.iter().enumerate() {
+self.time_micros = self.clock.advance(times_micros.get(at).copied().unwrap_or(0));
             if self.position.term != entry.position.term {
                 self.leases.enter_term(entry.position.term);
             }
@@ -143,6 +161,9 @@ impl Applier {
                 }
             }
         }
+self.author = Bytes::new();
+self.authors.save(&mut batch);
+self.clock.save(&mut batch);
         applied.save(&mut batch);
         self.views.quota.count(batch.byte_size());
         self.storage.commit(batch)?;
@@ -191,7 +212,9 @@ impl Applier {
         };
         self.proposal_id = proposal.id;
         let mut kind = Kind::Unknown;
-        let answer = Command::decode(proposal.command.clone()).map_err(Error::from).and_then(
+let (mut command, before) = (proposal.command.clone(), self.writer.revision());
+self.author = take_author(&mut command);
+        let answer = Command::decode(command).map_err(Error::from).and_then(
             |(caller, command)| {
                 kind = command.kind();
                 // Transactions may be nested deeper than the stack of this thread allows, and the result must
@@ -199,6 +222,11 @@ impl Applier {
                 with_stack(command.levels(), || self.execute(&caller, command, response_use, batch))
             },
         );
+let revision = self.writer.revision();
+if revision != before {
+let (time_micros, author) = (self.time_micros, self.author.clone());
+self.authors.add(Authorship { revision, time_micros, author }, batch);
+}
         match answer {
             Ok(answer) => Ok((kind, Ok(answer))),
             Err(Error::Refused(refusal)) => {
@@ -250,7 +278,7 @@ impl Applier {
             Command::DeleteRange(request) => self.delete(&request, response_use, batch)?,
             Command::Txn(request) => self.txn(&request, response_use, batch)?,
             Command::Compaction(request) => {
-                self.writer.compact(request.revision, batch)?;
+                self.writer.compact(request.revision, batch)?;self.authors.compact(request.revision, &self.storage, batch)?;
                 tracing::info!(revision = request.revision, "compact tree index");
                 // etcd reads the revision for its response with a range, which its metrics count.
                 self.views.mvcc.metrics().ranges.increment();
@@ -266,11 +294,11 @@ impl Applier {
                     batch,
                 )?)
             }
-            Command::LeaseRevoke(request) => {
+            Command::LeaseRevoke(request) => {self.extend_author(&Author { revoked_lease: request.id, ..Author::default() });
                 CommandResponse::LeaseRevoke(self.revoke(request.id, batch)?)
             }
             Command::LeaseExpire(request) => {
-                leases::check_term(&request, self.position.term)?;
+                leases::check_term(&request, self.position.term)?;self.extend_author(&Author { expired_lease: request.id, ..Author::default() });
                 CommandResponse::LeaseRevoke(self.revoke(request.id, batch)?)
             }
             Command::LeaseCheckpoint(request) => {
@@ -359,6 +387,11 @@ impl Applier {
         Ok(response)
     }
 
+    /// Adds fields to the author: protobuf merges messages that follow each other.
+    fn extend_author(&mut self, more: &Author) {
+        self.author = [&self.author[..], &more.encode_to_vec()].concat().into();
+    }
+
     /// Adds the cluster version to the metrics.
     fn record_version(&self) {
         if let Some(version) = self.cluster.version_number() {
@@ -431,8 +464,12 @@ impl StateMachine for Applier {
         entries: &[Entry],
         applied: &Applied,
     ) -> Result<Vec<Reply>, StateMachineError> {
+self.apply_timed(entries, &[], applied)
+}
+
+fn apply_timed(&mut self, entries: &[Entry], times_micros: &[i64], applied: &Applied) -> Result<Vec<Reply>, StateMachineError> {
         let mut stopwatch = Stopwatch::start();
-        let replies = self.execute_and_commit(entries, applied, &mut stopwatch)?;
+        let replies = self.execute_and_commit(entries, times_micros, applied, &mut stopwatch)?;
         self.publish_keys();
         self.publish_rest(applied.position);
         // The time since the last command was spent on committing and publishing the batch.
@@ -477,7 +514,7 @@ impl StateMachine for Applier {
         let applied = Applied::load(&self.storage)?.position;
         self.views.advance(&self.cluster, applied);
         self.views.hub.reload(self.writer.revision());
-        self.views.quota.invalidate();
+        self.views.quota.invalidate();(self.clock, self.authors) = (LogClock::load(&self.storage)?, AuthorWriter::default());
         self.quotas = QuotaTracker::load(&self.storage, &self.writer.reader())?;
         self.views.publish_quotas(&self.quotas.0);
         Ok(())

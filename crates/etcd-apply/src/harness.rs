@@ -25,6 +25,8 @@ pub(crate) struct Harness {
     pub(crate) applier: Applier,
     pub(crate) views: Views,
     applied: Applied,
+    /// The leader's time in the next entries.
+    pub(crate) time_micros: i64,
     /// Declared last, so that the storage is closed before its files are removed. Otherwise closing
     /// it takes seconds.
     _directory: TempDir,
@@ -44,7 +46,7 @@ impl Harness {
             .expect("an empty storage");
         let (applier, views) = Applier::open(storage.clone()).expect("an empty state");
         let applied = Applied::default();
-        let mut harness = Harness { _directory: directory, storage, applier, views, applied };
+        let mut harness = Harness { _directory: directory, storage, applier, views, applied, time_micros: 0 };
         // Raft's log begins with the members.
         harness.apply_membership(&[(1, "http://a:1", false)]);
         harness
@@ -111,7 +113,7 @@ impl Harness {
         let payload = Payload::Commands(proposals.collect());
         let entries = [Entry { position: self.applied.position, payload }];
         let committed =
-            self.applier.execute_and_commit(&entries, &self.applied, &mut Stopwatch::start());
+            self.applier.execute_and_commit(&entries, &[], &self.applied, &mut Stopwatch::start());
         let replies = committed.expect("the storage works");
         self.applier.publish_keys();
         inspect(&self.views);
@@ -126,7 +128,7 @@ impl Harness {
     fn apply_payload(&mut self, payload: Payload) -> Vec<Reply> {
         self.applied.position = self.next_position();
         let entry = Entry { position: self.applied.position, payload };
-        self.applier.apply(&[entry], &self.applied).expect("the storage works")
+        self.applier.apply_timed(&[entry], &[self.time_micros], &self.applied).expect("the storage works")
     }
 
     pub(crate) fn put(&mut self, key: &'static str, value: &'static str) -> i64 {

@@ -10,6 +10,7 @@
 //!   members, so a command that exceeds the quota is still executed.
 //! - [`Reply`] is the result of a command: a [`CommandResponse`], or the same [`Refusal`] on every
 //!   member.
+//! - [`Authors`] reads when each revision was made, and by whom.
 //! - [`Metrics`] measures how long commands of each [`Kind`] take.
 //!
 //! Never in this crate: a clock, randomness, tasks, the order of a hash map, the network. The result
@@ -26,6 +27,7 @@ mod cluster;
 mod kv;
 mod leases;
 mod auth;
+mod authors;
 mod reply;
 mod command;
 mod buckets;
@@ -39,6 +41,9 @@ mod harness;
 
 pub use applier::Applier;
 pub use auth::AuthResponse;
+pub use authors::field::{append_author, take_author};
+pub use authors::reader::Authors;
+pub use authors::row::Authorship;
 pub use buckets::Buckets;
 pub use cluster::Cluster;
 pub use cluster::alarms::Alarms;

@@ -62,6 +62,11 @@ pub mod leasepb {
     include!("gen/leasepb.rs");
 }
 
+/// Who changed which keys, and when.
+pub mod historypb {
+    include!("gen/historypb.rs");
+}
+
 /// Locks as a service.
 pub mod v3lockpb {
     include!("gen/v3lockpb.rs");

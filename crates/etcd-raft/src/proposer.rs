@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use etcd_membership::MemberId;
-use etcd_proto::raftpb::{Proposal, ProposalBatch};
+use etcd_proto::raftpb::Proposal;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use openraft::errors::ClientWriteError;
@@ -35,6 +35,7 @@ use crate::proposer::forwarding::{ForwardResult, ForwardedBatch};
 use crate::proposer::queue::ProposalQueue;
 use crate::proposer::state_proposal::StateProposal;
 use crate::state_machine::adapter::OpenRaft;
+use crate::state_machine::timed_batch::TimedBatch;
 use crate::state_machine::waiters::{Sent, Waiters};
 use crate::tasks::Tasks;
 use crate::{Position, ProposeError, StateMachine};
@@ -255,7 +256,7 @@ impl<M: StateMachine> Proposer<M> {
         if batch.proposals.is_empty() {
             return;
         }
-        let commands = encode(batch.proposals);
+        let commands = encode(batch.proposals, M::now_micros());
         let raft = self.raft.clone();
         self.window.send();
         self.in_flight.push(Box::pin(async move {
@@ -275,7 +276,7 @@ impl<M: StateMachine> Proposer<M> {
         };
         let count = commands.len();
         let commands = commands.into_iter().map(|command| Proposal { id: NO_CALLER, command });
-        let (raft, commands) = (self.raft.clone(), encode(commands.collect()));
+        let (raft, commands) = (self.raft.clone(), encode(commands.collect(), M::now_micros()));
         self.is_state_proposal_in_flight = true;
         self.window.send();
         self.in_flight.push(Box::pin(async move {
@@ -326,7 +327,7 @@ impl<M: StateMachine> Proposer<M> {
         }
         let connection = self.peers.connection(member, urls, Purpose::Propose);
         let applied = self.waiters.applied(local[0].id);
-        let commands = encode(local.clone());
+        let commands = encode(local.clone(), 0);
         let request = forwarding::request(commands, local.len(), is_bound.then_some(term));
         let response = connection.call(request);
         let mut watch = self.leader.clone();
@@ -454,8 +455,8 @@ async fn later_term(applied: &mut watch::Receiver<Position>, term: Option<u64>) 
     applied.wait_for(|applied| applied.term > term).await.ok().map(|applied| applied.term)
 }
 
-fn encode(proposals: Vec<Proposal>) -> Bytes {
-    Bytes::from(ProposalBatch { proposals }.encode_to_vec())
+fn encode(proposals: Vec<Proposal>, time_micros: i64) -> Bytes {
+    Bytes::from(TimedBatch { proposals, time_micros }.encode_to_vec())
 }
 
 async fn sleep_until(at: Option<Instant>) {

@@ -2,6 +2,7 @@
 
 pub(crate) mod pending_reads;
 pub(crate) mod waiters;
+pub(crate) mod timed_batch;
 pub(crate) mod adapter;
 pub(crate) mod replay;
 
@@ -33,6 +34,26 @@ pub trait StateMachine: Send + Sync + 'static {
         entries: &[Entry],
         applied: &Applied,
     ) -> Result<Vec<Self::Reply>, StateMachineError>;
+
+    /// Like [`apply`](StateMachine::apply), with the [time](StateMachine::now_micros) of each entry; zero if it has
+    /// none. The times are the same on every member, but they step back with the leaders' clocks.
+    fn apply_timed(
+        &mut self,
+        entries: &[Entry],
+        times_micros: &[i64],
+        applied: &Applied,
+    ) -> Result<Vec<Self::Reply>, StateMachineError> {
+        let _ = times_micros;
+        self.apply(entries, applied)
+    }
+
+    /// The Unix time that a leader writes into an entry of commands. By default zero, for none.
+    fn now_micros() -> i64
+    where
+        Self: Sized,
+    {
+        0
+    }
 
     /// The memory budget that counts what a leader holds for other members. By default one without limits.
     fn budget(&self) -> Budget {

@@ -1,4 +1,4 @@
-//! Wraps the state machine to record when traced commands are applied.
+//! Wraps the state machine to give it a clock, and to record when traced commands are applied.
 
 use std::time::SystemTime;
 
@@ -39,9 +39,18 @@ impl StateMachine for TracedApplier {
         entries: &[Entry],
         applied: &Applied,
     ) -> Result<Vec<Reply>, StateMachineError> {
-        let Some(applies) = &self.applies else { return self.applier.apply(entries, applied) };
+        self.apply_timed(entries, &[], applied)
+    }
+
+    fn now_micros() -> i64 {
+        SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_micros() as i64)
+    }
+
+    fn apply_timed(&mut self, entries: &[Entry], times_micros: &[i64], applied: &Applied) -> Result<Vec<Reply>, StateMachineError> {
+        let mut apply = || self.applier.apply_timed(entries, times_micros, applied);
+        let Some(applies) = &self.applies else { return apply() };
         let started = SystemTime::now();
-        let replies = self.applier.apply(entries, applied);
+        let replies = apply();
         // Must come before the replies are sent, as their receivers read the times.
         applies.note(entries.iter().flat_map(awaited), started, SystemTime::now());
         replies

@@ -19,7 +19,7 @@ use crate::free_space::{self, FREE_BYTES_MIN, Reserve};
 use crate::revisions::{
     Appender, Contents, IndexedFile, ReclaimPolicy, Replacement, Revisions, RowLocation,
 };
-use crate::sizes::InUse;
+use crate::sizes::{InUse, compaction_bytes};
 use crate::spill::Spill;
 use crate::{Batch, Error, Sizes, StateMetrics, StorageOptions};
 
@@ -68,6 +68,8 @@ pub(crate) struct Generation {
     damage: OnceLock<Error>,
     /// About how many bytes the memtable holds.
     unflushed_bytes: AtomicU64,
+    /// The part of them that the journal and the authors have. No later row replaces those.
+    unflushed_appended_bytes: AtomicU64,
     /// The most that the rewrite in progress takes of the disk.
     pub(crate) rewriting_bytes: AtomicU64,
     /// See [`Storage::set_refuses_puts`](crate::Storage::set_refuses_puts).
@@ -200,6 +202,7 @@ impl Generation {
             failure: OnceLock::new(),
             damage: OnceLock::new(),
             unflushed_bytes: AtomicU64::new(0),
+unflushed_appended_bytes: AtomicU64::new(0),
             rewriting_bytes: AtomicU64::new(0),
             refuses_puts: AtomicBool::new(false),
             peak_bytes: AtomicU64::new(0),
@@ -229,6 +232,7 @@ impl Generation {
         let unsynced = appender.unsynced_bytes();
         drop(appender);
         let unflushed = self.unflushed_bytes.fetch_add(bytes, Ordering::Relaxed);
+self.unflushed_appended_bytes.fetch_add(counts.uncounted_bytes, Ordering::Relaxed);
         self.in_use.count(counts);
         self.metrics.commits.record_duration(started.elapsed());
         if deletion_lock.is_some() && !defers_reclaim {
@@ -332,7 +336,7 @@ impl Generation {
 
     /// Fails with `NoSpace` unless the disk has room for a second copy of RocksDB's files.
     fn check_free_space(&self) -> Result<(), Error> {
-        let needed = self.in_use.sizes(&self.db).total + FREE_BYTES_MIN;
+        let needed = compaction_bytes(&self.db) + FREE_BYTES_MIN;
         free_space::check(&self.path, needed, Reserve::None)
     }
 
@@ -453,7 +457,7 @@ impl Generation {
         self.write(write)?;
         let _ = make_room();
         column_families::start_flush(&self.db).map_err(|error| self.error(&error))?;
-        self.unflushed_bytes.store(0, Ordering::Relaxed);
+        self.unflushed_bytes.store(0, Ordering::Relaxed);self.unflushed_appended_bytes.store(0, Ordering::Relaxed);
         drop(appender);
         column_families::wait_for_flush(&self.db).map_err(|error| self.error(&error))?;
         obsolete.iter().for_each(|file| file.remove());
@@ -462,12 +466,13 @@ impl Generation {
 
     /// About what a flush writes. Most of a memtable is overhead and replaced rows.
     pub(crate) fn flush_bytes(&self) -> u64 {
-        (1 << 20) + self.unflushed_bytes.load(Ordering::Relaxed) / 4
+        let appended = self.unflushed_appended_bytes.load(Ordering::Relaxed);
+(1 << 20) + appended.max(self.unflushed_bytes.load(Ordering::Relaxed) / 4)
     }
 
     /// Turns RocksDB's own compactions on or off, depending on the free disk space.
     fn set_auto_compaction(&self, current: &mut AutoCompaction) -> Result<(), Error> {
-        let wanted = match free_space::has_spare(&self.path, self.in_use.sizes(&self.db).total)? {
+        let wanted = match free_space::has_spare(&self.path, compaction_bytes(&self.db))? {
             true => AutoCompaction::On,
             false => AutoCompaction::Off,
         };

@@ -2,11 +2,14 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use rocksdb::DB;
-use rocksdb::properties::{AGGREGATED_TABLE_PROPERTIES, CUR_SIZE_ALL_MEM_TABLES};
+use rocksdb::{DB, ReadOptions};
+use rocksdb::properties::{AGGREGATED_TABLE_PROPERTIES, CUR_SIZE_ALL_MEM_TABLES, LIVE_SST_FILES_SIZE};
 
 use crate::TableId;
 use crate::column_families::Family;
+
+/// What RocksDB appends to each key.
+const KEY_SUFFIX_BYTES: usize = 8;
 
 /// The size of the state in bytes before compression, so that a quota allows the same amount of
 /// data however well it compresses.
@@ -15,7 +18,8 @@ pub struct Sizes {
     /// The size of all files and memtables, including deleted and replaced rows that still take
     /// space.
     pub total: u64,
-    /// About the size without deleted and replaced rows; at most the total.
+    /// About the size without deleted and replaced rows, [`TableId::JOURNAL`] and
+    /// [`TableId::AUTHORS`]; at most the total.
     pub in_use: u64,
 }
 
@@ -25,6 +29,8 @@ pub(crate) struct ChangeCounts {
     put_rows: u64,
     put_bytes: u64,
     deleted_rows: u64,
+    /// Bytes that are put into tables which do not count as in use.
+    pub(crate) uncounted_bytes: u64,
 }
 
 /// Estimates how many bytes of RocksDB's tables are in use. It assumes that each row is put once
@@ -36,25 +42,19 @@ pub(crate) struct InUse {
     bytes: AtomicU64,
 }
 
-/// Totals over all SST files.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-struct SstTotals {
-    entries: u64,
-    deletions: u64,
-    bytes: u64,
-}
-
 impl ChangeCounts {
     pub(crate) fn put(&mut self, table: TableId, key: &[u8], value: &[u8]) {
-        // Every batch replaces the few rows of the raft table, which would distort the estimate.
-        if !table.is_raft() {
+        if table.is_uncounted() {
+            self.uncounted_bytes += (key.len() + value.len()) as u64;
+        } else if !table.is_raft() {
+            // Every batch replaces the few rows of the raft table, which would distort the estimate.
             self.put_rows += 1;
             self.put_bytes += (key.len() + value.len()) as u64;
         }
     }
 
     pub(crate) fn delete(&mut self, table: TableId) {
-        if !table.is_raft() {
+        if !table.is_raft() && !table.is_uncounted() {
             self.deleted_rows += 1;
         }
     }
@@ -67,13 +67,24 @@ impl InUse {
         in_use
     }
 
-    /// Re-estimates from the properties of the SST files. After a full compaction that is exact.
+    /// Counts the rows anew. One that cannot be read ends the count; its reader reports the damage.
     pub(crate) fn reset(&self, db: &DB) {
-        let files = SstTotals::of(db);
-        let puts = files.entries.saturating_sub(files.deletions);
-        let live = puts.saturating_sub(files.deletions);
-        self.rows.store(live, Ordering::Relaxed);
-        self.bytes.store(share(files.bytes, live, puts), Ordering::Relaxed);
+        let (mut count, mut bytes) = (0, 0);
+        let counted = [(vec![], TableId::JOURNAL.row(&[])), (TableId::AUTHORS.end(), vec![u8::MAX])];
+        for (start, end) in counted {
+            let mut options = ReadOptions::default();
+            options.set_iterate_upper_bound(end);
+            options.fill_cache(false);
+            let mut rows = db.raw_iterator_cf_opt(Family::Others.handle(db), options);
+            rows.seek(start);
+            while let Some((row, value)) = rows.item() {
+                count += 1;
+                bytes += (row.len() + KEY_SUFFIX_BYTES + value.len()) as u64;
+                rows.next();
+            }
+        }
+        self.rows.store(count, Ordering::Relaxed);
+        self.bytes.store(bytes, Ordering::Relaxed);
     }
 
     /// Adds a committed batch.
@@ -93,35 +104,33 @@ impl InUse {
 
     /// The sizes of RocksDB's tables.
     pub(crate) fn sizes(&self, db: &DB) -> Sizes {
-        let total = SstTotals::of(db).bytes + memtable_bytes(db);
+        let total = sst_bytes(db) + memtable_bytes(db);
         Sizes { total, in_use: self.bytes.load(Ordering::Relaxed).min(total) }
     }
 }
 
-impl SstTotals {
-    fn of(db: &DB) -> SstTotals {
-        let properties = Family::ALL.map(|family| {
-            let family = family.handle(db);
-            let properties = db.property_value_cf(family, AGGREGATED_TABLE_PROPERTIES);
-            properties.ok().flatten().unwrap_or_default()
-        });
-        SstTotals::parse(&properties.join(";"))
-    }
+/// The most that a compaction of all of RocksDB's tables writes.
+pub(crate) fn compaction_bytes(db: &DB) -> u64 {
+    let stored = db.property_int_value_cf(Family::Others.handle(db), LIVE_SST_FILES_SIZE);
+    // The rows may compress less well in their new blocks.
+    let stored = stored.ok().flatten().map_or(u64::MAX, |bytes| bytes + bytes / 4);
+    sst_bytes(db).min(stored) + memtable_bytes(db)
+}
 
-    /// Parses RocksDB's text, `# data blocks=1; # entries=2; ...`. Properties that occur several
-    /// times are added up.
-    fn parse(properties: &str) -> SstTotals {
-        let number = |name: &str| {
-            let pairs = properties.split(';').filter_map(|pair| pair.trim().split_once('='));
-            let values = pairs.filter(|(key, _)| *key == name);
-            values.filter_map(|(_, value)| value.parse::<u64>().ok()).sum::<u64>()
-        };
-        SstTotals {
-            entries: number("# entries"),
-            deletions: number("# deletions"),
-            bytes: number("raw key size") + number("raw value size"),
-        }
-    }
+/// Bytes of all SST files before compression.
+fn sst_bytes(db: &DB) -> u64 {
+    let properties = Family::ALL.map(|family| {
+        let properties = db.property_value_cf(family.handle(db), AGGREGATED_TABLE_PROPERTIES);
+        properties.ok().flatten().unwrap_or_default()
+    });
+    raw_bytes(&properties.join(";"))
+}
+
+/// Adds up the sizes of keys and values in RocksDB's text, `# data blocks=1; # entries=2; ...`.
+fn raw_bytes(properties: &str) -> u64 {
+    let pairs = properties.split(';').filter_map(|pair| pair.trim().split_once('='));
+    let sizes = pairs.filter(|(key, _)| ["raw key size", "raw value size"].contains(key));
+    sizes.filter_map(|(_, value)| value.parse::<u64>().ok()).sum()
 }
 
 /// Bytes of all memtables.
@@ -148,10 +157,9 @@ mod tests {
     fn properties_are_parsed_by_name_and_added_up() {
         let text = "# data blocks=1; # entries=7; # deletions=2; # merge operands=0; \
             raw key size=100; raw average key size=14.285714; raw value size=40; filter size=9";
-        assert_eq!(SstTotals::parse(text), SstTotals { entries: 7, deletions: 2, bytes: 140 });
-        let both = SstTotals { entries: 14, deletions: 4, bytes: 280 };
-        assert_eq!(SstTotals::parse(&[text, text].join(";")), both);
-        assert_eq!(SstTotals::parse("nothing of the kind"), SstTotals::default());
+        assert_eq!(raw_bytes(text), 140);
+        assert_eq!(raw_bytes(&[text, text].join(";")), 280);
+        assert_eq!(raw_bytes("nothing of the kind"), 0);
     }
 
     #[test]

@@ -81,6 +81,11 @@ impl TableId {
     /// The key prefix of the first custom table.
     const FIRST_CUSTOM: u8 = 0x80;
 
+    /// The journal of the continuous backup. It does not count as [in use](crate::Sizes::in_use).
+    pub const JOURNAL: TableId = TableId::custom(9);
+    /// The times and authors of revisions. They do not count as [in use](crate::Sizes::in_use).
+    pub const AUTHORS: TableId = TableId::custom(10);
+
     /// The custom table with this number.
     ///
     /// # Panics
@@ -93,6 +98,11 @@ impl TableId {
     /// Whether it is [`Table::Key`], which is not in RocksDB.
     pub(crate) fn has_revisions(self) -> bool {
         self.0 == Table::Key as u8
+    }
+
+    /// Whether it holds what etcd does not store, so that it must not count against the quota.
+    pub(crate) fn is_uncounted(self) -> bool {
+        matches!(self, TableId::JOURNAL | TableId::AUTHORS)
     }
 
     /// Whether it is [`Table::Raft`].

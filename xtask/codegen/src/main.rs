@@ -9,10 +9,11 @@ use prost::Message;
 use prost_types::FileDescriptorSet;
 
 /// The files that no other file imports. The rest are compiled as their imports.
-const ROOTS: [&str; 12] = [
+const ROOTS: [&str; 13] = [
     "etcdserverpb/raft_internal.proto",
     "etcdserverpb/v2_request.proto",
     "grpc/health/v1/health.proto",
+    "historypb/history.proto",
     "leasepb/leader.proto",
     "leasepb/waiting_keys.proto",
     "membershippb/promotion.proto",

@@ -1,11 +1,13 @@
 //! The metadata and the connection of a request, which identify its caller.
 
+use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::http;
 use etcd_grpc::deadline::Deadline;
 use etcd_grpc::header_lookup::find_header;
+use etcd_proto::historypb::Author;
 use etcd_spans::{Attribute, Request as TracedRequest, Step};
 use etcd_transport::{Connection, Remote, TlsInfo};
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
@@ -23,6 +25,8 @@ pub(crate) const CLIENT_API_VERSION: &str = "client-api-version";
 const BEARER: &str = "Bearer ";
 /// The metadata that only requests from the JSON gateway have.
 const GATEWAY_ACCEPT: &str = "grpcgateway-accept";
+/// The most bytes of a name in an author. Authors do not count against the quota.
+const AUTHOR_NAME_BYTES: usize = 256;
 
 /// A request without its message. It is not `Debug`, since it has the token.
 #[derive(Clone)]
@@ -117,6 +121,18 @@ impl Caller {
         }
         let tls = self.connection()?.tls.as_ref()?;
         tls.has_certificate.then(|| tls.common_name.as_deref().unwrap_or_default())
+    }
+
+    /// The caller as the author of a revision.
+    pub(crate) fn author(&self, user: &str) -> Author {
+        let cut = |name: &str| name[..name.floor_char_boundary(AUTHOR_NAME_BYTES)].to_owned();
+        let mut address = String::with_capacity("255.255.255.255:65535".len());
+        if let Some(remote) = self.address() {
+            let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
+            write!(address, "{remote}").expect("writing to a string cannot fail");
+        }
+        let certificate = cut(self.accounted_name().unwrap_or_default());
+        Author { user: cut(user), certificate, address, ..Author::default() }
     }
 
     /// Begins a step of a traced request. It ends when it is dropped.

@@ -4,6 +4,7 @@ use bytes::{Bytes, BytesMut};
 use etcd_apply::{Kind, PagedResults};
 use etcd_membership::MemberId;
 use etcd_proto::etcdserverpb::{InternalRaftRequest, PutRequest, RequestHeader};
+use etcd_proto::historypb::Author;
 use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint, key_len, message};
 
@@ -13,8 +14,8 @@ const PUT: u32 = 4;
 const HEADER: u32 = 100;
 /// The maximum number of bytes of a field's key and length.
 const FIELD_PREFIX_MAX: usize = 15;
-/// Capacity for the header, enough for most.
-const HEADER_CAPACITY: usize = 64;
+/// Capacity for the header and the author, enough for most.
+const HEADER_CAPACITY: usize = 96;
 
 /// An encoded `InternalRaftRequest`.
 #[derive(Debug)]
@@ -22,6 +23,8 @@ pub(crate) struct EncodedCommand {
     fields: BytesMut,
     /// The length of the header, once it is appended.
     header_len: Option<usize>,
+    /// The length of the field with the author, which etcd does not have.
+    author_len: usize,
     /// Receives the key-values of a txn or a delete, if they are too large for its reply.
     pub(crate) paged: Option<PagedResults>,
 }
@@ -32,7 +35,7 @@ impl EncodedCommand {
         debug_assert!(command.header.is_none(), "`append_header` appends it");
         let fields = etcd_nesting::encode(command);
         let fields = fields.try_into_mut().unwrap_or_else(|shared| BytesMut::from(&shared[..]));
-        EncodedCommand { fields, header_len: None, paged: None }
+        EncodedCommand { fields, header_len: None, author_len: 0, paged: None }
     }
 
     /// Encodes a put without making an `InternalRaftRequest`, which is large.
@@ -42,7 +45,7 @@ impl EncodedCommand {
         encode_key(PUT, WireType::LengthDelimited, &mut fields);
         encode_varint(len as u64, &mut fields);
         request.encode_raw(&mut fields);
-        EncodedCommand { fields, header_len: None, paged: None }
+        EncodedCommand { fields, header_len: None, author_len: 0, paged: None }
     }
 
     /// The kind of the request, which is the first field.
@@ -56,6 +59,19 @@ impl EncodedCommand {
         self.header_len = Some(header.encoded_len());
     }
 
+    /// Appends the author, after which nothing may be appended.
+    pub(crate) fn append_author(&mut self, author: &Author) {
+        let (before, needed) = (self.fields.len(), FIELD_PREFIX_MAX + author.encoded_len());
+        if self.fields.capacity() < before + needed {
+            // Growing by itself would double the memory of a large txn.
+            let mut fields = Vec::from(std::mem::take(&mut self.fields));
+            fields.reserve_exact(needed);
+            self.fields = Bytes::from(fields).into();
+        }
+        etcd_apply::append_author(author, &mut self.fields);
+        self.author_len = self.fields.len() - before;
+    }
+
     /// The length that the command has in etcd, which the limit for requests applies to. There the
     /// header also has the id of the request, whose upper 16 bits are the lower ones of the member
     /// id.
@@ -66,7 +82,7 @@ impl EncodedCommand {
             None => in_command(id.encoded_len()),
             Some(ours) => in_command(ours + id.encoded_len()) - in_command(ours),
         };
-        self.fields.len() + additional
+        self.fields.len() - self.author_len + additional
     }
 
     pub(crate) fn into_bytes(self) -> Bytes {
@@ -122,6 +138,7 @@ mod tests {
                 if let Some(header) = &header {
                     ours.append_header(header);
                 }
+ours.append_author(&Author { user: "u".repeat(200), ..Author::default() });
                 let with_id = RequestHeader { id, ..header.unwrap_or_default() };
                 let header = Some(with_id);
                 let etcds = InternalRaftRequest { header, ..InternalRaftRequest::default() };

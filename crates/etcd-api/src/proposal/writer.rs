@@ -23,6 +23,7 @@ pub(crate) struct Writer {
     pub(super) admission: Arc<Admission>,
     proposer: Arc<Proposer>,
     quota: Arc<QuotaAlarm>,
+    records_authors: bool,
 }
 
 impl Writer {
@@ -32,7 +33,7 @@ impl Writer {
             authorizer: Authorizer::new(api),
             admission: Admission::new(api),
             proposer: Proposer::new(api),
-            quota: QuotaAlarm::new(api),
+            quota: QuotaAlarm::new(api), records_authors: api.authentication.records_authors,
         })
     }
 
@@ -49,6 +50,8 @@ impl Writer {
         admitted.map_err(|error| note_failure(traced, error))?;
         let identity = self.authorizer.identify(caller, *deadline).await;
         let identity = identity.map_err(|error| note_failure(traced, error))?;
+        let changes_keys = matches!(command.kind(), Kind::Put | Kind::DeleteRange | Kind::Txn | Kind::LeaseRevoke);
+        let author = (changes_keys && self.records_authors).then(|| caller.author(&identity.user));
         if !identity.is_anonymous() {
             let (username, auth_revision) = (identity.user, identity.revision);
             command.append_header(&RequestHeader { username, auth_revision, id: 0 });
@@ -59,6 +62,7 @@ impl Writer {
             let refused = Box::pin(self.authorizer.refuse_anonymous_write(*deadline)).await;
             refused.map_err(|error| note_failure(traced, error))?;
         }
+if let Some(author) = author { command.append_author(&author); }
         let reply = self.proposer.propose_encoded(command, deadline, traced).await;
         if matches!(reply, Ok((Err(etcd_apply::Refusal::PREFIX_QUOTA), _))) {
             self.admission.budget().report("prefix-quota", &self.admission.client(caller));

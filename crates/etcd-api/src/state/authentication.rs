@@ -36,6 +36,7 @@ pub struct AuthenticationOptions {
 #[derive(Debug, Clone)]
 pub struct Authentication {
     shared: Arc<Shared>,
+    pub(crate) records_authors: bool,
 }
 
 #[derive(Debug)]
@@ -51,7 +52,13 @@ impl Authentication {
     pub fn new(options: AuthenticationOptions) -> Authentication {
         let threads = available_parallelism().map_or(1, |threads| threads.get() / 2).max(1);
         let hashing = Arc::new(Semaphore::new(threads));
-        Authentication { shared: Arc::new(Shared { options, hashing }) }
+        Authentication { shared: Arc::new(Shared { options, hashing }), records_authors: true }
+    }
+
+    /// Sets whether the writes of this member's clients name their authors, as they do by default.
+    #[must_use]
+    pub fn with_authors(self, records_authors: bool) -> Authentication {
+        Authentication { records_authors, ..self }
     }
 
     pub(crate) fn tokens(&self) -> &TokenKind {

@@ -18,7 +18,8 @@ pub(crate) fn convert(entry: &Entry, views: &Views) -> Option<raftpb::Entry> {
         Payload::Blank => {}
         Payload::Membership(_) => return None,
         Payload::Commands(proposals) => {
-            for command in proposals.iter().map(|proposal| &proposal.command) {
+            for mut command in proposals.iter().map(|proposal| proposal.command.clone()) {
+etcd_apply::take_author(&mut command);
                 let request = InternalRaftRequest::decode(command.clone()).ok()?;
                 if is_dispensable(&request) {
                     continue;

@@ -4,7 +4,6 @@ use std::io;
 use std::sync::Arc;
 
 use etcd_membership::Members;
-use etcd_proto::raftpb::ProposalBatch;
 use futures_util::{Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use prost::Message as _;
@@ -16,6 +15,7 @@ use crate::openraft_types::{
     LogId, RaftEntry, RaftPayload, SnapshotMeta, StoredMembership, TypeConfig,
 };
 use crate::snapshot::{ScratchDirectory, Snapshot, SnapshotFiles};
+use crate::state_machine::timed_batch::TimedBatch;
 use crate::state_machine::waiters::{ReplySender, Waiters};
 use crate::tasks::{TaskGuard, Tasks};
 use crate::{Applied, Entry, Membership, Metrics, Payload, Position, Proposal, StateMachine};
@@ -154,11 +154,12 @@ impl<M: StateMachine> Applier<M> {
     }
 
     fn apply(&mut self, batch: ApplyBatch) -> io::Result<()> {
-        let ApplyBatch { mut entries, responders } = batch;
+        let ApplyBatch { mut entries, times_micros, responders } = batch;
         self.applied.advance(&entries);
         let callers = self.waiters.take(proposals(&entries).map(|proposal| proposal.id));
         mark_awaited(&mut entries, &callers);
-        let replies = self.machine.apply(&entries, &self.applied).map_err(io::Error::other)?;
+        let replies = self.machine.apply_timed(&entries, &times_micros, &self.applied);
+ let replies = replies.map_err(io::Error::other)?;
         let expected = callers.len();
         if replies.len() != expected {
             let message = format!("{} replies to {expected} commands", replies.len());
@@ -206,16 +207,19 @@ impl<M: StateMachine> Applier<M> {
 /// Entries that are applied together, with openraft's responders for some of them.
 struct ApplyBatch {
     entries: Vec<Entry>,
+    times_micros: Vec<i64>,
     responders: Vec<ApplyResponder<TypeConfig>>,
 }
 
 impl ApplyBatch {
     fn new(entries: Vec<EntryResponder<TypeConfig>>) -> io::Result<ApplyBatch> {
         let mut batch =
-            ApplyBatch { entries: Vec::with_capacity(entries.len()), responders: Vec::new() };
+            ApplyBatch { entries: Vec::with_capacity(entries.len()), times_micros: Vec::with_capacity(entries.len()), responders: Vec::new() };
         for (entry, responder) in entries {
             batch.responders.extend(responder);
-            batch.entries.push(entry_from_openraft(entry)?);
+            let (entry, time_micros) = entry_from_openraft(entry)?;
+batch.entries.push(entry);
+batch.times_micros.push(time_micros);
         }
         Ok(batch)
     }
@@ -253,8 +257,9 @@ fn mark_awaited<R>(entries: &mut [Entry], callers: &[Option<ReplySender<R>>]) {
     }
 }
 
-/// Converts an entry for the state machine.
-pub(crate) fn entry_from_openraft(entry: RaftEntry) -> io::Result<Entry> {
+/// Converts an entry for the state machine, and returns its time.
+pub(crate) fn entry_from_openraft(entry: RaftEntry) -> io::Result<(Entry, i64)> {
+let mut time_micros = 0;
     let position = Position::of(Some(entry.log_id));
     let payload = match entry.payload {
         RaftPayload::Blank => Payload::Blank,
@@ -262,7 +267,8 @@ pub(crate) fn entry_from_openraft(entry: RaftEntry) -> io::Result<Entry> {
             Payload::Membership(Membership::from_openraft(position, &membership))
         }
         RaftPayload::Normal(commands) => {
-            let batch = ProposalBatch::decode(commands.0).map_err(io::Error::other)?;
+            let batch = TimedBatch::decode(commands.0).map_err(io::Error::other)?;
+time_micros = batch.time_micros;
             let proposals = batch.proposals.into_iter().map(|proposal| Proposal {
                 id: proposal.id,
                 command: proposal.command,
@@ -271,7 +277,7 @@ pub(crate) fn entry_from_openraft(entry: RaftEntry) -> io::Result<Entry> {
             Payload::Commands(proposals.collect())
         }
     };
-    Ok(Entry { position, payload })
+    Ok((Entry { position, payload }, time_micros))
 }
 
 impl<M: StateMachine> RaftStateMachine<TypeConfig> for StateMachineAdapter<M> {

@@ -30,7 +30,7 @@ pub fn replay_committed<M: StateMachine>(log: &Log, machine: &mut M) -> Result<V
     if Position::of(last_of(log)?) <= applied {
         return Ok(Vec::new());
     }
-    decode(log.read(applied.index..log.indexes().end)?)
+    Ok(decode(log.read(applied.index..log.indexes().end)?)?.0)
 }
 
 fn replay_through<M: StateMachine>(
@@ -54,17 +54,18 @@ fn replay_through<M: StateMachine>(
     let last = last.min(indexes.end);
     while next < last {
         let end = last.min(next + APPLY_ENTRIES);
-        let entries = decode(log.read_up_to(next..end, APPLY_BYTES)?)?;
+        let (entries, times_micros) = decode(log.read_up_to(next..end, APPLY_BYTES)?)?;
         let end = next + entries.len() as u64;
         applied.advance(&entries);
-        let done = machine.apply(&entries, &applied);
+        let done = machine.apply_timed(&entries, &times_micros, &applied);
         done.map_err(|error| Error::Damaged(format!("entries {next} to {end}: {error}")))?;
         next = end;
     }
     Ok(applied)
 }
 
-fn decode(records: Vec<Bytes>) -> Result<Vec<Entry>, Error> {
+/// Returns the entries, and their times.
+fn decode(records: Vec<Bytes>) -> Result<(Vec<Entry>, Vec<i64>), Error> {
     let entries = records.into_iter().map(|record| {
         let entry = entry_from_openraft(decode_entry(record)?);
         entry.map_err(|error| Error::Damaged(error.to_string()))

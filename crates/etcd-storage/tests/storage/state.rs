@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use etcd_storage::{Batch, Error, Storage, StorageOptions, Table, TableId};
+use etcd_storage::{TableId, Batch, Error, Storage, StorageOptions, Table, TableId};
 
 fn open(path: &Path) -> Result<Storage, Error> {
     Storage::open(path, StorageOptions::default())
@@ -393,4 +393,25 @@ fn a_deletion_reduces_the_size_in_use_at_once_and_a_compaction_the_total_size() 
     let storage = open(directory.path()).expect("the same state");
     let reopened = storage.sizes();
     assert!((100 * ROW..110 * ROW).contains(&reopened.in_use), "{reopened:?}");
+}
+
+#[test]
+fn the_journal_and_the_authors_are_not_part_of_the_database_size() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let open = || Storage::open(directory.path(), StorageOptions::default()).expect("a state");
+    let check = |storage: &Storage| {
+        let sizes = storage.database_sizes();
+        assert!(20_000 <= sizes.in_use && sizes.total < 21_000, "{sizes:?}");
+    };
+    let (storage, mut batch) = (open(), Batch::new());
+    for table in [Table::Lease.into(), TableId::JOURNAL, TableId::AUTHORS, TableId::custom(11)] {
+        batch.put(table, b"row", &[7; 10_000]);
+    }
+    batch.delete(TableId::JOURNAL, b"other");
+    storage.commit(batch).expect("committed");
+    check(&storage);
+    storage.compact().expect("compacted");
+    check(&storage);
+    drop(storage);
+    check(&open());
 }
