@@ -1,5 +1,6 @@
 //! An unauthorized client can neither read nor change anything, whatever token or RPC it uses.
 
+mod audit;
 mod calls;
 mod fixture;
 mod listeners;

@@ -1,5 +1,6 @@
 //! All tests on real processes, one module for each suite. They are one program, which links once.
 
+mod audit;
 mod auth_attacks;
 mod auto_compaction;
 mod behaviour;
@@ -20,6 +21,7 @@ mod follow;
 mod foreign_peers;
 mod gateway;
 mod health;
+mod history;
 mod hostile;
 mod interrupted;
 mod leader_loss;

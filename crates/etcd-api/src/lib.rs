@@ -1,6 +1,7 @@
 //! The gRPC services of a member.
 //!
-//! - [`routes`] makes the services of an [`Api`], the state that they share.
+//! - [`routes`] makes the services of an [`Api`], the state that they share. [`routes_with`] adds an audit log,
+//!   and an [`Archive`] for the history.
 //! - [`add_peer_routes`] adds the services that other members call. [`promoter`] is the handler with which
 //!   earlier releases promote learners over plain HTTP.
 //! - [`expire_leases`], [`auto_compact`] and [`raise_alarms`] run for as long as the member does. The first two
@@ -21,12 +22,14 @@
 mod error;
 mod error_conversion;
 mod state;
+mod audit;
 mod call;
 mod authorization;
 mod admission;
 mod proposal;
 mod leader_link;
 mod kv;
+mod history;
 mod watch;
 mod lease;
 mod concurrency;
@@ -46,12 +49,14 @@ pub use deprecated::{Alarming, Answer, Sent, check_shape, compact_by_itself};
 pub use error::Error;
 pub use etcd_grpc::call_metrics::Detail;
 pub use etcd_grpc::response_body::ResponseBody;
+pub use history::archive::{Archive, ArchiveRead};
 pub use kv::auto_compaction::{Retention, auto_compact};
 pub use kv::command_check::check_request;
 pub use lease::expiry::expire_leases;
 pub use metrics::Feature;
 pub use proposal::quota::raise_alarms;
-pub use routes::clients::{ResponseFuture, Services, routes};
+pub use routes::clients::{ResponseFuture, Services, routes, routes_with};
+pub use routes::options::ServiceOptions;
 pub use routes::peers::add_peer_routes;
 pub use state::alarm_lock::AlarmLock;
 pub use state::api::{Api, Versions};

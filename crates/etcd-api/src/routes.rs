@@ -2,6 +2,8 @@
 
 mod interceptor;
 mod trace_guard;
+mod audit_guard;
+pub(crate) mod options;
 mod encoder;
 mod handlers;
 pub(crate) mod clients;

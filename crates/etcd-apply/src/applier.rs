@@ -30,12 +30,12 @@ use etcd_proto::etcdserverpb::{
     TxnRequest,
 };
 use etcd_proto::historypb::Author;
-use prost::Message as _;
 use etcd_raft::{
     Applied, Entry, Membership, Payload, Position, Proposal, StateMachine, StateMachineError,
 };
 use etcd_storage::{Batch, Storage};
 use etcd_watch::{EventBatch, Hub};
+use prost::Message as _;
 
 use crate::auth::log::AuthLog;
 use crate::authors::field::take_author;
@@ -111,14 +111,17 @@ impl Applier {
         let quotas = QuotaTracker::load(&storage, &writer.reader())?;
         views.publish_quotas(&quotas.0);
         let applier = Applier {
-clock: LogClock::load(&storage)?,
+            clock: LogClock::load(&storage)?,
             storage,
             writer,
             leases,
             quotas,
             auth,
             position,
-            proposal_id: 0, time_micros: 0, author: Bytes::new(), authors: AuthorWriter::default(),
+            proposal_id: 0,
+            time_micros: 0,
+            author: Bytes::new(),
+            authors: AuthorWriter::default(),
             cluster,
             events,
             paged: Vec::new(),
@@ -132,7 +135,7 @@ clock: LogClock::load(&storage)?,
     pub(crate) fn execute_and_commit(
         &mut self,
         entries: &[Entry],
-times_micros: &[i64],
+        times_micros: &[i64],
         applied: &Applied,
         stopwatch: &mut Stopwatch,
     ) -> Result<Vec<Reply>, Error> {
@@ -140,7 +143,7 @@ times_micros: &[i64],
         let mut batch = Batch::with_capacity(entries.iter().map(batch_bytes).sum());
         let mut replies = Vec::new();
         for (at, entry) in entries.iter().enumerate() {
-self.time_micros = self.clock.advance(times_micros.get(at).copied().unwrap_or(0));
+            self.time_micros = self.clock.advance(times_micros.get(at).copied().unwrap_or(0));
             if self.position.term != entry.position.term {
                 self.leases.enter_term(entry.position.term);
             }
@@ -161,9 +164,9 @@ self.time_micros = self.clock.advance(times_micros.get(at).copied().unwrap_or(0)
                 }
             }
         }
-self.author = Bytes::new();
-self.authors.save(&mut batch);
-self.clock.save(&mut batch);
+        self.author = Bytes::new();
+        self.authors.save(&mut batch);
+        self.clock.save(&mut batch);
         applied.save(&mut batch);
         self.views.quota.count(batch.byte_size());
         self.storage.commit(batch)?;
@@ -212,21 +215,19 @@ self.clock.save(&mut batch);
         };
         self.proposal_id = proposal.id;
         let mut kind = Kind::Unknown;
-let (mut command, before) = (proposal.command.clone(), self.writer.revision());
-self.author = take_author(&mut command);
-        let answer = Command::decode(command).map_err(Error::from).and_then(
-            |(caller, command)| {
-                kind = command.kind();
-                // Transactions may be nested deeper than the stack of this thread allows, and the result must
-                // be the same on every member.
-                with_stack(command.levels(), || self.execute(&caller, command, response_use, batch))
-            },
-        );
-let revision = self.writer.revision();
-if revision != before {
-let (time_micros, author) = (self.time_micros, self.author.clone());
-self.authors.add(Authorship { revision, time_micros, author }, batch);
-}
+        let (mut command, before) = (proposal.command.clone(), self.writer.revision());
+        self.author = take_author(&mut command);
+        let answer = Command::decode(command).map_err(Error::from).and_then(|(caller, command)| {
+            kind = command.kind();
+            // Transactions may be nested deeper than the stack of this thread allows, and the result must
+            // be the same on every member.
+            with_stack(command.levels(), || self.execute(&caller, command, response_use, batch))
+        });
+        let revision = self.writer.revision();
+        if revision != before {
+            let (time_micros, author) = (self.time_micros, self.author.clone());
+            self.authors.add(Authorship { revision, time_micros, author }, batch);
+        }
         match answer {
             Ok(answer) => Ok((kind, Ok(answer))),
             Err(Error::Refused(refusal)) => {
@@ -278,7 +279,8 @@ self.authors.add(Authorship { revision, time_micros, author }, batch);
             Command::DeleteRange(request) => self.delete(&request, response_use, batch)?,
             Command::Txn(request) => self.txn(&request, response_use, batch)?,
             Command::Compaction(request) => {
-                self.writer.compact(request.revision, batch)?;self.authors.compact(request.revision, &self.storage, batch)?;
+                self.writer.compact(request.revision, batch)?;
+                self.authors.compact(request.revision, &self.storage, batch)?;
                 tracing::info!(revision = request.revision, "compact tree index");
                 // etcd reads the revision for its response with a range, which its metrics count.
                 self.views.mvcc.metrics().ranges.increment();
@@ -294,11 +296,13 @@ self.authors.add(Authorship { revision, time_micros, author }, batch);
                     batch,
                 )?)
             }
-            Command::LeaseRevoke(request) => {self.extend_author(&Author { revoked_lease: request.id, ..Author::default() });
+            Command::LeaseRevoke(request) => {
+                self.extend_author(&Author { revoked_lease: request.id, ..Author::default() });
                 CommandResponse::LeaseRevoke(self.revoke(request.id, batch)?)
             }
             Command::LeaseExpire(request) => {
-                leases::check_term(&request, self.position.term)?;self.extend_author(&Author { expired_lease: request.id, ..Author::default() });
+                leases::check_term(&request, self.position.term)?;
+                self.extend_author(&Author { expired_lease: request.id, ..Author::default() });
                 CommandResponse::LeaseRevoke(self.revoke(request.id, batch)?)
             }
             Command::LeaseCheckpoint(request) => {
@@ -464,10 +468,15 @@ impl StateMachine for Applier {
         entries: &[Entry],
         applied: &Applied,
     ) -> Result<Vec<Reply>, StateMachineError> {
-self.apply_timed(entries, &[], applied)
-}
+        self.apply_timed(entries, &[], applied)
+    }
 
-fn apply_timed(&mut self, entries: &[Entry], times_micros: &[i64], applied: &Applied) -> Result<Vec<Reply>, StateMachineError> {
+    fn apply_timed(
+        &mut self,
+        entries: &[Entry],
+        times_micros: &[i64],
+        applied: &Applied,
+    ) -> Result<Vec<Reply>, StateMachineError> {
         let mut stopwatch = Stopwatch::start();
         let replies = self.execute_and_commit(entries, times_micros, applied, &mut stopwatch)?;
         self.publish_keys();
@@ -514,7 +523,8 @@ fn apply_timed(&mut self, entries: &[Entry], times_micros: &[i64], applied: &App
         let applied = Applied::load(&self.storage)?.position;
         self.views.advance(&self.cluster, applied);
         self.views.hub.reload(self.writer.revision());
-        self.views.quota.invalidate();(self.clock, self.authors) = (LogClock::load(&self.storage)?, AuthorWriter::default());
+        self.views.quota.invalidate();
+        (self.clock, self.authors) = (LogClock::load(&self.storage)?, AuthorWriter::default());
         self.quotas = QuotaTracker::load(&self.storage, &self.writer.reader())?;
         self.views.publish_quotas(&self.quotas.0);
         Ok(())

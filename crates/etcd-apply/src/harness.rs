@@ -46,7 +46,8 @@ impl Harness {
             .expect("an empty storage");
         let (applier, views) = Applier::open(storage.clone()).expect("an empty state");
         let applied = Applied::default();
-        let mut harness = Harness { _directory: directory, storage, applier, views, applied, time_micros: 0 };
+        let mut harness =
+            Harness { _directory: directory, storage, applier, views, applied, time_micros: 0 };
         // Raft's log begins with the members.
         harness.apply_membership(&[(1, "http://a:1", false)]);
         harness
@@ -128,7 +129,9 @@ impl Harness {
     fn apply_payload(&mut self, payload: Payload) -> Vec<Reply> {
         self.applied.position = self.next_position();
         let entry = Entry { position: self.applied.position, payload };
-        self.applier.apply_timed(&[entry], &[self.time_micros], &self.applied).expect("the storage works")
+        self.applier
+            .apply_timed(&[entry], &[self.time_micros], &self.applied)
+            .expect("the storage works")
     }
 
     pub(crate) fn put(&mut self, key: &'static str, value: &'static str) -> i64 {

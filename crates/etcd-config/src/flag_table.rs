@@ -2,8 +2,8 @@
 
 use crate::flag::Flag;
 use crate::sections::{
-    auth, clustering, discovery, logging, member, monitoring, process, resource_limits, security,
-    tracing, tuning, unsafe_flags,
+    audit, auth, clustering, discovery, logging, member, monitoring, process, resource_limits,
+    security, tracing, tuning, unsafe_flags,
 };
 
 /// The maximum edit distance between a misspelt name and the suggested flag.
@@ -24,6 +24,7 @@ pub(crate) const SECTIONS: &[Section] = &[
     Section { title: "Auth", flags: auth::FLAGS },
     Section { title: "Profiling and Monitoring", flags: monitoring::FLAGS },
     Section { title: "Logging", flags: logging::FLAGS },
+    Section { title: "Authors and audit", flags: audit::FLAGS },
     Section { title: "Distributed tracing", flags: tracing::FLAGS },
     Section { title: "Features", flags: tuning::FLAGS },
     Section { title: "Resource limits", flags: resource_limits::FLAGS },
@@ -84,7 +85,13 @@ mod tests {
     #[test]
     fn there_are_as_many_flags_as_etcd_has() {
         let ignored = flags().filter(|flag| flag.kind == Kind::Ignored).count();
-        assert_eq!((flags().count() - ignored - resource_limits::FLAGS.len(), ignored), (113, 15));
+        assert_eq!(
+            (
+                flags().count() - ignored - audit::FLAGS.len() - resource_limits::FLAGS.len(),
+                ignored
+            ),
+            (113, 15)
+        );
     }
 
     #[test]

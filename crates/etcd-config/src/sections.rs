@@ -5,6 +5,7 @@ pub(crate) mod clustering;
 pub(crate) mod discovery;
 pub(crate) mod tls;
 pub(crate) mod security;
+pub(crate) mod audit;
 pub(crate) mod auth;
 pub(crate) mod monitoring;
 pub(crate) mod rotation;

@@ -4,6 +4,7 @@
 use etcd_proto::etcdserverpb::{
     auth_server, cluster_server, kv_server, lease_server, maintenance_server, watch_server,
 };
+use etcd_proto::historypb::history_server;
 use etcd_proto::v3electionpb::election_server;
 use etcd_proto::v3lockpb::lock_server;
 
@@ -59,10 +60,11 @@ pub enum GrpcService {
     Health,
     Lock,
     Election,
+    History,
 }
 
 impl GrpcService {
-    const ALL: [GrpcService; 9] = [
+    const ALL: [GrpcService; 10] = [
         GrpcService::Kv,
         GrpcService::Watch,
         GrpcService::Lease,
@@ -72,6 +74,7 @@ impl GrpcService {
         GrpcService::Health,
         GrpcService::Lock,
         GrpcService::Election,
+        GrpcService::History,
     ];
 
     /// The full name, which paths begin with.
@@ -86,6 +89,7 @@ impl GrpcService {
             GrpcService::Health => "grpc.health.v1.Health",
             GrpcService::Lock => lock_server::SERVICE_NAME,
             GrpcService::Election => election_server::SERVICE_NAME,
+            GrpcService::History => history_server::SERVICE_NAME,
         }
     }
 
@@ -112,7 +116,7 @@ pub(crate) enum Exported {
     FromFirstCall,
 }
 
-/// All methods that etcd 3.7.5 counts.
+/// All methods that etcd 3.7.5 counts, and this server's own.
 pub(crate) const ALL: &[Methods] = &[
     from_start(GrpcService::Kv, RpcType::Unary, &["Compact", "DeleteRange", "Put", "Range", "Txn"]),
     from_start(GrpcService::Kv, RpcType::ServerStream, &["RangeStream"]),
@@ -166,6 +170,11 @@ pub(crate) const ALL: &[Methods] = &[
         &["Campaign", "Leader", "Proclaim", "Resign"],
     ),
     from_first_call(GrpcService::Election, RpcType::ServerStream, &["Observe"]),
+    from_first_call(
+        GrpcService::History,
+        RpcType::Unary,
+        &["ArchivedRange", "Changes", "RevisionAt"],
+    ),
 ];
 
 const fn from_start(

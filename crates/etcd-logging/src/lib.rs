@@ -13,6 +13,7 @@ mod rotation;
 mod subscriber;
 
 pub use repeats::REMINDER_INTERVAL;
+pub use rotation::RotatingFile;
 pub use subscriber::{init, init_stderr};
 
 /// The target of events with etcd's level `fatal`, after which the process exits.

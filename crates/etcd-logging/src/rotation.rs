@@ -2,7 +2,7 @@
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -23,7 +23,7 @@ const PRIVATE: u32 = 0o600;
 const CLEANUP_THREAD: &str = "log-rotation";
 
 /// The current log file. If the next line would make it too large, the file is renamed and a new one created.
-pub(crate) struct RotatingFile {
+pub struct RotatingFile {
     file: File,
     len: u64,
     max_len: u64,
@@ -32,7 +32,7 @@ pub(crate) struct RotatingFile {
 
 impl RotatingFile {
     /// Opens the file at `path`, or creates it.
-    pub(crate) fn open(path: &Path, rotation: &LogRotation) -> io::Result<RotatingFile> {
+    pub fn open(path: &Path, rotation: &LogRotation) -> io::Result<RotatingFile> {
         let max_size = match rotation.max_size {
             0 => DEFAULT_MAX_SIZE,
             given => given,
@@ -42,6 +42,16 @@ impl RotatingFile {
         let backups = Backups::new(path, rotation);
         backups.start_cleanup()?;
         Ok(RotatingFile { file, len, max_len: max_size.saturating_mul(1 << 20), backups })
+    }
+
+    /// Creates the file anew if another program has moved or deleted it, and notices if it was truncated.
+    pub fn reopen_if_moved(&mut self) -> io::Result<()> {
+        let (open, named) = (self.file.metadata()?, fs::metadata(&self.backups.path));
+        if !named.is_ok_and(|named| (named.dev(), named.ino()) == (open.dev(), open.ino())) {
+            self.file = create_with_directory(&self.backups.path)?;
+        }
+        self.len = self.file.metadata()?.len();
+        Ok(())
     }
 
     fn rotate(&mut self) -> io::Result<()> {
@@ -214,7 +224,6 @@ fn compress_file(path: &Path) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use std::io::Read;
-    use std::os::unix::fs::MetadataExt;
 
     use super::*;
 

@@ -5,10 +5,12 @@ mod background;
 mod serving;
 mod stopping;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use etcd_api::{Authentication, Metrics, Stopping};
 use etcd_apply::{Reply, Views};
+use etcd_audit::AuditLog;
 use etcd_bootstrap::{DataLoader, ETCD_VERSION, LoadedData, check_cluster_version};
 use etcd_config::{Auth, Config, Logging, Member, Monitoring, ResourceLimits, Tuning};
 use etcd_gateway::{AppState, ProbeMetrics, Profiling};
@@ -44,6 +46,7 @@ pub struct Server {
     compactor: CompactorThread,
     watch_progress_interval: Duration,
     authentication: Authentication,
+    audit: Option<Arc<AuditLog>>,
     /// The metrics of API calls.
     metrics: Metrics,
     /// Traces requests; `None` if tracing is disabled.
@@ -81,7 +84,9 @@ impl Server {
     ) -> Result<Server, Error> {
         log_configuration(&config);
         let budget = memory::options(&limits);
-        let tenant_limits = TenantLimits::load(limits)?;
+        let audit =
+            AuditLog::open(&limits.audit).map_err(|it| Error::Configuration(it.to_string()))?;
+        let tenant_limits = TenantLimits::load(limits.clone())?;
         let Config { member, clustering, discovery, security, auth, .. } = &config;
         let Config { monitoring, logging, tracing, tuning, .. } = &config;
         memory_lock::lock_if_configured(member)?;
@@ -117,8 +122,10 @@ impl Server {
         let request_timeout = BASE_REQUEST_TIMEOUT + member.election_timeout * 2;
         let state = app_state(identity, &raft, &views, request_timeout, recent, profiling);
         let metrics = Metrics::new(&state.registry, settings::detail(monitoring));
-        let authentication = Authentication::new(authentication);
+        let authentication =
+            Authentication::new(authentication).with_authors(limits.audit.record_authors);
         let server = Server::new(paths, raft, views, authentication, metrics, spans, tuning)?;
+        let server = Server { audit, ..server };
         let slow_request = logging.warning_unary_request_duration;
         let api = server.api(identity, member, clustering, &dialer, &state, slow_request);
         Metrics::register(&state.registry, &api, settings::features(member));
@@ -158,6 +165,7 @@ impl Server {
             compactor,
             watch_progress_interval: tuning.watch_progress_notify_interval,
             authentication,
+            audit: None,
             metrics,
             spans,
             stopping: Stopping::default(),

@@ -46,7 +46,12 @@ impl StateMachine for TracedApplier {
         SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_micros() as i64)
     }
 
-    fn apply_timed(&mut self, entries: &[Entry], times_micros: &[i64], applied: &Applied) -> Result<Vec<Reply>, StateMachineError> {
+    fn apply_timed(
+        &mut self,
+        entries: &[Entry],
+        times_micros: &[i64],
+        applied: &Applied,
+    ) -> Result<Vec<Reply>, StateMachineError> {
         let mut apply = || self.applier.apply_timed(entries, times_micros, applied);
         let Some(applies) = &self.applies else { return apply() };
         let started = SystemTime::now();

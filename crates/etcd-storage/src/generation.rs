@@ -202,7 +202,7 @@ impl Generation {
             failure: OnceLock::new(),
             damage: OnceLock::new(),
             unflushed_bytes: AtomicU64::new(0),
-unflushed_appended_bytes: AtomicU64::new(0),
+            unflushed_appended_bytes: AtomicU64::new(0),
             rewriting_bytes: AtomicU64::new(0),
             refuses_puts: AtomicBool::new(false),
             peak_bytes: AtomicU64::new(0),
@@ -232,7 +232,7 @@ unflushed_appended_bytes: AtomicU64::new(0),
         let unsynced = appender.unsynced_bytes();
         drop(appender);
         let unflushed = self.unflushed_bytes.fetch_add(bytes, Ordering::Relaxed);
-self.unflushed_appended_bytes.fetch_add(counts.uncounted_bytes, Ordering::Relaxed);
+        self.unflushed_appended_bytes.fetch_add(counts.uncounted_bytes, Ordering::Relaxed);
         self.in_use.count(counts);
         self.metrics.commits.record_duration(started.elapsed());
         if deletion_lock.is_some() && !defers_reclaim {
@@ -457,7 +457,8 @@ self.unflushed_appended_bytes.fetch_add(counts.uncounted_bytes, Ordering::Relaxe
         self.write(write)?;
         let _ = make_room();
         column_families::start_flush(&self.db).map_err(|error| self.error(&error))?;
-        self.unflushed_bytes.store(0, Ordering::Relaxed);self.unflushed_appended_bytes.store(0, Ordering::Relaxed);
+        self.unflushed_bytes.store(0, Ordering::Relaxed);
+        self.unflushed_appended_bytes.store(0, Ordering::Relaxed);
         drop(appender);
         column_families::wait_for_flush(&self.db).map_err(|error| self.error(&error))?;
         obsolete.iter().for_each(|file| file.remove());
@@ -467,7 +468,7 @@ self.unflushed_appended_bytes.fetch_add(counts.uncounted_bytes, Ordering::Relaxe
     /// About what a flush writes. Most of a memtable is overhead and replaced rows.
     pub(crate) fn flush_bytes(&self) -> u64 {
         let appended = self.unflushed_appended_bytes.load(Ordering::Relaxed);
-(1 << 20) + appended.max(self.unflushed_bytes.load(Ordering::Relaxed) / 4)
+        (1 << 20) + appended.max(self.unflushed_bytes.load(Ordering::Relaxed) / 4)
     }
 
     /// Turns RocksDB's own compactions on or off, depending on the free disk space.

@@ -2,8 +2,10 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use rocksdb::properties::{
+    AGGREGATED_TABLE_PROPERTIES, CUR_SIZE_ALL_MEM_TABLES, LIVE_SST_FILES_SIZE,
+};
 use rocksdb::{DB, ReadOptions};
-use rocksdb::properties::{AGGREGATED_TABLE_PROPERTIES, CUR_SIZE_ALL_MEM_TABLES, LIVE_SST_FILES_SIZE};
 
 use crate::TableId;
 use crate::column_families::Family;
@@ -70,7 +72,8 @@ impl InUse {
     /// Counts the rows anew. One that cannot be read ends the count; its reader reports the damage.
     pub(crate) fn reset(&self, db: &DB) {
         let (mut count, mut bytes) = (0, 0);
-        let counted = [(vec![], TableId::JOURNAL.row(&[])), (TableId::AUTHORS.end(), vec![u8::MAX])];
+        let counted =
+            [(vec![], TableId::JOURNAL.row(&[])), (TableId::AUTHORS.end(), vec![u8::MAX])];
         for (start, end) in counted {
             let mut options = ReadOptions::default();
             options.set_iterate_upper_bound(end);

@@ -12,6 +12,8 @@ mod get;
 mod write;
 mod txn;
 mod watch;
+mod history;
+mod undo;
 mod lease;
 mod member;
 mod alarm;
@@ -61,6 +63,8 @@ const ROOT: Command = Command {
         endpoint::ENDPOINT,
         member::MOVE_LEADER,
         watch::WATCH,
+        history::HISTORY,
+        undo::UNDO,
         VERSION,
         lease::LEASE,
         member::MEMBER,

@@ -12,6 +12,7 @@ mod client;
 mod output;
 mod environment;
 mod settings;
+mod past;
 mod commands;
 
 use std::ffi::OsString;

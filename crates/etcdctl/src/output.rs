@@ -7,7 +7,7 @@ pub(crate) mod protobuf;
 mod simple;
 pub(crate) mod range;
 
-use etcd_cli::{Failure, Format, table};
+use etcd_cli::{Failure, Format, quote, table};
 
 use self::fields::{FieldWriter, Fields};
 use self::json::Json;
@@ -43,6 +43,14 @@ impl Printer {
         }
     }
 
+    /// A key or a value as one printable word, or with `--hex` in hexadecimal.
+    pub(crate) fn word(self, bytes: &[u8]) -> String {
+        match self.is_hex {
+            true => bytes.iter().map(|byte| format!("\\x{byte:02x}")).collect(),
+            false => word(bytes),
+        }
+    }
+
     /// Prints a response that has a table. In the simple format commas separate the cells.
     pub(crate) fn print_rows(
         self,
@@ -57,6 +65,13 @@ impl Printer {
     }
 }
 
+/// The text itself if it is one printable word, and else in quotes, with escapes.
+pub(crate) fn word(text: impl AsRef<[u8]>) -> String {
+    let (text, quoted) = (text.as_ref(), quote(&text));
+    let is_plain = quoted.len() == text.len() + 2 && !text.is_empty() && !text.contains(&b' ');
+    if is_plain { quoted[1..quoted.len() - 1].to_owned() } else { quoted }
+}
+
 /// Puts each item on a line.
 pub(crate) fn lines(items: impl IntoIterator<Item = impl std::fmt::Display>) -> String {
     items.into_iter().map(|item| format!("{item}\n")).collect()
@@ -67,6 +82,6 @@ pub(crate) fn lease_id(id: i64) -> String {
     if id < 0 { format!("-{:015x}", id.unsigned_abs()) } else { format!("{id:016x}") }
 }
 
-fn unsupported(format: &str) -> Failure {
+pub(crate) fn unsupported(format: &str) -> Failure {
     Failure::unsupported(format!("{format} not supported as output format"))
 }

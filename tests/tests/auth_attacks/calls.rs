@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use etcd_proto::etcdserverpb as pb;
-use etcd_proto::{v3electionpb, v3lockpb};
+use etcd_proto::historypb::history_client::HistoryClient;
+use etcd_proto::{historypb, v3electionpb, v3lockpb};
 use pb::auth_client::AuthClient;
 use pb::cluster_client::ClusterClient;
 use pb::kv_client::KvClient;
@@ -31,6 +32,7 @@ pub(crate) const ANY_USER_CALLS: &[&str] = &[
     "LeaseKeepAlive",
     "MemberList",
     "Status",
+    "RevisionAt",
     "Alarm get",
 ];
 
@@ -98,7 +100,19 @@ impl<'c> Calls<'c> {
         results.extend(self.users().await);
         results.extend(self.roles().await);
         results.extend(self.locks().await);
+        if etcd_tests::process::server_is_ours() {
+            results.extend(self.history().await);
+        }
         results
+    }
+
+    async fn history(&self) -> Vec<(&'static str, CallResult)> {
+        let range = historypb::ArchivedRangeRequest { key: "z".into(), ..Default::default() };
+        calls!(self, HistoryClient:
+            "Changes" changes(historypb::ChangesRequest { key: "z".into(), ..Default::default() }),
+            "RevisionAt" revision_at(historypb::RevisionAtRequest::default()),
+            "ArchivedRange" archived_range(range),
+        )
     }
 
     async fn keys(&self) -> Vec<(&'static str, CallResult)> {

@@ -75,3 +75,13 @@ fn nothing_is_lost_or_overwritten_silently() {
 fn auth_setup_gives_an_application_exactly_its_prefixes() {
     check("auth_setup", &ClusterConfig::loopback(1).client_tls().flag("--bcrypt-cost=4"));
 }
+
+#[test]
+fn history_shows_who_changed_what_and_where_it_ends() {
+    check("history", &ClusterConfig::loopback(1).client_tls().flag("--bcrypt-cost=4"));
+}
+
+#[test]
+fn undo_writes_only_what_it_has_shown() {
+    check("undo", &ClusterConfig::loopback(1).flag("--max-txn-ops=3"));
+}

@@ -9,6 +9,7 @@ use tonic::Status;
 
 use crate::Error;
 use crate::admission::accounting::{Admission, SMALL_BYTES};
+use crate::audit::subject::Subject;
 use crate::call::caller::Caller;
 
 /// The memory of a compare or an operation: decoded, in the plan that applies it, and as its result.
@@ -34,6 +35,9 @@ impl ReceivedTxn {
         }
     }
 }
+
+/// Its handler describes it once it is decoded.
+impl Subject for ReceivedTxn {}
 
 impl LargeTxn {
     /// Waits for memory, and decodes the txn. One that would never fit is refused, so that no member has to apply it.

@@ -49,12 +49,14 @@ impl Authorizer {
                 TokenKind::Simple => Box::pin(self.identify_simple(token, deadline)).await,
                 TokenKind::Jwt(jwt) => jwt.verify(token).map_err(Error::from),
             };
+            let identity = identity.inspect(|it| caller.audit(|call| call.note_user(&it.user)));
             return identity.inspect_err(|error| auth_log::refused_token(caller, token, error));
         }
         if self.authentication.by_certificate()
             && let Some(name) = caller.certificate_name()
         {
             let revision = self.views.auth.store().revision();
+            caller.audit(|call| call.note_user(name));
             return Ok(Identity { user: name.to_owned(), revision });
         }
         Ok(Identity::anonymous())

@@ -14,6 +14,7 @@ use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::{Extensions, Request};
 
 use crate::Limits;
+use crate::audit::audited_call::AuditedCall;
 
 /// The metadata with the token of gRPC clients.
 const TOKEN: &str = "token";
@@ -58,6 +59,12 @@ impl Caller {
         Caller { metadata, extensions: std::mem::take(request.extensions_mut()) }
     }
 
+    /// The reverse of [`Caller::of`].
+    pub(crate) fn put_back<B>(self, request: &mut http::Request<B>) {
+        *request.headers_mut() = self.metadata.into_headers();
+        *request.extensions_mut() = self.extensions;
+    }
+
     /// Copies what identifies the caller of a request that is yet to be served.
     pub(crate) fn peek<B>(request: &http::Request<B>) -> Caller {
         let mut headers = http::HeaderMap::new();
@@ -82,6 +89,13 @@ impl Caller {
     /// The trace of the request, if it is traced.
     pub(crate) fn traced(&self) -> Option<&TracedRequest> {
         self.extensions.get()
+    }
+
+    /// Calls `note` if there is an audit log.
+    pub(crate) fn audit(&self, note: impl FnOnce(&AuditedCall)) {
+        if let Some(call) = self.extensions.get::<Arc<AuditedCall>>() {
+            note(call);
+        }
     }
 
     /// The connection that the request came over; `None` for one from the JSON gateway.

@@ -108,6 +108,7 @@ impl TxnHandler {
                 (request, Some(memory))
             }
         };
+        caller.audit(|call| call.note_txn(&request));
         let summary = request.visit(RequestSummary::txn);
         let (key, operation_bytes) = summary.txn_cost();
         let request_bytes =

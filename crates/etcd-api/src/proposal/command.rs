@@ -138,7 +138,7 @@ mod tests {
                 if let Some(header) = &header {
                     ours.append_header(header);
                 }
-ours.append_author(&Author { user: "u".repeat(200), ..Author::default() });
+                ours.append_author(&Author { user: "u".repeat(200), ..Author::default() });
                 let with_id = RequestHeader { id, ..header.unwrap_or_default() };
                 let header = Some(with_id);
                 let etcds = InternalRaftRequest { header, ..InternalRaftRequest::default() };

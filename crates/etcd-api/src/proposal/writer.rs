@@ -33,7 +33,8 @@ impl Writer {
             authorizer: Authorizer::new(api),
             admission: Admission::new(api),
             proposer: Proposer::new(api),
-            quota: QuotaAlarm::new(api), records_authors: api.authentication.records_authors,
+            quota: QuotaAlarm::new(api),
+            records_authors: api.authentication.records_authors,
         })
     }
 
@@ -50,7 +51,8 @@ impl Writer {
         admitted.map_err(|error| note_failure(traced, error))?;
         let identity = self.authorizer.identify(caller, *deadline).await;
         let identity = identity.map_err(|error| note_failure(traced, error))?;
-        let changes_keys = matches!(command.kind(), Kind::Put | Kind::DeleteRange | Kind::Txn | Kind::LeaseRevoke);
+        let changes_keys =
+            matches!(command.kind(), Kind::Put | Kind::DeleteRange | Kind::Txn | Kind::LeaseRevoke);
         let author = (changes_keys && self.records_authors).then(|| caller.author(&identity.user));
         if !identity.is_anonymous() {
             let (username, auth_revision) = (identity.user, identity.revision);
@@ -62,7 +64,9 @@ impl Writer {
             let refused = Box::pin(self.authorizer.refuse_anonymous_write(*deadline)).await;
             refused.map_err(|error| note_failure(traced, error))?;
         }
-if let Some(author) = author { command.append_author(&author); }
+        if let Some(author) = author {
+            command.append_author(&author);
+        }
         let reply = self.proposer.propose_encoded(command, deadline, traced).await;
         if matches!(reply, Ok((Err(etcd_apply::Refusal::PREFIX_QUOTA), _))) {
             self.admission.budget().report("prefix-quota", &self.admission.client(caller));
@@ -72,6 +76,6 @@ if let Some(author) = author { command.append_author(&author); }
         if matches!(answer, Err(Error::NoSpace)) && !self.raft.lacks_disk_space() {
             self.quota.report_overrun(*deadline).await;
         }
-        answer
+        answer.inspect(|(response, _)| caller.audit(|call| call.note_response(response)))
     }
 }

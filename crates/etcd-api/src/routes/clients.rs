@@ -9,6 +9,7 @@ use std::task::{Context, Poll, ready};
 use axum::body::HttpBody;
 use axum::http::{Request, Response};
 use bytes::Bytes;
+use etcd_audit::AuditLog;
 use etcd_grpc::method_metrics::{Call, MethodMetrics};
 use etcd_grpc::response_body::{ResponseBody, count_response};
 use etcd_grpc::status_compat;
@@ -19,14 +20,22 @@ use tonic::Status;
 use tower_service::Service;
 
 use crate::call::require_leader::requires_leader;
+use crate::routes::audit_guard::AuditGuard;
 use crate::routes::handlers::{Handled, Handlers};
 use crate::routes::interceptor;
+use crate::routes::options::ServiceOptions;
 use crate::routes::trace_guard::TraceGuard;
 use crate::{Api, Error};
 
 /// The gRPC services of a member. A call of any other method is answered with `Unimplemented`.
 pub fn routes(api: Api) -> Services {
-    Services(Arc::new(Router { handlers: Handlers::new(&api), api }))
+    routes_with(api, ServiceOptions::default())
+}
+
+/// Like [`routes`], with optional parts.
+pub fn routes_with(api: Api, options: ServiceOptions) -> Services {
+    let handlers = Handlers::new(&api, options.archive);
+    Services(Arc::new(Router { handlers, audit: options.audit, api }))
 }
 
 /// All services as one, made by [`routes`]. It is always ready, and cheap to clone.
@@ -46,10 +55,18 @@ where
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, request: Request<B>) -> ResponseFuture {
-        match &self.0.api.spans {
+    fn call(&mut self, mut request: Request<B>) -> ResponseFuture {
+        let guard = self.0.audit.as_ref().and_then(|log| {
+            let method = self.0.api.metrics.calls.method(request.uri().path())?;
+            Some(AuditGuard::begin(log, &self.0.handlers.admission, method, &mut request))
+        });
+        let response = match &self.0.api.spans {
             None => self.0.respond(request),
             Some(spans) => self.0.respond_traced(spans, request),
+        };
+        match guard {
+            None => response,
+            guard => ResponseFuture(State::Audited(Box::new(response), guard)),
         }
     }
 }
@@ -57,6 +74,7 @@ where
 struct Router {
     api: Api,
     handlers: Arc<Handlers>,
+    audit: Option<Arc<AuditLog>>,
 }
 
 impl Router {
@@ -155,6 +173,8 @@ enum State {
     Counted(Handled, Option<Call>),
     /// Any of the others, with the trace that ends with it.
     Traced(Box<ResponseFuture>, Option<TraceGuard>),
+    /// Any of the others, which is logged when it ends.
+    Audited(Box<ResponseFuture>, Option<AuditGuard>),
 }
 
 impl Future for ResponseFuture {
@@ -173,6 +193,10 @@ impl Future for ResponseFuture {
                 let mut response = status_compat::convert_response(response, &call.method().path);
                 let memory = response.extensions_mut().remove();
                 count_response(response, call).map(|body| body.holding(memory))
+            }
+            State::Audited(response, guard) => {
+                let response = ready!(Pin::new(response).poll(cx))?;
+                guard.take().expect("a future that is ready is not polled again").end_with(response)
             }
             State::Traced(response, guard) => {
                 let response = ready!(Pin::new(response).poll(cx))?;

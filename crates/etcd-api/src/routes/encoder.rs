@@ -10,7 +10,7 @@ use etcd_grpc::unary_fast_path::{check_len, respond_in_frames};
 use etcd_nesting::Deep;
 use etcd_proto::grpc_framing::{PREFIX_BYTES, put_prefix};
 use etcd_proto::healthpb::{HealthCheckResponse, HealthListResponse};
-use etcd_proto::{etcdserverpb, v3electionpb, v3lockpb};
+use etcd_proto::{etcdserverpb, historypb, v3electionpb, v3lockpb};
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use prost::Message as _;
@@ -68,6 +68,7 @@ with_header! { etcdserverpb:
     AuthUserAddResponse AuthUserChangePasswordResponse AuthUserDeleteResponse AuthUserGetResponse
     AuthUserGrantRoleResponse AuthUserListResponse AuthUserRevokeRoleResponse
 }
+with_header! { historypb: ChangesResponse RevisionAtResponse ArchivedRangeResponse }
 with_header! { v3lockpb: LockResponse UnlockResponse }
 with_header! { v3electionpb: CampaignResponse LeaderResponse ProclaimResponse ResignResponse }
 

@@ -34,6 +34,8 @@ use crate::call::response_header::ResponseHeaders;
 use crate::cluster::service::ClusterService;
 use crate::concurrency::election::ElectionService;
 use crate::concurrency::lock::LockService;
+use crate::history::archive::Archive;
+use crate::history::service::HistoryService;
 use crate::kv::compact::CompactHandler;
 use crate::kv::delete::DeleteHandler;
 use crate::kv::put::PutHandler;
@@ -64,6 +66,7 @@ macro_rules! serve {
                     Box::pin(unary_request::read(&$handlers.admission, request, $decode)).await?
                 }
             };
+            $caller.audit(|call| call.note_request(&$message));
             Ok($handler.await.into_http(&$handlers.headers))
         })
     };
@@ -72,7 +75,7 @@ macro_rules! serve {
 pub(crate) struct Handlers {
     max_message_bytes: usize,
     slow_request: Duration,
-    admission: Arc<Admission>,
+    pub(super) admission: Arc<Admission>,
     headers: Arc<ResponseHeaders>,
     puts: Arc<PutHandler>,
     ranges: Arc<RangeHandler>,
@@ -80,6 +83,7 @@ pub(crate) struct Handlers {
     deletes: Arc<DeleteHandler>,
     range_streams: Arc<RangeStreamHandler>,
     compactions: Arc<CompactHandler>,
+    history: HistoryService,
     watch: Arc<WatchService>,
     cluster: Arc<ClusterService>,
     lease: Arc<LeaseService>,
@@ -91,7 +95,7 @@ pub(crate) struct Handlers {
 }
 
 impl Handlers {
-    pub(crate) fn new(api: &Api) -> Arc<Handlers> {
+    pub(crate) fn new(api: &Api, archive: Option<Arc<dyn Archive>>) -> Arc<Handlers> {
         Arc::new(Handlers {
             max_message_bytes: api.limits.max_message_bytes(),
             slow_request: api.limits.slow_request,
@@ -103,6 +107,7 @@ impl Handlers {
             deletes: DeleteHandler::new(api),
             range_streams: RangeStreamHandler::new(api),
             compactions: CompactHandler::new(api),
+            history: HistoryService::new(api, archive),
             watch: WatchService::new(api),
             cluster: ClusterService::new(api),
             lease: LeaseService::new(api),
@@ -174,7 +179,7 @@ impl Handlers {
     }
 
     fn call_other(self: Arc<Self>, method: &MethodMetrics, mut request: Request<Body>) -> Handled {
-        use GrpcService::{Auth, Cluster, Election, Health, Kv, Lease, Lock, Maintenance};
+        use GrpcService::{Auth, Cluster, Election, Health, History, Kv, Lease, Lock, Maintenance};
         macro_rules! to {
             ($service:ident.$method:ident) => {
                 serve!(self, request, decoder::message, |caller, message| {
@@ -224,6 +229,9 @@ impl Handlers {
             (Health, "Check") => to!(health.check),
             (Health, "List") => to!(health.list),
             (Health, "Watch") => to!(health.watch),
+            (History, "Changes") => to!(history.changes),
+            (History, "RevisionAt") => to!(history.revision_at),
+            (History, "ArchivedRange") => to!(history.archived_range),
             (Lock, "Lock") => to!(lock.lock),
             (Lock, "Unlock") => to!(lock.unlock),
             (Election, "Campaign") => to!(election.campaign),

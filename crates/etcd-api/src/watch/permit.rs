@@ -74,8 +74,9 @@ impl WatchPermit {
         range_end: &[u8],
     ) -> Result<(), String> {
         let deadline = Deadline::of(caller.metadata(), self.request_timeout);
-        self.identity =
-            authorizer.permit_read(caller, deadline, key, range_end).await.map_err(reason)?;
+        let permitted = authorizer.permit_read(caller, deadline, key, range_end).await;
+        caller.audit(|call| call.log_watcher(key, range_end, permitted.as_ref().err()));
+        self.identity = permitted.map_err(reason)?;
         Ok(())
     }
 

@@ -40,7 +40,9 @@ impl<'s> Authors<'s> {
     /// # Errors
     /// The storage fails.
     pub fn newest_until(&self, time_micros: i64, current: i64) -> Result<Option<i64>, Error> {
-        let fits = |it: &&Authorship| it.revision <= current && (1..=time_micros).contains(&it.time_micros);
+        let fits = |it: &&Authorship| {
+            it.revision <= current && (1..=time_micros).contains(&it.time_micros)
+        };
         let mut found = None;
         self.storage.scan(TableId::AUTHORS, &row::key(current)..&[], |key, value| {
             found = row::decode(key, value).iter().flatten().rfind(fits).map(|it| it.revision);

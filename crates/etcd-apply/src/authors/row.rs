@@ -87,7 +87,11 @@ mod tests {
 
     #[test]
     fn format_1_stays_readable_and_another_is_skipped() {
-        let of = |revision, time_micros, author: &'static str| Authorship { revision, time_micros, author: author.into() };
+        let of = |revision, time_micros, author: &'static str| Authorship {
+            revision,
+            time_micros,
+            author: author.into(),
+        };
         let all = vec![of(7, 100, "abc"), of(8, 100, "abd"), of(9, 102, "")];
         let mut row = Row::new(7);
         all.iter().for_each(|it| row.push(it.clone()));

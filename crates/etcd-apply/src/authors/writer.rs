@@ -33,7 +33,12 @@ impl AuthorWriter {
     }
 
     /// Deletes the rows before the one that has `revision`.
-    pub(crate) fn compact(&mut self, revision: i64, storage: &Storage, batch: &mut Batch) -> Result<(), Error> {
+    pub(crate) fn compact(
+        &mut self,
+        revision: i64,
+        storage: &Storage,
+        batch: &mut Batch,
+    ) -> Result<(), Error> {
         let kept = Authors::new(storage).row_at(revision)?;
         if let Some(first) = kept.first().filter(|first| first.revision > self.kept_from) {
             let [newest, end] = [first.revision - 1, self.kept_from - 1].map(row::key);

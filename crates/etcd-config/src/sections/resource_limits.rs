@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::field;
 use crate::flag::Flag;
 use crate::flag::kind::Kind;
+use crate::sections::audit::Audit;
 
 /// What clients may take of a member.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -30,6 +31,9 @@ pub struct ResourceLimits {
     /// The path of a [`LimitsFile`](crate::LimitsFile).
     #[serde(deserialize_with = "field::optional_path")]
     pub limits_file: Option<PathBuf>,
+    /// Authors and the audit log, whose flags etcd lacks too.
+    #[serde(flatten)]
+    pub audit: Audit,
 }
 
 pub(crate) const FLAGS: &[Flag] = &[

@@ -65,6 +65,9 @@ const BINDINGS: &[(&str, &str)] = &[
     ("auth/role/delete", "/etcdserverpb.Auth/RoleDelete"),
     ("auth/role/grant", "/etcdserverpb.Auth/RoleGrantPermission"),
     ("auth/role/revoke", "/etcdserverpb.Auth/RoleRevokePermission"),
+    ("history/changes", "/historypb.History/Changes"),
+    ("history/revision", "/historypb.History/RevisionAt"),
+    ("history/range", "/historypb.History/ArchivedRange"),
     ("lock/lock", "/v3lockpb.Lock/Lock"),
     ("lock/unlock", "/v3lockpb.Lock/Unlock"),
     ("election/campaign", "/v3electionpb.Election/Campaign"),
@@ -106,7 +109,7 @@ mod tests {
             check_kinds(&binding.method.input(), &mut known);
             check_kinds(&binding.method.output(), &mut known);
         }
-        assert_eq!(BINDINGS.len(), 51);
+        assert_eq!(BINDINGS.len(), 54);
         assert!(find("kv/rangestream").is_none());
     }
 }

@@ -19,7 +19,7 @@ pub(crate) fn convert(entry: &Entry, views: &Views) -> Option<raftpb::Entry> {
         Payload::Membership(_) => return None,
         Payload::Commands(proposals) => {
             for mut command in proposals.iter().map(|proposal| proposal.command.clone()) {
-etcd_apply::take_author(&mut command);
+                etcd_apply::take_author(&mut command);
                 let request = InternalRaftRequest::decode(command.clone()).ok()?;
                 if is_dispensable(&request) {
                     continue;

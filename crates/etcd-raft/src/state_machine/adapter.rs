@@ -159,7 +159,7 @@ impl<M: StateMachine> Applier<M> {
         let callers = self.waiters.take(proposals(&entries).map(|proposal| proposal.id));
         mark_awaited(&mut entries, &callers);
         let replies = self.machine.apply_timed(&entries, &times_micros, &self.applied);
- let replies = replies.map_err(io::Error::other)?;
+        let replies = replies.map_err(io::Error::other)?;
         let expected = callers.len();
         if replies.len() != expected {
             let message = format!("{} replies to {expected} commands", replies.len());
@@ -213,13 +213,16 @@ struct ApplyBatch {
 
 impl ApplyBatch {
     fn new(entries: Vec<EntryResponder<TypeConfig>>) -> io::Result<ApplyBatch> {
-        let mut batch =
-            ApplyBatch { entries: Vec::with_capacity(entries.len()), times_micros: Vec::with_capacity(entries.len()), responders: Vec::new() };
+        let mut batch = ApplyBatch {
+            entries: Vec::with_capacity(entries.len()),
+            times_micros: Vec::with_capacity(entries.len()),
+            responders: Vec::new(),
+        };
         for (entry, responder) in entries {
             batch.responders.extend(responder);
             let (entry, time_micros) = entry_from_openraft(entry)?;
-batch.entries.push(entry);
-batch.times_micros.push(time_micros);
+            batch.entries.push(entry);
+            batch.times_micros.push(time_micros);
         }
         Ok(batch)
     }
@@ -259,7 +262,7 @@ fn mark_awaited<R>(entries: &mut [Entry], callers: &[Option<ReplySender<R>>]) {
 
 /// Converts an entry for the state machine, and returns its time.
 pub(crate) fn entry_from_openraft(entry: RaftEntry) -> io::Result<(Entry, i64)> {
-let mut time_micros = 0;
+    let mut time_micros = 0;
     let position = Position::of(Some(entry.log_id));
     let payload = match entry.payload {
         RaftPayload::Blank => Payload::Blank,
@@ -268,7 +271,7 @@ let mut time_micros = 0;
         }
         RaftPayload::Normal(commands) => {
             let batch = TimedBatch::decode(commands.0).map_err(io::Error::other)?;
-time_micros = batch.time_micros;
+            time_micros = batch.time_micros;
             let proposals = batch.proposals.into_iter().map(|proposal| Proposal {
                 id: proposal.id,
                 command: proposal.command,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use etcd_api::{Api, Leases};
+use etcd_api::{Api, Leases, ServiceOptions};
 use etcd_bootstrap::ETCD_VERSION;
 use etcd_config::{Clustering, Member, Security};
 use etcd_gateway::{Access, AppState, Gateway};
@@ -65,7 +65,8 @@ impl Server {
         member: &Member,
     ) {
         let max_message_bytes = api.limits.max_message_bytes();
-        let grpc = etcd_api::routes(api);
+        let options = ServiceOptions::default().with_audit(self.audit.clone(), &state.registry);
+        let grpc = etcd_api::routes_with(api, options);
         let gateway = member.enable_grpc_gateway.then(|| {
             Gateway::new(grpc.clone())
                 .with_max_message_bytes(max_message_bytes)

@@ -37,8 +37,9 @@ impl Server {
         tracing::info!("stopped serving peer traffic");
         self.compactor.stop();
         spans::stop(self.spans).await;
-        let Server { views, compactor, .. } = self;
+        let Server { views, compactor, audit, .. } = self;
         blocking(move || {
+            audit.inspect(|audit| audit.flush());
             compactor.join();
             if let Err(error) = views.storage.flush_before_stop() {
                 tracing::error!(%error, "could not flush the state");

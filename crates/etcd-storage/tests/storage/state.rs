@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 
-use etcd_storage::{TableId, Batch, Error, Storage, StorageOptions, Table, TableId};
+use etcd_storage::{Batch, Error, Storage, StorageOptions, Table, TableId};
 
 fn open(path: &Path) -> Result<Storage, Error> {
     Storage::open(path, StorageOptions::default())

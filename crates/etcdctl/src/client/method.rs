@@ -1,6 +1,7 @@
 //! The gRPC methods, and which of them may be retried.
 
 use etcd_proto::etcdserverpb as pb;
+use etcd_proto::historypb;
 use prost::Message;
 
 #[derive(Debug, Clone, Copy)]
@@ -53,6 +54,22 @@ pub(super) const QUORUM_PROBE: Method =
 pub(crate) trait Unary: Message {
     const METHOD: Method;
     type Response: Message + Default;
+}
+
+impl Unary for historypb::ChangesRequest {
+    const METHOD: Method = Method { path: "/historypb.History/Changes", kind: Kind::Repeatable };
+    type Response = historypb::ChangesResponse;
+}
+
+impl Unary for historypb::RevisionAtRequest {
+    const METHOD: Method = Method { path: "/historypb.History/RevisionAt", kind: Kind::Repeatable };
+    type Response = historypb::RevisionAtResponse;
+}
+
+impl Unary for historypb::ArchivedRangeRequest {
+    const METHOD: Method =
+        Method { path: "/historypb.History/ArchivedRange", kind: Kind::Repeatable };
+    type Response = historypb::ArchivedRangeResponse;
 }
 
 macro_rules! unary {

@@ -3,7 +3,7 @@
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bytes::Bytes;
 use etcd_proto::etcdserverpb::response_op::Response;
-use etcd_proto::{authpb, etcdserverpb as pb, mvccpb};
+use etcd_proto::{authpb, etcdserverpb as pb, historypb, mvccpb};
 
 use super::endpoint::{Health, Reply};
 
@@ -138,6 +138,9 @@ macro_rules! messages {
 messages! {
     mvccpb::KeyValue { key, create_revision, mod_revision, version, value, lease }
     mvccpb::Event { r#type "type", kv, prev_kv }
+    historypb::Author { user, certificate, address, revoked_lease, expired_lease }
+    historypb::Change { revision, time_micros, author, events }
+    historypb::Gap { first_revision, last_revision, reason }
     authpb::Permission { perm_type "permType", key, range_end }
     pb::RangeResponse { header, kvs, more, count }
     pb::PutResponse { header, prev_kv }

@@ -1,0 +1,100 @@
+//! The record of a call in progress, to which its handler adds what it learns.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use etcd_apply::CommandResponse;
+use etcd_audit::{AuditLog, Record};
+use etcd_proto::etcdserverpb::TxnRequest;
+use parking_lot::Mutex;
+use tonic::{Code, Status};
+
+use crate::Error;
+use crate::audit::subject::{self, Subject};
+
+/// They are known by their texts, since their codes also stand for other errors, and locks report them as `Unknown`.
+const DENIALS: [Error; 5] = [
+    Error::PermissionDenied,
+    Error::InvalidAuthToken,
+    Error::UserEmpty,
+    Error::AuthFailed,
+    Error::AuthOldRevision,
+];
+
+/// An extension of each request while there is an audit log.
+pub(crate) struct AuditedCall {
+    log: Arc<AuditLog>,
+    record: Mutex<Record>,
+}
+
+impl AuditedCall {
+    pub(crate) fn new(log: Arc<AuditLog>, record: Record) -> Arc<AuditedCall> {
+        Arc::new(AuditedCall { log, record: Mutex::new(record) })
+    }
+
+    pub(crate) fn note_request(&self, request: &impl Subject) {
+        request.describe(&mut self.record.lock());
+    }
+
+    /// Notes a txn, unless it is a step of a lock or an election.
+    pub(crate) fn note_txn(&self, txn: &TxnRequest) {
+        let mut record = self.record.lock();
+        if record.operation == "Txn" {
+            txn.describe(&mut record);
+        }
+    }
+
+    pub(crate) fn note_user(&self, user: &str) {
+        user.clone_into(&mut self.record.lock().user);
+    }
+
+    pub(crate) fn note_response(&self, response: &CommandResponse) {
+        let mut record = self.record.lock();
+        let header = match response {
+            CommandResponse::Put(response) => response.header,
+            CommandResponse::DeleteRange(response) => response.header,
+            CommandResponse::LeaseRevoke(response) => response.header,
+            CommandResponse::Txn(response) => {
+                record.succeeded = (record.operation == "Txn").then_some(response.succeeded);
+                response.header
+            }
+            CommandResponse::LeaseGrant(lease) => {
+                return subject::id(&mut record, "lease", lease.id);
+            }
+            _ => return,
+        };
+        record.revision = header.unwrap_or_default().revision;
+    }
+
+    /// Logs a watcher of a stream as a request of its own. An election's observer has the line of its call,
+    /// which does not show a refusal.
+    pub(crate) fn log_watcher(&self, key: &[u8], range_end: &[u8], refusal: Option<&Error>) {
+        let mut record = self.record.lock().clone();
+        if record.operation == "Watch" || refusal.is_some() {
+            let [key, range_end] = [key, range_end].map(Bytes::copy_from_slice);
+            record.add_range("watch", &key, &range_end);
+            self.log(record, refusal.cloned().map(Status::from), String::new);
+        }
+    }
+
+    /// Logs the call, which has succeeded if there is no status. `user` is asked if no step has identified the caller.
+    pub(crate) fn end(&self, status: Option<Status>, user: impl FnOnce() -> String) {
+        let record = std::mem::take(&mut *self.record.lock());
+        self.log(record, status, user);
+    }
+
+    fn log(&self, mut record: Record, status: Option<Status>, user: impl FnOnce() -> String) {
+        record.result = "OK".into();
+        if let Some(status) = status.filter(|status| status.code() != Code::Ok) {
+            record.result = format!("{:?}", status.code()).into();
+            status.message().clone_into(&mut record.error);
+            record.is_denied = DENIALS.iter().any(|it| record.error.ends_with(&it.to_string()));
+        }
+        if self.log.selects(&record) {
+            if record.user.is_empty() {
+                record.user = user();
+            }
+            self.log.write(&record);
+        }
+    }
+}

@@ -1,0 +1,5 @@
+//! The service `historypb.History`: who changed which keys, and when.
+
+pub(crate) mod archive;
+mod stored;
+pub(crate) mod service;

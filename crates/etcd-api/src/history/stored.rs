@@ -1,0 +1,60 @@
+//! Reads the history that the store still has. All calls may block on storage.
+
+use bytes::Bytes;
+use etcd_apply::{Authors, Error, Refusal, Views};
+use etcd_mvcc::{HistoryLimits, KeyRange, Kind};
+use etcd_proto::historypb::{Author, Change, ChangesRequest, ChangesResponse, RevisionAtResponse};
+use etcd_proto::mvccpb::event::EventType;
+use etcd_proto::mvccpb::{Event, KeyValue};
+use prost::Message as _;
+
+/// The revision of the empty store.
+pub(super) const EMPTY_REVISION: i64 = 1;
+
+/// A page of about `max_bytes`. Both revisions of the request must be set.
+pub(super) fn changes(
+    views: &Views,
+    request: &ChangesRequest,
+    max_bytes: usize,
+) -> Result<ChangesResponse, Error> {
+    let (first, last) = (request.first_revision, request.last_revision);
+    let range = KeyRange::new(request.key.clone(), request.range_end.clone());
+    let mut limits = HistoryLimits { bytes: max_bytes, ..HistoryLimits::default() };
+    limits.revisions = limits.revisions.min((last - first + 1) as usize);
+    let page = views.mvcc.history(first, &|key| range.contains(key), limits)?;
+    let (mut authors, mut changes) = (Authors::new(&views.storage), Vec::new());
+    let revisions = page.events.chunk_by(|one, next| one.revision.main == next.revision.main);
+    for events in revisions.take_while(|events| events[0].revision.main <= last) {
+        let revision = events[0].revision.main;
+        let known = authors.get(revision)?.unwrap_or_default();
+        changes.push(Change {
+            revision,
+            time_micros: known.time_micros,
+            author: Author::decode(known.author).ok().filter(|it| *it != Author::default()),
+            events: events
+                .iter()
+                .map(|it| event(it.kind, revision, &it.record))
+                .collect::<Result<_, _>>()?,
+        });
+    }
+    // A compaction may have taken authors meanwhile.
+    if first <= views.mvcc.compact_revision() {
+        return Err(Refusal::Compacted.into());
+    }
+    Ok(ChangesResponse { changes, next_revision: page.next_revision, ..Default::default() })
+}
+
+fn event(kind: Kind, mod_revision: i64, record: &Bytes) -> Result<Event, Error> {
+    let kv = KeyValue::decode(record.clone());
+    let kv = kv.map_err(|error| Error::Damaged { table: "key", reason: error.to_string() })?;
+    let kind = if kind == Kind::Put { EventType::Put } else { EventType::Delete };
+    Ok(Event { r#type: kind.into(), kv: Some(KeyValue { mod_revision, ..kv }), prev_kv: None })
+}
+
+pub(super) fn revision_at(views: &Views, time_micros: i64) -> Result<RevisionAtResponse, Error> {
+    let (current, mut authors) = (views.mvcc.revision(), Authors::new(&views.storage));
+    let revision = authors.newest_until(time_micros, current)?.unwrap_or(EMPTY_REVISION);
+    let exact =
+        revision == current || authors.get(revision + 1)?.is_some_and(|next| next.time_micros != 0);
+    Ok(RevisionAtResponse { header: None, revision, exact })
+}

@@ -1,0 +1,36 @@
+//! The optional parts of the services.
+
+use std::sync::Arc;
+
+use etcd_audit::AuditLog;
+use etcd_grpc::families;
+use prometheus::Registry;
+
+use crate::history::archive::Archive;
+
+/// What [`routes_with`](crate::routes_with) adds to the services. By default nothing.
+#[derive(Default)]
+pub struct ServiceOptions {
+    pub(super) audit: Option<Arc<AuditLog>>,
+    pub(super) archive: Option<Arc<dyn Archive>>,
+}
+
+impl ServiceOptions {
+    /// Logs calls to `audit`, and registers its metric.
+    #[must_use]
+    pub fn with_audit(self, audit: Option<Arc<AuditLog>>, registry: &Registry) -> ServiceOptions {
+        if let Some(log) = audit.clone() {
+            families::register(registry, "audit", move |families| {
+                let help = "Lines that the audit log has lost to a full queue or a failed write.";
+                families.counter("etcd_audit_dropped_lines_total", help, log.dropped());
+            });
+        }
+        ServiceOptions { audit, ..self }
+    }
+
+    /// Reads compacted history from `archive`.
+    #[must_use]
+    pub fn with_archive(self, archive: Option<Arc<dyn Archive>>) -> ServiceOptions {
+        ServiceOptions { archive, ..self }
+    }
+}

@@ -1,0 +1,17 @@
+//! The audit log: a line of JSON for each [`Record`] that the policy of an [`AuditLog`] selects.
+//!
+//! Never in this crate: a value, a password or token, anything that delays a request.
+//!
+#![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
+
+mod error;
+mod record;
+mod line;
+mod policy;
+mod queue;
+mod writer;
+mod audit_log;
+
+pub use audit_log::AuditLog;
+pub use error::Error;
+pub use record::{Class, Record};

@@ -1,0 +1,73 @@
+//! The thread that writes the queue to the file.
+
+use std::io::{self, Write as _};
+use std::sync::Weak;
+use std::time::Duration;
+
+use etcd_logging::RotatingFile;
+
+use crate::line;
+use crate::queue::Queue;
+
+/// The pause between two batches, so that few requests have to wake the thread.
+const PAUSE: Duration = Duration::from_millis(10);
+/// A write ends with the first line beyond this. The file is rotated only between writes.
+const WRITE_BYTES: usize = 64 << 10;
+
+pub(crate) struct Writer {
+    file: RotatingFile,
+    /// How many of the dropped lines the log has reported.
+    reported: u64,
+    has_failed: bool,
+    /// A failed write may have left half a line.
+    is_torn: bool,
+}
+
+impl Writer {
+    pub(crate) fn new(file: RotatingFile) -> Writer {
+        Writer { file, reported: 0, has_failed: false, is_torn: false }
+    }
+
+    /// Writes until the queue is dropped.
+    pub(crate) fn run(mut self, queue: &Weak<Queue>) {
+        while let Some(queue) = queue.upgrade() {
+            let lines = queue.take();
+            let mut rest = lines.as_str();
+            while !rest.is_empty() {
+                let end = rest.get(WRITE_BYTES..).and_then(|beyond| beyond.find('\n'));
+                let part;
+                (part, rest) = rest.split_at(end.map_or(rest.len(), |end| WRITE_BYTES + end + 1));
+                if !self.write(part) {
+                    queue.dropped.add(part.lines().count() as u64);
+                }
+            }
+            let dropped = queue.dropped.get();
+            if dropped > self.reported && self.write(&line::of_dropped(dropped - self.reported)) {
+                self.reported = dropped;
+            }
+            std::thread::sleep(PAUSE);
+        }
+    }
+
+    /// Returns whether the lines were written.
+    fn write(&mut self, lines: &str) -> bool {
+        let written = self.try_write(lines);
+        match (&written, self.has_failed) {
+            (Err(error), false) => tracing::error!(%error, "cannot write the audit log"),
+            (Ok(()), true) => tracing::info!("the audit log is written again"),
+            _ => {}
+        }
+        self.has_failed = written.is_err();
+        written.is_ok()
+    }
+
+    fn try_write(&mut self, lines: &str) -> io::Result<()> {
+        self.file.reopen_if_moved()?;
+        if std::mem::replace(&mut self.is_torn, true) {
+            self.file.write_all(b"\n")?;
+        }
+        self.file.write_all(lines.as_bytes())?;
+        self.is_torn = false;
+        Ok(())
+    }
+}

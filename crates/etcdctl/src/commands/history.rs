@@ -1,0 +1,83 @@
+//! The command `history`.
+
+mod diff;
+mod listing;
+
+use std::collections::BTreeSet;
+
+use etcd_cli::{Flag, Format, Kind, ParsedArgs};
+use etcd_proto::historypb::{Change, ChangesRequest, RevisionAtRequest};
+use etcd_proto::mvccpb::event::EventType;
+
+use self::listing::Listing;
+use super::{Command, KEY_VALUE};
+use crate::Result;
+use crate::arguments::conflict;
+use crate::past::keys::Keys;
+use crate::past::reader::Reader;
+use crate::past::time;
+
+/// The command is hidden so that `h` still stands for `help`.
+pub(super) const HISTORY: Command = Command {
+    name: "history",
+    synopsis: "history [options] <key> [range_end] [flags]",
+    about: "Shows when keys were put or deleted, and by whom",
+    is_hidden: true,
+    group: KEY_VALUE,
+    action: run!(history),
+    flags: &[
+        Flag::new("diff", Kind::Bool, "false", "show how each value changed"),
+        Flag::new("prefix", Kind::Bool, "false", "show all keys with this prefix"),
+        Flag::new("rev", Kind::Int, "0", "start at this revision"),
+        Flag::new("since", Kind::Text, "", "start at this age (1h) or time ('2026-12-28 09:41')"),
+    ],
+    ..Command::EMPTY
+};
+
+async fn history(args: &ParsedArgs) -> Result {
+    let (keys, has_diff) = (Keys::of(args)?, args.is_true("diff"));
+    if args.is_set("rev") && args.is_set("since") {
+        return Err(conflict("rev", "since"));
+    }
+    let since = args.is_set("since").then(|| time::of_flag(args, "since")).transpose()?;
+    let (reader, printer) = Reader::connect(args, keys.clone()).await?;
+    let mut listing = Listing::new(printer, has_diff)?;
+    let mut request = ChangesRequest {
+        key: keys.key,
+        range_end: keys.range_end,
+        first_revision: match since {
+            Some(time) => {
+                reader.call(RevisionAtRequest { time_micros: time - 1 }).await?.revision + 1
+            }
+            None => args.int("rev").max(1),
+        },
+        last_revision: reader.current,
+        keys_only: !has_diff && matches!(printer.format, Format::Simple | Format::Table),
+    };
+    while request.first_revision != 0 {
+        let mut page = reader.call(request.clone()).await?;
+        if has_diff {
+            add_previous_values(&reader, &mut page.changes).await?;
+        }
+        request.first_revision = page.next_revision;
+        listing.add(page)?;
+    }
+    listing.finish()
+}
+
+/// Sets `prev_kv` in the events of a page, where that is still known.
+async fn add_previous_values(reader: &Reader, changes: &mut [Change]) -> Result {
+    let Some(before) = changes.first().map(|first| first.revision - 1) else { return Ok(()) };
+    let kvs = changes.iter().flat_map(|change| &change.events).flat_map(|event| &event.kv);
+    let mut seen = BTreeSet::new();
+    let older = kvs.filter(|kv| seen.insert(&kv.key) && kv.version != 1).map(|kv| kv.key.clone());
+    let mut values = reader.values(older.collect(), before).await?.unwrap_or_default();
+    for event in changes.iter_mut().flat_map(|change| &mut change.events) {
+        let Some(kv) = &event.kv else { continue };
+        event.prev_kv = match event.r#type() {
+            EventType::Put => values.insert(kv.key.clone(), kv.clone()),
+            EventType::Delete => values.remove(&kv.key),
+        };
+    }
+    Ok(())
+}

@@ -1,0 +1,126 @@
+//! Compares earlier values with the current ones. The steps are in key order.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use etcd_cli::Failure;
+use etcd_proto::etcdserverpb::LeaseTimeToLiveRequest;
+use etcd_proto::historypb::{Change, ChangesRequest};
+use etcd_proto::mvccpb::KeyValue;
+use etcd_proto::mvccpb::event::EventType;
+
+use super::revisions::Revisions;
+use super::step::{Status, Step, mod_revision};
+use crate::Result;
+use crate::client::Client;
+use crate::past::keys::Keys;
+use crate::past::reader::{Reader, Values};
+
+/// A key that the revisions to take back have changed.
+struct Touched {
+    /// Its value before the first of them.
+    before: Option<KeyValue>,
+    /// Its revision after the last of them; zero if that deleted it.
+    mod_revision: i64,
+    /// Whether another revision changed it between two of them.
+    is_interleaved: bool,
+}
+
+/// The steps that make the keys what they were at a revision.
+pub(super) async fn to_revision(reader: &Reader, revision: i64) -> Result<Vec<Step>> {
+    let mut values = Values::new();
+    if !reader.scan(revision, |kv| drop(values.insert(kv.key.clone(), kv))).await? {
+        return Err(compacted(revision));
+    }
+    to_values(reader, values).await
+}
+
+/// The steps that make the keys equal to `values`.
+pub(super) async fn to_values(reader: &Reader, mut values: Values) -> Result<Vec<Step>> {
+    let mut steps = Vec::new();
+    let compare = |now: KeyValue| steps.extend(Step::new(Some(&now), values.remove(&now.key)));
+    if !reader.scan(reader.current, compare).await? {
+        return Err(overtaken());
+    }
+    steps.extend(values.into_values().filter_map(|deleted| Step::new(None, Some(deleted))));
+    steps.sort_by(|one, other| one.key.cmp(&other.key));
+    Ok(steps)
+}
+
+/// The steps that take back some revisions, and no others.
+pub(super) async fn before(reader: &Reader, revisions: &Revisions) -> Result<Vec<Step>> {
+    let mut touched = BTreeMap::new();
+    for range in &revisions.0 {
+        let Keys { key, range_end } = reader.keys.clone();
+        let (first_revision, last_revision) = (*range.start(), *range.end());
+        let mut request =
+            ChangesRequest { key, range_end, first_revision, last_revision, keys_only: true };
+        while request.first_revision != 0 {
+            let page = reader.call(request.clone()).await?;
+            if let Some(gap) = page.gap {
+                let (revision, reason) =
+                    (gap.first_revision, gap.reason.replace(char::is_control, " "));
+                return Err(Failure::error(format!("revision {revision} is {reason}")));
+            }
+            add_page(reader, &page.changes, &mut touched).await?;
+            request.first_revision = page.next_revision;
+        }
+    }
+    let current = reader.values(touched.keys().cloned().collect(), reader.current).await?;
+    let current = current.ok_or_else(overtaken)?;
+    let steps = touched.into_iter().filter_map(|(key, touched)| {
+        let step = Step::new(current.get(&key), touched.before)?;
+        let is_changed = touched.is_interleaved || step.mod_revision != touched.mod_revision;
+        Some(if is_changed { Step { status: Status::Changed, ..step } } else { step })
+    });
+    Ok(steps.collect())
+}
+
+async fn add_page(
+    reader: &Reader,
+    changes: &[Change],
+    all: &mut BTreeMap<Bytes, Touched>,
+) -> Result {
+    let Some(revision) = changes.first().map(|first| first.revision - 1) else { return Ok(()) };
+    let mut after = BTreeMap::new();
+    for event in changes.iter().flat_map(|change| &change.events) {
+        let put = event.kv.as_ref().filter(|_| event.r#type() == EventType::Put);
+        after.extend(event.kv.as_ref().map(|kv| (kv.key.clone(), mod_revision(put))));
+    }
+    let values = reader.values(after.keys().cloned().collect(), revision).await?;
+    let mut values = values.ok_or_else(|| compacted(revision))?;
+    for (key, last) in after {
+        let before = values.remove(&key);
+        let mod_revision = mod_revision(before.as_ref());
+        let touched =
+            all.entry(key).or_insert(Touched { before, mod_revision, is_interleaved: false });
+        touched.is_interleaved |= touched.mod_revision != mod_revision;
+        touched.mod_revision = last;
+    }
+    Ok(())
+}
+
+/// Marks the steps whose lease is gone. Without it such a key would stay for ever.
+pub(super) async fn check_leases(client: &Client, steps: &mut [Step]) -> Result {
+    let lease = |step: &Step| step.target.as_ref().map(|kv| kv.lease).filter(|id| *id != 0);
+    let mut gone = BTreeSet::new();
+    for id in steps.iter().filter_map(lease).collect::<BTreeSet<_>>() {
+        if client.timed().call(LeaseTimeToLiveRequest { id, keys: false }).await?.ttl < 0 {
+            gone.insert(id);
+        }
+    }
+    for step in steps.iter_mut().filter(|step| lease(step).is_some_and(|id| gone.contains(&id))) {
+        step.status = Status::LeaseGone;
+    }
+    Ok(())
+}
+
+fn compacted(revision: i64) -> Failure {
+    Failure::error(format!(
+        "revision {revision} is compacted, and in no archive of the member: use --from-snapshot"
+    ))
+}
+
+fn overtaken() -> Failure {
+    Failure::error("a compaction has overtaken the plan, and nothing was written: try again")
+}

@@ -1,0 +1,69 @@
+//! What an undo does to one key.
+
+use bytes::Bytes;
+use etcd_proto::mvccpb::KeyValue;
+
+pub(super) struct Step {
+    pub(super) key: Bytes,
+    /// What the key becomes; `None` deletes it.
+    pub(super) target: Option<KeyValue>,
+    /// The key's revision when the plan was made; zero if it did not exist. The write is guarded by it.
+    pub(super) mod_revision: i64,
+    pub(super) status: Status,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Status {
+    Planned,
+    Written(i64),
+    /// Its txn got no response.
+    Unknown,
+    Changed,
+    LeaseGone,
+    /// With its comparison the value exceeds the limit for requests.
+    TooLarge,
+}
+
+impl Step {
+    /// `None` if the key is as it should be.
+    pub(super) fn new(now: Option<&KeyValue>, target: Option<KeyValue>) -> Option<Step> {
+        let [have, want] = [now, target.as_ref()].map(|kv| kv.map(|kv| (&kv.value, kv.lease)));
+        let key = Bytes::copy_from_slice(&now.or(target.as_ref()).filter(|_| have != want)?.key);
+        Some(Step { key, target, mod_revision: mod_revision(now), status: Status::Planned })
+    }
+
+    pub(super) fn action(&self) -> &'static str {
+        match (&self.target, self.mod_revision) {
+            (None, _) => "delete",
+            (Some(_), 0) => "restore",
+            (Some(_), _) => "overwrite",
+        }
+    }
+
+    pub(super) fn written_at(&self) -> Option<i64> {
+        if let Status::Written(revision) = self.status { Some(revision) } else { None }
+    }
+}
+
+impl Status {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Status::Planned => "planned",
+            Status::Written(_) => "written",
+            Status::Unknown => "perhaps written",
+            Status::Changed => "changed meanwhile",
+            Status::LeaseGone => "lease is gone",
+            Status::TooLarge => "too large for a txn",
+        }
+    }
+
+    /// A key whose lease is gone would be gone without the mistake, too.
+    pub(super) fn is_failure(self) -> bool {
+        !matches!(self, Status::Written(_) | Status::LeaseGone)
+    }
+}
+
+/// The revision that a comparison sees.
+pub(super) fn mod_revision(kv: Option<&KeyValue>) -> i64 {
+    kv.map_or(0, |kv| kv.mod_revision)
+}

@@ -1,0 +1,132 @@
+//! Reads earlier revisions of a cluster: from its store, and once they are compacted from its archive.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use etcd_cli::{Failure, ParsedArgs};
+use etcd_proto::etcdserverpb::RangeRequest;
+use etcd_proto::historypb::{ArchivedRangeRequest, RevisionAtRequest};
+use etcd_proto::mvccpb::KeyValue;
+use tonic::Code;
+
+use crate::Result;
+use crate::client::Client;
+use crate::client::error::{COMPACTED, Error};
+use crate::client::method::Unary;
+use crate::key_range::successor;
+use crate::output::Printer;
+use crate::past::keys::Keys;
+use crate::settings::Settings;
+
+const PAGE_KEYS: usize = 1000;
+/// The time for a page unless `--command-timeout` is set. The archive may be far away.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Live keys at one revision.
+pub(crate) type Values = BTreeMap<Bytes, KeyValue>;
+
+pub(crate) struct Reader {
+    pub(crate) client: Client,
+    pub(crate) keys: Keys,
+    /// The cluster's revision when the command began.
+    pub(crate) current: i64,
+    timeout: Duration,
+}
+
+impl Reader {
+    pub(crate) async fn connect(args: &ParsedArgs, keys: Keys) -> Result<(Reader, Printer)> {
+        let Settings { args, config, printer } = Settings::read(args).await?;
+        let timeout =
+            if args.is_set("command-timeout") { config.command_timeout } else { PAGE_TIMEOUT };
+        let client = Client::connect(config).await?;
+        let Keys { key, range_end } = keys.clone();
+        let count = RangeRequest { key, range_end, count_only: true, ..RangeRequest::default() };
+        let current = match client.timed().call(count).await {
+            Err(error) if error.is("permission denied") && args.arguments.is_empty() => {
+                return Err(Failure::error(format!("{error}: name keys that this user may read")));
+            }
+            response => response?.header.unwrap_or_default().revision,
+        };
+        Ok((Reader { client, keys, current, timeout }, printer))
+    }
+
+    /// Calls the history service.
+    pub(crate) async fn call<R: Unary>(&self, request: R) -> Result<R::Response> {
+        self.client.within(self.timeout).call(request).await.map_err(|error| match error {
+            Error::Status(Code::Unimplemented, _) => Failure::error(
+                "this server has no history service, as etcd and earlier releases have none: only \
+                 `undo --to-revision` and `undo --from-snapshot` work with it",
+            ),
+            error => error.into(),
+        })
+    }
+
+    pub(crate) async fn has_history(&self) -> bool {
+        self.client.timed().call(RevisionAtRequest { time_micros: i64::MAX }).await.is_ok()
+    }
+
+    /// Passes all keys at a revision to `visit`. Returns false if the revision is no longer known.
+    pub(crate) async fn scan(
+        &self,
+        revision: i64,
+        mut visit: impl FnMut(KeyValue),
+    ) -> Result<bool> {
+        let mut rest = self.keys.clone();
+        while let Some((kvs, more)) = self.page(rest.clone(), revision).await? {
+            let next = kvs.last().filter(|_| more).map(|last| successor(&last.key));
+            kvs.into_iter().for_each(&mut visit);
+            let Some(next) = next else { return Ok(true) };
+            rest.key = next;
+        }
+        Ok(false)
+    }
+
+    /// Those of some keys that were live at a revision; `None` if the revision is no longer known.
+    pub(crate) async fn values(
+        &self,
+        mut wanted: BTreeSet<Bytes>,
+        revision: i64,
+    ) -> Result<Option<Values>> {
+        let mut values = Values::new();
+        while let (Some(first), Some(last)) = (wanted.first(), wanted.last()) {
+            let range_end = if first == last { Bytes::new() } else { successor(last) };
+            let span = Keys { key: first.clone(), range_end };
+            let Some((kvs, more)) = self.page(span, revision).await? else { return Ok(None) };
+            let rest = kvs.last().filter(|_| more).map(|kv| wanted.split_off(&successor(&kv.key)));
+            let found = kvs.into_iter().filter(|kv| wanted.contains(&kv.key));
+            values.extend(found.map(detach).map(|kv| (kv.key.clone(), kv)));
+            wanted = rest.unwrap_or_default();
+        }
+        Ok(Some(values))
+    }
+
+    /// The first keys of a range, and whether more follow.
+    async fn page(&self, keys: Keys, revision: i64) -> Result<Option<(Vec<KeyValue>, bool)>> {
+        let (client, Keys { key, range_end }) = (self.client.within(self.timeout), keys.clone());
+        let limit = PAGE_KEYS as i64;
+        match client
+            .call(RangeRequest { key, range_end, revision, limit, ..Default::default() })
+            .await
+        {
+            // Revision 1 is the empty store.
+            Err(Error::Status(_, text)) if text == COMPACTED && revision == 1 => {
+                return Ok(Some((Vec::new(), false)));
+            }
+            Err(Error::Status(_, text)) if text == COMPACTED => {}
+            page => return Ok(Some(page.map(|page| (page.kvs, page.more))?)),
+        }
+        let Keys { key, range_end } = keys;
+        match client.call(ArchivedRangeRequest { key, range_end, revision }).await {
+            Err(Error::Status(code, text)) if code == Code::Unimplemented || text == COMPACTED => {
+                Ok(None)
+            }
+            page => Ok(Some(page.map(|page| (page.kvs, page.more))?)),
+        }
+    }
+}
+
+/// Copies a key-value, so that it does not keep its whole page in memory.
+pub(crate) fn detach(kv: KeyValue) -> KeyValue {
+    KeyValue { key: kv.key.to_vec().into(), value: kv.value.to_vec().into(), ..kv }
+}

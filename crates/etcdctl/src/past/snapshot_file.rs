@@ -1,0 +1,67 @@
+//! Reads keys from a snapshot in etcd's format.
+
+use std::fs::File;
+use std::io::{BufReader, Read as _};
+use std::path::Path;
+
+use etcd_bolt::{BoltReader, Content};
+use etcd_cli::Failure;
+use etcd_proto::mvccpb::KeyValue;
+use prost::Message as _;
+use sha2::{Digest as _, Sha256};
+
+use crate::Result;
+use crate::past::keys::Keys;
+use crate::past::reader::{Values, detach};
+
+/// The length of a put's key in the bucket `key`. That of a deletion has one more byte.
+const REVISION_BYTES: usize = 17;
+/// A database consists of whole sectors. `snapshot save` appends their SHA-256.
+const SECTOR_BYTES: usize = 512;
+const HASH_BYTES: usize = 32;
+
+/// Those of `keys` that are live at the snapshot's revision.
+pub(crate) fn read(path: &Path, keys: &Keys) -> Result<Values> {
+    let file = File::open(path).map_err(|error| Failure::io("open", path, &error))?;
+    check_hash(&file).and_then(|()| live_keys(file, keys)).map_err(|failure| {
+        Failure::error(format!("{} is no intact snapshot: {}", path.display(), failure.message))
+    })
+}
+
+/// A copy of `member/snap/db` has no hash, and passes.
+fn check_hash(file: &File) -> Result {
+    let len = usize::try_from(file.metadata()?.len())?;
+    if len.is_multiple_of(SECTOR_BYTES) {
+        return Ok(());
+    }
+    let (mut reader, mut hasher) = (BufReader::with_capacity(1 << 20, file), Sha256::new());
+    let (mut sector, mut hash) = ([0; SECTOR_BYTES], Vec::with_capacity(HASH_BYTES));
+    for _ in 0..len / SECTOR_BYTES {
+        reader.read_exact(&mut sector)?;
+        hasher.update(sector);
+    }
+    reader.read_to_end(&mut hash)?;
+    if hash == hasher.finalize()[..] { Ok(()) } else { Err(Failure::error("its hash is wrong")) }
+}
+
+fn live_keys(file: File, keys: &Keys) -> Result<Values> {
+    let reader = BoltReader::of(file)?;
+    let buckets = reader.entries(&reader.root()).collect::<Result<Vec<_>, _>>()?;
+    let found = buckets.into_iter().find(|entry| entry.key == "key");
+    let Some(Content::Bucket(bucket)) = found.map(|entry| entry.content) else {
+        return Err(Failure::error("it has no bucket of keys"));
+    };
+    let mut values = Values::new();
+    for entry in reader.entries(&bucket) {
+        let entry = entry?;
+        let Content::Value(record) = entry.content else { continue };
+        let kv = KeyValue::decode(record)?;
+        if entry.key.len() > REVISION_BYTES {
+            values.remove(&kv.key);
+        } else if keys.contains(&kv.key) {
+            let kv = detach(kv);
+            values.insert(kv.key.clone(), kv);
+        }
+    }
+    Ok(values)
+}

@@ -1,0 +1,52 @@
+state() { etcdctl get --prefix p/ | xargs; }
+
+for key in a b c d e; do etcdctl put p/$key 1; done
+etcdctl put p/leased 1 --lease "$(etcdctl lease grant 600 | cut -d' ' -f2 | tee lease)"
+time=$(etcdctl history p/leased | cut -d, -f2)
+etcdctl snapshot save before.db
+etcdctl del p/a p/d
+etcdctl put p/d 2
+etcdctl put p/new 2
+etcdctl lease revoke "$(cat lease)"
+diff - <(etcdctl undo --prefix p/ --to $time --dry-run) <<'END'
+restore, p/a
+restore, p/b
+restore, p/c
+overwrite, p/d
+leave (lease is gone), p/leased
+delete, p/new
+3 to restore, 1 to overwrite, 1 to delete, 1 to leave
+0 written
+END
+prints 'nothing was written.*exit 1' fails etcdctl undo --prefix p/ --to $time </dev/null
+prints 'name a key.*exit 128' fails etcdctl undo --to 1m --yes
+prints 'exactly one.*exit 128' fails etcdctl undo p/a --to 1m --revision 3
+prints 'future revision' fails etcdctl undo --revision 99
+[[ $(state) == 'p/d 2 p/e 1 p/new 2' ]]
+
+# Two keys change while it asks.
+{ await grep y/N out; etcdctl put p/b 3 >&2; etcdctl put p/new 3 >&2; echo y; } |
+    fails etcdctl undo --prefix p/ --to $time >out
+prints 'meanwhile\), p/b.*meanwhile\), p/new.3 written.*exit 1' cat out
+[[ $(state) == 'p/a 1 p/b 3 p/c 1 p/d 1 p/e 1 p/new 3' ]]
+eval "$(sed -n 's/To undo this: //p' out) --yes"
+[[ $(state) == 'p/b 3 p/d 2 p/e 1 p/new 3' ]]
+
+odd=$'it\'s $(false)\n\\'
+etcdctl put "$odd" kept
+eval "$(etcdctl undo "$odd" --to-revision 7 --yes | sed -n 's/To undo this: //p') --yes"
+prints kept etcdctl get "$odd"
+
+etcdctl compaction 13
+prints 'at that time is unknown' fails etcdctl undo --prefix p/ --to $time --yes
+prints 'revision 7 is compacted' fails etcdctl undo --prefix p/ --to-revision 7 --yes
+prints 'revision 8 is compacted' fails etcdctl undo --revision 8 --yes
+LC_ALL=C sed 's,p/e,p/f,' before.db >changed.db
+head -c 8192 before.db >cut.db
+: >empty.db
+for file in changed cut empty; do
+    prints 'no intact snapshot' fails etcdctl undo --prefix p/ --from-snapshot $file.db --yes
+done
+etcdctl undo --prefix p/ --from-snapshot before.db --only-deleted --yes
+[[ $(state) == 'p/a 1 p/b 3 p/c 1 p/d 2 p/e 1 p/new 3' ]]
+prints '0 written$' etcdctl undo --prefix p/ --from-snapshot before.db --only-deleted
