@@ -45,6 +45,7 @@ pub mod fixture;
 mod clients;
 mod programs;
 pub mod operator;
+pub mod backup;
 pub mod behaviour;
 pub mod parity;
 mod disks;

@@ -19,6 +19,7 @@ pub mod preload;
 mod nemesis;
 mod operator;
 mod final_state;
+mod backup;
 mod run;
 
 pub use defect::Defect;

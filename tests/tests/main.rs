@@ -3,6 +3,7 @@
 mod audit;
 mod auth_attacks;
 mod auto_compaction;
+mod backup;
 mod behaviour;
 mod cors;
 mod data_format;

@@ -2,6 +2,7 @@
 
 use clap::{Parser as _, ValueEnum as _};
 use etcd_tests::process::server_is_ours;
+use etcd_tests::random::usual_or_full;
 use etcd_tests::torture::{self, Defect, Fault, Options, Property};
 
 /// A run may miss a defect that hits only some calls, so longer ones follow.
@@ -16,6 +17,16 @@ fn a_cluster_keeps_its_guarantees_through_every_kind_of_fault() {
 fn a_grown_cluster_keeps_its_guarantees_through_every_act_of_an_operator() {
     if server_is_ours() {
         check_faults(&["--grown", "--fault-ms=500"], |fault| fault.is_operator_act());
+    }
+}
+
+#[test]
+fn restores_from_a_failing_bucket_have_what_the_cluster_had() {
+    if server_is_ours() {
+        check_faults(&[usual_or_full("--restores=5", "--restores=200")], |fault| {
+            let is_usual = matches!(fault, Fault::Kill | Fault::Pause | Fault::Snapshot);
+            usual_or_full(is_usual, !fault.is_operator_act())
+        });
     }
 }
 

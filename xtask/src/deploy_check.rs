@@ -141,10 +141,11 @@ fn parts(checkout: &Checkout, options: &Options, timings: &mut Timings) -> Resul
     timings.part("unit", || systemd_service::run(&context))?;
     timings.part("static pod", || static_pod::run(&context))?;
     timings.part("stateful set", || stateful_set::run(&context, base).map(|_| ()))?;
-    let exposed = timings.part("stateful set with TLS", || {
+    let mut exposed = timings.part("stateful set with TLS", || {
         stateful_set::check_same(with_tls, with_secrets)?;
         stateful_set::run(&context, with_tls)
     })?;
+    exposed.extend(metrics::of_backup(&context.deploy)?);
     timings.part("metrics", || metrics::check(&required, &exposed))?;
     clear(&context.scratch)
 }

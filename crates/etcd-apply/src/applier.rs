@@ -20,11 +20,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use etcd_auth::{Auth, Identity, Store};
 use etcd_budget::Budget;
+use etcd_journal::{Journal, JournalWriter};
 use etcd_lease::{Clock, Lessor};
 use etcd_membership::Members;
 use etcd_metrics::Stopwatch;
 use etcd_mvcc::{Mvcc, Writer};
 use etcd_nesting::with_stack;
+use etcd_proto::backuppb::Point;
 use etcd_proto::etcdserverpb::{
     AlarmResponse, AlarmType, CompactionResponse, DeleteRangeRequest, LeaseRevokeResponse,
     TxnRequest,
@@ -62,6 +64,7 @@ pub struct Applier {
     writer: Writer,
     leases: etcd_lease::Writer,
     quotas: QuotaTracker,
+    journal: JournalWriter,
     /// Users and roles. The views share them, so the first change of a batch copies them.
     auth: Arc<Store>,
     /// The position of the entry that is executed.
@@ -111,6 +114,7 @@ impl Applier {
         let quotas = QuotaTracker::load(&storage, &writer.reader())?;
         views.publish_quotas(&quotas.0);
         let applier = Applier {
+            journal: JournalWriter::new(storage.clone()),
             clock: LogClock::load(&storage)?,
             storage,
             writer,
@@ -131,6 +135,11 @@ impl Applier {
         Ok((applier, views))
     }
 
+    /// Keeps a journal of the changes from the next batch on.
+    pub fn keep_journal(&mut self) -> Journal {
+        self.journal.enable()
+    }
+
     /// Executes all commands and commits their changes, which are not visible to readers yet.
     pub(crate) fn execute_and_commit(
         &mut self,
@@ -142,6 +151,11 @@ impl Applier {
         self.events = self.views.hub.event_batch();
         let mut batch = Batch::with_capacity(entries.iter().map(batch_bytes).sum());
         let mut replies = Vec::new();
+        let compacted = self.writer.compact_revision();
+        self.journal.begin_batch(&mut batch, || {
+            let Position { term, index } = self.views.applied();
+            Point { index, term, revision: self.writer.revision(), ..Point::default() }
+        });
         for (at, entry) in entries.iter().enumerate() {
             self.time_micros = self.clock.advance(times_micros.get(at).copied().unwrap_or(0));
             if self.position.term != entry.position.term {
@@ -155,6 +169,8 @@ impl Applier {
                     replies.reserve(proposals.len());
                     for proposal in proposals {
                         let (kind, reply) = self.apply_proposal(proposal, &mut batch)?;
+                        self.journal
+                            .end_command(&batch, self.writer.revision(), || self.author.clone());
                         let took = stopwatch.lap();
                         if self.views.figures.record_command(kind, outcome(&reply), took) {
                             self.log_slow(took, std::iter::once(proposal));
@@ -163,14 +179,19 @@ impl Applier {
                     }
                 }
             }
+            let (Position { term, index }, revision) = (entry.position, self.writer.revision());
+            let (tag, time_micros) = (self.proposal_id, self.time_micros);
+            self.journal.end_entry(&mut batch, Point { index, term, tag, revision, time_micros });
         }
         self.author = Bytes::new();
         self.authors.save(&mut batch);
         self.clock.save(&mut batch);
+        self.journal.end_batch(&mut batch);
         applied.save(&mut batch);
         self.views.quota.count(batch.byte_size());
         self.storage.commit(batch)?;
         // The storage has the records of this batch now, and its compactions have not begun.
+        self.journal.pin(compacted + 1..=self.writer.compact_revision());
         for (results, selections) in self.paged.drain(..) {
             results.deliver(selections, self.storage.freeze_revisions());
         }
@@ -522,6 +543,7 @@ impl StateMachine for Applier {
         self.cluster = Arc::new(Cluster::load(&self.storage).map_err(StateMachineError::from)?);
         let applied = Applied::load(&self.storage)?.position;
         self.views.advance(&self.cluster, applied);
+        self.journal.reload();
         self.views.hub.reload(self.writer.revision());
         self.views.quota.invalidate();
         (self.clock, self.authors) = (LogClock::load(&self.storage)?, AuthorWriter::default());

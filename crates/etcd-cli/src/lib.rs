@@ -17,6 +17,7 @@ mod usage;
 mod failure;
 mod suggestion;
 mod format;
+pub mod time;
 mod complete;
 mod dispatch;
 

@@ -2,8 +2,8 @@
 
 use crate::flag::Flag;
 use crate::sections::{
-    audit, auth, clustering, discovery, logging, member, monitoring, process, resource_limits,
-    security, tracing, tuning, unsafe_flags,
+    audit, auth, backup, clustering, discovery, logging, member, monitoring, process,
+    resource_limits, security, tracing, tuning, unsafe_flags,
 };
 
 /// The maximum edit distance between a misspelt name and the suggested flag.
@@ -26,6 +26,7 @@ pub(crate) const SECTIONS: &[Section] = &[
     Section { title: "Logging", flags: logging::FLAGS },
     Section { title: "Authors and audit", flags: audit::FLAGS },
     Section { title: "Distributed tracing", flags: tracing::FLAGS },
+    Section { title: "Backup", flags: backup::FLAGS },
     Section { title: "Features", flags: tuning::FLAGS },
     Section { title: "Resource limits", flags: resource_limits::FLAGS },
     Section { title: "Unsafe feature", flags: unsafe_flags::FLAGS },
@@ -87,7 +88,11 @@ mod tests {
         let ignored = flags().filter(|flag| flag.kind == Kind::Ignored).count();
         assert_eq!(
             (
-                flags().count() - ignored - audit::FLAGS.len() - resource_limits::FLAGS.len(),
+                flags().count()
+                    - ignored
+                    - audit::FLAGS.len()
+                    - resource_limits::FLAGS.len()
+                    - backup::FLAGS.len(),
                 ignored
             ),
             (113, 15)

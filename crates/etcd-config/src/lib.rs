@@ -46,6 +46,7 @@ pub use crate::limits_file::{LimitsFile, PrefixLimits, UserLimits};
 pub use crate::load::Loaded;
 pub use crate::sections::audit::Audit;
 pub use crate::sections::auth::{Auth, AuthToken, JwtOptions};
+pub use crate::sections::backup::Backup;
 pub use crate::sections::clustering::{
     AutoCompaction, AutoCompactionMode, Clustering, InitialClusterState, V2Deprecation,
 };

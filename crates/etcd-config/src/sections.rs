@@ -7,6 +7,7 @@ pub(crate) mod tls;
 pub(crate) mod security;
 pub(crate) mod audit;
 pub(crate) mod auth;
+pub(crate) mod backup;
 pub(crate) mod monitoring;
 pub(crate) mod rotation;
 pub(crate) mod logging;

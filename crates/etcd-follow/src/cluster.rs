@@ -29,6 +29,15 @@ pub(crate) struct ClusterPlan {
     pub(crate) local_members: Vec<LocalMember>,
 }
 
+impl ClusterPlan {
+    pub(crate) fn check_wal_dir(&self, wal_dir: Option<&Path>) -> Result<(), Error> {
+        if wal_dir.is_some() && self.local_members.len() > 1 {
+            return Err(Error::Options("a --wal-dir is for one member: give --name".to_owned()));
+        }
+        Ok(())
+    }
+}
+
 const DEFAULT_NAME: &str = "default";
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 

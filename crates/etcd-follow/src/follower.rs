@@ -92,9 +92,7 @@ pub fn follow(options: &Options) -> Result<CutOver, Error> {
 /// lifted by the next call for its directory.
 pub fn follow_with(options: &Options, cut_over: &CutOverOptions) -> Result<CutOver, Error> {
     let plan = options.cluster.plan(&options.data_dir)?;
-    if cut_over.wal_dir.is_some() && plan.local_members.len() > 1 {
-        return Err(Error::Options("a --wal-dir is for one member: give --name".to_owned()));
-    }
+    plan.check_wal_dir(cut_over.wal_dir.as_deref())?;
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     let runtime =

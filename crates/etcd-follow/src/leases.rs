@@ -17,6 +17,10 @@ const MAX_IN_FLIGHT: usize = 64;
 
 /// Fetches all current leases, as the records that a state stores.
 pub(crate) async fn leases(source: &Source) -> Result<Vec<Lease>, Error> {
+    leases_by_id(source, lease_ids(source).await?).await
+}
+
+pub(crate) async fn lease_ids(source: &Source) -> Result<Vec<i64>, Error> {
     let listed = source.call(REQUEST_TIMEOUT, async |connection| {
         // A member lists only the leases that it knows. After a linearizable read it knows all.
         connection.revision().await?;
@@ -28,7 +32,15 @@ pub(crate) async fn leases(source: &Source) -> Result<Vec<Lease>, Error> {
             .into_inner()
             .leases)
     });
-    let responses = stream::iter(listed.await?).map(|lease| time_to_live(source, lease.id));
+    Ok(listed.await?.iter().map(|lease| lease.id).collect())
+}
+
+/// Fetches those of these leases that still exist.
+pub(crate) async fn leases_by_id(
+    source: &Source,
+    ids: impl IntoIterator<Item = i64>,
+) -> Result<Vec<Lease>, Error> {
+    let responses = stream::iter(ids).map(|id| time_to_live(source, id));
     let responses = responses.buffer_unordered(MAX_IN_FLIGHT).try_collect::<Vec<_>>().await?;
     Ok(responses.iter().filter_map(lease).collect())
 }

@@ -4,6 +4,8 @@
 //! keys, and stores each event as the same row that the source has. At the cut-over it creates the
 //! data directories of a new cluster, whose revisions continue those of the source.
 //!
+//! [`back_up`] uploads such a copy to a backup archive, and [`restore`] makes a new cluster from one.
+//!
 //! Never in this crate: a listener, a change of the source's keys.
 //!
 #![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
@@ -23,7 +25,11 @@ mod event_converter;
 mod local_copy;
 mod leases;
 mod follower;
+mod backup;
 
+pub use backup::error::BackupError;
+pub use backup::restore::{RestoreOptions, RestoreOutput, Restored, restore};
+pub use backup::run::back_up;
 pub use cluster::NewCluster;
 pub use error::Error;
 pub use follower::{CutOver, CutOverOptions, Options, follow, follow_with};

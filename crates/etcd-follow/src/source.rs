@@ -8,7 +8,9 @@ use std::time::Duration;
 use etcd_proto::etcdserverpb::auth_client::AuthClient;
 use etcd_proto::etcdserverpb::kv_client::KvClient;
 use etcd_proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use etcd_proto::etcdserverpb::{AuthenticateRequest, HashKvRequest, HashKvResponse, RangeRequest};
+use etcd_proto::etcdserverpb::{
+    AuthenticateRequest, HashKvRequest, HashKvResponse, RangeRequest, ResponseHeader,
+};
 use etcd_transport::{ClientTls, DialOptions, Dialer, ServerVerification, Tls};
 use tokio::time::timeout;
 use tonic::metadata::{Ascii, MetadataValue};
@@ -95,11 +97,14 @@ impl Connection {
 
     /// Returns the cluster's revision. The read is linearizable, so the member has caught up too.
     pub(crate) async fn revision(&self) -> Result<i64, Status> {
+        Ok(self.header().await?.revision)
+    }
+
+    async fn header(&self) -> Result<ResponseHeader, Status> {
         let request = RangeRequest { key: ANY_KEY.into(), count_only: true, ..Default::default() };
         let response = KvClient::new(self.channel.clone()).range(self.request(request)).await?;
         let header = response.into_inner().header;
-        let header = header.ok_or_else(|| Status::internal("the response has no header"))?;
-        Ok(header.revision)
+        header.ok_or_else(|| Status::internal("the response has no header"))
     }
 }
 
@@ -218,6 +223,11 @@ impl Source {
             current.token.clone_from(&connection.token);
         }
         Ok(())
+    }
+
+    /// The header of a linearizable read.
+    pub(crate) async fn header(&self) -> Result<ResponseHeader, Error> {
+        self.call(REQUEST_TIMEOUT, async |connection| connection.header().await).await
     }
 
     /// The current revision of the source.

@@ -5,6 +5,7 @@ mod growing_database;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use etcd_apply::Applier;
 use etcd_membership::{ClusterId, MemberId, Members};
 use etcd_proto::leasepb::Lease;
 use etcd_raft::{Applied, HardState, Identity, LogImport, Position};
@@ -12,9 +13,10 @@ use etcd_storage::{Batch, Log, LogOptions, Storage, StorageOptions, Table};
 use prost::Message as _;
 
 use crate::bootstrap::growing_database::GrowingDatabase;
-use crate::database::Database;
+use crate::database::{CLUSTER_VERSION, Database};
 use crate::directory::guard::{self, UNFINISHED};
 use crate::export::etcd_member::{EtcdMember, adapt_state};
+use crate::export::snapshot_file::save_snapshot;
 use crate::files::{self, PARTIAL_SUFFIX, create, sync};
 use crate::import::cluster::Cluster;
 use crate::import::state;
@@ -63,11 +65,25 @@ impl Bootstrap {
         let path = directory.join(STATE);
         let database = Database::open(snapshot)?;
         state::create(&path, &database, &Cluster::default(), &Applied::default())?;
-        let storage = Storage::open(&path, StorageOptions::default())?;
+        Bootstrap::open(directory, database.cluster_version()?)
+    }
+
+    /// Replaces `directory` by one with an empty state, which the caller fills.
+    ///
+    /// # Errors
+    /// An I/O error occurs.
+    pub fn empty(directory: &Path) -> Result<Bootstrap, Error> {
+        files::remove(directory)?;
+        create(directory)?;
+        Bootstrap::open(directory, None)
+    }
+
+    fn open(directory: &Path, origin: Option<String>) -> Result<Bootstrap, Error> {
+        let storage = Storage::open(&directory.join(STATE), StorageOptions::default())?;
         Ok(Bootstrap {
             directory: directory.to_owned(),
             storage,
-            origin: database.cluster_version()?,
+            origin,
             wal_dir: None,
             etcd_version: None,
             database: None,
@@ -136,6 +152,27 @@ impl Bootstrap {
 
     fn take_database(&mut self) -> Result<GrowingDatabase, Error> {
         self.database.take().map_or_else(|| GrowingDatabase::create(&self.directory.join("db")), Ok)
+    }
+
+    /// Writes the new snapshot file `target`, on the same file system, in place of data directories.
+    ///
+    /// # Errors
+    /// It exists, or an I/O error occurs.
+    pub fn finish_snapshot(
+        self,
+        members: &Members,
+        leases: &[Lease],
+        target: &Path,
+    ) -> Result<(), Error> {
+        let position = Position { term: FIRST_TERM, index: members.len() as u64 };
+        let mut batch = initial_batch(position, members, leases);
+        // The storage version of the file follows from it.
+        if let Some(version) = self.storage.get(Table::Cluster, CLUSTER_VERSION)? {
+            batch.put(Table::Cluster, CLUSTER_VERSION, &version);
+        }
+        self.storage.commit(batch)?;
+        let (_, views) = Applier::open(self.storage).map_err(Error::state(target))?;
+        save_snapshot(&views, &self.directory, target)
     }
 
     /// Writes the data directories of `local_members`, which must be empty or missing. `leases`

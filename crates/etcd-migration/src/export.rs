@@ -1,5 +1,6 @@
 //! Exports this server's data as an etcd data directory.
 
+pub(crate) mod snapshot_file;
 pub(crate) mod working_copy;
 pub(crate) mod v2_members;
 pub(crate) mod etcd_member;

@@ -57,6 +57,11 @@ pub mod etcdserverpb {
     include!("gen/etcdserverpb.rs");
 }
 
+/// The backup archive, and the journal that feeds it.
+pub mod backuppb {
+    include!("gen/backuppb.rs");
+}
+
 /// Leases as they are stored.
 pub mod leasepb {
     include!("gen/leasepb.rs");

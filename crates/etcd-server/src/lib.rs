@@ -23,6 +23,8 @@ mod spans;
 mod traced_applier;
 mod client_listeners;
 mod publish;
+#[cfg_attr(not(feature = "backup"), path = "without_backup.rs")]
+mod backup;
 mod server;
 mod process;
 mod proxies;

@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use self::compactor_thread::CompactorThread;
+use crate::backup::MemberBackup;
 use crate::certificate_metrics::CertificateMetrics;
 use crate::client_listeners::{ClientListeners, ListenerTasks};
 use crate::spans::Tracers;
@@ -44,6 +45,7 @@ pub struct Server {
     raft: Raft<Reply>,
     views: Views,
     compactor: CompactorThread,
+    backup: MemberBackup,
     watch_progress_interval: Duration,
     authentication: Authentication,
     audit: Option<Arc<AuditLog>>,
@@ -82,6 +84,7 @@ impl Server {
         config: Config,
         limits: ResourceLimits,
     ) -> Result<Server, Error> {
+        let mut backup = MemberBackup::open(&limits.backup)?;
         log_configuration(&config);
         let budget = memory::options(&limits);
         let audit =
@@ -116,7 +119,7 @@ impl Server {
         let checker = CorruptionChecker::new(identity, views.clone(), dialer.clone());
         let options = settings::raft_options(&config, identity, initial_members, log, &dialer);
         let Tracers { spans, recent } = spans::start(tracing, logging);
-        let applier = TracedApplier::new(applier, spans.as_ref());
+        let applier = TracedApplier::new(backup.keep_journal(applier), spans.as_ref());
         let started = Raft::start_with_dialer(options, applier, dialer.clone()).await;
         let raft = damage::check_start(started, &views, &paths).await?;
         let request_timeout = BASE_REQUEST_TIMEOUT + member.election_timeout * 2;
@@ -126,6 +129,7 @@ impl Server {
             Authentication::new(authentication).with_authors(limits.audit.record_authors);
         let server = Server::new(paths, raft, views, authentication, metrics, spans, tuning)?;
         let server = Server { audit, ..server };
+        let server = Server { backup: backup.connect(&state), ..server };
         let slow_request = logging.warning_unary_request_duration;
         let api = server.api(identity, member, clustering, &dialer, &state, slow_request);
         Metrics::register(&state.registry, &api, settings::features(member));
@@ -141,6 +145,7 @@ impl Server {
             server.publish(identity.member, member, clustering, &dialer, request_timeout).await?;
         let server = server.check_corruption_once(is_restart, &checker, member).await?;
         server.start_version_updates(dialer, request_timeout, tuning.downgrade_check_time);
+        server.start_backup();
         let access = server.access(security, member);
         server.serve_clients(client_listeners, state, access, api, member);
         crate::systemd::notify_ready();
@@ -163,6 +168,7 @@ impl Server {
             raft,
             views,
             compactor,
+            backup: MemberBackup::default(),
             watch_progress_interval: tuning.watch_progress_notify_interval,
             authentication,
             audit: None,

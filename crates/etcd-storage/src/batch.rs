@@ -29,6 +29,13 @@ pub struct Batch {
     pub(crate) defers_reclaim: bool,
 }
 
+/// A place between two changes of a [`Batch`].
+#[derive(Debug, Clone, Copy, Default)]
+pub struct BatchPosition {
+    row_bytes: usize,
+    other_changes: usize,
+}
+
 /// A change in RocksDB. Keys include the prefix of their table.
 pub(crate) enum Change {
     Put(Vec<u8>, Vec<u8>),
@@ -120,6 +127,28 @@ impl Batch {
     /// a series of deletions rewrites each file only once.
     pub fn defer_reclaim(&mut self) {
         self.defers_reclaim = true;
+    }
+
+    /// The place after the changes so far.
+    pub fn position(&self) -> BatchPosition {
+        BatchPosition { row_bytes: self.rows.len(), other_changes: self.other_changes.len() }
+    }
+
+    /// The number of puts into [`Table::Key`](crate::Table::Key) after a place of this batch.
+    pub fn revisions_since(&self, position: BatchPosition) -> usize {
+        Rows::new(&self.rows[position.row_bytes..]).count()
+    }
+
+    /// The table, key and new value of each single row that changes in the other tables after it.
+    pub fn other_changes_since(
+        &self,
+        position: BatchPosition,
+    ) -> impl Iterator<Item = (TableId, &[u8], Option<&[u8]>)> {
+        self.other_changes[position.other_changes..].iter().filter_map(|change| match change {
+            Change::Put(row, value) => Some((TableId::of_row(row), &row[1..], Some(&value[..]))),
+            Change::Delete(row) => Some((TableId::of_row(row), &row[1..], None)),
+            Change::DeleteRange(..) => None,
+        })
     }
 
     /// Whether the batch changes nothing.

@@ -1,6 +1,6 @@
 //! The table of revisions at one moment, for reads that last as long as a client takes.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 use crate::generation::Generation;
@@ -38,6 +38,16 @@ impl FrozenRevisions {
     /// Temporary space on the same disk.
     pub fn spill(&self) -> Spill {
         self.generation.spill.clone()
+    }
+
+    /// As [`Storage::scan`](crate::Storage::scan).
+    pub fn scan(
+        &self,
+        range: Range<&[u8]>,
+        mut visit: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>,
+    ) -> Result<(), Error> {
+        let scanned = self.contents.scan(range, |key, value| visit(key, value).into());
+        self.generation.record_damage(scanned)
     }
 
     /// Passes the index and the value of each key to `visit`, until that breaks or a row is missing. Returns the

@@ -44,7 +44,7 @@ mod log;
 mod salvage;
 mod deprecated;
 
-pub use batch::Batch;
+pub use batch::{Batch, BatchPosition};
 pub use conversion_pause::ConversionPause;
 #[expect(deprecated, reason = "programs that use the earlier names still compile")]
 pub use deprecated::{Done, Engine, Leap, LogFigures, StateFigures};

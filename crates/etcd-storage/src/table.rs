@@ -118,6 +118,11 @@ impl TableId {
         row
     }
 
+    /// The table of a key in RocksDB.
+    pub(crate) fn of_row(row: &[u8]) -> TableId {
+        TableId(row[0])
+    }
+
     /// The first key in RocksDB after the table.
     pub(crate) fn end(self) -> Vec<u8> {
         vec![self.0 + 1]

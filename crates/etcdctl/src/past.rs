@@ -1,6 +1,5 @@
 //! Reads what keys were, for `history` and `undo`.
 
-pub(crate) mod time;
 pub(crate) mod keys;
 pub(crate) mod reader;
 pub(crate) mod snapshot_file;

@@ -7,6 +7,10 @@ use etcd_cli::{Action, Arguments, Candidates, Command, Flag, Format, Kind, Progr
 pub(crate) enum Task {
     SnapshotRestore,
     SnapshotStatus,
+    BackupDescribe,
+    BackupVerify,
+    BackupRestore,
+    BackupRun,
     HashKv,
     Salvage,
     Verify,
@@ -95,6 +99,105 @@ const ROLLBACK: Command<Task> = Command {
     ..Command::EMPTY
 };
 
+const TIMELINE: Flag = Flag::new("timeline", Kind::Text, "", "The only timeline to read");
+const KEY_FILE: Flag =
+    Flag::new("backup-key-file", Kind::Text, "", "File with the keys of the archive");
+
+const BACKUP: Command<Task> = Command {
+    name: "backup",
+    synopsis: "backup <subcommand>",
+    about: "Manages the archive of a continuous backup",
+    is_hidden: true,
+    subcommands: &[
+        Command {
+            name: "describe",
+            synopsis: "describe <URL> [flags]",
+            about: "Says from when to when an archive can restore",
+            action: Action::Run(Task::BackupDescribe),
+            arguments: Arguments::One,
+            flags: &[TIMELINE],
+            ..Command::EMPTY
+        },
+        Command {
+            name: "restore",
+            synopsis: "restore <URL> --data-dir {output dir} [flags]",
+            about: "Restores the latest state of an archive, or an earlier one",
+            action: Action::Run(Task::BackupRestore),
+            arguments: Arguments::One,
+            flags: BACKUP_RESTORE_FLAGS,
+            ..Command::EMPTY
+        },
+        Command {
+            name: "run",
+            synopsis: "run <URL> --from {client URLs} --data-dir {work dir} [flags]",
+            about: "Uploads all changes of a running etcd to an archive",
+            action: Action::Run(Task::BackupRun),
+            arguments: Arguments::One,
+            flags: BACKUP_RUN_FLAGS,
+            ..Command::EMPTY
+        },
+        Command {
+            name: "verify",
+            synopsis: "verify <URL> [flags]",
+            about: "Reads and checks all objects of an archive",
+            action: Action::Run(Task::BackupVerify),
+            arguments: Arguments::One,
+            flags: &[KEY_FILE, TIMELINE],
+            ..Command::EMPTY
+        },
+    ],
+    ..Command::EMPTY
+};
+
+const BACKUP_RESTORE_FLAGS: &[Flag] = &[
+    KEY_FILE,
+    Flag::new(
+        "bump-revision",
+        Kind::Uint,
+        "1000000000",
+        "Raise the revision by this and mark it compacted; 0 keeps revision and history",
+    ),
+    Flag::new("data-dir", Kind::Text, "", "Path to the output data directory")
+        .candidates(Candidates::Directories),
+    Flag::new("dry-run", Kind::Bool, "false", "Read all that the restore needs, and write nothing"),
+    INITIAL_ADVERTISE_PEER_URLS,
+    INITIAL_CLUSTER,
+    INITIAL_CLUSTER_TOKEN,
+    NAME,
+    TIMELINE,
+    Flag::new("to-revision", Kind::Int, "0", "Restore the state just after this revision"),
+    Flag::new("to-snapshot", Kind::Text, "", "Write this snapshot file, not a data directory"),
+    Flag::new(
+        "to-time",
+        Kind::Text,
+        "",
+        "Restore the state at this time; local unless it has a zone",
+    ),
+    NEW_WAL_DIR,
+];
+
+const BACKUP_RUN_FLAGS: &[Flag] = &[
+    Flag::new("backup-interval", Kind::Text, "1s", "Time between two uploads of changes"),
+    KEY_FILE,
+    Flag::new(
+        "backup-retention",
+        Kind::Text,
+        "14d",
+        "How far back a restore can go; 0 is for ever",
+    ),
+    CACERT,
+    CERT,
+    Flag::new("data-dir", Kind::Text, "", "Empty directory for a working copy of the source")
+        .required()
+        .candidates(Candidates::Directories),
+    FROM,
+    INSECURE_SKIP_TLS_VERIFY,
+    KEY,
+    PASSWORD,
+    PASSWORD_FILE,
+    USER,
+];
+
 const ROOT: Command<Task> = Command {
     name: "etcdutl",
     synopsis: "etcdutl",
@@ -103,6 +206,7 @@ const ROOT: Command<Task> = Command {
     subcommands: &[
         Command::COMPLETE,
         Command::COMPLETION,
+        BACKUP,
         SALVAGE,
         VERIFY,
         PREFLIGHT,
@@ -227,54 +331,77 @@ const EXPORT_FLAGS: &[Flag] = &[
         .candidates(Candidates::Directories),
 ];
 
+// The flags of a running source and of a new cluster.
+const CACERT: Flag =
+    Flag::new("cacert", Kind::Text, "", "Verify certificates of the source using this CA bundle");
+const CERT: Flag =
+    Flag::new("cert", Kind::Text, "", "Identify to the source using this TLS certificate file");
+const FROM: Flag =
+    Flag::new("from", Kind::Text, "", "Client URLs of the etcd to follow").required();
+const INITIAL_ADVERTISE_PEER_URLS: Flag = Flag::new(
+    "initial-advertise-peer-urls",
+    Kind::Text,
+    "",
+    "List of this member's peer URLs to advertise to the rest of the cluster",
+);
+const INITIAL_CLUSTER: Flag =
+    Flag::new("initial-cluster", Kind::Text, "", "Initial configuration of the new cluster");
+const INITIAL_CLUSTER_TOKEN: Flag = Flag::new(
+    "initial-cluster-token",
+    Kind::Text,
+    "etcd-cluster",
+    "Initial cluster token for the new cluster",
+);
+const INSECURE_SKIP_TLS_VERIFY: Flag = Flag::new(
+    "insecure-skip-tls-verify",
+    Kind::Bool,
+    "false",
+    "Take any certificate of the source",
+);
+const KEY: Flag =
+    Flag::new("key", Kind::Text, "", "Identify to the source using this TLS key file");
+const NAME: Flag =
+    Flag::new("name", Kind::Text, "", "The only member that gets a data directory (default all)");
+const PASSWORD: Flag =
+    Flag::new("password", Kind::Text, "", "Password of the user, if --user has none");
+const PASSWORD_FILE: Flag = Flag::new(
+    "password-file",
+    Kind::Text,
+    "",
+    "File with the password (default $ETCDCTL_PASSWORD)",
+);
+const USER: Flag = Flag::new("user", Kind::Text, "", "username[:password] with the role root");
+const NEW_WAL_DIR: Flag =
+    Flag::new("wal-dir", Kind::Text, "", "Path to the output log, if the member gets a --wal-dir")
+        .candidates(Candidates::Directories);
+
 const FOLLOW_FLAGS: &[Flag] = &[
-    Flag::new("cacert", Kind::Text, "", "Verify certificates of the source using this CA bundle"),
-    Flag::new("cert", Kind::Text, "", "Identify to the source using this TLS certificate file"),
+    CACERT,
+    CERT,
     Flag::new("cut-over", Kind::Bool, "false", "Cut over as soon as the copy has caught up"),
     Flag::new("data-dir", Kind::Text, "", "Path to the output data directory")
         .required()
         .candidates(Candidates::Directories),
     Flag::new("fence", Kind::Bool, "false", "Make the source refuse writes from the cut-over on"),
-    Flag::new("from", Kind::Text, "", "Client URLs of the etcd to follow").required(),
+    FROM,
     Flag::new(
         "ignore-auth-changes",
         Kind::Bool,
         "false",
         "Keep the copy though users or roles were changed since it was begun",
     ),
-    Flag::new(
-        "initial-advertise-peer-urls",
-        Kind::Text,
-        "",
-        "List of this member's peer URLs to advertise to the rest of the cluster",
-    ),
-    Flag::new("initial-cluster", Kind::Text, "", "Initial configuration of the new cluster"),
-    Flag::new(
-        "initial-cluster-token",
-        Kind::Text,
-        "etcd-cluster",
-        "Initial cluster token for the new cluster",
-    ),
-    Flag::new(
-        "insecure-skip-tls-verify",
-        Kind::Bool,
-        "false",
-        "Take any certificate of the source",
-    ),
-    Flag::new("key", Kind::Text, "", "Identify to the source using this TLS key file"),
-    Flag::new("name", Kind::Text, "", "The only member that gets a data directory (default all)"),
-    Flag::new("password", Kind::Text, "", "Password of the user, if --user has none"),
-    Flag::new(
-        "password-file",
-        Kind::Text,
-        "",
-        "File with the password (default $ETCDCTL_PASSWORD)",
-    ),
+    INITIAL_ADVERTISE_PEER_URLS,
+    INITIAL_CLUSTER,
+    INITIAL_CLUSTER_TOKEN,
+    INSECURE_SKIP_TLS_VERIFY,
+    KEY,
+    NAME,
+    PASSWORD,
+    PASSWORD_FILE,
     Flag::new("target-version", Kind::Text, "", "Write for this etcd, 3.4 to 3.7, not this server"),
-    Flag::new("user", Kind::Text, "", "username[:password] with the role root"),
+    USER,
     Flag::new("verify", Kind::Bool, "false", "Compare the hash of all keys with the source's"),
-    Flag::new("wal-dir", Kind::Text, "", "Path to the output log, if the member gets a --wal-dir")
-        .candidates(Candidates::Directories),
+    NEW_WAL_DIR,
 ];
 
 const MIGRATE_FLAGS: &[Flag] = &[

@@ -7,32 +7,17 @@ use crate::arguments;
 
 /// Copies a running etcd and follows it, until a new cluster takes its place.
 pub(crate) fn follow(parsed: &ParsedArgs) -> Result<String, Failure> {
-    let path = |flag| arguments::path(parsed, flag);
-    let source = SourceOptions {
-        endpoints: parsed.text("from").split(',').map(str::to_owned).collect(),
-        cacert: path("cacert"),
-        cert: path("cert"),
-        key: path("key"),
-        insecure_skip_tls_verify: parsed.is_true("insecure-skip-tls-verify"),
-        credentials: credentials(parsed)?,
-    };
-    let cluster = NewCluster {
-        name: parsed.text("name"),
-        initial_cluster: parsed.text("initial-cluster"),
-        initial_cluster_token: parsed.text("initial-cluster-token"),
-        initial_advertise_peer_urls: parsed.text("initial-advertise-peer-urls"),
-    };
     let options = Options {
-        source,
+        source: source(parsed)?,
         data_dir: parsed.text("data-dir").into(),
-        cluster,
+        cluster: new_cluster(parsed),
         cut_over: parsed.is_true("cut-over"),
         verify: parsed.is_true("verify"),
         ignore_auth_changes: parsed.is_true("ignore-auth-changes"),
     };
     let mut cut_over = CutOverOptions::default();
     cut_over.fence = parsed.is_true("fence");
-    cut_over.wal_dir = path("wal-dir");
+    cut_over.wal_dir = arguments::path(parsed, "wal-dir");
     cut_over.etcd_version = arguments::target_version(parsed)?;
     let done = etcd_follow::follow_with(&options, &cut_over).map_err(Failure::error)?;
     let (revision, leases) = (done.revision, done.leases);
@@ -41,6 +26,27 @@ pub(crate) fn follow(parsed: &ParsedArgs) -> Result<String, Failure> {
         text += &format!("{}\n", data_dir.display());
     }
     Ok(text)
+}
+
+pub(crate) fn source(parsed: &ParsedArgs) -> Result<SourceOptions, Failure> {
+    let path = |flag| arguments::path(parsed, flag);
+    Ok(SourceOptions {
+        endpoints: parsed.text("from").split(',').map(str::to_owned).collect(),
+        cacert: path("cacert"),
+        cert: path("cert"),
+        key: path("key"),
+        insecure_skip_tls_verify: parsed.is_true("insecure-skip-tls-verify"),
+        credentials: credentials(parsed)?,
+    })
+}
+
+pub(crate) fn new_cluster(parsed: &ParsedArgs) -> NewCluster {
+    NewCluster {
+        name: parsed.text("name"),
+        initial_cluster: parsed.text("initial-cluster"),
+        initial_cluster_token: parsed.text("initial-cluster-token"),
+        initial_advertise_peer_urls: parsed.text("initial-advertise-peer-urls"),
+    }
 }
 
 /// Reads `--user name:password`, or `--user` and a password from elsewhere.

@@ -12,6 +12,7 @@ mod salvage;
 mod data_dir;
 mod export;
 mod follow;
+mod backup;
 mod rollback;
 mod manifest;
 mod preflight;
@@ -49,6 +50,10 @@ fn run(args: &[String]) -> Result<String, Failure> {
     match task {
         Task::SnapshotRestore => snapshot::restore(&parsed),
         Task::SnapshotStatus => snapshot::status(&parsed),
+        Task::BackupDescribe => backup::describe(&parsed),
+        Task::BackupVerify => backup::verify(&parsed),
+        Task::BackupRestore => backup::restore(&parsed),
+        Task::BackupRun => backup::run(&parsed),
         Task::HashKv => hash_kv::hash_kv(&parsed),
         Task::Salvage => salvage::salvage(&parsed),
         Task::Verify => salvage::verify(&parsed),

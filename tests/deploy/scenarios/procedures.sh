@@ -63,6 +63,31 @@ done
 intact m1 m2 m3
 refuses compacted etcdctl get key/100 --rev 1000000000
 
+install --directory --owner etcd /run/archive
+export URL=file:///run/archive TIME TIMELINE
+restores() { etcdutl backup restore $URL --backup-key-file backup.key --dry-run --to-revision "$1"; }
+put_revision() { etcdctl put "$@" --write-out fields | awk '/Revision/ {print $3}'; }
+documented continuous-backup/turn-it-on-1
+for host in m1 m2 m3; do
+  cp backup.key $HOSTS/$host
+  on $host documented continuous-backup/turn-it-on-2
+done
+eventually documented continuous-backup/check-it-1
+intact m1 m2 m3
+TIME=$(date '+%F %T.%6N')
+eventually restores "$(put_revision key/later "than that time")"
+(
+  URL=file://$PWD/from-outside
+  etcdutl() { command etcdutl "$@" & }
+  documented continuous-backup/for-etcd-itself-1
+  eventually command etcdutl backup verify $URL --backup-key-file backup.key
+  kill $!
+)
+for host in m1 m2 m3; do lose $host; done
+TIMELINE=$(documented continuous-backup/restore-1 | sed -n 's/.* of timeline \([^ ]*\) .*/\1/p')
+for host in m1 m2 m3; do on $host documented continuous-backup/restore-2; done
+intact m1 m2 m3
+
 lose m2
 on m2 documented operate/lost-data-1
 intact m1 m2 m3

@@ -1,11 +1,13 @@
 //! Builds or unpacks the Go programs that the tests run, while the network is reachable.
 
+use etcd_tests::backup::S3Server;
 use etcd_tests::{Etcdctl, Etcdutl, Release, golang};
 
 fn main() {
     for release in [Release::V3_4, Release::V3_5, Release::V3_6, Release::V3_7] {
         release.server();
     }
+    S3Server::install();
     Etcdctl::debian();
     Etcdctl::newest();
     Etcdutl::newest();

@@ -11,6 +11,7 @@ use rand::{RngExt, SeedableRng};
 use tokio::runtime::Builder;
 use tokio::task::JoinSet;
 
+use super::backup::BackupCheck;
 use super::defect::Defect;
 use super::fault::Fault;
 use super::history::{Operation, Request, Response};
@@ -61,6 +62,9 @@ pub struct Options {
     /// The mean pause between the requests of each client. There are two for each member, at least six.
     #[arg(long, default_value_t = 20)]
     pub pause_ms: u64,
+    /// Backs up to a failing S3 server, and checks up to this many restores.
+    #[arg(long, default_value_t = 0, conflicts_with_all = ["first_member", "upgrade_from"])]
+    pub restores: usize,
     /// Plants a defect, which the run should find.
     #[arg(long)]
     pub defect: Option<Defect>,
@@ -112,8 +116,9 @@ pub fn run(options: &Options, print: impl Fn(String)) -> Result<Report, Violatio
     nemesis.cluster.members[0].program.clone_from(&options.first_member);
     nemesis.earlier_release.clone_from(&options.upgrade_from);
     (0..options.members).for_each(|member| nemesis.switch_release(member));
+    let backup = (options.restores > 0).then(|| BackupCheck::start(&mut nemesis));
     growth::found(&mut nemesis.cluster, if options.grown { 1 } else { options.members });
-    run_plan(&mut nemesis, &plan, options, &mut random, print).map_err(|mut violation| {
+    run_plan(&mut nemesis, backup, &plan, options, &mut random, print).map_err(|mut violation| {
         if options.defect.is_none() {
             nemesis.cluster.home.disable_cleanup(true);
             let (seed, home) = (options.seed, nemesis.cluster.home.path().display());
@@ -141,6 +146,7 @@ fn kinds_of_faults(options: &Options, print: impl Fn(String)) -> Vec<Fault> {
 
 fn run_plan(
     nemesis: &mut Nemesis,
+    mut backup: Option<BackupCheck>,
     plan: &[Fault],
     options: &Options,
     random: &mut StdRng,
@@ -180,6 +186,7 @@ fn run_plan(
     nemesis.history.lock().is_closed = true;
     drop(compactor);
     runtime.block_on(clients.join_all());
+    backup.iter_mut().try_for_each(|backup| backup.stop_sampling(nemesis))?;
 
     // A lost write also breaks the agreement, but the history says more about it.
     let agreement = final_state::check_agreement(nemesis);
@@ -196,6 +203,9 @@ fn run_plan(
     drop(history);
     agreement?;
     final_state::check_resources(nemesis, before)?;
+    if let Some(backup) = backup {
+        print(backup.check(nemesis, options.restores, random)?);
+    }
     Ok(report)
 }
 

@@ -23,6 +23,8 @@ pub enum Property {
     Recovery,
     /// Members keep no files, threads or memory from faults that are over.
     NoLeak,
+    /// A restore from the continuous backup has the state that the cluster had.
+    Restorable,
 }
 
 /// A property that does not hold.

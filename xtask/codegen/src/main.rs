@@ -9,7 +9,8 @@ use prost::Message;
 use prost_types::FileDescriptorSet;
 
 /// The files that no other file imports. The rest are compiled as their imports.
-const ROOTS: [&str; 13] = [
+const ROOTS: &[&str] = &[
+    "backuppb/journal.proto",
     "etcdserverpb/raft_internal.proto",
     "etcdserverpb/v2_request.proto",
     "grpc/health/v1/health.proto",

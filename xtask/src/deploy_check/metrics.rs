@@ -66,6 +66,12 @@ pub(crate) fn read(deploy: &Path) -> Result<RequiredMetrics> {
     Ok(required)
 }
 
+/// The pods of the manifests have no backup. The member from which the manual's list is generated has.
+pub(crate) fn of_backup(deploy: &Path) -> Result<Vec<String>> {
+    let page = fs::read_to_string(deploy.join("manual/metrics.md")).context("metrics.md")?;
+    Ok(page.split('`').filter(|it| it.starts_with("etcd_backup_")).map(str::to_owned).collect())
+}
+
 fn users(required: &RequiredMetrics) -> BTreeSet<&String> {
     required.values().flatten().collect()
 }

@@ -133,8 +133,9 @@ fn check(unit: &Unit) -> Result<()> {
     ensure!(unit.only("User")? != "root", "the unit must not run as root");
     let files: u64 = unit.only("LimitNOFILE")?.parse().context("LimitNOFILE")?;
     ensure!(files >= MIN_OPEN_FILES, "LimitNOFILE={files} is too low");
-    let file = unit.only("EnvironmentFile")?;
-    ensure!(file == "/etc/etcd/etcd.conf", "{file} is not where the manual puts the file");
+    let files = unit.all("EnvironmentFile");
+    let documented = ["/etc/etcd/etcd.conf", "-/etc/etcd/backup.env"];
+    ensure!(files == documented, "{files:?} are not where the manual puts the files");
     Ok(())
 }
 

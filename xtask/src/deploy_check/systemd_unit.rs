@@ -22,11 +22,15 @@ impl Unit {
 
     /// Returns the value of a setting that must occur exactly once.
     pub(crate) fn only(&self, wanted: &str) -> Result<&str> {
-        let mut found = self.settings.iter().filter(|(name, _)| name == wanted);
-        match (found.next(), found.next()) {
-            (Some((_, value)), None) => Ok(value),
+        match self.all(wanted)[..] {
+            [value] => Ok(value),
             _ => bail!("the unit must have one {wanted}="),
         }
+    }
+
+    /// Returns all values of a setting.
+    pub(crate) fn all(&self, wanted: &str) -> Vec<&str> {
+        self.settings.iter().filter(|(name, _)| name == wanted).map(|it| &*it.1).collect()
     }
 
     /// The command line.

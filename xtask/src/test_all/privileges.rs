@@ -18,7 +18,7 @@ fi
 exec setpriv --pdeathsig KILL -- "$@"
 "#;
 
-/// Something that a user namespace may not give.
+/// Something that a machine or a user namespace may not give.
 struct Requirement {
     name: &'static str,
     /// A shell command that succeeds in a test's namespaces if the requirement is met.
@@ -27,7 +27,12 @@ struct Requirement {
     tests: &'static [&'static str],
 }
 
-const REQUIREMENTS: [Requirement; 4] = [
+const REQUIREMENTS: [Requirement; 5] = [
+    Requirement {
+        name: "micromamba, which fetches an S3 server",
+        probe: "command -v micromamba",
+        tests: &["backup::bucket::", "torture::restores_"],
+    },
     Requirement {
         name: "root, to act as other users and lock memory",
         probe: "chown 1 /run",

@@ -9,6 +9,7 @@ use crate::field;
 use crate::flag::Flag;
 use crate::flag::kind::Kind;
 use crate::sections::audit::Audit;
+use crate::sections::backup::Backup;
 
 /// What clients may take of a member.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -19,6 +20,9 @@ pub struct ResourceLimits {
     pub memory_limit: u64,
     /// Connections of clients; zero for as many as the memory allows.
     pub max_client_connections: u64,
+    /// The continuous backup.
+    #[serde(flatten)]
+    pub backup: Backup,
     /// Watchers; zero for as many as the memory allows.
     pub max_watchers: u64,
     /// Requests a second of each user; zero for no limit.

@@ -1,12 +1,10 @@
 //! Finds the damage of a stopped member, and makes a snapshot of all that is readable.
 
-use std::fs::File;
-use std::io::{self, BufWriter, Write};
 use std::mem;
 use std::path::Path;
 
 use bytes::Bytes;
-use etcd_apply::{Applier, Views};
+use etcd_apply::Applier;
 use etcd_mvcc::{CompactorOptions, KeyRange, Mvcc, Previous};
 use etcd_proto::mvccpb::KeyValue;
 use etcd_raft::Applied;
@@ -14,9 +12,9 @@ use etcd_storage::{
     Batch, Log, LogOperation, LogOptions, Salvaged, Storage, StorageOptions, Table,
 };
 use prost::Message as _;
-use sha2::{Digest as _, Sha256};
 
-use crate::{DataPaths, Error, files};
+use crate::export::snapshot_file::save_snapshot;
+use crate::{DataPaths, Error};
 
 const BATCH_BYTES: usize = 4 << 20;
 /// Stands in for a lost value while the log is applied.
@@ -105,10 +103,7 @@ pub fn salvage(paths: &DataPaths, target: &Path) -> Result<DamageReport, Error> 
     etcd_raft::replay(&log, &mut open()?.0)?;
     let deleted = delete_lost_keys(&storage, &mut report);
     deleted.map_err(|error| Error::data(target, error.to_string()))?;
-    let file = tempfile::NamedTempFile::new_in(&scratch).map_err(Error::io(target))?;
-    write_snapshot(&open()?.1, file.as_file(), target)?;
-    file.persist_noclobber(target).map_err(|failed| Error::io(target)(failed.error))?;
-    files::sync(&parent)?;
+    save_snapshot(&open()?.1, scratch.path(), target)?;
     Ok(report)
 }
 
@@ -174,24 +169,4 @@ fn delete_lost_keys(storage: &Storage, report: &mut DamageReport) -> Result<(), 
     storage.commit(batch)?;
     writer.publish();
     mvcc.compactor(CompactorOptions::default()).run_scheduled()
-}
-
-fn write_snapshot(views: &Views, file: &File, path: &Path) -> Result<(), Error> {
-    let mut sink = HashingWriter(BufWriter::new(file), Sha256::new());
-    views.buckets(|it| it.write(it.measure()?, &mut sink)).map_err(Error::state(path))?;
-    let HashingWriter(mut sink, hasher) = sink;
-    let written = sink.write_all(&hasher.finalize()).and_then(|()| sink.flush());
-    written.and_then(|()| file.sync_all()).map_err(Error::io(path))
-}
-
-struct HashingWriter<W>(W, Sha256);
-
-impl<W: Write> Write for HashingWriter<W> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0.write(bytes).inspect(|len| self.1.update(&bytes[..*len]))
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
-    }
 }

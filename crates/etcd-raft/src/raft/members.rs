@@ -184,6 +184,12 @@ impl<R: Send + 'static> Raft<R> {
         self.shared.peers.gate().wait_for(|status| status == MemberStatus::Removed).await;
     }
 
+    /// Tells apart the pasts of clusters with one id: it changes with a bootstrap, a restore and a forced cluster.
+    /// It is zero for data from etcd or an earlier release.
+    pub fn history_id(&self) -> u64 {
+        self.shared.peers.gate().record().history.digest()
+    }
+
     /// The members as applied here, with the removed ones. Their names and client URLs may be older.
     pub fn members(&self) -> Arc<Members> {
         self.shared.members.borrow().clone()

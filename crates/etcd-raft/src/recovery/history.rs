@@ -59,6 +59,12 @@ impl History {
         History { id: self.id.max(leader.id), is_mixed: self.is_mixed || leader.is_mixed, ..known }
     }
 
+    /// One number for all that tells this history from others.
+    pub(crate) fn digest(self) -> u64 {
+        let restored = if let Origin::Restore(revision) = self.origin { revision } else { 0 };
+        self.id ^ self.fork ^ restored
+    }
+
     pub(crate) fn is_unknown(self) -> bool {
         self.origin == Origin::Unknown && self.fork == 0
     }

@@ -130,6 +130,12 @@ impl Server {
         Ok(())
     }
 
+    /// The backup outlasts the clients, for the sake of their last writes.
+    pub(super) fn start_backup(&self) {
+        let backup = self.backup.clone().run();
+        self.peer_tasks.spawn(self.peers.clone().run_until_cancelled_owned(backup));
+    }
+
     /// Starts the periodic corruption checks that are enabled.
     pub(super) fn start_corruption_checks(
         &self,

@@ -25,6 +25,7 @@ impl Server {
         self.drain().await;
         self.stopping.stop();
         let _ = timeout(LOCK_RELEASE_TIMEOUT, self.stopping.released()).await;
+        self.backup.flush().await;
         self.raft.shutdown().await;
         tracing::info!("stopping serving peer traffic");
         self.peers.cancel();

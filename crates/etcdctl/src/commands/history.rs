@@ -5,7 +5,7 @@ mod listing;
 
 use std::collections::BTreeSet;
 
-use etcd_cli::{Flag, Format, Kind, ParsedArgs};
+use etcd_cli::{Flag, Format, Kind, ParsedArgs, time};
 use etcd_proto::historypb::{Change, ChangesRequest, RevisionAtRequest};
 use etcd_proto::mvccpb::event::EventType;
 
@@ -15,7 +15,6 @@ use crate::Result;
 use crate::arguments::conflict;
 use crate::past::keys::Keys;
 use crate::past::reader::Reader;
-use crate::past::time;
 
 /// The command is hidden so that `h` still stands for `help`.
 pub(super) const HISTORY: Command = Command {

@@ -8,7 +8,7 @@ mod report;
 
 use std::path::PathBuf;
 
-use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error};
+use etcd_cli::{Failure, Flag, Kind, ParsedArgs, print_error, time};
 use etcd_proto::historypb::RevisionAtRequest;
 
 use self::report::Report;
@@ -18,7 +18,7 @@ use super::{Command, KEY_VALUE};
 use crate::Result;
 use crate::past::keys::Keys;
 use crate::past::reader::Reader;
-use crate::past::{snapshot_file, time};
+use crate::past::snapshot_file;
 use crate::terminal::read_line;
 
 /// The command is hidden so that `u` still stands for `user`.

@@ -1,6 +1,6 @@
 //! Prints the pages of a history as they arrive. Only a table waits for the last one.
 
-use etcd_cli::{Format, quote, table};
+use etcd_cli::{Format, quote, table, time};
 use etcd_proto::historypb::{Change, ChangesResponse, Gap};
 use etcd_proto::mvccpb::Event;
 use etcd_proto::mvccpb::event::EventType;
@@ -10,7 +10,6 @@ use super::diff::changed_lines;
 use crate::Result;
 use crate::output::json::Json;
 use crate::output::{Printer, lease_id, unsupported, word};
-use crate::past::time;
 use crate::terminal::print;
 
 const COLUMNS: [&str; 6] = ["revision", "time", "who", "from", "change", "key"];

@@ -1,12 +1,11 @@
 //! Times on the command line and in the output, as Unix time in microseconds.
 
 use chrono::{DateTime, Local, NaiveDateTime, SecondsFormat, Utc};
-use etcd_cli::{Failure, ParsedArgs, print_error, quote};
 
-use crate::Result;
+use crate::{Failure, ParsedArgs, print_error, quote};
 
 /// Reads a flag with a time in the past, and says on stderr how it was read.
-pub(crate) fn of_flag(args: &ParsedArgs, name: &str) -> Result<i64> {
+pub fn of_flag(args: &ParsedArgs, name: &str) -> Result<i64, Failure> {
     let (text, now) = (args.text(name), Utc::now().timestamp_micros());
     let bad = |why: &str| Failure::bad_arguments(format!("--{name} {} {why}", quote(&text)));
     let time = parse(&text, now).map_err(bad)?;
@@ -18,7 +17,7 @@ pub(crate) fn of_flag(args: &ParsedArgs, name: &str) -> Result<i64> {
 }
 
 /// The time in UTC. It can be given to a flag again.
-pub(crate) fn format(micros: i64) -> String {
+pub fn format(micros: i64) -> String {
     let time = DateTime::from_timestamp_micros(micros).unwrap_or_default();
     time.to_rfc3339_opts(SecondsFormat::Micros, true)
 }

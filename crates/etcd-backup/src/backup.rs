@@ -1,0 +1,228 @@
+//! The continuous backup of one member.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use etcd_journal::Journal;
+use etcd_raft::Raft;
+use prometheus::Registry;
+use tokio::sync::{Notify, Semaphore, watch};
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+
+use crate::read::history::{self, HistoryPage, HistoryQuery};
+use crate::read::timeline::{Damage, LISTINGS};
+use crate::source::{Consensus, Source, Standalone};
+use crate::status::Status;
+use crate::write::changes::{find_head, upload_changes};
+use crate::write::context::{Backoff, Context, Schedule};
+use crate::write::maintenance::Maintenance;
+use crate::{Archive, Error, Plan, Target, Timeline};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(10);
+/// How long a stopping member waits for its last upload.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long after it was written a compacted revision stays on the leader's disk for a failing bucket.
+const LEADER_PIN_TIME: Duration = Duration::from_secs(15 * 60);
+/// The same for a follower, which does not know what is uploaded, but may lead soon.
+const FOLLOWER_PIN_TIME: Duration = Duration::from_secs(30);
+/// Each reader of the history holds a few objects in memory.
+const MAX_READERS: usize = 2;
+
+/// Uploads a journal to an archive, and reads that archive by key. It is cheap to clone.
+#[derive(Clone)]
+pub struct Backup {
+    pub(crate) context: Arc<Context>,
+    readers: Arc<Semaphore>,
+}
+
+impl Backup {
+    /// The backup of a member. It uploads while that member leads.
+    pub fn of_member<R: Send + 'static>(
+        archive: Archive,
+        schedule: Schedule,
+        cluster_id: u64,
+        journal: Journal,
+        raft: Raft<R>,
+    ) -> Backup {
+        let consensus: Box<dyn Consensus> = Box::new(raft);
+        Backup::new(archive, schedule, Source { cluster_id, journal, consensus })
+    }
+
+    /// The backup of a copy that this process keeps of a cluster.
+    pub fn of_copy(
+        archive: Archive,
+        schedule: Schedule,
+        cluster_id: u64,
+        journal: Journal,
+    ) -> Backup {
+        let consensus = Box::new(Standalone);
+        Backup::new(archive, schedule, Source { cluster_id, journal, consensus })
+    }
+
+    fn new(archive: Archive, schedule: Schedule, source: Source) -> Backup {
+        let status = Arc::new(Status::new(schedule.interval));
+        let context = Context { archive, source, schedule, status, upload_now: Notify::new() };
+        Backup { context: Arc::new(context), readers: Arc::new(Semaphore::new(MAX_READERS)) }
+    }
+
+    /// Adds the metrics of the backup.
+    pub fn register(&self, registry: &Registry) {
+        self.context.status.register(registry);
+    }
+
+    /// The last revision that this process has made restorable; zero if there is none.
+    pub fn restorable_revision(&self) -> i64 {
+        self.context.status.revision.get()
+    }
+
+    /// Runs until it is dropped. Every failure is logged, counted and tried again.
+    pub async fn run(self) {
+        let Context { source, status, .. } = &*self.context;
+        let uploading = async {
+            loop {
+                until(|| source.consensus.is_leader()).await;
+                status.begin_uploading();
+                tokio::select! {
+                    () = self.upload() => {}
+                    () = until(|| !source.consensus.is_leader()) => {}
+                }
+                status.end_uploading();
+            }
+        };
+        tokio::select! {
+            () = uploading => {}
+            () = self.monitor() => {}
+        }
+    }
+
+    /// Waits a few seconds at most until all changes so far are restorable. Returns whether they are,
+    /// or another member is the one to upload them.
+    pub async fn flush(&self) -> bool {
+        let now = Instant::now();
+        self.context.upload_now.notify_one();
+        let is_done = || match self.context.status.restorable_until() {
+            Some(moment) => moment >= now && self.restorable_revision() > 0,
+            None => !self.context.source.consensus.is_leader(),
+        };
+        timeout(FLUSH_TIMEOUT, until(is_done)).await.is_ok()
+    }
+
+    /// Reads a page of the archived changes of some keys.
+    ///
+    /// # Errors
+    /// The archive cannot be read, or the cluster has no quorum.
+    pub async fn history(&self, query: HistoryQuery) -> Result<HistoryPage, Error> {
+        let (Context { archive, source, .. }, mut listings) = (&*self.context, 1);
+        let _permit = self.readers.acquire().await;
+        loop {
+            let (catalog, _) = source.find_timeline(archive).await?;
+            match history::history(archive, &catalog, query.clone()).await {
+                Err(Error::Missing(_)) if listings < LISTINGS => listings += 1,
+                page => return page,
+            }
+        }
+    }
+
+    /// The revision at a Unix time; `None` if the archive does not know it.
+    ///
+    /// # Errors
+    /// As [`Backup::history`].
+    pub async fn revision_at(&self, time_micros: i64) -> Result<Option<i64>, Error> {
+        let _permit = self.readers.acquire().await;
+        let journal = self.context.source.journal.clone();
+        let last = spawn_blocking(move || journal.last_point()).await??;
+        let timeline = [self.timeline().await?];
+        let Ok(plans) = Plan::all(&timeline, Target::Time(time_micros)) else { return Ok(None) };
+        let end = plans[0].span.end;
+        if end.time_micros < time_micros && end.revision < last.revision {
+            return Ok(None);
+        }
+        history::revision_at(&self.context.archive, plans[0]).await.map(Some)
+    }
+
+    /// The first `max_bytes` of a range at a revision, as encoded key-values, and whether there may be
+    /// more. It reads a whole base.
+    ///
+    /// # Errors
+    /// As [`Backup::history`]; `NotRestorable` if the archive lacks the revision.
+    pub async fn range_at(
+        &self,
+        key: Bytes,
+        range_end: Bytes,
+        revision: i64,
+        max_bytes: usize,
+    ) -> Result<(Vec<Bytes>, bool), Error> {
+        let _permit = self.readers.acquire().await;
+        let timeline = [self.timeline().await?];
+        let lacking = |_| Error::NotRestorable(format!("the archive lacks revision {revision}"));
+        let plans = Plan::all(&timeline, Target::Revision(revision)).map_err(lacking)?;
+        history::range_at(&self.context.archive, plans[0], key, range_end, max_bytes).await
+    }
+
+    async fn timeline(&self) -> Result<Timeline, Error> {
+        let Context { archive, source, .. } = &*self.context;
+        let id = source.find_timeline(archive).await?.0.timeline;
+        Timeline::load(archive, id, &Damage::new()).await
+    }
+
+    async fn upload(&self) {
+        let (context, mut backoff) = (&self.context, Backoff::up_to(MAX_BACKOFF));
+        loop {
+            let error = match find_head(context).await.map(watch::Sender::new) {
+                Ok(head) => tokio::select! {
+                    Err(error) = upload_changes(context, &head) => error,
+                    error = Maintenance::new(context, &head).run() => error,
+                },
+                Err(error) => error,
+            };
+            context.status.set_has_base(false);
+            context.status.failed(&error);
+            backoff.wait().await;
+        }
+    }
+
+    /// Logs a lag, and bounds how long compacted revisions wait on the disk for their upload.
+    async fn monitor(&self) {
+        let mut revisions = VecDeque::new();
+        loop {
+            sleep(Duration::from_secs(1)).await;
+            self.context.status.log_lag();
+            let context = Arc::clone(&self.context);
+            let releasing = spawn_blocking(move || {
+                release_old_revisions(&context, &mut revisions);
+                revisions
+            });
+            revisions = releasing.await.unwrap_or_default();
+        }
+    }
+}
+
+/// `revisions` has the revision at each earlier call that is not released yet. Blocks.
+fn release_old_revisions(context: &Context, revisions: &mut VecDeque<(Instant, i64)>) {
+    let Context { source, schedule, .. } = context;
+    let pin_time = match source.consensus.is_leader() {
+        _ if source.needs_disk_space() => Duration::ZERO,
+        true => LEADER_PIN_TIME + schedule.interval,
+        false => FOLLOWER_PIN_TIME + schedule.interval,
+    };
+    while let Some((_, revision)) = revisions.pop_front_if(|(at, _)| at.elapsed() >= pin_time) {
+        source.journal.release(revision);
+    }
+    revisions.extend(source.journal.last_point().map(|point| (Instant::now(), point.revision)));
+}
+
+async fn until(holds: impl Fn() -> bool) {
+    while !holds() {
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+impl std::fmt::Debug for Backup {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("Backup").field("status", &self.context.status).finish()
+    }
+}

@@ -1,0 +1,7 @@
+//! Reads an archive, while its uploader may add, merge and expire objects.
+
+pub(crate) mod timeline;
+pub(crate) mod verify;
+pub(crate) mod plan;
+pub(crate) mod replay;
+pub(crate) mod history;

@@ -1,0 +1,99 @@
+//! What all steps of the uploader use.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use etcd_proto::backuppb::{ChainEnd, Header, Point};
+use tokio::sync::Notify;
+
+use crate::format::builder::{ObjectBuilder, Sealed};
+use crate::format::name::Name;
+use crate::source::Source;
+use crate::status::Status;
+use crate::{Archive, Error};
+
+/// How often an archive is written, and how long it is kept.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct Schedule {
+    /// The time between two uploads of changes.
+    pub interval: Duration,
+    /// How far back a restore must be able to go. With zero nothing expires.
+    pub retention: Duration,
+}
+
+impl Schedule {
+    /// A schedule with these durations.
+    pub fn new(interval: Duration, retention: Duration) -> Schedule {
+        Schedule { interval, retention }
+    }
+}
+
+pub(crate) struct Context {
+    pub(crate) archive: Archive,
+    pub(crate) source: Source,
+    pub(crate) schedule: Schedule,
+    pub(crate) status: Arc<Status>,
+    /// Ends the pause between two uploads.
+    pub(crate) upload_now: Notify,
+}
+
+/// The last upload of a timeline.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Head {
+    pub(crate) name: Name,
+    pub(crate) end: ChainEnd,
+    /// The last upload in which a clock was set back. A restore to a later time needs a later base.
+    pub(crate) clock_set_back: Option<Name>,
+}
+
+impl Head {
+    pub(crate) fn point(&self) -> Point {
+        self.end.point.unwrap_or_default()
+    }
+}
+
+impl Context {
+    pub(crate) fn seal(
+        &self,
+        builder: ObjectBuilder,
+        name: Name,
+        chain: Option<(ChainEnd, ChainEnd)>,
+    ) -> Sealed {
+        let ((start, end), cluster_id) = (chain.unzip(), self.source.cluster_id);
+        let header = Header { cluster_id, start, end, ..Header::default() };
+        builder.seal(name, header, &self.archive.keys)
+    }
+
+    /// Creates an object in up to `attempts` attempts.
+    pub(crate) async fn upload(&self, object: &Sealed, attempts: usize) -> Result<(), Error> {
+        let (mut backoff, mut left) = (Backoff::up_to(Duration::from_secs(5)), attempts);
+        while let Err(error) = self.archive.create(object).await {
+            left -= 1;
+            if left == 0 || matches!(error, Error::Conflict) {
+                return Err(error);
+            }
+            self.status.failed(&error);
+            backoff.wait().await;
+        }
+        self.status.uploaded_bytes.inc_by(object.chunks.iter().map(|it| it.len() as u64).sum());
+        Ok(())
+    }
+}
+
+/// Pauses that double.
+pub(crate) struct Backoff {
+    next: Duration,
+    max: Duration,
+}
+
+impl Backoff {
+    pub(crate) fn up_to(max: Duration) -> Backoff {
+        Backoff { next: Duration::from_millis(100), max }
+    }
+
+    pub(crate) async fn wait(&mut self) {
+        tokio::time::sleep(self.next).await;
+        self.next = self.max.min(self.next * 2);
+    }
+}

@@ -1,0 +1,7 @@
+//! Copies between a backup archive and a cluster: from a running etcd, and into a new cluster.
+
+pub(crate) mod error;
+mod compaction;
+pub(crate) mod restore;
+mod journaled_copy;
+pub(crate) mod run;

@@ -1,0 +1,240 @@
+//! Restores a state of an archive, for a new cluster or as a snapshot file.
+
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+
+use etcd_backup::{Archive, Moment, Plan, Sink, Target, Timeline, TimelineId, replay};
+use etcd_migration::Bootstrap;
+use etcd_mvcc::Replica;
+use etcd_proto::backuppb::Record;
+use etcd_proto::leasepb::Lease;
+use etcd_storage::{Batch, Storage, Table};
+use prost::Message as _;
+
+use crate::backup::compaction::remove_compacted;
+use crate::backup::error::BackupError;
+use crate::cluster::ClusterPlan;
+use crate::output_dir::OutputDir;
+use crate::progress::Progress;
+use crate::{Error, NewCluster};
+
+const BATCH_BYTES: usize = 4 << 20;
+
+/// The options of [`restore`].
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct RestoreOptions {
+    /// Needed if more than one timeline may be meant.
+    pub timeline: Option<TimelineId>,
+    /// The state to restore.
+    pub target: Target,
+    /// Added to the revision, below which all is then compacted. Zero keeps revision and history.
+    pub bump_revision: u64,
+    /// The members of the new cluster.
+    pub cluster: NewCluster,
+    /// What is written.
+    pub output: RestoreOutput,
+}
+
+/// What [`restore`] writes.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub enum RestoreOutput {
+    /// Everything is read and checked, and nothing is written.
+    #[default]
+    Nothing,
+    /// Data directories of this server, as [`follow`](crate::follow) makes them.
+    DataDir {
+        /// It must be empty or missing.
+        data_dir: PathBuf,
+        /// For the log of the only local member.
+        wal_dir: Option<PathBuf>,
+    },
+    /// A new snapshot file, which etcd reads too.
+    Snapshot(PathBuf),
+}
+
+/// The result of [`restore`].
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Restored {
+    /// The timeline that was read.
+    pub timeline: TimelineId,
+    /// The state that was restored.
+    pub moment: Moment,
+    /// Its revision after the bump.
+    pub revision: i64,
+    /// The data directories, or the snapshot file.
+    pub paths: Vec<PathBuf>,
+}
+
+/// Restores a state of an archive, and shows its progress on stderr. It blocks on the disk.
+///
+/// # Errors
+/// The archive lacks the state, the output is in the way, or I/O fails. No server starts on a data
+/// directory that is left incomplete, and the next call takes it over.
+pub async fn restore(archive: &Archive, options: &RestoreOptions) -> Result<Restored, BackupError> {
+    let timelines = Timeline::describe(archive, options.timeline).await?;
+    let plans = Plan::all(&timelines, options.target)?;
+    let restore = Restore { archive, options, plans, progress: Progress::new() };
+    let (moment, paths) = match &options.output {
+        RestoreOutput::Nothing => (restore.read(None).await?.0, Vec::new()),
+        RestoreOutput::Snapshot(path) => (restore.to_snapshot(path).await?, vec![path.clone()]),
+        RestoreOutput::DataDir { data_dir, wal_dir } => {
+            let plan = options.cluster.plan(data_dir)?;
+            plan.check_wal_dir(wal_dir.as_deref())?;
+            let output_dir = OutputDir::lock(data_dir, wal_dir.as_deref())?;
+            let moment = restore.to_data_dirs(&plan, &output_dir, wal_dir.clone()).await;
+            let moment = moment.inspect_err(|_| drop(output_dir.clear()))?;
+            (moment, plan.local_members.into_iter().map(|member| member.data_dir).collect())
+        }
+    };
+    let timeline = restore.plans[0].timeline().id;
+    Ok(Restored { timeline, moment, revision: restore.bumped(moment)?, paths })
+}
+
+struct Restore<'r> {
+    archive: &'r Archive,
+    options: &'r RestoreOptions,
+    plans: Vec<Plan<'r>>,
+    progress: Progress,
+}
+
+impl Restore<'_> {
+    async fn to_data_dirs(
+        &self,
+        plan: &ClusterPlan,
+        output_dir: &OutputDir,
+        wal_dir: Option<PathBuf>,
+    ) -> Result<Moment, BackupError> {
+        let ClusterPlan { cluster, members, local_members } = plan;
+        for member in local_members {
+            Bootstrap::reserve(&member.data_dir).map_err(Error::from)?;
+        }
+        let (moment, mut bootstrap, leases) = self.build(&output_dir.unfinished()).await?;
+        bootstrap.prepare().map_err(Error::from)?;
+        let bootstrap = bootstrap.with_wal_dir(wal_dir);
+        bootstrap.finish(*cluster, members, &leases, local_members).map_err(Error::from)?;
+        Ok(moment)
+    }
+
+    async fn to_snapshot(&self, path: &Path) -> Result<Moment, BackupError> {
+        if path.exists() {
+            return Err(
+                Error::Options(format!("{} exists: name a new file", path.display())).into()
+            );
+        }
+        let members = self.options.cluster.plan(path)?.members;
+        let parent = std::path::absolute(path).map_err(Error::io(path))?.with_file_name("");
+        let scratch = tempfile::TempDir::with_prefix_in("restore.", parent);
+        let scratch = scratch.map_err(Error::io(path))?;
+        let (moment, bootstrap, leases) = self.build(&scratch.path().join("copy")).await?;
+        self.progress.show("writing the snapshot".to_owned());
+        bootstrap.finish_snapshot(&members, &leases, path).map_err(Error::from)?;
+        Ok(moment)
+    }
+
+    async fn build(&self, path: &Path) -> Result<(Moment, Bootstrap, Vec<Lease>), BackupError> {
+        let (moment, bootstrap) = self.read(Some(path)).await?;
+        let bootstrap = bootstrap.expect("there is a directory");
+        self.progress.show("removing compacted revisions".to_owned());
+        let leases = self.settle(bootstrap.storage(), moment)?;
+        Ok((moment, bootstrap, leases))
+    }
+
+    /// Replays the first plan whose base is whole, into a new state in `directory`.
+    async fn read(
+        &self,
+        directory: Option<&Path>,
+    ) -> Result<(Moment, Option<Bootstrap>), BackupError> {
+        for plan in &self.plans {
+            self.progress.print(&format!("reading the base at {}", plan.base()));
+            let bootstrap = directory.map(Bootstrap::empty).transpose().map_err(Error::from)?;
+            let mut writer = StateWriter {
+                storage: bootstrap.as_ref().map(Bootstrap::storage),
+                batch: Batch::new(),
+                batch_bytes: 0,
+                progress: &self.progress,
+                base_bytes: plan.base_bytes(),
+                read_bytes: 0,
+                revision: 0,
+            };
+            match replay(self.archive, *plan, &mut writer).await {
+                Err(error) if error.is_damage() => self.progress.print(&error.to_string()),
+                moment => return Ok((writer.commit().and(moment)?, bootstrap)),
+            }
+        }
+        let reason = "every base before this state is damaged: `etcdutl backup verify` says what is \
+                      restorable";
+        Err(etcd_backup::Error::NotRestorable(reason.to_owned()).into())
+    }
+
+    /// Bumps the revision, and compacts, so that the new cluster starts within its quota. Returns the
+    /// leases, each with its full time to live.
+    fn settle(&self, storage: &Storage, moment: Moment) -> Result<Vec<Lease>, Error> {
+        let mut replica = Replica::load(storage)?;
+        if replica.last.main != moment.revision {
+            let found = replica.last.main;
+            return Err(Error::Outdated(format!("the state at {moment} has revision {found}")));
+        }
+        if self.options.bump_revision > 0 {
+            let mut batch = Batch::new();
+            replica.compact(&mut batch, self.bumped(moment)?);
+            storage.commit(batch)?;
+        }
+        remove_compacted(storage)?;
+        let mut leases = Vec::new();
+        storage.scan(Table::Lease, &[]..&[], |_, row| {
+            leases.extend(Lease::decode(row).map(|lease| Lease { remaining_ttl: 0, ..lease }));
+            ControlFlow::Continue(())
+        })?;
+        Ok(leases)
+    }
+
+    fn bumped(&self, moment: Moment) -> Result<i64, Error> {
+        let revision = moment.revision.checked_add_unsigned(self.options.bump_revision);
+        let too_large = || Error::Options("--bump-revision is too large".to_owned());
+        revision.filter(|revision| *revision < i64::MAX / 2).ok_or_else(too_large)
+    }
+}
+
+/// Writes records to a state, if there is one, and shows the progress.
+struct StateWriter<'w> {
+    storage: Option<&'w Storage>,
+    batch: Batch,
+    batch_bytes: usize,
+    progress: &'w Progress,
+    base_bytes: u64,
+    read_bytes: u64,
+    revision: i64,
+}
+
+impl StateWriter<'_> {
+    fn commit(&mut self) -> Result<(), etcd_backup::Error> {
+        let batch = std::mem::replace(&mut self.batch, Batch::with_capacity(2 * BATCH_BYTES));
+        self.batch_bytes = 0;
+        if let Some(storage) = self.storage {
+            storage.commit(batch)?;
+            // At once, while a finished file is in the file cache.
+            etcd_mvcc::write_indexes(storage)?;
+        }
+        Ok(())
+    }
+}
+
+impl Sink for StateWriter<'_> {
+    fn record(&mut self, record: &Record, value: &[u8]) -> Result<(), etcd_backup::Error> {
+        etcd_journal::restore_record(record, value, &mut self.batch)?;
+        self.revision = self.revision.max(record.revision);
+        self.batch_bytes += size_of::<Record>() + value.len();
+        if self.batch_bytes >= BATCH_BYTES { self.commit() } else { Ok(()) }
+    }
+
+    fn fetched(&mut self, bytes: u64) {
+        self.read_bytes += bytes;
+        self.progress.show(match self.read_bytes <= self.base_bytes {
+            true => format!("base: {} of {} MiB", self.read_bytes >> 20, self.base_bytes >> 20),
+            false => format!("changes: at revision {}", self.revision),
+        });
+    }
+}

@@ -1,0 +1,58 @@
+//! Composes the continuous backup.
+
+use etcd_apply::Applier;
+use etcd_backup::{Archive, Backup, Schedule};
+use etcd_gateway::AppState;
+use etcd_journal::Journal;
+
+use crate::Error;
+
+/// The backup of a member, as far as its start has come. Without `--backup-url` it does nothing.
+#[derive(Clone, Default)]
+pub(crate) struct MemberBackup {
+    archive: Option<(Archive, Schedule)>,
+    journal: Option<Journal>,
+    backup: Option<Backup>,
+}
+
+impl MemberBackup {
+    /// Checks the flags. A bucket that is down does not keep the member from starting.
+    pub(crate) fn open(flags: &etcd_config::Backup) -> Result<MemberBackup, Error> {
+        if flags.backup_url.is_empty() {
+            return Ok(MemberBackup::default());
+        }
+        let (interval, retention) = flags.schedule().map_err(Error::Configuration)?;
+        let archive = Archive::open(&flags.backup_url, flags.backup_key_file.as_deref());
+        let archive = archive.map_err(|error| Error::Configuration(error.to_string()))?;
+        let archive = Some((archive, Schedule::new(interval, retention)));
+        Ok(MemberBackup { archive, ..MemberBackup::default() })
+    }
+
+    pub(crate) fn keep_journal(&mut self, mut applier: Applier) -> Applier {
+        self.journal = self.archive.is_some().then(|| applier.keep_journal());
+        applier
+    }
+
+    pub(crate) fn connect(mut self, state: &AppState) -> MemberBackup {
+        if let Some(((archive, schedule), journal)) = self.archive.take().zip(self.journal.take()) {
+            let (cluster, raft) = (state.cluster.0, state.raft.clone());
+            let backup = Backup::of_member(archive, schedule, cluster, journal, raft);
+            self.backup.insert(backup).register(&state.registry);
+        }
+        self
+    }
+
+    pub(crate) async fn run(self) {
+        if let Some(backup) = self.backup {
+            backup.run().await;
+        }
+    }
+
+    pub(crate) async fn flush(&self) {
+        if let Some(backup) = &self.backup
+            && !backup.flush().await
+        {
+            tracing::warn!("the backup lacks the last changes until a member leads again");
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! Takes the place of `backup.rs` in a build without the feature `backup`.
+
+use crate::Error;
+
+#[derive(Clone, Default)]
+pub(crate) struct MemberBackup;
+
+impl MemberBackup {
+    pub(crate) fn open(flags: &etcd_config::Backup) -> Result<MemberBackup, Error> {
+        let reason = "--backup-url needs a build with the feature `backup`";
+        flags
+            .backup_url
+            .is_empty()
+            .then_some(MemberBackup)
+            .ok_or(Error::Configuration(reason.into()))
+    }
+
+    pub(crate) fn keep_journal<A>(&mut self, applier: A) -> A {
+        applier
+    }
+
+    pub(crate) fn connect<S>(self, _: &S) -> MemberBackup {
+        self
+    }
+
+    pub(crate) async fn run(self) {}
+
+    pub(crate) async fn flush(&self) {}
+}

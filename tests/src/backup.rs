@@ -1,0 +1,11 @@
+//! What the tests of the continuous backup need: an archive, an S3 server, and a proxy that fails.
+
+mod s3_server;
+mod bucket_proxy;
+mod state;
+mod archive;
+
+pub use archive::Archive;
+pub use bucket_proxy::{BucketFault, BucketProxy};
+pub use s3_server::S3Server;
+pub use state::State;

@@ -1,0 +1,110 @@
+//! An archive as its users see it: through flags, variables and etcdutl.
+
+use std::net::SocketAddr;
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::s3_server::{BUCKET, CREDENTIAL};
+use super::state::State;
+use crate::cluster::eventually;
+use crate::process::built_program;
+use crate::{Client, Member};
+
+/// A URL, with the variables that it needs.
+#[derive(Debug, Clone)]
+pub struct Archive {
+    url: String,
+    environment: Vec<(String, String)>,
+}
+
+impl Archive {
+    /// Far longer than any step of a small backup takes on a busy machine.
+    pub const TIMEOUT: Duration = Duration::from_secs(180);
+
+    /// An archive in a directory.
+    pub fn in_directory(path: &Path) -> Archive {
+        Archive { url: format!("file://{}", path.display()), environment: Vec::new() }
+    }
+
+    /// An archive at an S3 server or its proxy. With these keys no client looks for others.
+    pub fn in_bucket(endpoint: SocketAddr) -> Archive {
+        let environment = [
+            ("AWS_ACCESS_KEY_ID", CREDENTIAL),
+            ("AWS_SECRET_ACCESS_KEY", CREDENTIAL),
+            ("AWS_ENDPOINT_URL_S3", &format!("http://{endpoint}")),
+            ("AWS_ALLOW_HTTP", "true"),
+            ("AWS_REGION", "us-east-1"),
+        ];
+        let environment = environment.map(|(name, value)| (name.into(), value.into())).into();
+        Archive { url: format!("s3://{BUCKET}/prod"), environment }
+    }
+
+    /// Makes a member back up to it from its next start on.
+    pub fn configure(&self, member: &mut Member, interval: &str) {
+        member.set_flag("--backup-url", &self.url);
+        member.set_flag("--backup-interval", interval);
+        member.environment.extend(self.environment.clone());
+    }
+
+    /// `etcdutl backup` with these arguments and the URL.
+    pub fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = Command::new(built_program("etcdutl"));
+        command.env_clear().envs(self.environment.clone());
+        command.arg("backup").args(arguments).arg(&self.url);
+        command
+    }
+
+    /// Runs [`Archive::command`]. Returns its stdout, or all its output if it fails.
+    pub fn run(&self, arguments: &[&str]) -> Result<String, String> {
+        let output = self.command(arguments).output().expect("etcdutl is built");
+        let [out, error] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
+        if output.status.success() { Ok(out.into()) } else { Err(format!("{out}{error}")) }
+    }
+
+    /// The restorable revisions, each range with its timeline.
+    pub fn ranges(&self) -> Vec<(String, RangeInclusive<i64>)> {
+        let text = self.run(&["describe", "--write-out=json"]).unwrap_or("[]".to_owned());
+        let mut ranges = Vec::new();
+        for timeline in serde_json::from_str::<Vec<Value>>(&text).expect("JSON") {
+            for range in timeline["ranges"].as_array().expect("ranges") {
+                let revision = |end: &str| range[end]["revision"].as_i64().expect("a revision");
+                let id = timeline["timeline"].as_str().expect("an id").to_owned();
+                ranges.push((id, revision("from")..=revision("to")));
+            }
+        }
+        ranges
+    }
+
+    /// Waits until a range ends at this revision, and returns its timeline.
+    #[track_caller]
+    pub fn wait_for(&self, revision: i64) -> String {
+        eventually(Archive::TIMEOUT, &format!("revision {revision} in the archive"), || {
+            Some(self.ranges().into_iter().rfind(|(_, range)| *range.end() == revision)?.0)
+        })
+    }
+
+    /// Restores the data directory of a member, for the cluster that its flags name.
+    pub fn restore(&self, member: &Member, arguments: &[&str]) -> Result<String, String> {
+        let flags = ["--data-dir", "--name", "--initial-cluster"].map(|it| [it, member.flag(it)]);
+        self.run(&[&["restore"], flags.as_flattened(), arguments].concat())
+    }
+
+    /// Restores without a bump, starts a member on the result, and reads from it.
+    #[track_caller]
+    pub fn with_restored<T>(&self, arguments: &[&str], read: impl FnOnce(&Client) -> T) -> T {
+        let home = tempfile::tempdir().expect("a temporary directory");
+        let mut member = Member::standalone(home.path());
+        self.restore(&member, &[&["--bump-revision=0"], arguments].concat()).expect("a restore");
+        read(&member.start_serving().with_deadline(Archive::TIMEOUT))
+    }
+
+    /// The state of a restored member.
+    #[track_caller]
+    pub fn restored(&self, arguments: &[&str]) -> State {
+        self.with_restored(arguments, |client| State::read(client, 0).expect("its state"))
+    }
+}

@@ -1,0 +1,107 @@
+//! An HTTP proxy in front of a bucket, which fails, delays and cuts requests.
+
+use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
+use std::sync::{Arc, Mutex};
+use std::thread;
+use std::time::Duration;
+
+/// What happens to requests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BucketFault {
+    /// Nothing.
+    None,
+    /// One in four gets status 503, is delayed, is cut, or loses all or half of its response.
+    Flaky,
+    /// They wait until the fault ends.
+    Hanging,
+    /// All get status 403.
+    Forbidden,
+    /// Puts get status 507.
+    Full,
+    /// Deletions get status 403.
+    AppendOnly,
+}
+
+/// It serves until the process ends.
+#[derive(Clone)]
+pub struct BucketProxy {
+    /// Where it listens.
+    pub address: SocketAddr,
+    fault: Arc<Mutex<BucketFault>>,
+}
+
+impl BucketProxy {
+    /// Listens on `host`, and forwards to `server`.
+    pub fn start(host: IpAddr, server: SocketAddr) -> BucketProxy {
+        let listener = TcpListener::bind((host, 0)).expect("a free port");
+        let address = listener.local_addr().expect("it is bound");
+        let proxy = BucketProxy { address, fault: Arc::new(Mutex::new(BucketFault::None)) };
+        let serving = proxy.clone();
+        thread::spawn(move || {
+            for client in listener.incoming().flatten() {
+                let proxy = serving.clone();
+                thread::spawn(move || proxy.serve(client, server));
+            }
+        });
+        proxy
+    }
+
+    /// Sets what happens to later requests.
+    pub fn set(&self, fault: BucketFault) {
+        *self.fault() = fault;
+    }
+
+    fn fault(&self) -> std::sync::MutexGuard<'_, BucketFault> {
+        self.fault.lock().expect("no holder panics")
+    }
+
+    fn serve(&self, mut client: TcpStream, server: SocketAddr) -> io::Result<()> {
+        let request = read_request(&client)?;
+        while *self.fault() == BucketFault::Hanging {
+            thread::sleep(Duration::from_millis(20));
+        }
+        let fault = *self.fault();
+        let luck = (fault == BucketFault::Flaky).then(|| rand::random_range(0..20));
+        let status = match (fault, &request[..3]) {
+            (BucketFault::Forbidden, _) | (BucketFault::AppendOnly, b"DEL" | b"POS") => Some(403),
+            (BucketFault::Full, b"PUT") => Some(507),
+            _ => (luck == Some(0)).then_some(503),
+        };
+        if let Some(status) = status {
+            return write!(client, "HTTP/1.1 {status} \r\ncontent-length: 0\r\n{CLOSE}");
+        }
+        let (mut server, mut response) = (TcpStream::connect(server)?, Vec::new());
+        match luck {
+            Some(1) => return server.write_all(&request[..request.len() - 1]),
+            Some(2) => thread::sleep(Duration::from_millis(rand::random_range(0..500))),
+            _ => {}
+        }
+        server.write_all(&request)?;
+        server.read_to_end(&mut response)?;
+        match luck {
+            Some(3) => Ok(()),
+            Some(4) => client.write_all(&response[..response.len() / 2]),
+            _ => client.write_all(&response),
+        }
+    }
+}
+
+/// Ends the head of a message, and makes it the last of its connection.
+const CLOSE: &str = "connection: close\r\n\r\n";
+
+fn read_request(client: &TcpStream) -> io::Result<Vec<u8>> {
+    let (mut reader, mut head, mut body) = (BufReader::new(client), String::new(), Vec::new());
+    for line in reader.by_ref().lines() {
+        let line = line?;
+        if line.is_empty() {
+            break;
+        }
+        if let Some(length) = line.strip_prefix("content-length: ") {
+            body.resize(length.parse().map_err(io::Error::other)?, 0);
+        }
+        head.extend([&line, "\r\n"]);
+    }
+    reader.read_exact(&mut body)?;
+    Ok([head.as_bytes(), CLOSE.as_bytes(), &body].concat())
+}

@@ -1,0 +1,9 @@
+//! The continuous backup restores every revision and time, and survives its bucket and its operator.
+
+mod setup;
+mod restores;
+mod timelines;
+mod damage;
+mod maintenance;
+mod bucket;
+mod plain_etcd;
