@@ -13,6 +13,9 @@ image:
 
 # The number of members, 1 to 7. To change it later, see deploy/manual/kubernetes.md.
 replicaCount: 3
+# Further members without a vote, 0 to 10, behind the Service NAME-replica. They start once you have
+# run sync_read_replicas, as that page describes.
+readReplicas: 0
 
 # How much history is kept. Set the retention to "0" for a Kubernetes API server, which compacts by
 # itself.

@@ -29,7 +29,7 @@ all_serve() {
   local count n
   count=$(replicas) || return
   for ((n = 0; n < count; n++)); do
-    kubectl exec "$STATEFULSET-$n" -- etcdctl get health || return
+    serves "$STATEFULSET-$n" || return
   done
 }
 
@@ -51,7 +51,7 @@ stop_members() {
 peer_url() {
   local urls
   urls=$(kubectl get configmap "$STATEFULSET-bootstrap" --output jsonpath='{.data.ETCD_INITIAL_CLUSTER}') &&
-    sed "s/,.*//; s/.*=//; s|//[^.]*|//$1|" <<<"$urls"
+    sed "s/,.*//; s/.*=//; s|//[^.]*\.[^.]*|//$1.${1%-*}-peers|" <<<"$urls"
 }
 
 # set_members INITIAL_CLUSTER [VARIABLE=VALUE]: what a member reads at its next start.
@@ -68,23 +68,26 @@ record_members() {
     set_members "$(sed -E 's|.* (https?://([^.]+)[^,]+:2380).*|\2=\1|' <<<"$list" | paste -s -d , -)"
 }
 
-# change_member add|promote|remove POD: does nothing if the change has been made already.
+# change_member add|add-replica|remove POD: does nothing if the change has been made already.
 change_member() {
   local line url
   url=$(peer_url "$2") && line=$(ctl member list) || return
   line=$(sed -n "\|$url|p" <<<"$line")
   case $1 in
-    add) [ -n "$line" ] || ctl member add "$2" --learner --peer-urls "$url" ;;
-    promote) [ "${line##* }" = false ] || ctl member promote "${line%%,*}" ;;
+    add) [ -n "$line" ] || ctl member add "$2" --learner --auto-promote --peer-urls "$url" ;;
+    add-replica) [ -n "$line" ] || ctl member add "$2" --learner --peer-urls "$url" ;;
     remove) [ -z "$line" ] || ctl member remove "${line%%,*}" ;;
   esac
 }
 
-# add_member POD: the pod joins as a learner, and votes once it has caught up.
+# serves POD: a learner does only as a read replica.
+serves() { kubectl exec "$1" -- etcdctl get health; }
+
+# add_member POD: the pod joins as a learner, and the leader promotes it once it keeps up.
 add_member() {
   local count n=${1##*-}
   count=$(replicas) && retry change_member add "$1" && retry record_members &&
-    scale $((count > n ? count : n + 1)) && retry change_member promote "$1"
+    scale $((count > n ? count : n + 1)) && retry serves "$1"
 }
 
 # Removes the member with the highest number, and deletes its volume.
@@ -109,6 +112,21 @@ scale_members() {
     fi
   done
   return 1
+}
+
+# Makes the pods of the chart's readReplicas members. Removes the replicas beyond them, with their volumes.
+sync_read_replicas() {
+  local count n set=$STATEFULSET-replica
+  count=$(kubectl get statefulset "$set" --ignore-not-found --output jsonpath='{.spec.replicas}') || return
+  for ((n = 9; n >= 0; n--)); do
+    if ((n < count)); then
+      retry change_member add-replica "$set-$n" || return
+    else
+      retry change_member remove "$set-$n" && kubectl delete pvc "data-$set-$n" --ignore-not-found || return
+    fi
+  done
+  retry record_members || return
+  for ((n = 0; n < count; n++)); do retry serves "$set-$n" || return; done
 }
 
 # suspend_snapshots true|false

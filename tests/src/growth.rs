@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::cluster::eventually;
-use crate::{Cluster, Member};
+use crate::{Client, Cluster, Failure, Member};
 
 /// Members must have been connected for five seconds before another can be added.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -20,7 +20,7 @@ pub fn found(cluster: &mut Cluster, count: usize) {
     founders.iter().for_each(Member::wait_until_ready);
 }
 
-/// Adds each stopped member as a voter through member `via`, and starts it.
+/// Adds each stopped member through member `via`, and starts it.
 ///
 /// # Panics
 ///
@@ -32,7 +32,7 @@ pub fn add_stopped(cluster: &mut Cluster, via: usize) {
         let running = || cluster.members.iter().filter(|member| member.is_started());
         // A request that fails may still take effect, and the new member may ask any other.
         eventually(TIMEOUT, "the addition of a member", || {
-            let _ = client.add_member(new.advertised_peer_url());
+            let _ = add(&client, new);
             running().all(|member| lists(member, new)).then_some(())
         });
         let initial_cluster = initial_cluster(running().chain([new]));
@@ -41,6 +41,17 @@ pub fn add_stopped(cluster: &mut Cluster, via: usize) {
         new.set_flag("--initial-cluster-state", "existing");
         new.start_serving();
     }
+}
+
+/// Whether a member has the flag of a read replica.
+pub fn is_replica(member: &Member) -> bool {
+    member.arguments.iter().any(|flag| flag == "--read-replica=true")
+}
+
+/// Adds a read replica as a learner, and any other member as a voter.
+pub(crate) fn add(client: &Client, new: &Member) -> Result<(), Failure> {
+    let add = if is_replica(new) { Client::add_learner } else { Client::add_member };
+    add(client, new.advertised_peer_url()).map(drop)
 }
 
 /// Gives a member the flags for joining a running cluster of all members.

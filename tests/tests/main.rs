@@ -10,6 +10,7 @@ mod data_format;
 mod debug_pages;
 mod disk;
 mod dns;
+mod doctor;
 mod downgrade;
 mod durability;
 mod environment_file;

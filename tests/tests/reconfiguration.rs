@@ -14,3 +14,5 @@ mod lost_data;
 mod histories;
 mod promotion;
 mod minority;
+mod roles;
+mod replace;

@@ -10,7 +10,16 @@ const FAULT_MS: [u64; 4] = [500, 3000, 10_000, 60_000];
 
 #[test]
 fn a_cluster_keeps_its_guarantees_through_every_kind_of_fault() {
-    check_faults(&[], |fault| !fault.is_operator_act());
+    check_faults(&[], |fault| !fault.is_operator_act() && *fault != Fault::ReplaceDead);
+}
+
+#[test]
+fn clients_of_read_replicas_keep_their_guarantees_while_members_are_replaced() {
+    if server_is_ours() {
+        check_faults(&["--replicas=1", "--leader-percent=100", "--pause-ms=50"], |fault| {
+            matches!(fault, Fault::Partition | Fault::ReplaceDead)
+        });
+    }
 }
 
 #[test]

@@ -52,6 +52,9 @@ pub(crate) fn run(checkout: &Checkout, name: &str, arguments: &[String]) -> Resu
     if name == "torture" || arguments.iter().any(|argument| argument == MIGRATE) {
         cargo::build_program(&checkout.root, "etcdutl")?;
     }
+    if name == "torture" {
+        cargo::build_program(&checkout.root, "etcdctl")?;
+    }
     let mut program = cargo::build_program(&checkout.root, name)?;
     program.args(arguments.iter().filter(|argument| *argument != RELEASE));
     let status = program.env(SERVER, server).status()?;

@@ -1,6 +1,7 @@
 //! The read side of the applied state, and requests that need no log entry.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use arc_swap::ArcSwap;
 use etcd_auth::Auth;
@@ -53,6 +54,7 @@ struct Shared {
     applied: RwLock<Position>,
     quotas: ArcSwap<Vec<PrefixUsage>>,
     paged: PagedProposals,
+    is_read_replica: AtomicBool,
 }
 
 /// The result of a read-only transaction whose key-values are still on disk.
@@ -82,6 +84,7 @@ impl Views {
             applied: RwLock::new(applied),
             quotas: ArcSwap::default(),
             paged: PagedProposals::default(),
+            is_read_replica: AtomicBool::new(false),
         };
         let figures = Arc::default();
         Views { mvcc, hub, lessor, auth, storage, quota, figures, shared: Arc::new(shared) }
@@ -130,6 +133,16 @@ impl Views {
     pub fn is_learner(&self, member: MemberId) -> bool {
         let cluster = self.shared.cluster.load();
         cluster.members.get(member).is_some_and(|member| member.is_learner)
+    }
+
+    /// Lets this member serve all requests while it is a learner. No command depends on it.
+    pub fn serve_as_read_replica(&self) {
+        self.shared.is_read_replica.store(true, Relaxed);
+    }
+
+    /// Whether [`Views::serve_as_read_replica`] was called.
+    pub fn is_read_replica(&self) -> bool {
+        self.shared.is_read_replica.load(Relaxed)
     }
 
     /// The position of the last applied entry. Response headers have its term.

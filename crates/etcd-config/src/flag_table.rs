@@ -3,7 +3,7 @@
 use crate::flag::Flag;
 use crate::sections::{
     audit, auth, backup, clustering, discovery, logging, member, monitoring, process,
-    resource_limits, security, tracing, tuning, unsafe_flags,
+    resource_limits, role, security, tracing, tuning, unsafe_flags,
 };
 
 /// The maximum edit distance between a misspelt name and the suggested flag.
@@ -28,6 +28,7 @@ pub(crate) const SECTIONS: &[Section] = &[
     Section { title: "Distributed tracing", flags: tracing::FLAGS },
     Section { title: "Backup", flags: backup::FLAGS },
     Section { title: "Features", flags: tuning::FLAGS },
+    Section { title: "Role", flags: role::FLAGS },
     Section { title: "Resource limits", flags: resource_limits::FLAGS },
     Section { title: "Unsafe feature", flags: unsafe_flags::FLAGS },
     Section { title: "Process", flags: process::FLAGS },
@@ -91,6 +92,7 @@ mod tests {
                 flags().count()
                     - ignored
                     - audit::FLAGS.len()
+                    - role::FLAGS.len()
                     - resource_limits::FLAGS.len()
                     - backup::FLAGS.len(),
                 ignored

@@ -55,6 +55,7 @@ pub use crate::sections::logging::{LogFormat, LogLevel, LogOutput, Logging};
 pub use crate::sections::member::Member;
 pub use crate::sections::monitoring::Monitoring;
 pub use crate::sections::resource_limits::ResourceLimits;
+pub use crate::sections::role::Role;
 pub use crate::sections::rotation::LogRotation;
 pub use crate::sections::security::{Security, TlsVersion};
 pub use crate::sections::tls::TlsSettings;

@@ -2,7 +2,8 @@
 //! metrics.
 
 use etcd_proto::etcdserverpb::{
-    auth_server, cluster_server, kv_server, lease_server, maintenance_server, watch_server,
+    auth_server, cluster_server, kv_server, learners_server, lease_server, maintenance_server,
+    watch_server,
 };
 use etcd_proto::historypb::history_server;
 use etcd_proto::v3electionpb::election_server;
@@ -61,14 +62,16 @@ pub enum GrpcService {
     Lock,
     Election,
     History,
+    Learners,
 }
 
 impl GrpcService {
-    const ALL: [GrpcService; 10] = [
+    const ALL: [GrpcService; 11] = [
         GrpcService::Kv,
         GrpcService::Watch,
         GrpcService::Lease,
         GrpcService::Cluster,
+        GrpcService::Learners,
         GrpcService::Maintenance,
         GrpcService::Auth,
         GrpcService::Health,
@@ -84,6 +87,7 @@ impl GrpcService {
             GrpcService::Watch => watch_server::SERVICE_NAME,
             GrpcService::Lease => lease_server::SERVICE_NAME,
             GrpcService::Cluster => cluster_server::SERVICE_NAME,
+            GrpcService::Learners => learners_server::SERVICE_NAME,
             GrpcService::Maintenance => maintenance_server::SERVICE_NAME,
             GrpcService::Auth => auth_server::SERVICE_NAME,
             GrpcService::Health => "grpc.health.v1.Health",
@@ -163,6 +167,7 @@ pub(crate) const ALL: &[Methods] = &[
     ),
     from_start(GrpcService::Health, RpcType::Unary, &["Check", "List"]),
     from_start(GrpcService::Health, RpcType::ServerStream, &["Watch"]),
+    from_first_call(GrpcService::Learners, RpcType::Unary, &["MemberAddAutoPromote"]),
     from_first_call(GrpcService::Lock, RpcType::Unary, &["Lock", "Unlock"]),
     from_first_call(
         GrpcService::Election,

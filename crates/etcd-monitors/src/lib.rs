@@ -11,6 +11,8 @@ pub mod damage;
 pub mod disk_space;
 pub mod file_maintenance;
 pub mod limits_file;
+pub mod member_metrics;
 pub mod memory;
+pub mod role;
 pub mod slow_disk;
 pub mod stalled_disk;

@@ -49,7 +49,8 @@ struct Shared {
 /// free space must get a quorum.
 #[derive(Default)]
 struct Allowance {
-    limit: u64,
+    /// The free bytes at the last measurement. A quarter of them is allowed.
+    free: Option<u64>,
     taken: u64,
 }
 
@@ -65,10 +66,14 @@ impl DiskSpaces {
     /// Sets the allowance, which starts anew unless the disk is full.
     pub(crate) fn set_free_bytes(&self, bytes: u64) {
         let mut allowance = self.shared.allowance.lock();
-        allowance.limit = bytes / 4;
+        allowance.free = Some(bytes);
         if self.own() != DiskSpace::Full {
             allowance.taken = 0;
         }
+    }
+
+    pub(crate) fn free_bytes(&self) -> Option<u64> {
+        self.shared.allowance.lock().free
     }
 
     /// Whether this member may take entries of this length. On a full disk they then count as taken.
@@ -82,7 +87,7 @@ impl DiskSpaces {
 
     fn take_allowance(&self, bytes: usize) -> bool {
         let mut allowance = self.shared.allowance.lock();
-        let fits = allowance.taken + bytes as u64 <= allowance.limit;
+        let fits = allowance.taken + bytes as u64 <= allowance.free.unwrap_or(0) / 4;
         allowance.taken += if fits { bytes as u64 } else { 0 };
         fits
     }

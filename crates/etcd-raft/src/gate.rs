@@ -61,6 +61,8 @@ struct State {
     demoted: BTreeSet<u64>,
     /// The members whose latest handshake shows that they take no proposals that are bound to a term.
     without_binding: BTreeSet<u64>,
+    /// The same for automatic promotions and leader priorities.
+    without_roles: BTreeSet<u64>,
 }
 
 impl Gate {
@@ -138,6 +140,7 @@ impl Gate {
             urls,
             receiver_ran,
             binds_terms: true,
+            knows_roles: true,
         }
     }
 
@@ -155,7 +158,7 @@ impl Gate {
         handshake: Option<Handshake>,
     ) -> Result<Remote, Status> {
         let remote = Remote { id, record: handshake.as_ref().map(|it| it.record) };
-        self.set_binds_terms(id, handshake.as_ref().is_some_and(|it| it.binds_terms));
+        self.record_features(id, handshake.as_ref());
         let Some(Handshake { record: theirs, is_leader, last, urls, receiver_ran, .. }) = handshake
         else {
             self.check(&remote)?;
@@ -195,12 +198,22 @@ impl Gate {
         !self.state.lock().without_binding.contains(&id.0)
     }
 
-    fn set_binds_terms(&self, id: MemberId, binds_terms: bool) {
-        let members = &mut self.state.lock().without_binding;
-        if binds_terms {
-            members.remove(&id.0);
-        } else if members.len() < MAX_CONTACTS {
-            members.insert(id.0);
+    /// Whether a member knows automatic promotions and leader priorities, or has never been connected.
+    pub(crate) fn knows_roles(&self, id: MemberId) -> bool {
+        !self.state.lock().without_roles.contains(&id.0)
+    }
+
+    fn record_features(&self, id: MemberId, handshake: Option<&Handshake>) {
+        let state = &mut *self.state.lock();
+        for (members, has_feature) in [
+            (&mut state.without_binding, handshake.is_some_and(|it| it.binds_terms)),
+            (&mut state.without_roles, handshake.is_some_and(|it| it.knows_roles)),
+        ] {
+            if has_feature {
+                members.remove(&id.0);
+            } else if members.len() < MAX_CONTACTS {
+                members.insert(id.0);
+            }
         }
     }
 

@@ -9,3 +9,5 @@ pub(crate) mod timers;
 pub(crate) mod leader_failure;
 pub(crate) mod transfer;
 pub(crate) mod unreachable_leader;
+pub(crate) mod keeping_up;
+pub(crate) mod priority;

@@ -25,7 +25,7 @@ pub struct RaftMember {
     /// Whether it is a learner: it gets the log and has no vote.
     pub is_learner: bool,
     /// Whether it gets a vote when it has caught up. So a new voter that does not start cannot cost the cluster its
-    /// quorum.
+    /// quorum. A learner with this mark is promoted once it has kept up for a while.
     pub awaits_vote: bool,
 }
 
@@ -81,7 +81,7 @@ impl Membership {
         let members = membership.nodes().map(|(id, node)| {
             let (votes, peer_urls) = (voters.contains(id), node.peer_urls.clone());
             let is_learner = node.is_learner && !votes;
-            let awaits_vote = !node.is_learner && !votes;
+            let awaits_vote = (!node.is_learner || node.auto_promote) && !votes;
             (MemberId(*id), RaftMember { peer_urls, is_learner, awaits_vote })
         });
         Membership { position, members: members.collect() }
@@ -103,6 +103,7 @@ impl Membership {
         let node = |member: &RaftMember| types::Node {
             peer_urls: member.peer_urls.clone(),
             is_learner: member.is_learner,
+            auto_promote: member.is_learner && member.awaits_vote,
         };
         self.members.iter().map(|(id, member)| (id.0, node(member))).collect()
     }
@@ -118,7 +119,8 @@ mod tests {
             let peer_urls = vec![format!("http://{is_learner}-{awaits_vote}:1")];
             RaftMember { peer_urls, is_learner, awaits_vote }
         };
-        let members = [member(false, false), member(false, true), member(true, false)];
+        let members =
+            [member(false, false), member(false, true), member(true, false), member(true, true)];
         let members = (1..).map(MemberId).zip(members).collect();
         let position = Position { term: 2, index: 7 };
         let membership = Membership { position, members };

@@ -2,6 +2,7 @@
 
 mod acknowledged_log;
 mod confirmations;
+pub(crate) mod priorities;
 mod thrifty;
 mod append_stream;
 mod client;
@@ -23,6 +24,7 @@ use crate::disk_space::DiskSpaces;
 use crate::gate::Gate;
 use crate::network::acknowledged_log::AcknowledgedLog;
 use crate::network::confirmations::Confirmations;
+use crate::network::priorities::Priorities;
 use crate::peer::connection::PeerConnection;
 use crate::peer::connection_driver::{ConnectionOptions, RequestHandler};
 use crate::peer::message_stream::Connector;
@@ -73,6 +75,7 @@ struct Shared {
     tasks: Tasks,
     budget: Budget,
     disk_spaces: DiskSpaces,
+    priorities: Priorities,
     reverse: ReverseCalls,
     /// Handles requests of other members on streams of this one. Set when this member has started.
     handler: Arc<OnceLock<RequestHandler>>,
@@ -117,6 +120,7 @@ impl Peers {
             tasks,
             budget,
             disk_spaces: DiskSpaces::default(),
+            priorities: Priorities::new(),
             reverse: ReverseCalls::new(heartbeat_interval * REVERSE_IDLE_INTERVALS),
             handler: Arc::default(),
             known: Mutex::default(),
@@ -194,6 +198,7 @@ impl Peers {
         known.connections.retain(|(member, _), _| members.contains_key(member));
         known.acknowledged.retain(|member, _| members.contains_key(member));
         known.appends.retain(|member, _| members.contains_key(member));
+        self.shared.priorities.retain(|member| members.contains_key(member));
         for (member, urls) in members {
             known.urls(*member, urls).set(urls);
         }
@@ -275,6 +280,10 @@ impl Peers {
     /// The free disk space of the members.
     pub(crate) fn disk_spaces(&self) -> &DiskSpaces {
         &self.shared.disk_spaces
+    }
+
+    pub(crate) fn priorities(&self) -> &Priorities {
+        &self.shared.priorities
     }
 
     /// The metrics of the consensus.

@@ -29,6 +29,8 @@ pub(crate) struct Node {
     /// Whether it is a learner for etcd. For openraft every member without a vote is one, also a voter that has
     /// yet to catch up.
     pub(crate) is_learner: bool,
+    /// Whether the leader promotes it once it keeps up. It means nothing unless the member is a learner.
+    pub(crate) auto_promote: bool,
 }
 
 pub(crate) use openraft::alias::{CommittedLeaderIdOf, EntryOf, LogIdOf, VoteOf};

@@ -17,7 +17,7 @@ use etcd_gateway::{AppState, ProbeMetrics, Profiling};
 use etcd_migration::DataPaths;
 use etcd_monitors::corruption::CorruptionChecker;
 use etcd_monitors::limits_file::TenantLimits;
-use etcd_monitors::{damage, memory};
+use etcd_monitors::{damage, member_metrics, memory, role};
 use etcd_raft::{Identity, Raft};
 use etcd_spans::{Recent, Spans};
 use etcd_transport::PeerListener;
@@ -134,6 +134,8 @@ impl Server {
         let api = server.api(identity, member, clustering, &dialer, &state, slow_request);
         Metrics::register(&state.registry, &api, settings::features(member));
         certificate_metrics.register(&state.registry);
+        member_metrics::register(&state, limits.role, clustering);
+        server.spawn_until_stop(role::enforce(limits.role, api.clone()));
         server.serve_peers(peer_listener, state.clone(), api.clone());
         server.start_background_tasks(&api, clustering, &dialer)?;
         server.spawn_until_stop(memory::monitor(server.views.clone()));

@@ -63,3 +63,15 @@ fn number_error(function: &str, text: &str, error: &ParseIntError) -> String {
     };
     format!("strconv.{function}: parsing {}: {reason}", quote(text))
 }
+
+/// The URLs of `--peer-urls` as given, once they are checked.
+pub(crate) fn peer_urls(args: &ParsedArgs) -> Result<Vec<String>> {
+    let urls = args.text("peer-urls");
+    if urls.is_empty() {
+        return Err(Failure::bad_arguments("member peer urls not provided"));
+    }
+    Ok(urls
+        .split(',')
+        .map(|url| etcd_url::Url::parse(url.trim()).map(|_| url.to_owned()))
+        .collect::<Result<_, _>>()?)
+}

@@ -7,6 +7,7 @@ pub(crate) mod config;
 mod diagnosis;
 mod balancer;
 pub(crate) mod metrics;
+pub(crate) mod metrics_urls;
 pub(crate) mod watcher;
 pub(crate) mod keep_alive;
 pub(crate) mod session;
@@ -72,6 +73,20 @@ impl Client {
         Ok(client)
     }
 
+    /// A client of one member that shares this one's token. It never logs in, which a learner would refuse.
+    pub(crate) fn at(&self, urls: &[String]) -> Result<Client> {
+        if urls.is_empty() {
+            return Err(Failure::bad_connection("it has no client URL"));
+        }
+        let config = Config {
+            endpoints: urls.to_vec(),
+            credentials: Credentials::None,
+            ..Config::clone(&self.config)
+        };
+        let balancer = Arc::new(Balancer::new(&config.dialer()?, &config).quiet());
+        Ok(Client { config: Arc::new(config), balancer, token: self.token.clone(), deadline: None })
+    }
+
     /// A client whose calls must end within `--command-timeout` from now.
     pub(crate) fn timed(&self) -> Client {
         self.within(self.config.command_timeout)
@@ -83,7 +98,16 @@ impl Client {
     }
 
     pub(crate) async fn call<R: Unary>(&self, request: R) -> Result<R::Response, Error> {
-        let stream = self.open(R::METHOD, &request).await?;
+        self.call_method(R::METHOD, request).await
+    }
+
+    /// Calls another method that has the same messages.
+    pub(crate) async fn call_method<R: Unary>(
+        &self,
+        method: Method,
+        request: R,
+    ) -> Result<R::Response, Error> {
+        let stream = self.open(method, &request).await?;
         self.limit(stream.single()).await
     }
 
@@ -108,6 +132,9 @@ impl Client {
             return outcome;
         }
         if let Some(error) = self.balancer.last_error.lock().take() {
+            if self.balancer.is_quiet {
+                return Err(error);
+            }
             log("warn", "no connection before the deadline", &[("error", &error.to_string())]);
             self.balancer.diagnosis.log(&error);
         }

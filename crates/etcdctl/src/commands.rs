@@ -15,7 +15,9 @@ mod watch;
 mod history;
 mod undo;
 mod lease;
+mod replace;
 mod member;
+mod doctor;
 mod alarm;
 mod endpoint;
 mod downgrade;
@@ -77,6 +79,7 @@ const ROOT: Command = Command {
         role::ROLE,
         check::CHECK,
         COMPLETION,
+        doctor::DOCTOR,
         downgrade::DOWNGRADE,
         OPTIONS,
         HELP,

@@ -123,3 +123,20 @@ resources:
 {{- end -}}
 {{- toJson $applications -}}
 {{- end -}}
+
+{{/* The suffixes of the StatefulSets as JSON: the voters', and that of the read replicas if there are any. */}}
+{{- define "etcd.sets" -}}
+[""{{ if .Values.readReplicas }}, "-replica"{{ end }}]
+{{- end -}}
+
+{{/* Selects the pods of both. */}}
+{{- define "etcd.members" -}}
+{{- $name := include "etcd.name" . -}}
+{{- if .Values.readReplicas -}}
+matchExpressions:
+  - {key: app.kubernetes.io/name, operator: In, values: [{{ $name }}, {{ $name }}-replica]}
+{{- else -}}
+matchLabels:
+  app.kubernetes.io/name: {{ $name }}
+{{- end -}}
+{{- end -}}

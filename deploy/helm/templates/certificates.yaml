@@ -59,6 +59,10 @@ spec:
   dnsNames:
     - "*.{{ $name }}-peers.{{ $domain }}"
     - "*.{{ $name }}-peers.{{ $domain }}.{{ $.Values.clusterDomain }}"
+    {{- if $.Values.readReplicas }}
+    - "*.{{ $name }}-replica-peers.{{ $domain }}"
+    - "*.{{ $name }}-replica-peers.{{ $domain }}.{{ $.Values.clusterDomain }}"
+    {{- end }}
   {{- end }}
   {{- if eq $role "peer" }}
     # A member checks a peer's address against these names. A wildcard needs a reverse lookup, which
@@ -66,12 +70,17 @@ spec:
     {{- range until 7 }}
     - {{ $name }}-{{ . }}.{{ $name }}-peers.{{ $domain }}
     {{- end }}
+    {{- range until (int $.Values.readReplicas) }}
+    - {{ $name }}-replica-{{ . }}.{{ $name }}-replica-peers.{{ $domain }}
+    {{- end }}
   {{- else if eq $role "server" }}
     - localhost
-    - {{ $name }}
-    - {{ $name }}.{{ $.Release.Namespace }}
-    - {{ $name }}.{{ $domain }}
-    - {{ $name }}.{{ $domain }}.{{ $.Values.clusterDomain }}
+    {{- range include "etcd.sets" $ | fromJsonArray }}
+    - {{ $name }}{{ . }}
+    - {{ $name }}{{ . }}.{{ $.Release.Namespace }}
+    - {{ $name }}{{ . }}.{{ $domain }}
+    - {{ $name }}{{ . }}.{{ $domain }}.{{ $.Values.clusterDomain }}
+    {{- end }}
     {{- with $.Values.tls.certManager.extraDnsNames }}{{ toYaml . | nindent 4 }}{{ end }}
   ipAddresses: [127.0.0.1, "::1"]
   {{- end }}

@@ -4,15 +4,11 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 {{ include "etcd.metadata" (list . "") }}
 spec:
-  podSelector:
-    matchLabels:
-      app.kubernetes.io/name: {{ $name }}
+  podSelector: {{- include "etcd.members" . | nindent 4 }}
   policyTypes: [Ingress, Egress]
   ingress:
     - from:
-        - podSelector:
-            matchLabels:
-              app.kubernetes.io/name: {{ $name }}
+        - podSelector: {{- include "etcd.members" . | nindent 12 }}
       ports:
         - port: peer
         - port: client
@@ -35,9 +31,7 @@ spec:
         - port: metrics
   egress:
     - to:
-        - podSelector:
-            matchLabels:
-              app.kubernetes.io/name: {{ $name }}
+        - podSelector: {{- include "etcd.members" . | nindent 12 }}
       ports:
         - port: peer
         - port: client

@@ -1,14 +1,18 @@
 {{- $name := include "etcd.name" . -}}
-# Gives each member a DNS name: {{ $name }}-0.{{ $name }}-peers and so on. The names must resolve before the
+{{- range $suffix := include "etcd.sets" . | fromJsonArray }}
+{{- $set := print $name $suffix }}
+{{- with $ }}
+---
+# Gives each member a DNS name: {{ $set }}-0.{{ $set }}-peers and so on. The names must resolve before the
 # members are ready, because they need them to form the first quorum.
 apiVersion: v1
 kind: Service
-{{ include "etcd.metadata" (list . "-peers") }}
+{{ include "etcd.metadata" (list . (print $suffix "-peers")) }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
   selector:
-    app.kubernetes.io/name: {{ $name }}
+    app.kubernetes.io/name: {{ $set }}
   ports:
     - name: peer
       port: 2380
@@ -16,22 +20,26 @@ spec:
     - name: client
       port: 2379
       targetPort: client
+    {{- if not $suffix }}
     - name: metrics
       port: 2381
       targetPort: metrics
+    {{- end }}
 ---
 # The client Service, which routes to any ready member.
 apiVersion: v1
 kind: Service
-{{ include "etcd.metadata" (list . "") }}
+{{ include "etcd.metadata" (list . $suffix) }}
   {{- with .Values.service.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
   selector:
-    app.kubernetes.io/name: {{ $name }}
+    app.kubernetes.io/name: {{ $set }}
   ports:
     - name: client
       port: 2379
       targetPort: client
+{{- end }}
+{{- end }}

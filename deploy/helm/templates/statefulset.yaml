@@ -11,27 +11,33 @@
 {{- fail "only an installation enables authentication: set auth.setupJob=false, restart the members, and enable it with etcdctl" -}}
 {{- end -}}
 {{- end -}}
+{{- range $suffix := include "etcd.sets" . | fromJsonArray }}
+{{- $set := print $name $suffix }}
+{{- with $ }}
+---
 apiVersion: apps/v1
 kind: StatefulSet
-{{ include "etcd.metadata" (list . "") }}
+{{ include "etcd.metadata" (list . $suffix) }}
 spec:
-  serviceName: {{ $name }}-peers
-  replicas: {{ .Values.replicaCount }}
+  serviceName: {{ $set }}-peers
+  replicas: {{ if $suffix }}{{ .Values.readReplicas }}{{ else }}{{ .Values.replicaCount }}{{ end }}
   selector:
     matchLabels:
-      app.kubernetes.io/name: {{ $name }}
+      app.kubernetes.io/name: {{ $set }}
   # A single member has no quorum and never becomes ready, so all must start in parallel.
   podManagementPolicy: Parallel
+  {{- if not $suffix }}
   # With parallel pods, a rolling update may stop a member while another is down.
   updateStrategy:
     type: OnDelete
+  {{- end }}
   # Keep the volumes when the StatefulSet is deleted or scaled down.
   persistentVolumeClaimRetentionPolicy:
     whenDeleted: Retain
     whenScaled: Retain
   template:
     metadata:
-      labels: {{- merge (dict "app.kubernetes.io/name" $name) .Values.podLabels | toYaml | nindent 8 }}
+      labels: {{- merge (dict "app.kubernetes.io/name" $set) .Values.podLabels | toYaml | nindent 8 }}
       annotations: {{- merge (dict "kubectl.kubernetes.io/default-container" "etcd") .Values.podAnnotations | toYaml | nindent 8 }}
     spec:
       {{- include "etcd.pod" . | nindent 6 }}
@@ -46,7 +52,7 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels:
-                  app.kubernetes.io/name: {{ $name }}
+                  app.kubernetes.io/name: {{ $set }}
           {{- else }}
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
@@ -54,7 +60,7 @@ spec:
                 topologyKey: kubernetes.io/hostname
                 labelSelector:
                   matchLabels:
-                    app.kubernetes.io/name: {{ $name }}
+                    app.kubernetes.io/name: {{ $set }}
           {{- end }}
       topologySpreadConstraints:
         - maxSkew: 1
@@ -62,7 +68,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels:
-              app.kubernetes.io/name: {{ $name }}
+              app.kubernetes.io/name: {{ $set }}
       containers:
         - name: etcd
           command: [/usr/local/bin/etcd]
@@ -95,11 +101,25 @@ spec:
             - name: ETCD_LISTEN_METRICS_URLS
               value: http://0.0.0.0:2381
             - name: ETCD_INITIAL_ADVERTISE_PEER_URLS
-              value: {{ $scheme }}://$(ETCD_NAME).{{ $name }}-peers.$(POD_NAMESPACE).svc:2380
+              value: {{ $scheme }}://$(ETCD_NAME).{{ $set }}-peers.$(POD_NAMESPACE).svc:2380
             - name: ETCD_ADVERTISE_CLIENT_URLS
-              value: {{ $scheme }}://$(ETCD_NAME).{{ $name }}-peers.$(POD_NAMESPACE).svc:2379
+              value: {{ $scheme }}://$(ETCD_NAME).{{ $set }}-peers.$(POD_NAMESPACE).svc:2379
             - name: ETCD_INITIAL_CLUSTER_TOKEN
               value: {{ $name }}
+            {{- if $suffix }}
+            - name: ETCD_READ_REPLICA
+              value: "true"
+            # A replica never starts a cluster, not even while the voters recover from a lost quorum.
+            - name: ETCD_INITIAL_CLUSTER_STATE
+              value: existing
+            - name: ETCD_FORCE_NEW_CLUSTER
+              value: "false"
+            {{- end }}
+            {{- if not (toJson .Values.extraEnvVars | contains "ETCD_MAX_LEARNERS") }}
+            # Ten read replicas and a new voter, so that adding replicas restarts no member.
+            - name: ETCD_MAX_LEARNERS
+              value: "11"
+            {{- end }}
             - name: ETCD_QUOTA_BACKEND_BYTES
               value: {{ int64 .Values.quotaBackendBytes | quote }}
             - name: ETCD_AUTO_COMPACTION_MODE
@@ -184,6 +204,8 @@ spec:
     - metadata:
         name: data
         labels:
-          app.kubernetes.io/name: {{ $name }}
+          app.kubernetes.io/name: {{ $set }}
       spec: {{- include "etcd.claim" .Values.persistence | nindent 8 }}
   {{- end }}
+{{- end }}
+{{- end }}

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 19cd38a369f9755d
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 2adc7e33d5c6bd46
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
@@ -239,6 +239,9 @@ spec:
               value: http://$(ETCD_NAME).etcd-peers.$(POD_NAMESPACE).svc:2379
             - name: ETCD_INITIAL_CLUSTER_TOKEN
               value: etcd
+            # Ten read replicas and a new voter, so that adding replicas restarts no member.
+            - name: ETCD_MAX_LEARNERS
+              value: "11"
             - name: ETCD_QUOTA_BACKEND_BYTES
               value: "2147483648"
             - name: ETCD_AUTO_COMPACTION_MODE

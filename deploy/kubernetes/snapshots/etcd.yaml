@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 982aed48a97d9397
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: c1beaf86bd87059c
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

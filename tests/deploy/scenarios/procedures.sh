@@ -111,7 +111,17 @@ configure m4
 add m4
 intact m1 m2 m4
 
+say "a live member is replaced"
+rm join.env
+OLD=m4 NAME=m3 IP=10.0.0.3 documented operate/replace-a-member-1 &
+replacing=$!
+eventually grep --quiet STATE join.env
+cp join.env $HOSTS/m3
+on m3 documented operate/add-a-member-2
+wait $replacing
+intact m1 m2 m3
+
 documented operate/free-space-1
-intact m1 m2 m4
+intact m1 m2 m3
 prints hello as_app get /app/greeting --print-value-only
 refuses "permission denied" as_app get key/100

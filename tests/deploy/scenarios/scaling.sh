@@ -14,6 +14,17 @@ for count in 3 5 3 1; do
   intact $count
 done
 eventually prints persistentvolumeclaim/data-store-etcd-0 kubectl get pvc --output name
+say "read replicas come and go, and stay while the voters change"
+helm upgrade store deploy/helm --reuse-values --set readReplicas=2
+documented kubernetes/read-replicas-1
+scale_members 2
+intact 2
+VIA=store-etcd-replica-1 prints "${keys[-1]}" ctl get "key/${keys[-1]}" --print-value-only
+eventually ctl doctor
+helm upgrade store deploy/helm --reuse-values --set readReplicas=0,replicaCount=2
+documented kubernetes/read-replicas-1
+eventually ctl doctor
+prints "" kubectl get pvc --selector app.kubernetes.io/name=store-etcd-replica --output name
 helm uninstall store
 
 STATEFULSET=cache keys=()

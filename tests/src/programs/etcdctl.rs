@@ -148,6 +148,19 @@ impl Etcdctl {
         output
     }
 
+    /// Starts etcdctl. The lines of the process are those of both its outputs.
+    ///
+    /// # Panics
+    ///
+    /// When it cannot be started.
+    pub fn spawn(&self, arguments: &[&str]) -> process::Process {
+        assert_eq!(self.namespace, None, "it runs in the test's namespace");
+        let mut command = process::command_without_etcd_env("sh");
+        command.args(["-c", r#"exec "$0" "$@" >&2"#]).arg(&self.program).args(arguments);
+        command.envs(self.environment.iter().map(|(name, value)| (name, value)));
+        process::Process::start("etcdctl", &command, tempfile::tempfile().expect("a log file"))
+    }
+
     fn start(&self, arguments: &[&str], input: &str) -> Child {
         let mut command = match &self.namespace {
             None => Command::new("env"),

@@ -45,6 +45,8 @@ pub enum Fault {
     ReplaceMember,
     /// The member is down until the others have purged the entries that it needs.
     Snapshot,
+    /// A voter is killed, and `etcdctl member replace` puts a new one in its place.
+    ReplaceDead,
     /// Its data are deleted, and it starts with state `existing` and all members listed.
     Wipe,
     /// Its data are deleted, and it starts with the flags of its first start.
@@ -77,7 +79,7 @@ impl Fault {
             | Fault::OneWayPartition
             | Fault::MoveLeader
             | Fault::ReplaceMember => 2,
-            Fault::PartialPartition | Fault::Snapshot => 3,
+            Fault::PartialPartition | Fault::Snapshot | Fault::ReplaceDead => 3,
             _ if self.needs_proxies() => 2,
             _ if self.is_operator_act() => 3,
             _ => 1,

@@ -13,7 +13,7 @@ use super::history::{History, SharedHistory};
 use super::preload::{self, WallClock};
 use super::violation::{Property, Violation};
 use crate::network_faults::peer_proxies::{PeerProxies, Traffic};
-use crate::{Cluster, ClusterConfig, Member, Signal, VolatileDisk, growth};
+use crate::{Cluster, ClusterConfig, Etcdctl, Member, Signal, VolatileDisk, growth};
 
 /// Far longer than a recovery takes on a busy machine.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(45);
@@ -120,7 +120,10 @@ impl Nemesis {
             Fault::PowerCut => self.cut_power(&[target], duration),
             Fault::PowerCutAll => self.cut_power(&self.all(), Duration::ZERO),
             Fault::MoveLeader => self.move_leader()?,
-            Fault::ReplaceMember => self.replace(target)?,
+            Fault::ReplaceDead if !growth::is_replica(&self.cluster.members[target]) => {
+                self.replace_dead(target)?
+            }
+            Fault::ReplaceMember | Fault::ReplaceDead => self.replace(target)?,
             Fault::Snapshot => {
                 self.stop(&[target], Signal::KILL, Duration::ZERO);
                 self.wait_for_revisions(i64::from(self.snapshot_count) * 2)?;
@@ -293,9 +296,31 @@ impl Nemesis {
     fn move_leader(&self) -> Result<(), Violation> {
         self.wait(Property::Recovery, "a leadership transfer", || {
             let leader = self.leader().ok()?;
-            let (successor, _) = self.cluster.members[self.others(leader)[0]].role().ok()?;
+            let mut others = self.others(leader).into_iter().map(|at| &self.cluster.members[at]);
+            let (successor, _) = others.find(|it| !growth::is_replica(it))?.role().ok()?;
             self.cluster.members[leader].client().move_leader(successor).ok()
         })
+    }
+
+    fn replace_dead(&mut self, target: usize) -> Result<(), Violation> {
+        self.stop(&[target], Signal::KILL, Duration::ZERO);
+        let (member, urls) = (&self.cluster.members[target], self.cluster.client_urls());
+        let (name, url) = (&*member.name, member.advertised_peer_url());
+        self.leader()?;
+        let mut command = Etcdctl::ours().with_endpoints(&urls).spawn(&[
+            "member",
+            "replace",
+            name,
+            name,
+            "--peer-urls",
+            url,
+        ]);
+        command.wait_for_line("ETCD_INITIAL_CLUSTER_STATE", TIMEOUT);
+        member.delete_data();
+        growth::set_joining_flags(&mut self.cluster, target);
+        self.supervise_until_writes(&[target], &[target])?;
+        let has_succeeded = command.wait_for_exit(TIMEOUT).success();
+        Property::Recovery.require(has_succeeded, || command.lines().join("; "))
     }
 
     /// Changes are refused until the members have been connected for five seconds, and one that
@@ -318,7 +343,7 @@ impl Nemesis {
         })?;
         drop(removed);
         self.wait(Property::Recovery, "the addition", || {
-            let _ = client.add_member(&old.peer_urls[0]);
+            let _ = growth::add(&client, &self.cluster.members[target]);
             has_size(self.cluster.members.len()).then_some(())
         })?;
         self.cluster.members[target].delete_data();

@@ -39,6 +39,9 @@ pub struct Options {
     /// The number of members, from 1 to 7.
     #[arg(long, default_value_t = 3, value_parser = RangedU64ValueParser::<usize>::from(1..=7))]
     pub members: usize,
+    /// The number of read replicas beside them, up to 10. They get clients and faults too, but rule out operators' acts.
+    #[arg(long, default_value_t = 0, value_parser = RangedU64ValueParser::<usize>::from(0..=10))]
+    pub replicas: usize,
     /// Starts one member, and adds the others one at a time under load, as kubeadm does.
     #[arg(long)]
     pub grown: bool,
@@ -112,7 +115,20 @@ pub fn run(options: &Options, print: impl Fn(String)) -> Result<Report, Violatio
     let mut random = StdRng::seed_from_u64(options.seed);
     let mut plan = kinds_of_faults(options, &print).repeat(options.rounds);
     plan.shuffle(&mut random);
-    let mut nemesis = Nemesis::new(options.members, options.snapshot_count, &plan, options.defect);
+    let mut nemesis = Nemesis::new(
+        options.members + options.replicas,
+        options.snapshot_count,
+        &plan,
+        options.defect,
+    );
+    if options.replicas > 0 {
+        for (at, member) in nemesis.cluster.members.iter_mut().enumerate() {
+            member.set_flag("--max-learners", &(options.replicas + 1).to_string());
+            if at >= options.members {
+                member.set_flag("--read-replica", "true");
+            }
+        }
+    }
     nemesis.cluster.members[0].program.clone_from(&options.first_member);
     nemesis.earlier_release.clone_from(&options.upgrade_from);
     (0..options.members).for_each(|member| nemesis.switch_release(member));
@@ -136,10 +152,12 @@ fn kinds_of_faults(options: &Options, print: impl Fn(String)) -> Vec<Fault> {
         let all = <Fault as clap::ValueEnum>::value_variants().iter();
         faults.extend(all.filter(|fault| is_this_release || !fault.is_operator_act()));
     }
-    let (possible, skipped): (Vec<_>, Vec<_>) =
-        faults.into_iter().partition(|fault| fault.min_members() <= options.members);
+    let (possible, skipped): (Vec<_>, Vec<_>) = faults.into_iter().partition(|fault| {
+        fault.min_members() <= options.members
+            && (options.replicas == 0 || !fault.is_operator_act())
+    });
     if !skipped.is_empty() {
-        print(format!("skipped, since they need more members: {skipped:?}"));
+        print(format!("skipped, since they need more members or no replicas: {skipped:?}"));
     }
     possible
 }
@@ -156,7 +174,7 @@ fn run_plan(
     let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build();
     let runtime = runtime.expect("a runtime");
     let (clients, compactor) = runtime.block_on(async { start_clients(nemesis, options, random) });
-    if options.grown {
+    if options.grown || options.replicas > 0 {
         // A member that replays a long log passes through these entries of a cluster of one.
         nemesis.wait_for_revisions(i64::from(options.snapshot_count / 10))?;
         growth::add_stopped(&mut nemesis.cluster, 0);
@@ -164,10 +182,11 @@ fn run_plan(
     nemesis.recover()?;
     let before = Resources::of(nemesis.cluster.members[nemesis.leader()?].process());
     let mut gaps = BTreeMap::<Fault, Gaps>::new();
+    let size = nemesis.cluster.members.len();
     for (number, &fault) in (1..).zip(plan) {
-        let hits_leader = random.random_ratio(options.leader_percent, 100) || options.members == 1;
-        let offset = if hits_leader { 0 } else { random.random_range(1..options.members) };
-        let target = (nemesis.leader()? + offset) % options.members;
+        let hits_leader = random.random_ratio(options.leader_percent, 100) || size == 1;
+        let offset = if hits_leader { 0 } else { random.random_range(1..size) };
+        let target = (nemesis.leader()? + offset) % size;
         let duration =
             Duration::from_millis(options.fault_ms.unwrap_or(random.random_range(0..3000)));
         let role = if hits_leader { "leader" } else { "follower" };
@@ -223,7 +242,7 @@ fn start_clients(
     let pause = Duration::from_millis(options.pause_ms);
     let (mut clients, mut compactor) = (JoinSet::new(), JoinSet::new());
     let kinds = [Progress::Requested, Progress::Requested, Progress::NotRequested];
-    for progress in kinds.into_iter().cycle().take(options.members.max(kinds.len())) {
+    for progress in kinds.into_iter().cycle().take(urls.len().max(kinds.len())) {
         let one = vec![all[0].clone()];
         for (members, timeout) in [(one.clone(), SHORT_TIMEOUT), (all.clone(), LONG_TIMEOUT)] {
             let (id, random) = (clients.len(), StdRng::from_rng(random));

@@ -7,6 +7,7 @@ use etcd_proto::{historypb, v3electionpb, v3lockpb};
 use pb::auth_client::AuthClient;
 use pb::cluster_client::ClusterClient;
 use pb::kv_client::KvClient;
+use pb::learners_client::LearnersClient;
 use pb::lease_client::LeaseClient;
 use pb::maintenance_client::MaintenanceClient;
 use pb::request_op::Request as Operation;
@@ -236,10 +237,13 @@ impl<'c> Calls<'c> {
         let alarm = |action, alarm| pb::AlarmRequest { action, member_id: 1, alarm };
         let mut results = calls!(self, ClusterClient:
             "MemberList" member_list(pb::MemberListRequest::default()),
-            "MemberAdd" member_add(add),
+            "MemberAdd" member_add(add.clone()),
             "MemberRemove" member_remove(pb::MemberRemoveRequest { id: 7 }),
             "MemberUpdate" member_update(pb::MemberUpdateRequest { id: 7, peer_urls: vec![] }),
             "MemberPromote" member_promote(pb::MemberPromoteRequest { id: 7 }),
+        );
+        results.extend(
+            calls!(self, LearnersClient: "MemberAddAutoPromote" member_add_auto_promote(add)),
         );
         results.extend(calls!(self, MaintenanceClient:
             "Status" status(pb::StatusRequest {}),

@@ -27,7 +27,8 @@ fn good_and_bad_commands_print_the_same_bytes_as_with_the_go_program() {
     let mut differences = String::new();
     for ((line, expected), actual) in lines.iter().zip(&expected).zip(&actual) {
         assert!(expected.status.code().is_some(), "{line} hangs");
-        let (expected, actual) = (show(expected), without_top(&show(actual)));
+        let (expected, actual) =
+            (show(expected), without_top(&without_member_additions(&show(actual))));
         assert!(!expected.contains("stderr: bash:"), "{line}\n{expected}");
         if expected != actual {
             differences += &format!("\n$ {line}\n-- expected\n{expected}-- got\n{actual}");
@@ -42,6 +43,13 @@ fn without_top(text: &str) -> String {
         .filter(|line| !line.ends_with("and by whom\n") && !line.ends_with("as new revisions\n"))
         .filter(|line| !line.ends_with("the biggest prefixes, live\n"))
         .collect()
+}
+
+fn without_member_additions(text: &str) -> String {
+    let ends = ["and how to mend it\n", "a voter by a new member\n", "once it keeps up\n"];
+    let lines =
+        text.split_inclusive('\n').filter(|line| !ends.iter().any(|end| line.ends_with(end)));
+    lines.collect::<String>().replace("\nProcedures:\n", "")
 }
 
 /// Leaves out log lines, and the complaints of the `stty` that the Go program runs for a prompt.

@@ -20,6 +20,7 @@ const OWN_PREFIXES: &[&str] = &[
     "etcd_raft_",
     "etcd_index_",
     "etcd_lease_",
+    "etcd_member_",
     "etcd_build_",
     "etcd_budget_",
 ];

@@ -108,3 +108,15 @@ pub(crate) fn member_list(cluster: &Cluster, via: usize) -> Vec<(String, bool)> 
     member_list.sort();
     member_list
 }
+
+/// Starts a prepared member with the `ETCD_INITIAL_CLUSTER` that etcdctl has printed.
+pub(crate) fn start_as_printed(cluster: &mut Cluster, index: usize, printed: &str) {
+    let (_, rest) = printed.split_once("ETCD_INITIAL_CLUSTER=\"").expect("the settings");
+    configure(cluster, index, rest.split_once('"').expect("a quoted value").0);
+    // It exits if it asks a member that has not applied the addition yet.
+    let member = &mut cluster.members[index];
+    eventually(TIMEOUT * 3, "the new member", || {
+        member.keep_running();
+        member.is_ready().then_some(())
+    });
+}

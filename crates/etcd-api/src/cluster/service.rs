@@ -6,6 +6,7 @@ use etcd_apply::{Reply, Views};
 use etcd_grpc::deadline::Deadline;
 use etcd_membership::{Change, MemberId};
 use etcd_proto::etcdserverpb::cluster_server::Cluster;
+use etcd_proto::etcdserverpb::learners_server::Learners;
 use etcd_proto::etcdserverpb::{
     Member, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse,
     MemberPromoteRequest, MemberPromoteResponse, MemberRemoveRequest, MemberRemoveResponse,
@@ -21,7 +22,7 @@ use crate::call::response_header::ResponseHeaders;
 use crate::cluster::member_changes::{MemberChanges, new_member};
 use crate::cluster::promotion::Promoter;
 use crate::state::limits::NO_LIMIT;
-use crate::{Api, Limits};
+use crate::{Api, Error, Limits};
 
 /// The revision in the headers of this service, as in etcd.
 const NO_REVISION: i64 = 0;
@@ -128,6 +129,29 @@ impl Cluster for ClusterService {
         self.promoter.promote(&caller, MemberId(request.id), deadline).await?;
         let (header, members) = self.header_and_members();
         Ok(Response::new(MemberPromoteResponse { header, members }))
+    }
+}
+
+#[tonic::async_trait]
+impl Learners for ClusterService {
+    async fn member_add_auto_promote(
+        &self,
+        request: Request<MemberAddRequest>,
+    ) -> Result<Response<MemberAddResponse>, Status> {
+        let deadline = deadline(&request);
+        let (caller, request) = Caller::split(request);
+        let member = new_member(&request.peer_urls, true)?;
+        self.authorizer.permit_admin(&caller, deadline).await?;
+        if let Some(id) = self.raft.member_of_earlier_release() {
+            return Err(Status::failed_precondition(format!(
+                "etcdserver: member {id} runs an earlier release, which does not know --auto-promote: \
+                 upgrade it, or use member promote"
+            )));
+        }
+        self.changes.check_add(&member)?;
+        self.raft.add_auto_promoted(member.clone(), deadline.at).await.map_err(Error::from)?;
+        let (header, members) = self.header_and_members();
+        Ok(Response::new(MemberAddResponse { header, member: Some(to_proto(&member)), members }))
     }
 }
 

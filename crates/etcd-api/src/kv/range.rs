@@ -67,7 +67,10 @@ impl RangeHandler {
             caller,
             RequestSummary::Range(request),
         );
-        if !request.serializable && self.views.is_learner(self.member_id) {
+        if !request.serializable
+            && self.views.is_learner(self.member_id)
+            && !self.views.is_read_replica()
+        {
             return Err(Error::NotSupportedForLearner.into());
         }
         check_range(request)?;

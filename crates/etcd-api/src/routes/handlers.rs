@@ -14,6 +14,7 @@ use etcd_grpc::status_compat::unknown_method;
 use etcd_grpc::unary_fast_path::{read_request, respond_in_frames};
 use etcd_proto::etcdserverpb::auth_server::Auth as _;
 use etcd_proto::etcdserverpb::cluster_server::Cluster as _;
+use etcd_proto::etcdserverpb::learners_server::Learners as _;
 use etcd_proto::etcdserverpb::lease_server::Lease as _;
 use etcd_proto::etcdserverpb::maintenance_server::Maintenance as _;
 use etcd_proto::healthpb::health_server::Health as _;
@@ -197,6 +198,7 @@ impl Handlers {
             (Cluster, "MemberPromote") => to!(cluster.member_promote),
             (Cluster, "MemberRemove") => to!(cluster.member_remove),
             (Cluster, "MemberUpdate") => to!(cluster.member_update),
+            (GrpcService::Learners, _) => to!(cluster.member_add_auto_promote),
             (Lease, "LeaseGrant") => to!(lease.lease_grant),
             (Lease, "LeaseLeases") => to!(lease.lease_leases),
             (Lease, "LeaseRevoke") => to!(lease.lease_revoke),

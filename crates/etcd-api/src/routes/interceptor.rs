@@ -30,7 +30,10 @@ fn check_member(
     if api.stopping.is_stopping() {
         return Err(Error::Stopped);
     }
-    if !methods::LEARNER_METHODS.contains(&path) && api.views.is_learner(api.member_id) {
+    if !methods::LEARNER_METHODS.contains(&path)
+        && api.views.is_learner(api.member_id)
+        && !api.views.is_read_replica()
+    {
         return Err(Error::NotSupportedForLearner);
     }
     let version = find_header(headers, CLIENT_API_VERSION).map(|version| version.as_bytes());

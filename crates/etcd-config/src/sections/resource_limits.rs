@@ -10,12 +10,16 @@ use crate::flag::Flag;
 use crate::flag::kind::Kind;
 use crate::sections::audit::Audit;
 use crate::sections::backup::Backup;
+use crate::sections::role::Role;
 
 /// What clients may take of a member.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub struct ResourceLimits {
+    /// The member's role. It is no limit, but etcd lacks these flags too.
+    #[serde(flatten)]
+    pub role: Role,
     /// The resident memory in bytes; zero for what the container or the machine allows.
     pub memory_limit: u64,
     /// Connections of clients; zero for as many as the memory allows.

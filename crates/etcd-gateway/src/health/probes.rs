@@ -60,10 +60,12 @@ impl Check {
             }
             Check::SerializableRead => state.read_serializable(),
             Check::LinearizableRead => state.read_linearizable().await,
-            Check::NonLearner => match state.raft.status().is_learner {
-                true => Err("not supported for learner".to_owned()),
-                false => Ok(()),
-            },
+            Check::NonLearner => {
+                match state.raft.status().is_learner && !state.views.is_read_replica() {
+                    true => Err("not supported for learner".to_owned()),
+                    false => Ok(()),
+                }
+            }
         }
     }
 }

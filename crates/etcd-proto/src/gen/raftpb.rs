@@ -174,7 +174,7 @@ pub struct MemberRecord {
     /// It gets the log, but has no vote.
     #[prost(bool, tag = "3")]
     pub is_learner: bool,
-    /// It gets a vote when it has caught up with the log.
+    /// It gets a vote when it has caught up with the log. Releases up to 0.1.1 ignore this for a learner.
     #[prost(bool, tag = "4")]
     pub awaits_vote: bool,
 }

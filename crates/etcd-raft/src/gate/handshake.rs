@@ -22,6 +22,9 @@ pub(crate) struct Handshake {
     /// Whether the sender takes proposals that are bound to a term.
     #[serde(default)]
     pub(crate) binds_terms: bool,
+    /// Whether the sender knows automatic promotions and leader priorities.
+    #[serde(default)]
+    pub(crate) knows_roles: bool,
 }
 
 impl Handshake {

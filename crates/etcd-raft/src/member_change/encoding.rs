@@ -10,6 +10,8 @@ use prost::Message as _;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum ChangeRequest {
     Change(Change),
+    /// Adds a learner that the leader promotes.
+    AddAutoPromoted(Member),
     /// Takes the vote of a member that has lost its data and does not run.
     Rejoin(MemberId),
     /// Commits an entry without a member that has lost data. A leader of release 0.1.1 reads it as `Rejoin`, which
@@ -30,6 +32,8 @@ pub(crate) enum ChangeResult {
 
 /// The kind of a rejoin, which [`Kind`] reserves.
 const REJOIN: i32 = 4;
+/// Also reserved. Earlier releases refuse it as unreadable.
+const ADD_AUTO_PROMOTED: i32 = 5;
 
 /// The result is unknown: the change may be made.
 const UNKNOWN: u8 = 0;
@@ -50,6 +54,9 @@ const ERRORS: [(u8, Error); 7] = [
 pub(crate) fn request_to_wire(request: &ChangeRequest) -> Bytes {
     let (kind, record) = match request {
         ChangeRequest::Change(change) => change_record(change),
+        ChangeRequest::AddAutoPromoted(member) => {
+            (ADD_AUTO_PROMOTED, change_record(&Change::Add(member.clone())).1)
+        }
         ChangeRequest::Rejoin(id) => (REJOIN, MemberRecord { id: id.0, ..MemberRecord::default() }),
         ChangeRequest::Fence(id) => {
             (REJOIN, MemberRecord { id: id.0, awaits_vote: true, ..MemberRecord::default() })
@@ -81,6 +88,10 @@ pub(crate) fn request_from_wire(context: &[u8]) -> Option<ChangeRequest> {
     let MemberChange { kind, member } = MemberChange::decode(context).ok()?;
     let MemberRecord { id, peer_urls, is_learner, awaits_vote } = member?;
     let id = MemberId(id);
+    if kind == ADD_AUTO_PROMOTED {
+        let learner = Member { is_learner: true, ..Member::unstarted(id, peer_urls) };
+        return Some(ChangeRequest::AddAutoPromoted(learner));
+    }
     if kind == REJOIN {
         return Some(if awaits_vote {
             ChangeRequest::Fence(id)
@@ -137,16 +148,16 @@ mod tests {
         let (id, urls) = (MemberId(7), vec!["http://a:1".to_owned(), "http://b:1".to_owned()]);
         let member = Member { is_learner: true, ..Member::unstarted(id, urls.clone()) };
         let changes = [
-            Change::Add(member),
+            Change::Add(member.clone()),
             Change::Remove(id),
             Change::UpdatePeerUrls(id, urls),
             Change::Promote(id),
         ];
-        for request in changes
-            .map(ChangeRequest::Change)
-            .into_iter()
-            .chain([ChangeRequest::Rejoin(id), ChangeRequest::Fence(id)])
-        {
+        for request in changes.map(ChangeRequest::Change).into_iter().chain([
+            ChangeRequest::Rejoin(id),
+            ChangeRequest::Fence(id),
+            ChangeRequest::AddAutoPromoted(member),
+        ]) {
             assert_eq!(request_from_wire(&request_to_wire(&request)), Some(request));
         }
         assert_eq!(request_from_wire(b"\xff"), None);

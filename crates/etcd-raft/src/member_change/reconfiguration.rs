@@ -53,6 +53,13 @@ enum Attempt {
     Unknown,
 }
 
+/// How a learner that is added becomes a voter.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Promotion {
+    OnRequest,
+    Automatic,
+}
+
 /// What the tasks beside openraft share. Cheap to clone.
 pub(crate) struct Context<M: StateMachine> {
     pub(crate) member: MemberId,
@@ -127,7 +134,10 @@ impl<M: StateMachine> Reconfiguration<M> {
         let PendingChange { request, mut result } = change;
         let changed = async {
             match &request {
-                ChangeRequest::Change(change) => self.change(change).await,
+                ChangeRequest::Change(change) => self.change(change, Promotion::OnRequest).await,
+                ChangeRequest::AddAutoPromoted(member) => {
+                    self.change(&Change::Add(member.clone()), Promotion::Automatic).await
+                }
                 ChangeRequest::Rejoin(id) => self.rejoin(*id).await,
                 ChangeRequest::Fence(id) => self.fence(*id).await,
             }
@@ -144,7 +154,7 @@ impl<M: StateMachine> Reconfiguration<M> {
     }
 
     /// Makes a change of the members. `None` if its result is unknown.
-    async fn change(&mut self, change: &Change) -> Option<ChangeResult> {
+    async fn change(&mut self, change: &Change, promotion: Promotion) -> Option<ChangeResult> {
         let mut removes_leader = *change == Change::Remove(self.context.member);
         loop {
             if self.leader.current() != Leader::This {
@@ -166,7 +176,7 @@ impl<M: StateMachine> Reconfiguration<M> {
                 }
                 self.promote_to_voter().await;
             } else {
-                match self.append(change, &current).await {
+                match self.append(change, promotion, &current).await {
                     Attempt::Applied(index) => {
                         return Some(ChangeResult::Applied(
                             self.give_free_vote(Gate::was_demoted).await.unwrap_or(index),
@@ -302,20 +312,29 @@ impl<M: StateMachine> Reconfiguration<M> {
     }
 
     /// Appends the entry of a change, if the membership is still `current`.
-    async fn append(&self, change: &Change, current: &StoredMembership) -> Attempt {
+    async fn append(
+        &self,
+        change: &Change,
+        promotion: Promotion,
+        current: &StoredMembership,
+    ) -> Attempt {
         let (mut voters, mut nodes) = voters_and_nodes(current);
         match change {
             Change::Add(member) => {
                 let peer_urls = member.peer_urls.clone();
-                nodes.insert(member.id.0, Node { peer_urls, is_learner: member.is_learner });
+                let auto_promote = promotion == Promotion::Automatic;
+                nodes.insert(
+                    member.id.0,
+                    Node { peer_urls, is_learner: member.is_learner, auto_promote },
+                );
             }
             Change::Remove(id) => {
                 voters.remove(&id.0);
                 nodes.remove(&id.0);
             }
             Change::UpdatePeerUrls(id, peer_urls) => {
-                let is_learner = nodes.get(&id.0).is_some_and(|node| node.is_learner);
-                let node = Node { peer_urls: peer_urls.clone(), is_learner };
+                let known = nodes.remove(&id.0).unwrap_or_default();
+                let node = Node { peer_urls: peer_urls.clone(), ..known };
                 return self.set_node(id.0, node, current).await;
             }
             // A voter is no learner, whatever its node says: see `Membership::from_openraft`.

@@ -121,6 +121,7 @@ impl Network {
             self.peer.round_trips.record_duration(round_trip);
             *self.peers.shared.round_trip.lock() = round_trip;
             self.peers.disk_spaces().record(member.0, &response.context);
+            self.peers.priorities().record(member.0, &response.context);
         }
         let result = codec::append_result_from_wire(response);
         if is_reverted {

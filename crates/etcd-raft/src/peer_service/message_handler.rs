@@ -17,6 +17,7 @@ use crate::log::store::LogView;
 use crate::member_change::reconfiguration;
 use crate::member_change::report::{self, ReportResponse};
 use crate::network::Peers;
+use crate::network::priorities::Priorities;
 use crate::openraft_metrics::ServerMetrics;
 use crate::openraft_types::{
     AppendEntriesRequest, LogId, RaftState, StreamAppendResult, Vote, vote_and_last_log_id,
@@ -31,6 +32,9 @@ use crate::snapshot::Snapshot;
 use crate::state_machine::adapter::OpenRaft;
 use crate::tasks::Tasks;
 use crate::{Position, StateMachine};
+
+/// A member with more committed entries to apply would stall its clients as the leader.
+const MAX_LEADER_BACKLOG: u64 = 1000;
 
 /// Handles the messages of other members.
 pub(crate) struct MessageHandler<M: StateMachine> {
@@ -203,7 +207,8 @@ impl<M: StateMachine> MessageHandler<M> {
         let is_earlier_release = message.context.is_empty();
         let request = append_request(message)?;
         let (vote, previous) = (request.vote, request.prev_log_id);
-        self.check_divergence(&vote, Position::of(request.leader_commit))?;
+        let committed = Position::of(request.leader_commit);
+        self.check_divergence(&vote, committed)?;
         let follows = async {
             let (sender, follows) = oneshot::channel();
             let check = move |state: &RaftState| {
@@ -238,8 +243,18 @@ impl<M: StateMachine> MessageHandler<M> {
             gate.check_may_follow()
                 .inspect_err(|_| tracing::warn!("{}", self.out_of_range(entry)))?;
         }
-        let disk_spaces = self.peers.disk_spaces().to_wire();
-        Ok(self.append_response(MessageType::MsgHeartbeatResp, &result, disk_spaces))
+        Ok(self.append_response(MessageType::MsgHeartbeatResp, &result, self.fitness(committed)))
+    }
+
+    /// Tells the leader that this member lacks disk space, or else its priority: 0 while it could not lead.
+    fn fitness(&self, committed: Position) -> Bytes {
+        let lack_of_space = self.peers.disk_spaces().to_wire();
+        if !lack_of_space.is_empty() {
+            return lack_of_space;
+        }
+        let backlog = committed.index.saturating_sub(self.applied.borrow().index);
+        let is_fit = backlog <= MAX_LEADER_BACKLOG && self.peers.gate().status().may_campaign();
+        Priorities::to_wire(if is_fit { self.peers.priorities().own() } else { 0 })
     }
 
     fn out_of_range(&self, acknowledged: Position) -> String {

@@ -10,4 +10,9 @@ impl<R> Raft<R> {
         self.shared.log.set_free_bytes(bytes);
         self.shared.peers.disk_spaces().set_free_bytes(bytes);
     }
+
+    /// The last value of [`Raft::set_free_bytes`].
+    pub fn free_bytes(&self) -> Option<u64> {
+        self.shared.peers.disk_spaces().free_bytes()
+    }
 }

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_membership::{Change, MemberId, Members};
+use etcd_membership::{Change, Member, MemberId, Members};
 use etcd_proto::raftpb::{Message, MessageType};
 use openraft::metrics::RaftServerMetrics;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::leadership::leader::{Leader, LeaderWatch};
+use crate::member_change::auto_promotion;
 use crate::member_change::encoding::{
     ChangeRequest, ChangeResult, request_to_wire, result_from_wire,
 };
@@ -49,10 +50,51 @@ impl<R: Send + 'static> Raft<R> {
         change: Change,
         deadline: Instant,
     ) -> Result<(), ChangeError> {
+        self.request_change(ChangeRequest::Change(change.clone()), change, deadline).await
+    }
+
+    /// Adds a member as a learner. Whichever member leads promotes it once it has kept up for five election timeouts.
+    /// Check [`Raft::member_of_earlier_release`] first: such a leader does not take the request.
+    ///
+    /// # Errors
+    /// See [`ChangeError`].
+    pub async fn add_auto_promoted(
+        &self,
+        member: Member,
+        deadline: Instant,
+    ) -> Result<(), ChangeError> {
+        let learner = Member { is_learner: true, ..member };
+        self.request_change(
+            ChangeRequest::AddAutoPromoted(learner.clone()),
+            Change::Add(learner),
+            deadline,
+        )
+        .await
+    }
+
+    /// Whether this member is a learner that the leader is to promote.
+    pub fn awaits_promotion(&self) -> bool {
+        let marked =
+            self.shared.leader.servers.with(|it| auto_promotion::marked(&it.membership_config));
+        marked.contains(&self.shared.member.0)
+    }
+
+    /// A member that knew neither automatic promotions nor leader priorities when it was last connected.
+    pub fn member_of_earlier_release(&self) -> Option<MemberId> {
+        self.members().iter().map(|it| it.id).find(|id| !self.shared.peers.gate().knows_roles(*id))
+    }
+
+    /// Sends a request whose effect on the members is `change`.
+    async fn request_change(
+        &self,
+        request: ChangeRequest,
+        change: Change,
+        deadline: Instant,
+    ) -> Result<(), ChangeError> {
         // A member may know that it was removed before it has the leader's response, or without it.
         let removes_itself = change == Change::Remove(self.shared.member);
         tokio::select! {
-            changed = self.try_change(&change, deadline) => changed,
+            changed = self.try_change(request, &change, deadline) => changed,
             () = self.removed(), if removes_itself => Ok(()),
             () = tokio::time::sleep_until(deadline) => Err(ChangeError::TimedOut),
             () = self.shared.tasks.stopping() => Err(ChangeError::Stopped),
@@ -100,8 +142,12 @@ impl<R: Send + 'static> Raft<R> {
         })
     }
 
-    async fn try_change(&self, change: &Change, deadline: Instant) -> Result<(), ChangeError> {
-        let request = ChangeRequest::Change(change.clone());
+    async fn try_change(
+        &self,
+        request: ChangeRequest,
+        change: &Change,
+        deadline: Instant,
+    ) -> Result<(), ChangeError> {
         let mut watch = self.shared.leader.clone();
         let mut may_be_applied = false;
         loop {

@@ -18,13 +18,15 @@ use crate::leadership::leader::LeaderWatch;
 use crate::leadership::leader_failure::LeaderFailure;
 use crate::leadership::leader_liveness::LeaderLiveness;
 use crate::leadership::leader_loss::LeaderLoss;
+use crate::leadership::priority;
 use crate::leadership::timers;
 use crate::leadership::unreachable_leader;
 use crate::log::divergence::purge_if_diverged;
 use crate::log::records::{VOTE, last_of, membership_operation, purged_of, write};
 use crate::log::store::{LogStore, LogView};
+use crate::member_change::auto_promotion;
 use crate::member_change::member_log;
-use crate::member_change::reconfiguration::{Context, Reconfiguration};
+use crate::member_change::reconfiguration::{Context, MemberChanges, Reconfiguration};
 use crate::member_change::rejoin::Rejoin;
 use crate::member_change::status_monitor;
 use crate::openraft_types::TypeConfig;
@@ -125,9 +127,23 @@ pub(super) fn start_tasks<M: StateMachine>(
     let (member, peers, timing) = (context.member, context.peers.clone(), context.timing);
     tasks.spawn(member_log::run(peers.cluster(), member, context.members.clone()));
     tasks.spawn(ElectionLog { member, leader: leader.clone(), peers, timing }.run());
-    let member_changes = Reconfiguration::start(context, leader.clone(), tasks);
+    let member_changes = start_role_changes(context, &leader, tasks);
     let channels = Channels { submissions, reads, member_changes, unreachable_reports };
     StartedTasks { liveness, leader, leader_loss, channels }
+}
+
+/// Starts the tasks that change who votes and who leads.
+fn start_role_changes<M: StateMachine>(
+    context: Context<M>,
+    leader: &LeaderWatch,
+    tasks: &Tasks,
+) -> MemberChanges {
+    let Context { raft, peers, timing, .. } = context.clone();
+    let changes = Reconfiguration::start(context, leader.clone(), tasks);
+    let timeout = timing.election_timeout;
+    tasks.spawn(auto_promotion::run(leader.clone(), peers.clone(), changes.clone(), timeout));
+    tasks.spawn(priority::run(raft, peers, leader.clone(), timeout, tasks.clone()));
+    changes
 }
 
 /// Makes the service for the messages of other members.

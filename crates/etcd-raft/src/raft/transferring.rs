@@ -70,6 +70,12 @@ impl<R: Send + 'static> Raft<R> {
         transferred.unwrap_or(Err(TransferError::TimedOut))
     }
 
+    /// Sets this member's priority, which is 1 at the start. A leader transfers leadership to a voter with a higher
+    /// one that has kept up for a while; a leader with 0 does not wait.
+    pub fn set_leader_priority(&self, priority: u32) {
+        self.shared.peers.priorities().set_own(priority);
+    }
+
     /// The other voter with the longest log. `None` if this member does not lead, or there is no other voter.
     pub fn successor(&self) -> Option<MemberId> {
         self.shared.leader.successor(self.shared.member)

@@ -2,7 +2,7 @@
 //!
 //! A request and its response are one step. Candidates and leaders keep counting the votes and acknowledgements of a
 //! member that has lost them since, which covers delayed responses. Any step may be left out for ever, which covers
-//! crashes and partitions.
+//! crashes and partitions. A promotion or a campaign may come at any time, which covers those that a leader starts.
 
 use std::collections::BTreeSet;
 
@@ -16,6 +16,7 @@ use crate::Position;
 pub(super) type Set = u8;
 
 pub(super) const ONE_HISTORY: &str = "each term has one leader, which has all committed entries";
+pub(super) const FRESH_READS: &str = "a confirmed read index covers all committed entries";
 
 /// The start and the bounds of a check.
 #[derive(Debug, Clone)]
@@ -37,6 +38,7 @@ pub(super) enum Defect {
     CampaignsWhileCatchingUp,
     VotesWithoutData,
     RejoinsBeforeTheCommit,
+    LearnersConfirmReads,
 }
 
 /// An entry, with the membership after it.
@@ -295,6 +297,22 @@ impl State {
         Some(())
     }
 
+    /// Whether each leader that a quorum would confirm now has a read index that covers all commits. Any member, with
+    /// or without a vote, serves a read once it has applied that index.
+    fn has_fresh_reads(&self, defect: Option<Defect>) -> bool {
+        let mut leaders = self.nodes.iter().filter(|node| matches!(node.role, Role::Leader { .. }));
+        leaders.all(|leader| {
+            let Entry { voters, members, .. } = leader.latest();
+            let asked = if defect == Some(Defect::LearnersConfirmReads) { members } else { voters };
+            let confirming = self.nodes.iter().enumerate().filter(|(id, node)| {
+                asked & 1 << id != 0 && node.status.may_follow() && node.term <= leader.term
+            });
+            let first_of_term = leader.log.partition_point(|entry| entry.term < leader.term) + 1;
+            confirming.count() <= voters.count_ones() as usize / 2
+                || leader.commit.max(first_of_term) >= self.committed.len()
+        })
+    }
+
     fn has_one_history(&self) -> bool {
         let mut leaders = self.nodes.iter().filter(|node| matches!(node.role, Role::Leader { .. }));
         let is_complete = |leader: &Node| {
@@ -390,6 +408,9 @@ impl Model for Protocol {
     fn properties(&self) -> Vec<Property<Protocol>> {
         vec![
             Property::always(ONE_HISTORY, |_, state: &State| state.has_one_history()),
+            Property::always(FRESH_READS, |model: &Protocol, state: &State| {
+                state.has_fresh_reads(model.defect)
+            }),
             Property::sometimes("all members recover", |_, state: &State| {
                 state.losses == 0 && state.nodes.iter().all(|node| node.status.may_campaign())
             }),

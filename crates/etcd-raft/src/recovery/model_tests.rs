@@ -2,7 +2,7 @@
 
 use stateright::{Checker as _, HasDiscoveries, Model as _};
 
-use super::model::{Defect, ONE_HISTORY, Protocol, Step};
+use super::model::{Defect, FRESH_READS, ONE_HISTORY, Protocol, Step};
 
 /// Three members that have grown from one.
 const GROWN: Protocol = Protocol {
@@ -17,17 +17,21 @@ const GROWN: Protocol = Protocol {
 const FIVE: Protocol =
     Protocol { members: 5, first_entries: &[0b11111; 2], losses: 2, proposals: 0, ..GROWN };
 
+/// Two voters, and enough changes to replace one in any order: an addition, a promotion and a removal.
+const REPLACED: Protocol = Protocol { first_entries: &[0b011], losses: 0, proposals: 3, ..GROWN };
+
 /// The shortest run that violates safety.
 fn counterexample(protocol: Protocol, defect: Defect) -> Vec<(Step, usize, usize)> {
     let checker = Protocol { defect: Some(defect), ..protocol }.checker();
-    let checker = checker.finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
-    checker.discovery(ONE_HISTORY).expect("the defect is found").into_actions()
+    let property = if defect == Defect::LearnersConfirmReads { FRESH_READS } else { ONE_HISTORY };
+    let checker = checker.finish_when(HasDiscoveries::AnyOf([property].into())).spawn_bfs().join();
+    checker.discovery(property).expect("the defect is found").into_actions()
 }
 
 /// `ETCD_TEST_LARGE_MODELS` adds the larger bounds, which need an optimized build.
 #[test]
 fn no_order_of_steps_gives_two_histories() {
-    let mut bounds = vec![GROWN];
+    let mut bounds = vec![GROWN, REPLACED];
     if std::env::var_os("ETCD_TEST_LARGE_MODELS").is_some() {
         bounds.extend([
             Protocol { campaigns: 2, losses: 2, ..GROWN },
@@ -62,4 +66,11 @@ fn two_members_that_vote_without_their_data_are_found() {
 fn a_rejoin_through_a_deposed_leader_is_found() {
     let steps = counterexample(GROWN, Defect::RejoinsBeforeTheCommit);
     assert!(steps.iter().any(|(step, ..)| *step == Step::EndFence), "{steps:?}");
+}
+
+#[test]
+fn a_read_replica_that_confirms_a_deposed_leader_is_found() {
+    let protocol = Protocol { members: 4, first_entries: &[0b111], losses: 0, ..GROWN };
+    let steps = counterexample(protocol, Defect::LearnersConfirmReads);
+    assert!(steps.contains(&(Step::Change, 0, 3)), "a learner is added: {steps:?}");
 }

@@ -177,7 +177,7 @@ impl Cluster {
             snapshot_entries: self.config.snapshot_entries,
             catch_up_entries: 2,
             pre_vote: self.config.pre_vote,
-            max_learners: 1,
+            max_learners: 10,
         };
         let stray = self.strays.lock().get(&id).cloned();
         let (is_stray, checker) = (stray.is_some(), stray.unwrap_or_else(|| self.checker()));
@@ -310,6 +310,16 @@ impl Cluster {
         let serves = async {
             member.serves().await;
             member.raft.vote_given().await;
+            while self
+                .checker()
+                .lock()
+                .membership
+                .members
+                .get(&MemberId(id))
+                .is_some_and(|it| it.is_learner && it.awaits_vote)
+            {
+                sleep(ELECTION_TIMEOUT / 10).await;
+            }
         };
         tokio::select! {
             () = serves => {}

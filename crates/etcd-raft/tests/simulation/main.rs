@@ -12,6 +12,7 @@ mod nemesis;
 mod scenarios;
 mod recoveries;
 mod unhealthy_follower;
+mod roles;
 
 use std::num::NonZero;
 use std::thread;

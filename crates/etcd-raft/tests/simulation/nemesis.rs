@@ -38,10 +38,11 @@ pub(crate) enum Fault {
     Rejoin,
     Wipe,
     CutAnyLinks,
+    Priorities,
 }
 
 impl Fault {
-    pub(crate) const ALL: [Fault; 22] = {
+    pub(crate) const ALL: [Fault; 23] = {
         use Fault::*;
         [
             Kill,
@@ -66,6 +67,7 @@ impl Fault {
             Rejoin,
             Wipe,
             CutAnyLinks,
+            Priorities,
         ]
     };
 
@@ -132,6 +134,7 @@ pub(crate) async fn run(seconds: u64, syncs: Syncs) {
         lost: BTreeSet::new(),
         fewest_voters: 0,
         may_change: false,
+        has_priorities: false,
         requests: TaskTracker::new(),
         faults: Vec::new(),
     };
@@ -151,6 +154,8 @@ struct Nemesis<'c> {
     fewest_voters: usize,
     /// Whether a change of the members was asked for in this round.
     may_change: bool,
+    /// Whether priorities were set in this round.
+    has_priorities: bool,
     /// The changes and transfers that have no result yet.
     requests: TaskTracker,
     /// The next ones. Each kind comes once before any comes again.
@@ -201,6 +206,12 @@ impl Nemesis<'_> {
                 1 => cluster.start(choose(cluster.ids())).await,
                 _ => {}
             }
+        }
+        if std::mem::take(&mut self.has_priorities) {
+            // The acts of an operator count on a leader that stays.
+            self.set_priorities(|| 1);
+            cluster.heal();
+            sleep(Duration::from_secs(3)).await;
         }
         cluster.recover().await;
         if !self.requests.is_empty() {
@@ -346,6 +357,10 @@ impl Nemesis<'_> {
                     })
                 });
             }
+            Fault::Priorities => {
+                self.has_priorities = true;
+                self.set_priorities(|| random_range(0..3));
+            }
             Fault::AddMember => self.add_member().await,
             Fault::RemoveMember if self.fewest_voters <= self.lost.len() * 2 + 1 => {}
             Fault::RemoveMember => {
@@ -360,6 +375,12 @@ impl Nemesis<'_> {
                 cluster
                     .cut(|from, to| links >> ((from.min(to) * 11 + from.max(to)) % 128) & 1 == 1);
             }
+        }
+    }
+
+    fn set_priorities(&self, priority: fn() -> u32) {
+        for member in self.cluster.hosts().filter_map(|id| self.cluster.member(id)) {
+            member.raft.set_leader_priority(priority());
         }
     }
 
@@ -379,7 +400,7 @@ impl Nemesis<'_> {
         if members.len() < 7 {
             let id = self.cluster.new_id();
             let mut member = etcd_membership::Member::unstarted(MemberId(id), vec![url(id)]);
-            member.is_learner = random_bool(0.3);
+            member.is_learner = random_bool(0.5);
             self.change_members(Change::Add(member));
             self.cluster.start(id).await;
         }
@@ -391,7 +412,12 @@ impl Nemesis<'_> {
         let Some(member) = self.cluster.any_member() else { return };
         member.spawn(|member| {
             self.requests.track_future(async move {
-                let result = member.raft.change_members(change.clone(), deadline()).await;
+                let result = match change.clone() {
+                    Change::Add(new) if new.is_learner && random_bool(0.5) => {
+                        member.raft.add_auto_promoted(new, deadline()).await
+                    }
+                    change => member.raft.change_members(change, deadline()).await,
+                };
                 tracing::info!(?result, ?change);
             })
         });

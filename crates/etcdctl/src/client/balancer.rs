@@ -33,6 +33,8 @@ pub(super) struct Balancer {
     /// Why the latest attempt to connect failed, unless one succeeded since.
     pub(super) last_error: Mutex<Option<Error>>,
     pub(super) diagnosis: Diagnosis,
+    /// Whether failures to connect go to the caller instead of the log.
+    pub(super) is_quiet: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -75,7 +77,12 @@ impl Balancer {
             state: Mutex::new(State::Unused),
             last_error: Mutex::new(None),
             diagnosis: Diagnosis::new(config),
+            is_quiet: false,
         }
+    }
+
+    pub(super) fn quiet(self) -> Balancer {
+        Balancer { is_quiet: true, ..self }
     }
 
     /// Makes [`Balancer::pick`] return a member with a quorum, if there is one within `patience`.
@@ -147,7 +154,7 @@ impl Balancer {
                 continue;
             }
             // Logs once, because some commands wait without a deadline.
-            if backoff < MAX_BACKOFF && backoff * 2 >= MAX_BACKOFF {
+            if !self.is_quiet && backoff < MAX_BACKOFF && backoff * 2 >= MAX_BACKOFF {
                 log("warn", "waiting for a connection", &[("error", &error.to_string())]);
                 self.diagnosis.log(&error);
             }

@@ -41,6 +41,8 @@ pub(crate) const RANGE_STREAM: Method =
     Method { path: "/etcdserverpb.KV/RangeStream", kind: Kind::Repeatable };
 pub(crate) const SNAPSHOT: Method =
     Method { path: "/etcdserverpb.Maintenance/Snapshot", kind: Kind::Repeatable };
+pub(crate) const ADD_AUTO_PROMOTE: Method =
+    Method { path: "/etcdserverpb.Learners/MemberAddAutoPromote", kind: Kind::AtMostOnce };
 pub(crate) const KEEP_ALIVE: Method =
     Method { path: "/etcdserverpb.Lease/LeaseKeepAlive", kind: Kind::DuplexWithLeader };
 pub(crate) const WATCH: Method = Method { path: "/etcdserverpb.Watch/Watch", kind: Kind::Duplex };

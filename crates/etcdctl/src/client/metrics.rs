@@ -11,13 +11,24 @@ pub(crate) struct Metrics(pub(crate) String);
 
 impl Metrics {
     pub(crate) async fn fetch(config: &Config, endpoint: &str) -> Result<Metrics> {
+        Ok(Metrics::fetch_dated(config, endpoint).await?.0)
+    }
+
+    /// Also returns the response's `Date` in Unix time.
+    pub(crate) async fn fetch_dated(
+        config: &Config,
+        endpoint: &str,
+    ) -> Result<(Metrics, Option<i64>)> {
         let config = config.only(endpoint);
         let url = &config.urls()[0];
         let response = config.dialer()?.get(url, "/metrics", config.command_timeout).await?;
         if !response.status().is_success() {
             return Err(Failure::error(format!("{url}/metrics: {}", response.status())));
         }
-        Ok(Metrics(String::from_utf8_lossy(response.body()).into_owned()))
+        let date = response.headers().get(http::header::DATE).and_then(|date| {
+            Some(chrono::DateTime::parse_from_rfc2822(date.to_str().ok()?).ok()?.timestamp())
+        });
+        Ok((Metrics(String::from_utf8_lossy(response.body()).into_owned()), date))
     }
 
     /// The labels and value of each series of a metric.

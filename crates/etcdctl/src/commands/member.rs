@@ -2,12 +2,15 @@
 
 use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs, quote};
 use etcd_proto::etcdserverpb as pb;
-use etcd_url::Url;
+use tonic::Code;
 
+use super::replace::REPLACE;
 use super::{Command, MAINTENANCE};
 use crate::Result;
-use crate::arguments::{bad_id, exactly, parse_id};
+use crate::arguments::{bad_id, exactly, parse_id, peer_urls};
 use crate::client::Client;
+use crate::client::error::Error;
+use crate::client::method::ADD_AUTO_PROMOTE;
 use crate::output::json::hex_members;
 use crate::output::{Printer, Report};
 use crate::settings::{Settings, connect};
@@ -18,7 +21,8 @@ pub(super) const MEMBER: Command = Command {
     about: "Membership related commands. Use `etcdctl member --help` to see subcommands",
     description: "Membership related commands",
     group: MAINTENANCE,
-    subcommands: &[ADD, LIST, PROMOTE, REMOVE, UPDATE],
+    groups: &[Command::EMPTY.group, REPLACE.group],
+    subcommands: &[ADD, LIST, PROMOTE, REMOVE, REPLACE, UPDATE],
     ..Command::EMPTY
 };
 
@@ -28,6 +32,12 @@ const ADD: Command = Command {
     about: "Adds a member into the cluster",
     action: run!(add),
     flags: &[
+        Flag::new(
+            "auto-promote",
+            Kind::Bool,
+            "false",
+            "the leader promotes the learner once it keeps up",
+        ),
         Flag::new("learner", Kind::Bool, "false", "indicates if the new member is raft learner"),
         Flag::new("peer-urls", Kind::Text, "", "comma separated peer URLs for the new member."),
     ],
@@ -95,8 +105,14 @@ async fn add(args: &ParsedArgs) -> Result {
     let [name] = exactly(args, "member name not provided")?;
     let request =
         pb::MemberAddRequest { peer_urls: peer_urls(args)?, is_learner: args.is_true("learner") };
+    if args.is_true("auto-promote") && !request.is_learner {
+        return Err(Failure::bad_arguments("--auto-promote needs --learner"));
+    }
     let (client, printer) = connect(args).await?;
-    let response = client.timed().call(request).await?;
+    let response = match args.is_true("auto-promote") {
+        true => add_auto_promoted(&client, request).await?,
+        false => client.timed().call(request).await?,
+    };
     let (header, added) =
         (response.header.unwrap_or_default(), response.member.clone().unwrap_or_default());
     if is_hex_json(printer) {
@@ -117,6 +133,19 @@ async fn add(args: &ParsedArgs) -> Result {
         quote(args.text("peer-urls"))
     );
     printer.print(&response, text)
+}
+
+async fn add_auto_promoted(
+    client: &Client,
+    request: pb::MemberAddRequest,
+) -> Result<pb::MemberAddResponse> {
+    match client.timed().call_method(ADD_AUTO_PROMOTE, request).await {
+        Err(Error::Status(Code::Unimplemented, _)) => Err(Failure::error(
+            "the endpoint runs etcd or an earlier release, which does not know --auto-promote: \
+             upgrade it, or use member promote",
+        )),
+        response => Ok(response?),
+    }
 }
 
 async fn remove(args: &ParsedArgs) -> Result {
@@ -209,15 +238,4 @@ fn is_hex_json(printer: Printer) -> bool {
 fn id(args: &ParsedArgs) -> Result<u64> {
     let [id] = exactly(args, "member ID is not provided")?;
     parse_id(&id).map_err(|reason| bad_id("member ID arg", &reason))
-}
-
-fn peer_urls(args: &ParsedArgs) -> Result<Vec<String>> {
-    let urls = args.text("peer-urls");
-    if urls.is_empty() {
-        return Err(Failure::bad_arguments("member peer urls not provided"));
-    }
-    Ok(urls
-        .split(',')
-        .map(|url| Url::parse(url.trim()).map(|_| url.to_owned()))
-        .collect::<Result<_, _>>()?)
 }

@@ -3,7 +3,6 @@
 mod histogram;
 mod keyboard;
 mod layout;
-mod metrics_urls;
 mod members;
 mod prefixes;
 
@@ -15,10 +14,10 @@ use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs};
 use tokio::time::sleep;
 
 use self::members::Members;
-use self::metrics_urls::MetricsUrls;
 use super::{Command, UTILITY};
 use crate::Result;
 use crate::arguments::exactly;
+use crate::client::metrics_urls::MetricsUrls;
 use crate::settings::connect;
 use crate::terminal::print;
 
@@ -38,12 +37,7 @@ pub(super) const TOP: Command = Command {
         Flag::new("depth", Kind::Uint, "2", "path segments of a prefix; 0 reads no keys"),
         Flag::new("interval", Kind::Duration, "2s", "time between two updates"),
         Flag::new("iterations", Kind::Uint, "0", "exit after this many updates").shorthand('n'),
-        Flag::new(
-            "metrics-urls",
-            Kind::List,
-            "",
-            "where /metrics is: http://:2381 for that port of each member, or NAME=URL",
-        ),
+        MetricsUrls::FLAG,
         Flag::new("prefix", Kind::Text, "", "count only the keys with this prefix"),
         Flag::new("rows", Kind::Uint, "5", "number of request types and of prefixes to show"),
     ],

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 864e565a09565168
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: c1bff3f7465821cc
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1

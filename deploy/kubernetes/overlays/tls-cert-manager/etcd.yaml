@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: b84d602ace154e86
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: de786d07b6f5a48b
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

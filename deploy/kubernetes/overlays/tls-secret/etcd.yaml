@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 19f0fa91b3b074aa
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 5ae25665cae96c6a
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
@@ -239,6 +239,9 @@ spec:
               value: https://$(ETCD_NAME).etcd-peers.$(POD_NAMESPACE).svc:2379
             - name: ETCD_INITIAL_CLUSTER_TOKEN
               value: etcd
+            # Ten read replicas and a new voter, so that adding replicas restarts no member.
+            - name: ETCD_MAX_LEARNERS
+              value: "11"
             - name: ETCD_QUOTA_BACKEND_BYTES
               value: "2147483648"
             - name: ETCD_AUTO_COMPACTION_MODE

@@ -10,11 +10,11 @@ use futures_util::future::join_all;
 
 use super::histogram::{Histogram, Window};
 use super::layout::table;
-use super::metrics_urls::MetricsUrls;
 use crate::Result;
 use crate::client::Client;
 use crate::client::config::Config;
 use crate::client::metrics::{Metrics, label};
+use crate::client::metrics_urls::MetricsUrls;
 
 const REQUESTS: &str = "etcd_server_request_duration_seconds_bucket";
 const FSYNCS: &str = "etcd_disk_wal_fsync_duration_seconds_bucket";

@@ -1,0 +1,33 @@
+//! The metrics that `etcdctl doctor` needs beside etcd's.
+
+use std::time::UNIX_EPOCH;
+
+use etcd_config::{AutoCompaction, Clustering, Role};
+use etcd_gateway::AppState;
+use etcd_grpc::families;
+
+/// Registers the gauges `etcd_member_…`.
+pub fn register(state: &AppState, role: Role, clustering: &Clustering) {
+    let compacts = !matches!(clustering.auto_compaction(), Ok(AutoCompaction::Off));
+    let raft = state.raft.clone();
+    families::register(&state.registry, "role", move |families| {
+        let mut gauge = |name: &str, help, value: Option<f64>| {
+            families.gauges(&format!("etcd_member_{name}"), help, value.map(|it| (Vec::new(), it)));
+        };
+        gauge(
+            "leader_priority",
+            "The value of --leader-priority.",
+            Some(role.leader_priority.into()),
+        );
+        gauge("read_replica", "Whether --read-replica is set.", Some(role.read_replica.into()));
+        gauge("auto_compaction", "Whether automatic compaction is on.", Some(compacts.into()));
+        let awaits = Some(raft.awaits_promotion().into());
+        gauge("awaits_promotion", "Whether the leader is to promote this learner.", awaits);
+        let free = raft.free_bytes().map(|bytes| bytes as f64);
+        gauge("disk_free_bytes", "Free space on the fuller of this member's disks.", free);
+        let writing = Some(raft.log_write_time().as_secs_f64());
+        gauge("log_write_seconds", "How long the current write to the log has taken.", writing);
+        let now = UNIX_EPOCH.elapsed().ok().map(|time| time.as_secs_f64());
+        gauge("time_seconds", "This member's clock, in Unix time.", now);
+    });
+}

@@ -1,0 +1,74 @@
+//! The command `doctor`: what is wrong with a cluster, and what mends it. It only reads.
+
+mod sample;
+mod survey;
+mod finding;
+mod availability;
+mod upkeep;
+mod report;
+
+use etcd_cli::{Failure, Flag, Format, Kind, ParsedArgs};
+
+use self::survey::Survey;
+use self::upkeep::Thresholds;
+use super::{Command, MAINTENANCE};
+use crate::Result;
+use crate::arguments::exactly;
+use crate::client::metrics_urls::MetricsUrls;
+use crate::settings::Settings;
+use crate::terminal::print;
+
+/// The command is hidden so that `do` still stands for `downgrade`.
+pub(super) const DOCTOR: Command = Command {
+    name: "doctor",
+    synopsis: "doctor [flags]",
+    about: "Shows what is wrong with the cluster, and how to mend it",
+    description: "Shows what is wrong with the cluster, and how to mend it. It changes nothing.\n\
+                  Exits with 0 without a finding, 1 with any, and 2 without a quorum or a connection.",
+    is_hidden: true,
+    group: MAINTENANCE,
+    action: run!(doctor),
+    flags: &[
+        Flag::new("interval", Kind::Duration, "2s", "time between the two looks at each member"),
+        Flag::new(
+            "max-backup-lag",
+            Kind::Duration,
+            "5m0s",
+            "how long changes may wait for the backup",
+        ),
+        Flag::new(
+            "max-history",
+            Kind::Uint,
+            "100000",
+            "revisions that may pile up without a compaction",
+        ),
+        MetricsUrls::FLAG,
+    ],
+    ..Command::EMPTY
+};
+
+async fn doctor(args: &ParsedArgs) -> Result {
+    let [] = exactly(args, "doctor command accepts no arguments")?;
+    let interval = args
+        .time_limit("interval")
+        .ok_or_else(|| Failure::bad_arguments("--interval must be positive"))?;
+    let Settings { config, printer, .. } = Settings::read(args).await?;
+    let render = match printer.format {
+        Format::Simple | Format::Table => report::text,
+        Format::Json => report::json,
+        _ => return Err(Failure::unsupported("doctor prints only text or JSON")),
+    };
+    let survey = Survey::take(config, &MetricsUrls(args.list("metrics-urls")), interval).await?;
+    let thresholds = Thresholds {
+        backup_lag: args.duration("max-backup-lag"),
+        history: args.uint("max-history"),
+    };
+    let mut findings = availability::check(&survey);
+    findings.extend(upkeep::check(&survey, &thresholds));
+    print(render(&survey, &findings))?;
+    match (survey.has_quorum, findings.is_empty()) {
+        (true, true) => Ok(()),
+        (true, false) => Err(Failure::silent(1)),
+        (false, _) => Err(Failure::silent(2)),
+    }
+}

@@ -1,0 +1,33 @@
+//! Something that is wrong, with the steps that mend it.
+
+use super::survey::Member;
+
+pub(super) struct Finding {
+    /// The name by which scripts and the manual know it.
+    pub(super) kind: &'static str,
+    pub(super) member: Option<String>,
+    pub(super) message: String,
+    /// Shell commands, and comments for what no command can do.
+    pub(super) advice: Vec<String>,
+}
+
+impl Finding {
+    pub(super) fn new(kind: &'static str, message: impl Into<String>) -> Finding {
+        Finding { kind, member: None, message: message.into(), advice: Vec::new() }
+    }
+
+    /// The message is the member's name, followed by `predicate`.
+    pub(super) fn about(member: &Member, kind: &'static str, predicate: &str) -> Finding {
+        let name = member.name();
+        Finding { member: Some(name.clone()), ..Finding::new(kind, format!("{name} {predicate}")) }
+    }
+
+    pub(super) fn run(mut self, command: impl Into<String>) -> Finding {
+        self.advice.push(command.into());
+        self
+    }
+
+    pub(super) fn note(self, text: &str) -> Finding {
+        self.run(format!("# {text}"))
+    }
+}

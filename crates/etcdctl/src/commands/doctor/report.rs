@@ -1,0 +1,103 @@
+//! Prints a survey and its findings.
+
+use etcd_cli::table;
+use serde_json::json;
+
+use super::finding::Finding;
+use super::survey::{Health, Member, Survey};
+
+pub(super) fn text(survey: &Survey, findings: &[Finding]) -> String {
+    let (serving, voters) = survey.voters();
+    let mut text = match survey.tolerance() {
+        _ if !survey.has_quorum => "The cluster has no quorum.\n".to_owned(),
+        1 => format!("The cluster can take 1 failure: {serving} of {voters} voters serve.\n"),
+        count => {
+            format!("The cluster can take {count} failures: {serving} of {voters} voters serve.\n")
+        }
+    };
+    let rows = survey.members.iter().map(|member| {
+        vec![
+            member.name(),
+            format!("{:x}", member.record.id),
+            role(member).to_owned(),
+            state(survey.health(member)).to_owned(),
+            member.last.committed().map(|index| index.to_string()).unwrap_or_default(),
+            member.last.version().unwrap_or_default(),
+        ]
+    });
+    text += &table(
+        &["member", "id", "role", "state", "raft index", "version"],
+        &rows.collect::<Vec<_>>(),
+    );
+    text.extend(unchecked(survey).iter().map(|what| format!("Not checked: {what}\n")));
+    for Finding { kind, message, advice, .. } in findings {
+        text += &format!("\n{kind}: {message}\n");
+        text.extend(advice.iter().map(|line| format!("  {line}\n")));
+    }
+    if findings.is_empty() { text + "No findings.\n" } else { text }
+}
+
+pub(super) fn json(survey: &Survey, findings: &[Finding]) -> String {
+    let members = survey.members.iter().map(|member| {
+        json!({
+            "name": member.name(),
+            "id": format!("{:x}", member.record.id),
+            "role": role(member),
+            "state": state(survey.health(member)),
+            "raftIndex": member.last.committed(),
+            "version": member.last.version(),
+        })
+    });
+    let findings = findings.iter().map(|Finding { kind, member, message, advice }| {
+        json!({"kind": kind, "member": member, "message": message, "advice": advice})
+    });
+    let report = json!({
+        "quorum": survey.has_quorum,
+        "failuresTolerated": survey.tolerance(),
+        "members": members.collect::<Vec<_>>(),
+        "findings": findings.collect::<Vec<_>>(),
+        "unchecked": unchecked(survey),
+    });
+    format!("{report}\n")
+}
+
+fn role(member: &Member) -> &'static str {
+    match &member.last.status {
+        Some(status) if status.leader == member.record.id => "leader",
+        _ if member.is_replica() => "replica",
+        _ if member.record.is_learner => "learner",
+        _ => "voter",
+    }
+}
+
+fn state(health: Health) -> &'static str {
+    match health {
+        Health::Serving => "serving",
+        Health::Unstarted => "unstarted",
+        Health::Down => "down",
+        Health::Leaderless => "no leader",
+        Health::Behind(_) => "behind",
+    }
+}
+
+/// What could not be seen, so that the lack of a finding misleads nobody.
+fn unchecked(survey: &Survey) -> Vec<String> {
+    let mut lines = Vec::from_iter(
+        survey.list_error.as_ref().map(|error| format!("the list of members: {error}")),
+    );
+    let mut lack_metrics = Vec::new();
+    for member in survey.members.iter().filter(|member| member.last.status.is_some()) {
+        if let Some(error) = &member.last.error {
+            lines.push(format!("the metrics of {} (see --metrics-urls): {error}", member.name()));
+        } else if !member.last.is_set("etcd_member_time_seconds") {
+            lack_metrics.push(member.name());
+        }
+    }
+    if !lack_metrics.is_empty() {
+        lines.push(format!(
+            "disk space, certificates and backup of {} (etcd, or an earlier release)",
+            lack_metrics.join(", ")
+        ));
+    }
+    lines
+}

@@ -1,0 +1,209 @@
+//! The findings about data, disks, clocks, certificates, the backup and versions.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use etcd_cli::size;
+
+use super::finding::Finding;
+use super::sample::now;
+use super::survey::{Member, Survey};
+use crate::client::metrics::label;
+
+const DAY_SECONDS: f64 = 86_400.0;
+/// These three are the limits of the chart's alerts.
+const QUOTA_SHARE: f64 = 0.85;
+const SYNC_SECONDS: f64 = 0.25;
+const CERTIFICATE_DAYS: f64 = 21.0;
+/// Beyond these two a member logs a warning.
+const WRITE_SECONDS: f64 = 1.0;
+const DRIFT_SECONDS: f64 = 1.0;
+/// With less, a member begins to save space.
+const FREE_BYTES: u64 = 256 << 20;
+/// Fewer syncs say nothing about a disk.
+const MIN_SYNCS: f64 = 2.0;
+const REJOIN: &str = "While the others serve: stop it, move its data away, and start it with --initial-cluster-state=existing.";
+
+pub(super) struct Thresholds {
+    pub(super) backup_lag: Duration,
+    pub(super) history: u64,
+}
+
+pub(super) fn check(survey: &Survey, thresholds: &Thresholds) -> Vec<Finding> {
+    let mut findings: Vec<_> =
+        alarms(survey, "CORRUPT").into_iter().map(|id| corrupt(survey, id)).collect();
+    findings.extend(space(survey).or_else(|| history(survey, thresholds.history)));
+    for member in &survey.members {
+        let checks = [damage, full_disk, slow_disk, certificates];
+        findings.extend(checks.iter().filter_map(|check| check(member)));
+        findings.extend(clock(survey, member));
+        findings.extend(backup(member, thresholds.backup_lag));
+    }
+    findings.extend(versions(survey));
+    findings
+}
+
+/// The ids in the alarms of a kind. They come from the statuses, since a list of the alarms is an entry of the log.
+fn alarms(survey: &Survey, kind: &str) -> BTreeSet<u64> {
+    let errors = survey.members.iter().flat_map(|it| &it.last.status).flat_map(|it| &it.errors);
+    let id = |text: &str| text.strip_prefix("memberID:")?.split_whitespace().next()?.parse().ok();
+    errors.filter(|text| text.contains(kind)).map(|text| id(text).unwrap_or(0)).collect()
+}
+
+fn corrupt(survey: &Survey, id: u64) -> Finding {
+    let finding = match survey.members.iter().find(|member| member.record.id == id) {
+        Some(member) => Finding::about(member, "corrupt", "has the alarm CORRUPT"),
+        None => Finding::new("corrupt", "the alarm CORRUPT is raised"),
+    };
+    finding
+        .note("Find the member whose hash differs:")
+        .run("etcdctl endpoint hashkv --cluster")
+        .note(REJOIN)
+        .run("etcdctl alarm disarm")
+}
+
+fn space(survey: &Survey) -> Option<Finding> {
+    let share = |member: &Member| {
+        let status = member.last.status.as_ref()?;
+        let quota = member
+            .last
+            .metrics
+            .total("etcd_server_quota_backend_bytes")
+            .unwrap_or(status.db_size_quota as f64);
+        // This server counts only what is in use.
+        let used = if member.last.is_set("etcd_build_info") {
+            status.db_size_in_use
+        } else {
+            status.db_size
+        };
+        (quota > 0.0).then(|| used as f64 / quota)
+    };
+    let has_alarm = !alarms(survey, "NOSPACE").is_empty();
+    let mut finding = match survey.members.iter().filter_map(share).fold(0.0, f64::max) {
+        _ if has_alarm => Finding::new("no-space", "the alarm NOSPACE is raised, so puts fail"),
+        share if share > QUOTA_SHARE => {
+            Finding::new("quota", format!("{:.0}% of the quota are used", share * 100.0))
+        }
+        _ => return None,
+    };
+    finding = finding.note("Discard the history. If that frees too little, delete keys or raise --quota-backend-bytes.");
+    if revision(survey) > compacted(survey).unwrap_or(0) {
+        finding = finding
+            .run(format!("etcdctl compact {} --physical --command-timeout 10m", revision(survey)));
+    }
+    finding = finding.run("etcdctl defrag --cluster --command-timeout 10m");
+    Some(if has_alarm { finding.run("etcdctl alarm disarm") } else { finding })
+}
+
+fn revision(survey: &Survey) -> u64 {
+    let headers = survey.members.iter().filter_map(|member| member.last.status.as_ref()?.header);
+    headers.map(|header| header.revision.unsigned_abs()).max().unwrap_or(0)
+}
+
+fn compacted(survey: &Survey) -> Option<u64> {
+    values(survey, "etcd_debugging_mvcc_compact_revision").map(|it| it as u64).max()
+}
+
+fn values(survey: &Survey, metric: &str) -> impl Iterator<Item = f64> {
+    survey.members.iter().filter_map(move |member| member.last.metrics.total(metric))
+}
+
+/// A client may compact, as Kubernetes does. Members remember the time of that only since their start.
+fn history(survey: &Survey, limit: u64) -> Option<Finding> {
+    let (revision, compacted) = (revision(survey), compacted(survey)?);
+    let started = values(survey, "process_start_time_seconds").fold(now(), f64::min);
+    let last = values(survey, "etcd_debugging_mvcc_db_compaction_last").reduce(f64::max);
+    let is_recent =
+        compacted > 0 && last.is_none_or(|last| now() - last.max(started) < DAY_SECONDS);
+    let is_automatic = values(survey, "etcd_member_auto_compaction").any(|it| it > 0.0);
+    let kept = revision.saturating_sub(compacted);
+    (kept > limit && !is_recent && !is_automatic).then(|| {
+        Finding::new(
+            "no-compaction",
+            format!("{kept} revisions have piled up without a compaction"),
+        )
+        .note(
+            "Start the members with --auto-compaction-retention=1h. To discard the older ones now:",
+        )
+        .run(format!("etcdctl compact {}", revision - limit / 10))
+    })
+}
+
+fn damage(member: &Member) -> Option<Finding> {
+    member.last.is_set("etcd_state_damaged").then(|| {
+        Finding::about(member, "damaged", "cannot read some values")
+            .note("Overwrite or delete the keys that its log names, and compact.")
+    })
+}
+
+fn full_disk(member: &Member) -> Option<Finding> {
+    let free = member.last.metrics.total("etcd_member_disk_free_bytes")? as u64;
+    (free < FREE_BYTES).then(|| {
+        Finding::about(member, "full-disk", &format!("has only {} of disk space left", size(free)))
+            .note("Delete other files on that disk, or enlarge it. The member needs no restart.")
+    })
+}
+
+fn slow_disk(member: &Member) -> Option<Finding> {
+    let increase = |part| {
+        let name = format!("etcd_disk_wal_fsync_duration_seconds_{part}");
+        Some(member.last.metrics.total(&name)? - member.first.metrics.total(&name)?)
+    };
+    let (seconds, syncs) = (increase("sum")?, increase("count")?);
+    let mean = Some(seconds / syncs).filter(|mean| syncs >= MIN_SYNCS && *mean > SYNC_SECONDS);
+    let writing = member.last.metrics.total("etcd_member_log_write_seconds");
+    let slow = writing.filter(|seconds| *seconds > WRITE_SECONDS).or(mean)?;
+    let finding =
+        Finding::about(member, "slow-disk", &format!("takes {slow:.1} s to sync its log"));
+    Some(finding.note("Stop what else uses that disk, or move the member to a faster one."))
+}
+
+fn certificates(member: &Member) -> Option<Finding> {
+    let ends = member.last.metrics.series("etcd_tls_certificate_expiration_timestamp_seconds");
+    let days = ends
+        .filter_map(|(labels, end)| Some((label(labels, "file")?, (end - now()) / DAY_SECONDS)));
+    let (flags, days): (Vec<_>, Vec<_>) = days.filter(|(_, days)| *days < CERTIFICATE_DAYS).unzip();
+    let predicate = match days.into_iter().reduce(f64::min)? {
+        ..=0.0 => "has an expired certificate".to_owned(),
+        days => format!("has a certificate that expires in {days:.1} days"),
+    };
+    let advice =
+        format!("Renew the file of --{}. The member needs no restart.", flags.join(", --"));
+    Some(Finding::about(member, "certificate", &predicate).note(&advice))
+}
+
+/// A clock is wrong if it certainly differs from at least half of all.
+fn clock(survey: &Survey, member: &Member) -> Option<Finding> {
+    let (least, most) = member.last.clock?;
+    let clocks = survey.members.iter().filter_map(|other| other.last.clock);
+    let drifts = clocks.clone().map(|other| f64::max(least - other.1, other.0 - most));
+    let drifts: Vec<_> = drifts.filter(|drift| *drift > DRIFT_SECONDS).collect();
+    let drift = drifts.first().filter(|_| drifts.len() * 2 >= clocks.count())?;
+    let predicate = format!("has a clock that differs from the others by {drift:.0} s");
+    Some(
+        Finding::about(member, "clock", &predicate)
+            .note("On its host:")
+            .run("timedatectl set-ntp true"),
+    )
+}
+
+fn backup(member: &Member, limit: Duration) -> Option<Finding> {
+    let lag = member.last.metrics.total("etcd_backup_lag_seconds")?;
+    (lag > limit.as_secs_f64()).then(|| {
+        Finding::about(member, "old-backup", &format!("has changes that have waited {lag:.0} s for the backup"))
+            .note("Let it write to its --backup-url again; its log says what fails. Then check the archive:")
+            .run("etcdutl backup describe BACKUP_URL")
+    })
+}
+
+fn versions(survey: &Survey) -> Option<Finding> {
+    let samples = || survey.members.iter().map(|member| &member.last);
+    let of_etcd: BTreeSet<_> = samples().flat_map(|it| &it.status).map(|it| &it.version).collect();
+    let complete: BTreeSet<_> =
+        samples().filter(|it| it.error.is_none()).filter_map(|it| it.version()).collect();
+    (of_etcd.len() > 1 || complete.len() > 1).then(|| {
+        Finding::new("mixed-versions", "the members run different versions")
+            .note("Finish the upgrade. On one host at a time, install the version of the others, and:")
+            .run("systemctl restart etcd")
+    })
+}

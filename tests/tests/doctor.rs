@@ -1,0 +1,5 @@
+//! Each finding of `etcdctl doctor` is caused, and its advice is followed to a healthy cluster.
+
+mod visit;
+mod availability;
+mod upkeep;

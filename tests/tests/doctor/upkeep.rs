@@ -1,0 +1,210 @@
+//! Alarms, space, disks, clocks, certificates, the backup and versions.
+
+use super::visit::{Doctor, advice};
+use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
+use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType, CompactionRequest};
+use etcd_tests::client::Consistency;
+use etcd_tests::cluster::eventually;
+use etcd_tests::operator::{TIMEOUT, succeed};
+use etcd_tests::process::server_is_ours;
+use etcd_tests::torture::preload;
+use etcd_tests::{
+    Cluster, ClusterConfig, Release, Signal, SmallDisk, StalledDisk, growth, revision_files,
+};
+use std::fs;
+use std::process::Command;
+
+#[test]
+fn history_is_found_before_and_after_it_fills_the_quota() {
+    if !server_is_ours() {
+        return;
+    }
+    const QUOTA: i64 = 4 << 20;
+    let cluster =
+        Cluster::start(&ClusterConfig::loopback(1).flag(&format!("--quota-backend-bytes={QUOTA}")));
+    let (doctor, client) =
+        (Doctor::of(&cluster).flag("--max-history=5"), cluster.members[0].client());
+    let put = || client.put("key", &"x".repeat(100_000));
+    while put().expect("a put") < 10 {}
+    let index = || client.status().expect("a status").raft_index;
+    // The cluster version is an entry, too.
+    cluster.members[0].process().wait_for_line("set initial cluster version", TIMEOUT);
+    put().expect("a put");
+    let (before, report) = (index(), doctor.finds(&["no-compaction"]));
+    assert_eq!(index(), before, "the doctor writes nothing");
+    doctor.follow(&report);
+    while client.status().expect("a status").db_size_in_use < QUOTA * 86 / 100 {
+        put().expect("a put");
+    }
+    doctor.follow(&doctor.finds(&["quota"]));
+    while put().is_ok() {}
+    doctor.follow(&doctor.finds(&["no-space"]));
+    put().expect("there is space again");
+}
+
+#[test]
+fn a_member_with_the_alarm_corrupt_gets_new_data() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let (member_id, _) = eventually(TIMEOUT, "an id", || cluster.members[1].role().ok());
+    let alarm = AlarmRequest {
+        action: AlarmAction::Activate as i32,
+        member_id,
+        alarm: AlarmType::Corrupt as i32,
+    };
+    cluster.members[0].client().alarm(alarm).expect("an alarm");
+    let doctor = Doctor::of(&cluster);
+    let report = doctor.finds(&["corrupt m2"]);
+    assert!(advice(&report).contains("--initial-cluster-state=existing"));
+    cluster.members[1].stop(Signal::TERM);
+    cluster.members[1].delete_data();
+    growth::set_joining_flags(&mut cluster, 1);
+    cluster.start_all();
+    doctor.follow(&report);
+}
+
+#[test]
+fn a_damaged_value_is_overwritten() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(1));
+    let (doctor, member) = (Doctor::of(&cluster), &mut cluster.members[0]);
+    member.client().put("victim", &"v".repeat(12_000)).expect("a put");
+    member.client().put("padding", &"x".repeat(1 << 20)).expect("a put");
+    member.stop(Signal::TERM);
+    let (_, file) =
+        revision_files::files(member, revision_files::ROWS).pop_first().expect("a file");
+    let mut bytes = fs::read(&file).expect("it is readable");
+    bytes[6000..6100].fill(0);
+    fs::write(file, bytes).expect("it is writable");
+    let client = member.start_serving();
+    client.get("victim", Consistency::Serializable).expect_err("it is damaged");
+    doctor.finds(&["damaged m1"]);
+    let revision = client.put("victim", "new").expect("a put");
+    client.compact(CompactionRequest { revision, physical: true }).expect("a compaction");
+    doctor.finds(&[]);
+}
+
+#[test]
+fn a_member_falls_behind_while_its_disk_is_full() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    let disk = SmallDisk::mount(cluster.home.path().join("disk"), 400);
+    cluster.members[2].set_data_dir(disk.path.join("m3"));
+    cluster.start_all();
+    let (doctor, client) = (Doctor::of(&cluster), cluster.members[0].client());
+    let ballast = disk.fill(8 << 20);
+    cluster.members[2].process().wait_for_line("the disk is full", TIMEOUT);
+    doctor.finds(&["full-disk m3"]);
+    for _ in 0..6 {
+        eventually(TIMEOUT, "a put", || client.put("key", &"x".repeat(1 << 20)).ok());
+    }
+    assert_eq!(doctor.finds(&["behind m3", "full-disk m3"])["failuresTolerated"], 0);
+    fs::remove_file(ballast).expect("a file");
+    doctor.finds(&[]);
+}
+
+#[test]
+fn a_sync_that_hangs_is_a_slow_disk() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(1));
+    let disk = StalledDisk::under(&mut cluster.members[0], cluster.home.path());
+    cluster.start_all();
+    let doctor = Doctor::of(&cluster);
+    disk.hold();
+    let _put = doctor.etcdctl.spawn(&["put", "key", "value"]);
+    doctor.finds(&["slow-disk m1"]);
+    disk.release();
+    doctor.finds(&[]);
+}
+
+#[test]
+fn the_one_wrong_clock_is_named() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    let clocks = preload::install(&mut cluster, None);
+    cluster.start_all();
+    let doctor = Doctor::of(&cluster);
+    for seconds in [600, -600] {
+        clocks[1].set_offset(seconds);
+        doctor.finds(&["clock m2"]);
+        clocks[1].set_offset(0);
+        doctor.finds(&[]);
+    }
+}
+
+#[test]
+fn a_certificate_near_its_end_is_renewed() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(1));
+    let home = cluster.home.path().to_owned();
+    let issue = |days| {
+        let words = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=m1 -keyout key -out cert -days";
+        succeed(Command::new("openssl").current_dir(&home).args(words.split(' ')).arg(days))
+    };
+    issue("5");
+    let member = &mut cluster.members[0];
+    member.set_flag(
+        "--listen-client-urls",
+        &format!("{},https://127.0.0.1:{}", member.client_url, etcd_tests::ports::free()),
+    );
+    for file in ["cert", "key"] {
+        member.set_flag(&format!("--{file}-file"), &home.join(file).to_string_lossy());
+    }
+    cluster.start_all();
+    let doctor = Doctor::of(&cluster);
+    assert!(advice(&doctor.finds(&["certificate m1"])).contains("--cert-file"));
+    issue("90");
+    doctor.finds(&[]);
+}
+
+#[test]
+fn an_upgrade_that_is_half_done_is_finished() {
+    let (earlier, later) = (Release::V3_4.server(), Release::V3_5.server());
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(2));
+    cluster.members[0].program = Some(earlier);
+    cluster.members[1].program = Some(later.clone());
+    cluster.start_all();
+    let doctor = Doctor::of(&cluster);
+    doctor.finds(&["mixed-versions"]);
+    cluster.members[0].stop(Signal::TERM);
+    cluster.members[0].program = Some(later);
+    cluster.start_all();
+    doctor.finds(&[]);
+}
+
+#[test]
+fn a_backup_gets_old_while_its_directory_is_gone() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(1));
+    let [archive, moved] = ["archive", "moved"].map(|name| cluster.home.path().join(name));
+    fs::create_dir(&archive).expect("a directory");
+    cluster.members[0].set_flag("--backup-url", &format!("file://{}", archive.display()));
+    cluster.start_all();
+    let doctor = Doctor::of(&cluster).flag("--max-backup-lag=2s");
+    // The member would make a missing directory again.
+    cluster.members[0].process().pause();
+    fs::rename(&archive, &moved)
+        .and_then(|()| fs::write(&archive, ""))
+        .expect("a file in its place");
+    cluster.members[0].process().signal(Signal::CONT);
+    cluster.members[0].client().put("key", "value").expect("a put");
+    doctor.finds(&["old-backup m1"]);
+    cluster.members[0].process().pause();
+    fs::remove_file(&archive).and_then(|()| fs::rename(&moved, &archive)).expect("the directory");
+    cluster.members[0].process().signal(Signal::CONT);
+    doctor.finds(&[]);
+}
