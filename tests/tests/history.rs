@@ -3,6 +3,8 @@
 mod model;
 
 use etcd_proto::etcdserverpb::{self as pb, request_op::Request};
+use etcd_tests::Signal;
+use etcd_tests::backup::Archive;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Client, Cluster, ClusterConfig, Etcdctl, Member, Release, http_client};
 use serde_json::Value;
@@ -76,4 +78,36 @@ fn a_plain_etcd_gets_keys_back_from_its_snapshot() {
     etcdctl.succeed(&reverse.split_whitespace().chain(["--yes"]).collect::<Vec<_>>());
     assert!(contents(&client).is_empty());
     assert!(etcdctl.fail(&["history", "k"]).contains("no history service"));
+}
+
+#[test]
+fn the_archive_has_what_is_compacted_and_what_it_lacks_is_a_gap() {
+    if !server_is_ours() {
+        return;
+    }
+    let home = tempfile::tempdir().expect("a directory");
+    let mut member = Member::standalone(home.path());
+    let archive = Archive::in_directory(&home.path().join("archive"));
+    // These keys are only in the base.
+    fill(&member.start_serving());
+    member.stop(Signal::TERM);
+    archive.configure(&mut member, "10ms");
+    let (client, etcdctl) = (member.start_serving(), etcdctl(&member));
+    archive.wait_for(13);
+    client.put("k/0/0", "good").expect("a put");
+    let before = contents(&client);
+    client.delete_prefix("k/").expect("a deletion");
+    let stored = etcdctl.succeed(&["history", "k/0/0", "--rev=14"]);
+    let revision = client.put("other", "").expect("a put");
+    archive.wait_for(revision);
+    client.compact(pb::CompactionRequest { revision, physical: true }).expect("a compaction");
+
+    let gap = "2-13, -, -, -, UNKNOWN, (compacted, and not in the archive)";
+    assert_eq!(etcdctl.succeed(&["history", "k/0/0"]), format!("{gap}\n{stored}"));
+    assert!(
+        etcdctl.fail(&["undo", "k/0/0", "--to-revision=12", "--yes"]).contains("in no archive")
+    );
+    let time = stored.split(", ").nth(1).expect("a time");
+    etcdctl.succeed(&["undo", "--prefix", "k/", "--to", time, "--yes"]);
+    assert!(contents(&client) == before);
 }

@@ -5,3 +5,4 @@ pub(crate) mod verify;
 pub(crate) mod plan;
 pub(crate) mod replay;
 pub(crate) mod history;
+mod history_response;

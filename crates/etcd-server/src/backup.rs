@@ -1,5 +1,9 @@
 //! Composes the continuous backup.
 
+mod archived_history;
+
+use std::sync::Arc;
+
 use etcd_apply::Applier;
 use etcd_backup::{Archive, Backup, Schedule};
 use etcd_gateway::AppState;
@@ -40,6 +44,10 @@ impl MemberBackup {
             self.backup.insert(backup).register(&state.registry);
         }
         self
+    }
+
+    pub(crate) fn history(&self) -> Option<Arc<dyn etcd_api::Archive>> {
+        Some(Arc::new(archived_history::ArchivedHistory(self.backup.clone()?)))
     }
 
     pub(crate) async fn run(self) {

@@ -23,6 +23,10 @@ impl MemberBackup {
         self
     }
 
+    pub(crate) fn history(&self) -> Option<std::sync::Arc<dyn etcd_api::Archive>> {
+        None
+    }
+
     pub(crate) async fn run(self) {}
 
     pub(crate) async fn flush(&self) {}

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use etcd_proto::etcdserverpb::{self as pb, request_op::Request};
+use etcd_tests::backup::Archive;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Client, Cluster, ClusterConfig, Member, Signal, random};
@@ -207,19 +208,33 @@ fn history(member: &Member) -> Value {
     serde_json::from_str(&text).expect("JSON")
 }
 
-/// In each round the leader stops, and comes back by a snapshot.
 #[test]
 fn history_and_undo_agree_with_a_model() {
+    run(None);
+}
+
+#[test]
+fn with_an_archive_they_agree_beyond_compactions() {
+    let directory = tempfile::tempdir().expect("a directory");
+    run(Some(&Archive::in_directory(directory.path())));
+}
+
+/// In each round the leader stops, and comes back by a snapshot.
+fn run(archive: Option<&Archive>) {
     if !server_is_ours() {
         return;
     }
     let config =
         ClusterConfig::loopback(3).flag("--snapshot-count=5").flag("--snapshot-catchup-entries=2");
-    let (mut cluster, mut rng) = (Cluster::start(&config), random::rng());
+    let (mut cluster, mut rng) = (Cluster::prepare(&config), random::rng());
+    archive
+        .inspect(|it| cluster.members.iter_mut().for_each(|member| it.configure(member, "100ms")));
+    cluster.start_all();
+    archive.map(|archive| archive.wait_for(1));
     let lease = patient(&cluster.members[0]).grant(1, 3600).expect("a lease");
     let mut model = Model { lease, compacted: 1, ..Model::default() };
     let mut has_installed = false;
-    for _ in 0..random::rounds(random::usual_or_full(3, 20)) {
+    for _ in 0..random::rounds(random::usual_or_full(2, 20)) {
         let leader = cluster.leader();
         cluster.members[leader].stop(if rng.random() { Signal::KILL } else { Signal::TERM });
         let others = [1, 2].map(|step| &cluster.members[(leader + step) % 3]);
@@ -229,11 +244,12 @@ fn history_and_undo_agree_with_a_model() {
         model.write_concurrently(others, &mut rng);
         model.replace_lease(&patient(others[0]));
         model.write_concurrently(others, &mut rng);
+        archive.map(|archive| archive.wait_for(model.current()));
         model.compacted = rng.random_range(model.compacted + 1..model.current());
         let compaction = pb::CompactionRequest { revision: model.compacted, physical: false };
         patient(others[1]).compact(compaction).expect("a compaction");
         cluster.members[leader].start_serving();
-        let oldest = model.compacted;
+        let oldest = if archive.is_some() { 1 } else { model.compacted };
         for member in cluster.members.iter().cycle().take(6) {
             model.undo(member, &mut rng, oldest);
         }

@@ -2,7 +2,6 @@
 
 use etcd_proto::historypb::{
     ArchivedRangeRequest, ArchivedRangeResponse, ChangesRequest, ChangesResponse,
-    RevisionAtResponse,
 };
 use futures_util::future::BoxFuture;
 
@@ -18,8 +17,8 @@ pub trait Archive: Send + Sync {
         max_bytes: usize,
     ) -> ArchiveRead<'_, ChangesResponse>;
 
-    /// The revision that was the newest at a Unix time.
-    fn revision_at(&self, time_micros: i64) -> ArchiveRead<'_, RevisionAtResponse>;
+    /// The revision that was the newest at a Unix time; `None` if the archive does not know it.
+    fn revision_at(&self, time_micros: i64) -> ArchiveRead<'_, Option<i64>>;
 
     /// A page of about `max_bytes`; `None` if the archive lacks the revision.
     fn range(

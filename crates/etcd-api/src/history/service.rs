@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use etcd_apply::{Reply, Views};
 use etcd_auth::Identity;
+use etcd_budget::{Pool, Reservation};
 use etcd_proto::historypb::{
     ArchivedRangeRequest, ArchivedRangeResponse, ChangesRequest, ChangesResponse, Gap,
     RevisionAtRequest, RevisionAtResponse,
@@ -13,6 +14,7 @@ use etcd_proto::historypb::{
 use etcd_raft::Raft;
 use prost::Message;
 use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout_at};
 use tonic::{Request, Response, Status};
 
 use crate::admission::accounting::{Admission, holding};
@@ -25,8 +27,10 @@ use crate::history::stored::{self, EMPTY_REVISION};
 use crate::kv::reader::Reader;
 use crate::{Api, Error, Limits};
 
-/// A page ends with the revision or key that reaches this size.
+/// A page ends with the revision that reaches this size.
 const PAGE_BYTES: usize = 1 << 20;
+/// For each page of a range, the archive reads a whole base.
+const RANGE_PAGE_BYTES: usize = 8 << 20;
 /// The memory of a page: as it is read, decoded, and encoded.
 const PAGE_MEMORY_BYTES: usize = 3 * PAGE_BYTES;
 /// How many calls read the archive at a time. Each holds some of its objects in memory.
@@ -75,7 +79,7 @@ impl HistoryService {
             request.last_revision = current;
         }
         request.first_revision = request.first_revision.max(EMPTY_REVISION + 1);
-        let mut page = self.page(&caller, &request).await?;
+        let (mut page, memory) = self.page(&caller, &request).await?;
         self.authorizer.check_unchanged(&identity)?;
         if page.next_revision > request.last_revision {
             page.next_revision = 0;
@@ -85,7 +89,7 @@ impl HistoryService {
             events.flat_map(|event| &mut event.kv).for_each(|kv| kv.value = Bytes::new());
         }
         page.header = Some(self.headers.header(current));
-        Ok(self.respond(&caller, &request.key, page))
+        Ok(self.respond(&caller, &request.key, page, memory))
     }
 
     pub(crate) async fn revision_at(
@@ -100,13 +104,14 @@ impl HistoryService {
         let read = move |views: &Views, _: &mut _| stored::revision_at(views, time_micros);
         let mut found = self.reader.read_admitted(&caller, PAGE_MEMORY_BYTES, read).await?.0;
         if let Some(archive) = self.archive.as_ref().filter(|_| !found.exact)
-            && let Some(archived) = self.read_archive(archive.revision_at(time_micros)).await
-            && (found.revision..=self.views.mvcc.revision()).contains(&archived.revision)
+            && let Some(Some(revision)) =
+                self.read_archive(&caller, archive.revision_at(time_micros)).await?.0
+            && (found.revision..=self.views.mvcc.revision()).contains(&revision)
         {
-            found = archived;
+            (found.revision, found.exact) = (revision, true);
         }
         found.header = self.headers.complete_header(None);
-        Ok(self.respond(&caller, b"", found))
+        Ok(self.respond(&caller, b"", found, None))
     }
 
     pub(crate) async fn archived_range(
@@ -119,11 +124,12 @@ impl HistoryService {
             return Err(Error::FutureRevision.into());
         }
         let archive = self.archive.as_ref().ok_or(Error::Compacted)?;
-        let page = self.read_archive(archive.range(request.clone(), PAGE_BYTES)).await;
+        let read = archive.range(request.clone(), RANGE_PAGE_BYTES);
+        let (page, memory) = self.read_archive(&caller, read).await?;
         let mut page = page.ok_or_else(|| Error::other(UNREADABLE))?.ok_or(Error::Compacted)?;
         self.authorizer.check_unchanged(&identity)?;
         page.header = self.headers.complete_header(None);
-        Ok(self.respond(&caller, &request.key, page))
+        Ok(self.respond(&caller, &request.key, page, Some(memory)))
     }
 
     async fn permit(&self, caller: &Caller, key: &[u8], end: &[u8]) -> Result<Identity, Error> {
@@ -141,17 +147,17 @@ impl HistoryService {
         &self,
         caller: &Caller,
         request: &ChangesRequest,
-    ) -> Result<ChangesResponse, Error> {
+    ) -> Result<(ChangesResponse, Option<Reservation>), Error> {
         let first_revision = request.first_revision;
         if first_revision > request.last_revision {
-            return Ok(ChangesResponse::default());
+            return Ok(Default::default());
         }
         if first_revision > self.views.mvcc.compact_revision() {
             let request = request.clone();
             let read = move |views: &Views, _: &mut _| stored::changes(views, &request, PAGE_BYTES);
             match self.reader.read_admitted(caller, PAGE_MEMORY_BYTES, read).await {
                 Err(Error::Compacted) => {}
-                read => return Ok(read?.0),
+                read => return read.map(|(page, memory)| (page, Some(memory))),
             }
         }
         let last_revision =
@@ -164,36 +170,51 @@ impl HistoryService {
             }),
             ..ChangesResponse::default()
         };
-        let mut page = match &self.archive {
-            None => gap("the member has no --backup-url"),
+        let (mut page, memory) = match &self.archive {
+            None => (gap("the member has no --backup-url"), None),
             Some(archive) => {
                 let read = archive
                     .changes(ChangesRequest { last_revision, ..request.clone() }, PAGE_BYTES);
-                self.read_archive(read).await.unwrap_or_else(|| gap(UNREADABLE))
+                let (page, memory) = self.read_archive(caller, read).await?;
+                (page.unwrap_or_else(|| gap(UNREADABLE)), Some(memory))
             }
         };
         if page.next_revision == 0 {
             page.next_revision = last_revision + 1;
         }
-        Ok(page)
+        Ok((page, memory))
     }
 
-    /// Logs a failure, and returns `None` for it.
-    async fn read_archive<T>(&self, read: ArchiveRead<'_, T>) -> Option<T> {
-        let in_turn = async {
-            let _turn = self.archive_reads.acquire().await;
-            read.await
-        };
-        let result = tokio::time::timeout(ARCHIVE_TIMEOUT, in_turn).await;
-        let result = result.unwrap_or_else(|late| Err(late.into()));
-        result
-            .inspect_err(|error| tracing::warn!(%error, "cannot read history from the archive"))
-            .ok()
+    /// Reads a page, and waits for its memory before the next read may begin. Logs a failure, and returns `None` for it.
+    async fn read_archive<T>(
+        &self,
+        caller: &Caller,
+        read: ArchiveRead<'_, T>,
+    ) -> Result<(Option<T>, Reservation), Error> {
+        let deadline = Instant::now() + ARCHIVE_TIMEOUT;
+        let _turn = timeout_at(deadline, self.archive_reads.acquire())
+            .await
+            .map_err(|_| Error::TooManyRequests)?;
+        let page = timeout_at(deadline, read).await.unwrap_or_else(|late| Err(late.into()));
+        let page = page
+            .inspect_err(|error| tracing::warn!(%error, "cannot read history from the archive"));
+        let (budget, client) = (self.admission.budget(), self.admission.client(caller));
+        Ok((page.ok(), budget.reserve(Pool::Lists, &client, PAGE_MEMORY_BYTES).await?))
     }
 
-    fn respond<M: Message>(&self, caller: &Caller, key: &[u8], message: M) -> Response<M> {
+    /// The response keeps its memory until it is sent, so that further reads wait for a stalled client.
+    fn respond<M: Message>(
+        &self,
+        caller: &Caller,
+        key: &[u8],
+        message: M,
+        mut memory: Option<Reservation>,
+    ) -> Response<M> {
         let bytes = message.encoded_len();
         self.admission.record_cost(caller, "History", key, bytes);
-        holding(message, self.admission.count_response(caller, bytes))
+        if let Some(memory) = &mut memory {
+            memory.resize(bytes);
+        }
+        holding(message, memory)
     }
 }

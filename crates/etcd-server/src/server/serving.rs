@@ -66,7 +66,7 @@ impl Server {
     ) {
         let max_message_bytes = api.limits.max_message_bytes();
         let options = ServiceOptions::default().with_audit(self.audit.clone(), &state.registry);
-        let grpc = etcd_api::routes_with(api, options);
+        let grpc = etcd_api::routes_with(api, options.with_archive(self.backup.history()));
         let gateway = member.enable_grpc_gateway.then(|| {
             Gateway::new(grpc.clone())
                 .with_max_message_bytes(max_message_bytes)

@@ -14,7 +14,10 @@ use super::{Command, KEY_VALUE};
 use crate::Result;
 use crate::arguments::conflict;
 use crate::past::keys::Keys;
-use crate::past::reader::Reader;
+use crate::past::reader::{Reader, Values, detach};
+
+/// How many bytes of values `--diff` keeps for the next page. The archive is slow to give them again.
+const KEPT_BYTES: usize = 64 << 20;
 
 /// The command is hidden so that `h` still stands for `help`.
 pub(super) const HISTORY: Command = Command {
@@ -53,28 +56,40 @@ async fn history(args: &ParsedArgs) -> Result {
         last_revision: reader.current,
         keys_only: !has_diff && matches!(printer.format, Format::Simple | Format::Table),
     };
+    let mut values = Values::new();
     while request.first_revision != 0 {
         let mut page = reader.call(request.clone()).await?;
-        if has_diff {
-            add_previous_values(&reader, &mut page.changes).await?;
+        let kept = values.values().map(|kv| size_of_val(kv) + kv.key.len() + kv.value.len());
+        if page.gap.is_some() || kept.sum::<usize>() > KEPT_BYTES {
+            values.clear();
         }
+        if has_diff {
+            add_previous_values(&reader, &mut page.changes, &mut values).await?;
+        }
+        // Where the revision at that time is unknown, the pages begin before it.
+        page.changes.retain(|change| !(1..since.unwrap_or(0)).contains(&change.time_micros));
         request.first_revision = page.next_revision;
         listing.add(page)?;
     }
     listing.finish()
 }
 
-/// Sets `prev_kv` in the events of a page, where that is still known.
-async fn add_previous_values(reader: &Reader, changes: &mut [Change]) -> Result {
+/// Sets `prev_kv` in the events of a page, where that is still known. `values` has some keys as the page finds them.
+async fn add_previous_values(
+    reader: &Reader,
+    changes: &mut [Change],
+    values: &mut Values,
+) -> Result {
     let Some(before) = changes.first().map(|first| first.revision - 1) else { return Ok(()) };
     let kvs = changes.iter().flat_map(|change| &change.events).flat_map(|event| &event.kv);
     let mut seen = BTreeSet::new();
     let older = kvs.filter(|kv| seen.insert(&kv.key) && kv.version != 1).map(|kv| kv.key.clone());
-    let mut values = reader.values(older.collect(), before).await?.unwrap_or_default();
+    let unknown = older.filter(|key| !values.contains_key(key)).collect();
+    values.extend(reader.values(unknown, before).await?.unwrap_or_default());
     for event in changes.iter_mut().flat_map(|change| &mut change.events) {
         let Some(kv) = &event.kv else { continue };
         event.prev_kv = match event.r#type() {
-            EventType::Put => values.insert(kv.key.clone(), kv.clone()),
+            EventType::Put => values.insert(kv.key.to_vec().into(), detach(kv.clone())),
             EventType::Delete => values.remove(&kv.key),
         };
     }
