@@ -10,7 +10,7 @@ use crate::line;
 use crate::queue::Queue;
 
 /// The pause between two batches, so that few requests have to wake the thread.
-const PAUSE: Duration = Duration::from_millis(10);
+const PAUSE: Duration = Duration::from_millis(50);
 /// A write ends with the first line beyond this. The file is rotated only between writes.
 const WRITE_BYTES: usize = 64 << 10;
 
