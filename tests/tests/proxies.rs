@@ -6,6 +6,7 @@ mod flags;
 mod gateway;
 mod parity;
 mod watches;
+mod pushed_progress;
 mod leases;
 mod reads;
 mod users;

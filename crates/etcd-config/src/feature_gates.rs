@@ -31,6 +31,8 @@ pub struct FeatureGates {
     pub stop_grpc_service_on_defrag: bool,
     /// Write transactions read through a shared buffer.
     pub txn_mode_write_with_shared_buffer: bool,
+    /// A watch stream that asks for progress gets more of it for a moment. etcd has no such gate.
+    pub watch_progress_push: bool,
     /// The values of `AllAlpha` and `AllBeta`.
     #[serde(skip)]
     stage_gates: (bool, bool),
@@ -65,6 +67,7 @@ const GATES: &[Gate] = &[
     ("TxnModeWriteWithSharedBuffer", Stage::Beta, true, |gates| {
         &mut gates.txn_mode_write_with_shared_buffer
     }),
+    ("WatchProgressPush", Stage::Stable, true, |gates| &mut gates.watch_progress_push),
 ];
 
 impl FeatureGates {
@@ -125,6 +128,7 @@ impl Default for FeatureGates {
             set_member_local_addr: false,
             stop_grpc_service_on_defrag: false,
             txn_mode_write_with_shared_buffer: false,
+            watch_progress_push: false,
             stage_gates: (false, false),
         };
         for (_, _, enabled, field) in GATES {

@@ -12,6 +12,9 @@ use crate::request_counter::count_request_messages;
 use crate::response_body::{ResponseBody, count_response};
 use crate::{header_checks, methods, status_compat};
 
+/// The metadata with which a call of Watch declines progress that it has not asked for.
+pub const NO_PROGRESS_PUSH: &str = "no-progress-push";
+
 /// Passes a call to `service` and counts it, if it is a well-formed call of the client API.
 pub async fn serve<F: Future<Output = Response<Body>>>(
     metrics: &CallMetrics,

@@ -271,4 +271,7 @@ fn set_limits(views: &Views, auth: &Auth, member: &Member, tuning: &Tuning) {
     views.auth.tokens().set_ttl(authentication::token_ttl(auth));
     views.auth.tokens().fall_behind();
     views.quota.limit_to(member.quota_backend_bytes);
+    if member.feature_gates.watch_progress_push {
+        views.hub.enable_progress_push();
+    }
 }

@@ -1,12 +1,13 @@
 //! Publishes changes to all synced watchers.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use etcd_budget::{Budget, Pool};
 use etcd_mvcc::{Event, Mvcc};
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
+use tokio::time::Instant;
 
 use crate::Metrics;
 use crate::changes::{Changes, SelectedChanges};
@@ -35,6 +36,10 @@ pub(crate) struct Shared {
     pub(crate) reloads: AtomicU64,
     pub(crate) readers: Arc<Semaphore>,
     pub(crate) metrics: Metrics,
+    pub(crate) pushes_progress: AtomicBool,
+    /// When the rate of all streams allows the next push of progress.
+    pub(crate) next_push: Mutex<Instant>,
+    published: Notify,
 }
 
 /// Locked for short steps only, since the applier waits for the lock, too.
@@ -46,6 +51,8 @@ pub(crate) struct State {
     /// The number of watchers in the index.
     watchers: usize,
     pub(crate) recent: RecentChanges,
+    /// Whether a stream may wait for [`Shared::published`].
+    is_awaited: bool,
 }
 
 /// A synced watcher: it has all changes before `from`, and gets those from there on.
@@ -86,6 +93,7 @@ impl Hub {
             index: Index::default(),
             watchers: 0,
             recent: RecentChanges::default(),
+            is_awaited: false,
         };
         let shared = Shared {
             mvcc,
@@ -95,8 +103,16 @@ impl Hub {
             reloads: AtomicU64::new(0),
             readers: Arc::new(Semaphore::new(MAX_HISTORY_READERS)),
             metrics: Metrics::default(),
+            pushes_progress: AtomicBool::new(false),
+            next_push: Mutex::new(Instant::now()),
+            published: Notify::new(),
         };
         Hub { shared: Arc::new(shared) }
+    }
+
+    /// Lets streams [follow the progress](crate::WatchStream::follow_progress) of the store.
+    pub fn enable_progress_push(&self) {
+        self.shared.pushes_progress.store(true, Ordering::Relaxed);
     }
 
     /// Starts to collect the events of the next batch.
@@ -134,6 +150,22 @@ impl Hub {
         state.recent.push(batch);
         if queued > 0 {
             self.shared.metrics.pending.add(queued as u64);
+        }
+        if std::mem::take(&mut state.is_awaited) {
+            drop(state);
+            self.shared.published.notify_waiters();
+        }
+    }
+
+    /// Completes once the events of a later revision are queued.
+    pub(crate) async fn published_after(&self, revision: i64) {
+        loop {
+            let published = self.shared.published.notified();
+            match &mut *self.shared.lock() {
+                state if state.revision > revision => return,
+                state => state.is_awaited = true,
+            }
+            published.await;
         }
     }
 

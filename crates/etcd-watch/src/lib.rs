@@ -24,12 +24,15 @@ mod stream_queue;
 mod watcher_group;
 mod recent_changes;
 mod hub;
+mod progress_push;
 mod watch_stream;
 mod deprecated;
 #[cfg(test)]
 mod harness;
 #[cfg(test)]
 mod stress_tests;
+#[cfg(test)]
+mod progress_push_tests;
 
 pub use changes::Change;
 pub use deprecated::{Begun, Feed, Figures, News, Told};

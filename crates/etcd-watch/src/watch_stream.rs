@@ -14,6 +14,7 @@ use crate::Error;
 use crate::changes::Changes;
 use crate::hub::Hub;
 use crate::notification::{Changed, Notification, Parts};
+use crate::progress_push::ProgressPush;
 use crate::recent_changes::Tail;
 use crate::stream_queue::{ProgressNotice, Pushed, Queued, StreamQueue};
 use crate::watcher::{Interest, Unsynced, Watcher};
@@ -43,6 +44,7 @@ pub struct WatchStream {
     ready: VecDeque<Notification>,
     /// The history read in progress.
     reading: Option<Reading>,
+    push: Option<ProgressPush>,
 }
 
 struct StreamWatcher {
@@ -107,6 +109,7 @@ impl Hub {
             unsynced: VecDeque::new(),
             ready: VecDeque::new(),
             reading: None,
+            push: None,
         }
     }
 }
@@ -127,6 +130,7 @@ impl WatchStream {
         let watcher = Watcher::new(id, interest);
         let (number, state) = (self.created, WatcherState::Active);
         self.created += 1;
+        self.push = None;
         self.watchers.insert(id, StreamWatcher { watcher: Arc::clone(&watcher), number, state });
         self.hub.shared.metrics.watchers.add(1);
         let mut state = self.hub.shared.lock();
@@ -181,6 +185,15 @@ impl WatchStream {
     pub fn request_progress(&mut self) {
         let ids: Vec<_> = self.watchers.keys().copied().collect();
         self.push_progress(None, &ids);
+    }
+
+    /// Like [`WatchStream::request_progress`]. If the hub [allows it](Hub::enable_progress_push), further notifications
+    /// follow for 200 ms as the revision rises, or until a watcher is created or reads history from storage.
+    pub fn follow_progress(&mut self) {
+        if self.hub.shared.pushes_progress.load(Ordering::Relaxed) {
+            self.push.get_or_insert_with(ProgressPush::new).open_window();
+        }
+        self.request_progress();
     }
 
     /// Whether the queue has room, for instance for the progress of a single watcher.
@@ -240,9 +253,13 @@ impl WatchStream {
             if let Some(notification) = self.next_ready() {
                 return Ok(notification);
             }
-            match &mut self.reading {
-                None => self.queue.wait().await,
-                Some(reading) => tokio::select! {
+            match (&mut self.reading, &mut self.push) {
+                (None, None) => self.queue.wait().await,
+                (None, Some(push)) => tokio::select! {
+                    () = self.queue.wait() => {}
+                    () = push.due(&self.hub, self.watchers.len()) => self.request_progress(),
+                },
+                (Some(reading), _) => tokio::select! {
                     () = self.queue.wait() => {}
                     read = reading => self.finish_read(read)?,
                 },
@@ -287,6 +304,9 @@ impl WatchStream {
                     self.queued_notices -= usize::from(notice.id.is_none());
                     if self.is_valid(notice) {
                         let ProgressNotice { id, revision, .. } = notice;
+                        if let (None, Some(push)) = (id, &mut self.push) {
+                            push.schedule(&self.hub, revision);
+                        }
                         return Some(Notification::Progress { id, revision });
                     }
                 }
@@ -412,6 +432,8 @@ impl WatchStream {
 
     fn finish_read(&mut self, read: HistoryRead) -> Result<(), Error> {
         self.reading = None;
+        // Storage may be ahead of the hub, whose revision would then take the client back.
+        self.push = None;
         let HistoryRead { result, group, reloads } = read;
         let shared = &self.hub.shared;
         match result {

@@ -140,6 +140,10 @@ fn start_members(mut members: Vec<Member>, flags: &[String]) -> Vec<Member> {
             "--unsafe-no-fsync".to_owned(),
         ];
         member.arguments.extend_from_slice(flags);
+        if server_is_ours() {
+            // Progress notifications are compared one by one.
+            member.set_flag("--feature-gates", "WatchProgressPush=false");
+        }
         member.start();
     }
     members.iter().for_each(Member::wait_until_ready);

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use etcd_apply::{Reply, Views};
 use etcd_budget::{Client, Cost, Pool, Reservation};
+use etcd_grpc::proxy::NO_PROGRESS_PUSH;
 use etcd_grpc::response_body::Held;
 use etcd_grpc::status_compat;
 use etcd_grpc::status_compat::is_failure;
@@ -253,10 +254,19 @@ impl WatchCall {
             Some(RequestUnion::CancelRequest(request)) => {
                 self.cancel(request.watch_id, String::new());
             }
+            Some(RequestUnion::ProgressRequest(_)) if self.wants_pushes() => {
+                self.stream.follow_progress();
+            }
             Some(RequestUnion::ProgressRequest(_)) => self.stream.request_progress(),
             // etcd ignores requests of an unknown kind.
             None => {}
         }
+    }
+
+    /// Whether the client expects progress at any time. Its library passes that to all watchers of the stream.
+    fn wants_pushes(&self) -> bool {
+        self.watchers.values().all(|options| options.progress != Progress::Unwanted)
+            && !self.caller.metadata().contains_key(NO_PROGRESS_PUSH)
     }
 
     async fn create(&mut self, request: WatchCreateRequest) {

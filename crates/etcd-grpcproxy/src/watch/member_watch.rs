@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use etcd_grpc::proxy::NO_PROGRESS_PUSH;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
 use etcd_proto::etcdserverpb::{
     WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
@@ -10,6 +11,7 @@ use etcd_proto::etcdserverpb::{
 use etcd_proto::grpc_framing::with_prefix;
 use etcd_transport::SharedConnection;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use http::HeaderValue;
 use http_body::Frame;
 use http_body_util::StreamBody;
 use parking_lot::Mutex;
@@ -164,7 +166,10 @@ impl MemberWatch {
             let message = encode(&WatchRequest { request_union: Some(request) });
             Ok::<_, Status>(Frame::data(with_prefix(&message)))
         })));
-        let mut responses = upstream.open(connection, caller.request(methods::WATCH, body)).await?;
+        let mut request = caller.request(methods::WATCH, body);
+        // Every watch asks for progress now and then, and no client would see the pushes.
+        request.headers_mut().insert(NO_PROGRESS_PUSH, HeaderValue::from_static("true"));
+        let mut responses = upstream.open(connection, request).await?;
         let created = decode(responses.try_next().await?.ok_or_else(ended_early)?)?;
         Ok(Call { requests, responses, created })
     }

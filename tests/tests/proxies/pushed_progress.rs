@@ -1,0 +1,55 @@
+//! A member pushes progress to clients like kube-apiserver, but not to the gRPC proxy.
+
+use super::setup::{TIMEOUT, grpc_proxy, single};
+use super::watch_stream::WatchStream;
+use etcd_proto::etcdserverpb::watch_request::RequestUnion;
+use etcd_proto::etcdserverpb::{WatchCreateRequest, WatchProgressRequest};
+use etcd_tests::cluster::eventually;
+use etcd_tests::process::server_is_ours;
+use etcd_tests::{Fixture, Member, Scrape};
+
+/// Opens a stream with a watcher for each value of `progress_notify`, and asks for progress once. Returns whether
+/// more progress comes during some puts.
+fn gets_pushes(server: &Member, progress_notify: &[bool]) -> bool {
+    let (client, mut stream) = (server.client(), WatchStream::open(server, &[]));
+    for &progress_notify in progress_notify {
+        let create =
+            WatchCreateRequest { key: "quiet".into(), progress_notify, ..Default::default() };
+        stream.send(RequestUnion::CreateRequest(create));
+        assert!(stream.next().expect("a response").created);
+    }
+    stream.send(RequestUnion::ProgressRequest(WatchProgressRequest {}));
+    assert_eq!(stream.next().expect("progress").watch_id, -1);
+    for key in ["busy"; 20].into_iter().chain(["quiet"]) {
+        client.put(key, "").expect("a put");
+    }
+    stream.next().expect("a response").events.is_empty()
+}
+
+#[test]
+fn progress_is_pushed_if_all_watchers_want_it_and_the_gate_is_on() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let mut member = fixture.start(&["--unsafe-no-fsync"]);
+    // On a busy machine, the first put may come after the window.
+    eventually(TIMEOUT, "a push", || gets_pushes(&member, &[true, true]).then_some(()));
+    assert!(!gets_pushes(&member, &[true, false]));
+    member.kill();
+    member.set_flag("--feature-gates", "WatchProgressPush=false");
+    member.start_serving();
+    assert!(!gets_pushes(&member, &[true, true]));
+}
+
+#[test]
+fn the_proxy_gets_only_the_progress_that_it_asks_for() {
+    let cluster = single();
+    assert!(!gets_pushes(&grpc_proxy(&cluster, &[]), &[true]));
+    let labels = r#"grpc_method="Watch",grpc_service="etcdserverpb.Watch",grpc_type="bidi_stream""#;
+    let [sent, received] = ["sent", "received"].map(|direction| {
+        let series = format!("grpc_server_msg_{direction}_total{{{labels}}}");
+        Scrape::of(&cluster.members[0].client_url).value(&series)
+    });
+    assert!((3.0..=received + 1.0).contains(&sent), "{sent} for {received} requests and an event");
+}
