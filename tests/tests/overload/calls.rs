@@ -173,12 +173,16 @@ impl Call {
         socket.next().await.expect("a response").expect("a message").to_string()
     }
 
-    /// Reads the first messages of a gRPC stream, which stays open until its body is dropped.
+    /// Reads the first messages of a gRPC stream, which stays open until its body is dropped. There are fewer after a refusal.
     pub(crate) async fn messages<M: Message + Default>(self, count: usize) -> (Vec<M>, Incoming) {
         let mut body = self.open().await.into_body();
         let (mut reader, mut messages) = (MessageReader::default(), Vec::new());
         while messages.len() < count {
             let frame = body.frame().await.expect("an open stream").expect("an unbroken response");
+            if let Some(status) = frame.trailers_ref().and_then(Status::from_header_map) {
+                assert_eq!((status.code(), status.message()), (Code::Unavailable, REFUSAL));
+                break;
+            }
             reader.push(frame.into_data().expect("no status"));
             while let Some(message) = reader.next_message() {
                 messages.push(M::decode(message).expect("a message"));
@@ -187,17 +191,22 @@ impl Call {
         (messages, body)
     }
 
-    /// Reads the first lines of a JSON stream, which stays open until its body is dropped.
+    /// Like [`Call::messages`], for the lines of a JSON stream.
     pub(crate) async fn lines(self, count: usize) -> (Vec<serde_json::Value>, Incoming) {
         let (mut body, mut text, mut lines) = (self.open().await.into_body(), Vec::new(), 0);
-        while lines < count {
-            let frame = body.frame().await.expect("an open stream").expect("an unbroken response");
-            let data = frame.into_data().expect("no trailers");
+        while lines < count
+            && let Some(frame) = body.frame().await
+        {
+            let data = frame.expect("an unbroken response").into_data().expect("no trailers");
             lines += data.split(|byte| *byte == b'\n').count() - 1;
             text.extend_from_slice(&data);
         }
         let values = serde_json::Deserializer::from_slice(&text).into_iter();
-        (values.take(count).map(|value| value.expect("JSON")).collect(), body)
+        let mut values: Vec<serde_json::Value> =
+            values.take(count).map(|value| value.expect("JSON")).collect();
+        let refusal = values.pop_if(|last| last["error"]["message"] == REFUSAL);
+        assert!(refusal.is_some() || values.len() == count, "it ends with {:?}", values.last());
+        (values, body)
     }
 
     /// Reads the response to its end, or `enough` bytes of it. Returns how many there were, or `None`

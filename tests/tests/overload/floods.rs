@@ -314,7 +314,6 @@ impl Floods {
         let decode = |line: serde_json::Value| pb::WatchResponse {
             created: line["result"]["created"] == true,
             canceled: line["result"]["canceled"] == true,
-            cancel_reason: line["result"]["cancel_reason"].as_str().unwrap_or_default().into(),
             ..Default::default()
         };
         self.hold_watchers("JSON watchers by the thousand", || {
@@ -323,7 +322,7 @@ impl Floods {
         });
     }
 
-    /// Each watcher is either created, or refused with the reason.
+    /// Each stream either gets all of its watchers, or ends with the refusal.
     fn hold_watchers<F>(&self, name: &str, open_stream: impl Fn() -> F)
     where
         F: Future<Output = (Vec<pb::WatchResponse>, Incoming)> + Send + 'static,
@@ -334,10 +333,9 @@ impl Floods {
         self.beside_small_requests(name, async {
             let open = (0..streams).map(|_| open_stream()).collect::<JoinSet<_>>().join_all().await;
             let mut created = 0;
-            for response in open.iter().flat_map(|(responses, _)| responses) {
-                let reason = if response.canceled { "etcdserver: too many watchers" } else { "" };
-                assert_eq!((response.created, &*response.cancel_reason), (true, reason));
-                created += usize::from(!response.canceled);
+            for (responses, _) in &open {
+                assert!(responses.iter().all(|response| response.created && !response.canceled));
+                created += if responses.len() == STREAM_WATCHERS { STREAM_WATCHERS } else { 0 };
             }
             assert!(created > streams * STREAM_WATCHERS / 2, "only {created} watchers");
             // The load is that they stay.

@@ -20,6 +20,7 @@ use etcd_proto::mvccpb::Event;
 use etcd_raft::Raft;
 use etcd_spans::LongStep;
 use etcd_watch::{Changed, Created, Filter, Interest, Notification, WatchStream};
+use futures_util::future::{BoxFuture, OptionFuture};
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 use tonic::{Status, Streaming};
 
@@ -53,7 +54,7 @@ const WATCHERS_PER_REQUEST: usize = 256;
 const WATCHER_BYTES: usize = 768;
 /// A stream may have this many watchers with short keys even if others have used up their pool.
 const GUARANTEED_WATCHERS: usize = 4;
-/// The reason for which a watcher beyond the limits is rejected.
+/// The reason for which a watcher beyond `--max-watchers` is rejected.
 const TOO_MANY_WATCHERS: &str = "etcdserver: too many watchers";
 /// The most that events with previous values take unless they are paged. No fragment has to be shorter.
 const INLINE_BYTES: usize = 500 << 10;
@@ -112,6 +113,8 @@ pub(crate) struct WatchCall {
     /// `None` when the client has closed its side. Its watchers go on.
     requests: Option<Streaming<WatchRequest>>,
     requests_since_yield: usize,
+    /// Returns a request that found no memory, when it is time for its second try. Later requests wait for it.
+    postponed: Option<BoxFuture<'static, WatchRequest>>,
     watchers: BTreeMap<i64, WatchOptions>,
     watcher_memory: Reservation,
     /// The length of the events since the last portion that was recorded.
@@ -172,6 +175,7 @@ impl WatchCall {
             stream,
             requests: Some(requests),
             requests_since_yield: 0,
+            postponed: None,
             watchers: BTreeMap::new(),
             steps: HashMap::new(),
             responses: VecDeque::new(),
@@ -194,13 +198,23 @@ impl WatchCall {
                 return Ok(EncodedWatchResponse::Part(part));
             }
             self.request_due_progress();
+            // etcd answers a progress request even if more requests follow.
+            let takes_requests = !self.stream.has_pending_progress() && self.postponed.is_none();
             tokio::select! {
-                // etcd answers a progress request even if more requests follow.
-                request = next_request(&mut self.requests), if !self.stream.has_pending_progress() =>
+                request = next_request(&mut self.requests), if takes_requests =>
                 match self.count_failure(request)? {
+                    Some(request) if self.lacks_memory(&request) => self.postpone(request),
                     Some(request) => self.execute(request).await?,
                     None => self.requests = None,
                 },
+                Some(request) = OptionFuture::from(self.postponed.as_mut()) => {
+                    self.postponed = None;
+                    // Clients give up a watcher that is canceled, but resume a stream that is unavailable.
+                    if self.lacks_memory(&request) {
+                        return Err(Error::from(etcd_budget::Error::Exhausted).into());
+                    }
+                    self.execute(request).await?;
+                }
                 next = self.stream.next() => match next {
                     Ok(notification) => self.respond_to_all(notification).await?,
                     Err(error) => return Err(Error::other(error.to_string()).into()),
@@ -218,6 +232,24 @@ impl WatchCall {
             self.service.metrics.requests().count_failed_stream(ClientStream::Watch);
         }
         received
+    }
+
+    fn lacks_memory(&self, request: &WatchRequest) -> bool {
+        let Some(RequestUnion::CreateRequest(create)) = &request.request_union else {
+            return false;
+        };
+        let is_guaranteed = self.watchers.len() < GUARANTEED_WATCHERS
+            && create.key.len() + create.range_end.len() < WATCHER_BYTES;
+        !is_guaranteed && self.service.admission.budget().is_full(Pool::Watchers)
+    }
+
+    /// The delay is random, so the first streams that end make room for the others.
+    fn postpone(&mut self, request: WatchRequest) {
+        let (budget, client) = (self.service.admission.budget().clone(), self.client.clone());
+        self.postponed = Some(Box::pin(async move {
+            budget.refuse(Pool::Watchers, &client).await;
+            request
+        }));
     }
 
     async fn execute(&mut self, request: WatchRequest) -> Result<(), Status> {
@@ -311,11 +343,7 @@ impl WatchCall {
         }
         self.permit.authorize(&self.service.authorizer, &self.caller, &key, &range_end).await?;
         let budget = self.service.admission.budget();
-        let is_guaranteed = self.watchers.len() < GUARANTEED_WATCHERS
-            && key.len() + range_end.len() < WATCHER_BYTES;
-        if self.service.views.hub.metrics().watchers.get() >= budget.options().max_watchers as u64
-            || !is_guaranteed && budget.is_full(Pool::Watchers)
-        {
+        if self.service.views.hub.metrics().watchers.get() >= budget.options().max_watchers as u64 {
             budget.report(Pool::Watchers.name(), &self.client);
             return Err(TOO_MANY_WATCHERS.to_owned());
         }

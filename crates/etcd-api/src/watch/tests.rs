@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use etcd_budget::{Options, Pool};
 use etcd_proto::etcdserverpb::request_op::Request as Operation;
 use etcd_proto::etcdserverpb::watch_create_request::FilterType;
 use etcd_proto::etcdserverpb::watch_request::RequestUnion;
@@ -341,4 +342,26 @@ async fn a_burst_of_requests_takes_more_than_one_poll() {
     assert_eq!(client.text().await, "0 @1 created");
     client.assert_no_response();
     assert_eq!(client.text().await, "1 @1 created");
+}
+
+#[tokio::test]
+async fn a_watcher_without_memory_gets_a_second_try_and_then_a_code_from_which_clients_resume() {
+    let harness = Harness::alone().await;
+    let budget = harness.views.budget();
+    budget.configure(Options { memory_bytes: 0, ..Options::UNLIMITED });
+    let others = budget.charge(Pool::Watchers, Pool::MIN_BYTES);
+    let mut client = Client::open(&harness).await;
+    for id in 0..4 {
+        client.create(on("a"));
+        assert_eq!(client.text().await, format!("{id} @1 created"));
+    }
+    client.create(on("a"));
+    client.cancel(4);
+    client.assert_no_response();
+    drop(others);
+    assert_eq!([client.text().await, client.text().await], ["4 @1 created", "4 @1 canceled"]);
+    let _others = budget.charge(Pool::Watchers, Pool::MIN_BYTES);
+    client.create(on("a"));
+    let status = client.responses.message().await.expect_err("no memory");
+    assert_eq!(status.code(), Code::Unavailable);
 }
