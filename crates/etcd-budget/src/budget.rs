@@ -1,6 +1,7 @@
 //! The budget: one account of the memory that a member uses.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
+use std::net::SocketAddr;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
@@ -8,10 +9,10 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::fair_queue::FairQueue;
-use crate::holders::{Holders, ScarceHoldings, largest};
+use crate::holders::{Holders, largest};
 use crate::limit_log::LimitLog;
 use crate::rate_limits::Buckets;
 use crate::readers::Readers;
@@ -24,6 +25,9 @@ const MAX_THROTTLE: Duration = Duration::from_secs(2);
 /// The limit divided by this is the reserve: for Raft, for each client's first few small requests, and for what
 /// grows between two measurements.
 const RESERVE_DIVISOR: usize = 8;
+
+/// How long each connection may stall that holds memory which others lack.
+pub(crate) type StallTimeouts = HashMap<Option<SocketAddr>, Duration>;
 
 /// The limits of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,7 +67,8 @@ struct Shared {
     baseline: AtomicUsize,
     pools: [PoolState; Pool::ALL.len()],
     holders: Mutex<Holders>,
-    scarce: Mutex<ScarceHoldings>,
+    /// With the time at which they were listed.
+    stall_timeouts: Mutex<Option<(Instant, StallTimeouts)>>,
     log: Mutex<LimitLog>,
     has_low_rate: AtomicBool,
     /// Written under the lock of `buckets`.
@@ -339,8 +344,8 @@ impl Budget {
         self.0.pools[pool as usize].queue.lock()
     }
 
-    pub(crate) fn scarce_holdings(&self) -> MutexGuard<'_, ScarceHoldings> {
-        self.0.scarce.lock()
+    pub(crate) fn stall_timeouts(&self) -> MutexGuard<'_, Option<(Instant, StallTimeouts)>> {
+        self.0.stall_timeouts.lock()
     }
 
     /// Grants the first reservations of a queue while they fit. One of any size is

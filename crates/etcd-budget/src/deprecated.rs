@@ -12,6 +12,6 @@ impl Budget {
     /// Like [`Budget::must_make_way`], for the client that holds most.
     #[deprecated(note = "use `must_make_way`, which spares clients that hold little")]
     pub async fn stall_timeout(self) {
-        self.time_out(|shares| shares.values().max().copied()).await;
+        self.time_out(|timeouts| timeouts.values().min().copied()).await;
     }
 }

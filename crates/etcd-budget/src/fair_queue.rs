@@ -29,11 +29,6 @@ impl FairQueue {
         clients.and_then(|clients| clients.get(client)).copied().unwrap_or(0)
     }
 
-    /// How many clients of the same tenant hold or wait for bytes.
-    fn tenant_clients(&self, client: &Client) -> usize {
-        self.demands.get(&client.tenant()).map_or(0, HashMap::len)
-    }
-
     /// The bytes that each client holds.
     pub(crate) fn held(&self) -> Vec<(Client, usize)> {
         let mut held: HashMap<_, _> =
@@ -68,7 +63,7 @@ impl FairQueue {
         bytes: usize,
     ) -> (Ticket, oneshot::Receiver<()>) {
         self.change_demand(client, 0, bytes);
-        let clients = self.tenant_clients(client).max(1);
+        let clients = self.demands.get(&client.tenant()).map_or(1, HashMap::len);
         self.sequence += 1;
         let finish = self.virtual_time + self.demand(client) as u128 * clients as u128;
         let (grant, granted) = oneshot::channel();

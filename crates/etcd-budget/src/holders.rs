@@ -3,10 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::hash::Hash;
-use std::net::SocketAddr;
 use std::sync::Weak;
-
-use tokio::time::Instant;
 
 use crate::{Client, Pool};
 
@@ -36,20 +33,6 @@ impl Holders {
     pub(crate) fn all(&self) -> Vec<Weak<dyn Holder>> {
         self.0.clone()
     }
-}
-
-/// The connections that hold memory which others lack.
-#[derive(Debug, Default)]
-pub(crate) struct ScarceHoldings {
-    pub(crate) valid_until: Option<Instant>,
-    pub(crate) shares: HashMap<Option<SocketAddr>, Share>,
-}
-
-/// How much of a pool a connection holds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Share {
-    BelowAverage,
-    AtLeastAverage,
 }
 
 /// Adds up the bytes of each key, and returns the largest sums in descending order.

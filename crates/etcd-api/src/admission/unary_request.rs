@@ -72,7 +72,7 @@ struct Upload {
     counter: MessageCounter,
     memory: RequestMemory,
     /// Completes if the client stalls with a reservation, and must make way.
-    stall: BoxFuture<'static, ()>,
+    stall: BoxFuture<'static, etcd_budget::Error>,
     /// The bytes that have arrived since `stall` was started.
     received: usize,
 }
@@ -103,7 +103,7 @@ impl Upload {
         let frame = tokio::select! {
             biased;
             frame = self.body.frame() => frame.transpose()?,
-            () = &mut self.stall => return Err(Error::from(etcd_budget::Error::Exhausted).into()),
+            error = &mut self.stall => return Err(Error::from(error).into()),
         };
         let Some(data) = frame.as_ref().and_then(Frame::data_ref) else { return Ok(frame) };
         let (mut bytes, mut sent, limit) = (0, 0, self.admission.limits.max_message_bytes());
@@ -140,11 +140,7 @@ impl Upload {
     fn restart_stall(&mut self) {
         self.received = 0;
         if let Some(memory) = &*self.memory.lock() {
-            let (budget, client) = (memory.budget().clone(), memory.client().clone());
-            self.stall = Box::pin(async move {
-                budget.must_make_way(&client).await;
-                budget.report("stalled-client", &client);
-            });
+            self.stall = Box::pin(memory.stall_timeout());
         }
     }
 }

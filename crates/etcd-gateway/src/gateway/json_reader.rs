@@ -110,22 +110,13 @@ impl JsonReader {
             if self.buffer.len() > progress + SMALL_BYTES {
                 self.reserve().await?;
                 progress = self.buffer.len();
-                stalled = Some(Box::pin(self.must_make_way()));
+                stalled = Some(Box::pin(self.memory.stall_timeout()));
             }
             tokio::select! {
                 biased;
                 read = self.read() => read?,
-                Some(error) = OptionFuture::from(stalled.as_mut()) => return Err(error),
+                Some(error) = OptionFuture::from(stalled.as_mut()) => return Err(refused(error)),
             }
-        }
-    }
-
-    fn must_make_way(&self) -> impl Future<Output = GatewayError> + use<> {
-        let (budget, client) = (self.memory.budget().clone(), self.memory.client().clone());
-        async move {
-            budget.must_make_way(&client).await;
-            budget.report("stalled-client", &client);
-            GatewayError::new(Code::Unavailable, etcd_budget::Error::Exhausted.to_string())
         }
     }
 
@@ -178,7 +169,7 @@ impl JsonReader {
         };
         let refusal = self.memory.budget().refuse(Pool::UnreadRequests, self.memory.client());
         let (error, _) = tokio::join!(refusal, tokio::time::timeout(DISCARD_TIME, discard));
-        Err(GatewayError::new(Code::Unavailable, error.to_string()))
+        Err(refused(error))
     }
 
     fn too_long(&self) -> GatewayError {
@@ -217,6 +208,10 @@ impl JsonReader {
         }
         Ok(())
     }
+}
+
+fn refused(error: etcd_budget::Error) -> GatewayError {
+    GatewayError::new(Code::Unavailable, error.to_string())
 }
 
 /// Scans `json` from `start` on. Returns the length of the value, if it ends there.
