@@ -1,4 +1,4 @@
-//! The `control-plane` scenario: the request mix of Kubernetes. Clients update node leases and
+//! The `control-plane` scenario: the request mix of Kubernetes 1.38. Clients update node leases and
 //! pods, list pages and get single objects, while API servers watch.
 
 use std::sync::Arc;
@@ -131,10 +131,9 @@ impl Objects {
         Bytes::from([&epoch.timestamp()[..], &rest].concat())
     }
 
-    /// Returns a watch request with the options that kube-apiserver uses.
+    /// Returns a watch request with the options of kube-apiserver's cache.
     fn watcher(&self) -> WatchCreateRequest {
         WatchCreateRequest {
-            prev_kv: true,
             progress_notify: true,
             ..watcher(self.prefix.as_bytes(), &self.range_end())
         }
@@ -181,6 +180,9 @@ impl Workload for Requests {
             Heartbeat => self.update(&self.leases, context).await,
             PodUpdate => self.update(&self.pods, context).await,
             Get => {
+                // The header of this empty response has the revision that the cache must reach.
+                let revision = kv_requests::get(b"/registry/pods", Consistency::Linearizable);
+                range(context.connection, &revision, ResponseKind::Unary).await?;
                 let key = self.pods.random_key(context.random);
                 let get = kv_requests::get(&key, Consistency::Linearizable);
                 let pairs = range(context.connection, &get, ResponseKind::Unary).await?;
