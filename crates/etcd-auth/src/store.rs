@@ -74,6 +74,11 @@ impl Store {
         self.is_enabled
     }
 
+    /// Whether anybody can get a token: authentication is enabled, and a user has a password.
+    pub fn allows_logins(&self) -> bool {
+        self.is_enabled && self.users.values().any(|user| user.has_password())
+    }
+
     /// The revision. Every change increments it, except for enabling authentication.
     pub fn revision(&self) -> u64 {
         self.revision

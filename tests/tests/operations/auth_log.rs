@@ -75,3 +75,32 @@ fn refusals_are_logged_with_their_address_and_without_secrets() {
     }
     assert!(lines(&member, &["hunter"]).is_empty());
 }
+
+#[test]
+fn a_start_waits_for_tokens_only_with_passwords_and_simple_tokens() {
+    if !server_is_ours() {
+        return;
+    }
+    for (root, has_jwt, waits) in [
+        (&["root:hunter2"][..], false, true),
+        (&["root:hunter2"], true, false),
+        (&["root", "--no-password"], false, false),
+    ] {
+        let mut cluster = Cluster::start(&ClusterConfig::loopback(2).flag("--bcrypt-cost=4"));
+        let follower = 1 - cluster.leader();
+        let (key, member) = (cluster.home.path().join("key"), &mut cluster.members[follower]);
+        let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]).with_long_timeouts();
+        etcdctl.succeed(&[&["user", "add"], root].concat());
+        etcdctl.succeed(&["auth", "enable"]);
+        member.kill();
+        if has_jwt {
+            std::fs::write(&key, "secret").expect("a file");
+            let jwt = format!("jwt,sign-method=HS256,priv-key={}", key.display());
+            member.set_flag("--auth-token", &jwt);
+        }
+        member.start();
+        member.wait_until_ready();
+        let waited = lines(member, &["waiting for the newest auth tokens"]);
+        assert_eq!(waited.len(), usize::from(waits), "{root:?}, JWT: {has_jwt}");
+    }
+}

@@ -61,6 +61,11 @@ impl Authentication {
         Authentication { records_authors, ..self }
     }
 
+    /// Whether clients may have simple tokens, which a member knows only if it has seen their login.
+    pub fn issues_simple_tokens(&self, auth: &Auth) -> bool {
+        matches!(self.tokens(), TokenKind::Simple) && auth.store().allows_logins()
+    }
+
     pub(crate) fn tokens(&self) -> &TokenKind {
         &self.shared.options.tokens
     }

@@ -57,7 +57,9 @@ impl Server {
         }
         // All entries that were in the log before this start are applied.
         self.views.auth.tokens().catch_up();
-        if self.views.auth.is_enabled() && self.views.cluster().members.len() > 1 {
+        let has_peers = self.views.cluster().members.len() > 1;
+        if has_peers && self.authentication.issues_simple_tokens(&self.views.auth) {
+            tracing::info!("waiting for the newest auth tokens");
             // etcd's Go client logs in just before it opens a stream, and gives up if that token is unknown here.
             tokio::time::sleep(member.election_timeout / 2).await;
         }
