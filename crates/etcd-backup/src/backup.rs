@@ -13,6 +13,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use crate::read::history::{self, HistoryPage, HistoryQuery};
+use crate::read::replay::{plans, reached_by};
 use crate::read::timeline::{Damage, LISTINGS};
 use crate::source::{Consensus, Source, Standalone};
 use crate::status::Status;
@@ -136,12 +137,15 @@ impl Backup {
         let journal = self.context.source.journal.clone();
         let last = spawn_blocking(move || journal.last_point()).await??;
         let timeline = [self.timeline().await?];
-        let Ok(plans) = Plan::all(&timeline, Target::Time(time_micros)) else { return Ok(None) };
+        let plans = match plans(&self.context.archive, &timeline, Target::Time(time_micros)).await {
+            Err(Error::NotRestorable(_)) => return Ok(None),
+            plans => plans?,
+        };
         let end = plans[0].span.end;
         if end.time_micros < time_micros && end.revision < last.revision {
             return Ok(None);
         }
-        history::revision_at(&self.context.archive, plans[0]).await.map(Some)
+        Ok(Some(reached_by(&self.context.archive, plans[0]).await?.revision))
     }
 
     /// The first `max_bytes` of a range at a revision, as encoded key-values, and whether there may be

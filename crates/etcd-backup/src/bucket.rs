@@ -1,6 +1,7 @@
 //! The place that a URL names: a prefix in a bucket, or a directory.
 
 use std::error::Error as _;
+use std::io::ErrorKind;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -110,11 +111,13 @@ impl Bucket {
     /// Fails with `Conflict` if the object exists.
     pub(crate) async fn create(&self, object: &Sealed) -> Result<(), Error> {
         if let Some(directory) = &self.directory {
-            // The library would leave the folder readable for everybody.
+            // The library would make it readable for everybody, and also create a lost mount's path.
             let folder = directory.join(object.name.timeline.to_string());
-            let made =
-                tokio::fs::DirBuilder::new().recursive(true).mode(0o700).create(&folder).await;
-            made.map_err(|error| Error::Bucket(format!("{}: {error}", folder.display())))?;
+            let made = tokio::fs::DirBuilder::new().mode(0o700).create(&folder).await;
+            if let Some(error) = made.err().filter(|it| it.kind() != ErrorKind::AlreadyExists) {
+                let path = directory.display();
+                return Err(Error::Bucket(format!("{path} must be a writable directory: {error}")));
+            }
         }
         let (path, payload) = (self.path(object.name), object.chunks.iter().cloned().collect());
         match self.store.put_opts(&path, payload, PutMode::Create.into()).await {

@@ -3,7 +3,7 @@
 //! - [`Archive`] is a place in a bucket or a directory, with its keys.
 //! - [`Backup`] uploads a journal to it, and reads the history of keys.
 //! - [`Timeline`] says what can be restored, and [`verify`] checks every byte of it.
-//! - [`Plan`] chooses the base for a [`Target`], and [`replay`] reads the records that lead there.
+//! - [`plans`] chooses the base for a [`Target`], and [`replay`] reads the records that lead there.
 //!
 //! Never in this crate: a proposal, anything that a request of etcd's API waits for, a data directory.
 //!
@@ -28,7 +28,7 @@ pub use format::name::TimelineId;
 pub use moment::Moment;
 pub use read::history::{HistoryPage, HistoryQuery, KeyChange};
 pub use read::plan::{Plan, Target};
-pub use read::replay::{Sink, replay};
+pub use read::replay::{Sink, plans, replay};
 pub use read::timeline::Timeline;
 pub use read::verify::verify;
 pub use write::context::Schedule;

@@ -107,7 +107,17 @@ impl Source {
             let (journal, point) = (self.journal.clone(), head.end_point());
             let relation = spawn_blocking(move || journal.relate(point)).await??;
             let is_last = is_changes(&name) && name.sequence == catalog.tail();
-            let is_usable = is_last && head.authenticate(&archive.keys).is_ok();
+            let is_usable = match head.authenticate(&archive.keys) {
+                // A member that lacks the flag must not put the state there in clear.
+                Err(error @ Error::WrongKey(_)) if archive.keys.current_id() == 0 => {
+                    return Err(error);
+                }
+                Err(error) => {
+                    tracing::error!(%error, "cannot continue the backup; give all members the same keys");
+                    false
+                }
+                Ok(_) => is_last,
+            };
             return Ok((relation, is_usable.then(|| head.end())));
         }
         Ok((if catalog.objects.is_empty() { Relation::Before } else { Relation::Diverged }, None))

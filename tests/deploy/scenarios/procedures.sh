@@ -77,6 +77,7 @@ intact m1 m2 m3
 TIME=$(date '+%F %T.%6N')
 eventually restores "$(put_revision key/later "than that time")"
 (
+  mkdir from-outside
   URL=file://$PWD/from-outside
   etcdutl() { command etcdutl "$@" & }
   documented continuous-backup/for-etcd-itself-1

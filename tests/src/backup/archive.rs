@@ -25,8 +25,9 @@ impl Archive {
     /// Far longer than any step of a small backup takes on a busy machine.
     pub const TIMEOUT: Duration = Duration::from_secs(180);
 
-    /// An archive in a directory.
+    /// An archive in a directory, which is created.
     pub fn in_directory(path: &Path) -> Archive {
+        std::fs::create_dir_all(path).expect("a writable directory");
         Archive { url: format!("file://{}", path.display()), environment: Vec::new() }
     }
 

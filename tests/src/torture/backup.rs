@@ -84,6 +84,8 @@ impl BackupCheck {
             Property::Restorable.require(found == **expected, evidence)?;
         }
         let (count, total) = (restorable.len(), self.samples.len());
+        let evidence = || format!("only {count} of {total} revisions are in {ranges:?}");
+        Property::Restorable.require(count >= total / 10, evidence)?;
         let timelines = BTreeSet::from_iter(ranges.iter().map(|(id, _)| id)).len();
         Ok(format!(
             "{} restores were right; {count} of {total} sampled revisions are restorable, in {} ranges \

@@ -58,10 +58,13 @@ fn a_restore_falls_back_to_an_earlier_base() {
 }
 
 #[test]
-fn an_emptied_archive_is_filled_again() {
+fn a_lost_directory_is_reported_and_an_empty_one_is_filled_again() {
     let setup = Setup::start(1);
     setup.upload(1);
     fs::rename(&setup.directory, setup.directory.with_extension("gone")).expect("a directory");
+    setup.client().put("key", "").expect("a put");
+    setup.wait_for_metric("etcd_backup_failures_total", 1.0);
+    fs::create_dir(&setup.directory).expect("the member has not made it on its own disk");
     eventually(Archive::TIMEOUT, "a new base", || {
         setup.upload(1);
         setup.objects("total").pop()

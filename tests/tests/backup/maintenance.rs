@@ -62,7 +62,8 @@ fn a_wrong_clock_expires_nothing_and_leaves_right_times_restorable() {
     setup.cluster.start_all();
     setup.archive.wait_for(1);
     let mut moments = vec![(setup.upload(1), now())];
-    for (bases, offset) in (2..).zip([YEAR_SECONDS, 0, -YEAR_SECONDS, 0]) {
+    let offsets = [YEAR_SECONDS, 0, -YEAR_SECONDS, 0, -7200, 0, 7200, 0];
+    for (bases, offset) in [2, 3, 4, 5, 6, 6, 6, 7].into_iter().zip(offsets) {
         clock.set_offset(offset);
         setup.upload(1);
         eventually(Archive::TIMEOUT, "a base", || {

@@ -138,6 +138,9 @@ fn keys_are_rotated_and_a_wrong_one_is_named() {
         setup.upload(2);
         setup.member().kill();
     }
+    setup.member().set_flag("--backup-key-file", "");
+    setup.cluster.start_all();
+    setup.member().process().wait_for_line("wrong key", Archive::TIMEOUT);
     for object in setup.objects("") {
         assert!(!fs::read(object).expect("a file").windows(6).any(|it| it == b"secret"));
     }

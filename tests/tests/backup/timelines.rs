@@ -4,19 +4,23 @@ use std::process::Command;
 
 use etcd_tests::Signal;
 
-use super::setup::{Setup, assert_fails};
+use super::setup::{Setup, assert_fails, now};
 
 #[test]
 fn an_empty_cluster_with_the_same_id_neither_replaces_nor_expires_the_backup() {
     let mut setup = Setup::start(1);
     let timeline = setup.archive.wait_for(setup.upload(3));
-    let state = setup.state();
+    let (state, between) = (setup.state(), now());
     setup.member().kill();
     setup.member().delete_data();
     setup.member().set_flag("--backup-retention", "1ms");
     setup.cluster.start_all();
     assert_ne!(setup.archive.wait_for(setup.upload(10)), timeline);
     assert_fails(setup.archive.run(&["restore", "--dry-run"]), &["--timeline", &timeline]);
+    assert_fails(
+        setup.archive.run(&["restore", "--dry-run", "--to-time", &between]),
+        &["--timeline"],
+    );
     assert_eq!(setup.archive.restored(&["--timeline", &timeline]), state);
 }
 

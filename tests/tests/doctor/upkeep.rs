@@ -195,7 +195,7 @@ fn a_backup_gets_old_while_its_directory_is_gone() {
     cluster.members[0].set_flag("--backup-url", &format!("file://{}", archive.display()));
     cluster.start_all();
     let doctor = Doctor::of(&cluster).flag("--max-backup-lag=2s");
-    // The member would make a missing directory again.
+    // A put in flight would make a missing directory again.
     cluster.members[0].process().pause();
     fs::rename(&archive, &moved)
         .and_then(|()| fs::write(&archive, ""))

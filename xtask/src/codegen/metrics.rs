@@ -46,7 +46,7 @@ pub(super) fn page(server: &Path, directory: &Path) -> Result<String> {
     let log = directory.join("log");
     let mut member = Command::new(server);
     member.env_clear().args(FLAGS).current_dir(directory).stderr(File::create(&log)?);
-    member.arg("--backup-url=file:///proc/self/cwd/archive");
+    member.arg("--backup-url=file:///proc/self/cwd");
     let mut member = member.spawn().context("starting a member")?;
     // The probe also creates the metrics of health checks.
     let scrape = get(directory, "readyz").and_then(|_| get(directory, "metrics"));

@@ -15,7 +15,7 @@ use crate::archive::Extent;
 use crate::catalog::{Catalog, unbroken};
 use crate::format::name::Name;
 use crate::format::object::Object;
-use crate::read::replay::{Sink, replay, replay_changes};
+use crate::read::replay::{Sink, replay};
 use crate::{Archive, Error, Plan};
 
 /// Selects past changes.
@@ -203,12 +203,6 @@ impl Search<'_> {
         }
         Ok(())
     }
-}
-
-/// The revision of a plan's target.
-pub(crate) async fn revision_at(archive: &Archive, plan: Plan<'_>) -> Result<i64, Error> {
-    let mut nothing = LiveKeys::new(KeyRange::Span(Bytes::new(), Bytes::new()), 0);
-    Ok(replay_changes(archive, plan, &mut nothing).await?.revision)
 }
 
 /// The first live keys of a range at a plan's target, and whether there may be more.

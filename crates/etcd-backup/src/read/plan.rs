@@ -28,19 +28,20 @@ pub struct Plan<'t> {
 }
 
 impl<'t> Plan<'t> {
-    /// Returns all ways to `target`, the shortest first. The others serve if its base is damaged.
-    ///
-    /// # Errors
-    /// `NotRestorable` if no timeline has the target, or more than one may be meant.
-    pub fn all(timelines: &'t [Timeline], target: Target) -> Result<Vec<Plan<'t>>, Error> {
+    /// The plans whose span has `target`, the shortest first.
+    pub(crate) fn all(timelines: &'t [Timeline], target: Target) -> Result<Vec<Plan<'t>>, Error> {
         let mut plans = Vec::new();
         for timeline in timelines {
             let spans = timeline.spans.iter().rev().filter(|span| reaches(span, target));
             plans.extend(spans.map(|span| Plan { timeline, span: *span, target }));
         }
+        let means_the_end = match target {
+            Target::Time(time) => plans.iter().any(|it| it.span.end.time_micros < time),
+            _ => target == Target::Latest,
+        };
         // The newest timeline may be that of an empty cluster, which started after the disaster.
         let is_ambiguous = plans.iter().any(|it| it.timeline.id != plans[0].timeline.id)
-            || target == Target::Latest && timelines.len() > 1;
+            || timelines.len() > 1 && means_the_end;
         if is_ambiguous || plans.is_empty() {
             let advice = match is_ambiguous {
                 true => "the archive has several timelines: choose one with --timeline",

@@ -1,5 +1,6 @@
 //! Reads the records that lead to a state.
 
+use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use etcd_proto::backuppb::{ChainEnd, Record};
@@ -10,7 +11,7 @@ use crate::format::name::{Name, Sequence};
 use crate::format::object::Object;
 use crate::moment::is_clock_set_back;
 use crate::read::timeline::LISTINGS;
-use crate::{Archive, Error, Moment, Plan, Target};
+use crate::{Archive, Error, Moment, Plan, Target, Timeline};
 
 /// Takes the records of a restore: those of the base, and then the changes in their order.
 pub trait Sink {
@@ -19,6 +20,40 @@ pub trait Sink {
 
     /// Called for each object with its stored size, before its records.
     fn fetched(&mut self, _bytes: u64) {}
+}
+
+/// Returns all ways to `target`, the shortest first. The others serve if its base is damaged.
+///
+/// # Errors
+/// `NotRestorable` if no timeline has the target, or more than one may be meant.
+pub async fn plans<'t>(
+    archive: &Archive,
+    timelines: &'t [Timeline],
+    target: Target,
+) -> Result<Vec<Plan<'t>>, Error> {
+    let mut plans = Plan::all(timelines, target)?;
+    // Time rises only between two clock resets. Of these periods, the one that gets closest is meant.
+    let period = |plan: &Plan<'_>| (plan.span.last.chain, plan.span.clock_resets);
+    let shortest = BTreeMap::from_iter(plans.iter().rev().map(|plan| (period(plan), *plan)));
+    if matches!(target, Target::Time(_)) && shortest.len() > 1 {
+        let mut closest = None;
+        for (period, plan) in shortest {
+            closest = closest.max(Some((reached_by(archive, plan).await?.time_micros, period)));
+        }
+        plans.retain(|plan| closest.is_some_and(|(_, it)| it == period(plan)));
+    }
+    Ok(plans)
+}
+
+/// The state that [`replay`] would return. The base is not read.
+pub(crate) async fn reached_by(archive: &Archive, plan: Plan<'_>) -> Result<Moment, Error> {
+    struct Discard;
+    impl Sink for Discard {
+        fn record(&mut self, _: &Record, _: &[u8]) -> Result<(), Error> {
+            Ok(())
+        }
+    }
+    replay_changes(archive, plan, &mut Discard).await
 }
 
 /// Passes all records up to the plan's target to `sink`, and returns the state that they make.
@@ -43,7 +78,7 @@ pub async fn replay(
 }
 
 /// As [`replay`], without the records of the base.
-pub(crate) async fn replay_changes(
+async fn replay_changes(
     archive: &Archive,
     plan: Plan<'_>,
     sink: &mut impl Sink,

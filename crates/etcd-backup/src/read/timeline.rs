@@ -47,6 +47,8 @@ pub(crate) struct Span {
     pub(crate) start: Point,
     pub(crate) end: Point,
     pub(crate) last: Sequence,
+    /// The steps back in time before the base, in its chain.
+    pub(crate) clock_resets: u32,
     /// Whether it goes to the newest upload of the timeline.
     pub(crate) is_current: bool,
 }
@@ -116,9 +118,17 @@ impl Timeline {
         let changes = timeline.catalog.changes();
         for manifest in timeline.catalog.bases() {
             let last = following(&changes, manifest.sequence).last().unwrap_or(&manifest);
-            let (start, end, last) = (points[&manifest], points[last], last.sequence);
+            let ((start, clock_resets), (end, _), last) =
+                (points[&manifest], points[last], last.sequence);
             let end = if end.index > start.index { end } else { start };
-            timeline.spans.push(Span { manifest, start, end, last, is_current: last == tail });
+            timeline.spans.push(Span {
+                manifest,
+                start,
+                end,
+                last,
+                clock_resets,
+                is_current: last == tail,
+            });
         }
         let is_joined =
             |one: &Span, next: &Span| one.last == next.last && one.end.index >= next.start.index;
@@ -128,13 +138,13 @@ impl Timeline {
         Ok(timeline)
     }
 
-    /// Reads where each base and each unbroken run of changes ends. Takes damaged objects out of the
-    /// catalog, which makes other objects the last of their run.
+    /// Reads where each base and each unbroken run of changes ends, and the clock resets before it.
+    /// Takes damaged objects out of the catalog, which makes other objects the last of their run.
     async fn read_points(
         &mut self,
         archive: &Archive,
         damage: &mut Damage,
-    ) -> Result<BTreeMap<Name, Point>, Error> {
+    ) -> Result<BTreeMap<Name, (Point, u32)>, Error> {
         let mut points = BTreeMap::new();
         loop {
             self.catalog.objects.retain(|name, _| !damage.contains_key(name));
@@ -152,7 +162,8 @@ impl Timeline {
                     Ok(object) => {
                         self.cluster_id = self.cluster_id.max(object.header.cluster_id);
                         self.key_ids.insert(object.header.key_id);
-                        points.insert(object.name, object.end_point());
+                        points
+                            .insert(object.name, (object.end_point(), object.start().clock_resets));
                     }
                     Err(error) if error.is_damage() => {
                         damage.insert(names[number], error.to_string());

@@ -21,10 +21,11 @@ const ATTEMPTS: usize = 5;
 pub(crate) async fn upload_base(
     context: &Arc<Context>,
     head: &watch::Sender<Head>,
+    id: u32,
 ) -> Result<(), Error> {
     let (started, begun, shared) = (Instant::now(), *head.borrow(), Arc::clone(context));
     let (sender, mut parts) = mpsc::channel(1);
-    let reading = spawn_blocking(move || read_parts(&shared, begun, &sender));
+    let reading = spawn_blocking(move || read_parts(&shared, begun, id, &sender));
     while let Some(part) = parts.recv().await {
         context.upload(&part, ATTEMPTS).await?;
     }
@@ -46,9 +47,10 @@ pub(crate) async fn upload_base(
 fn read_parts(
     context: &Context,
     begun: Head,
+    base: u32,
     sender: &mpsc::Sender<Sealed>,
 ) -> Result<Sealed, Error> {
-    let (base, mut parts, mut end) = (rand::random(), 0, ChainEnd::default());
+    let (mut parts, mut end) = (0, ChainEnd::default());
     let mut send = |builder: ObjectBuilder| {
         let name = Name { kind: Kind::Part { base, number: parts }, ..begun.name };
         parts += 1;

@@ -23,7 +23,7 @@ pub(crate) async fn find_head(context: &Arc<Context>) -> Result<Head, Error> {
     let (mut catalog, end) = context.source.find_timeline(&context.archive).await?;
     let name = Name::upload(catalog.timeline, catalog.tail());
     let head = match end {
-        Some(end) => Head { name, end, clock_set_back: None },
+        Some(end) => Head { name, end },
         None => match begin_chain(context, name, 1).await {
             Err(error @ Error::Bucket(_)) => {
                 // The bucket may be full.
@@ -73,12 +73,12 @@ fn next_upload(
     journal.release(previous.point().revision);
     let name = Name::upload(previous.name.timeline, previous.name.sequence.next());
     let mut cursor = Cursor::new(previous.point(), previous.end.partial_records);
-    let (mut builder, mut clock_set_back) = (ObjectBuilder::default(), previous.clock_set_back);
+    let (mut builder, mut clock_resets) = (ObjectBuilder::default(), previous.end.clock_resets);
     let mut time = previous.point().time_micros;
     let read = journal.read(&mut cursor, |record, value| {
         let time_micros = known_time(record.time_micros);
         if is_clock_set_back(std::mem::replace(&mut time, time_micros), time_micros) {
-            clock_set_back = Some(name);
+            clock_resets += 1;
         }
         builder.push(Record { time_micros, ..record }, value);
         if builder.is_full() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
@@ -92,9 +92,10 @@ fn next_upload(
         partial_records: cursor.partial_records,
         records: previous.end.records + builder.records,
         bytes: previous.end.bytes + builder.plain_bytes,
+        clock_resets,
     };
     let object = context.seal(builder, name, Some((previous.end, end)));
-    Ok((Some((object, Head { name, end, clock_set_back })), read))
+    Ok((Some((object, Head { name, end })), read))
 }
 
 /// Begins the chain after that of `last`, at the current state.
@@ -117,5 +118,5 @@ async fn begin_chain(context: &Arc<Context>, last: Name, attempts: usize) -> Res
         let revision = point.revision;
         tracing::warn!(revision, "the backup has a gap before this revision; a new base follows");
     }
-    Ok(Head { name, end, clock_set_back: None })
+    Ok(Head { name, end })
 }

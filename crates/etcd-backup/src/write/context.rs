@@ -43,8 +43,6 @@ pub(crate) struct Context {
 pub(crate) struct Head {
     pub(crate) name: Name,
     pub(crate) end: ChainEnd,
-    /// The last upload in which a clock was set back. A restore to a later time needs a later base.
-    pub(crate) clock_set_back: Option<Name>,
 }
 
 impl Head {

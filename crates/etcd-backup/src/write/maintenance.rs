@@ -10,8 +10,9 @@ use tokio::time::timeout;
 use crate::Error;
 use crate::archive::Extent;
 use crate::catalog::Catalog;
-use crate::format::name::Name;
+use crate::format::name::{Kind, Name};
 use crate::format::object::Object;
+use crate::moment::now_micros;
 use crate::write::base::upload_base;
 use crate::write::context::{Backoff, Context, Head};
 use crate::write::expiry::expire;
@@ -29,6 +30,8 @@ const OBJECTS_PER_UPLOAD: u64 = 100;
 const MIN_CHANGE_BYTES: u64 = 256 << 20;
 /// It is also due when they span this time, or half of the retention.
 const MAX_BASE_AGE: Duration = Duration::from_secs(24 * 3600);
+/// How long after its last part the manifest of a deposed leader may still arrive.
+const LATE_MANIFEST_MICROS: u64 = 5 * 60 * 1_000_000;
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 pub(crate) struct Maintenance<'m> {
@@ -36,11 +39,13 @@ pub(crate) struct Maintenance<'m> {
     head: &'m watch::Sender<Head>,
     /// The merged objects that could not be made or read.
     unreadable: BTreeSet<Name>,
+    /// The id of the last base that this task has begun.
+    last_base: Option<u32>,
 }
 
 impl<'m> Maintenance<'m> {
     pub(crate) fn new(context: &'m Arc<Context>, head: &'m watch::Sender<Head>) -> Self {
-        Maintenance { context, head, unreadable: BTreeSet::new() }
+        Maintenance { context, head, unreadable: BTreeSet::new(), last_base: None }
     }
 
     /// Runs until another process has written to the timeline.
@@ -83,12 +88,13 @@ impl<'m> Maintenance<'m> {
         status.set_has_base(base.is_some() && is_same_chain);
         upload_now.notify_one();
         // A bucket that forbids deletions must still get its bases.
-        let cleaned = match archive.bucket.delete(&catalog.unfinished_parts()).await {
+        let cleaned = match archive.bucket.delete(&self.abandoned_parts(&catalog)).await {
             Ok(()) => expire(self.context, &mut catalog).await,
             failed => failed,
         };
         let Some(base) = base.filter(|base| has_uploaded || !self.is_outdated(base, &head)) else {
-            return upload_base(self.context, self.head).await.map(|()| None);
+            let id = *self.last_base.insert(rand::random());
+            return upload_base(self.context, self.head, id).await.map(|()| None);
         };
         self.unreadable.retain(|name| catalog.objects.range(..=name).next().is_some());
         if let Err(error) =
@@ -97,6 +103,17 @@ impl<'m> Maintenance<'m> {
             status.failed(&error);
         }
         Ok(Some((base, catalog.objects.len() as u64)))
+    }
+
+    fn abandoned_parts(&self, catalog: &Catalog) -> Vec<Name> {
+        let base =
+            |it: &Name| if let Kind::Part { base, .. } = it.kind { Some(base) } else { None };
+        let age = |it: &Name| now_micros().abs_diff(catalog.objects[it].modified_micros);
+        let parts = catalog.unfinished_parts();
+        let abandoned = parts.chunk_by(|one, next| base(one) == base(next)).filter(|parts| {
+            parts.iter().all(|it| base(it) == self.last_base || age(it) > LATE_MANIFEST_MICROS)
+        });
+        abandoned.flatten().copied().collect()
     }
 
     /// The manifest of the newest base, if the state at `head` can be restored from it.
@@ -117,12 +134,12 @@ impl<'m> Maintenance<'m> {
         let max_age = retention.map_or(MAX_BASE_AGE, |it| MAX_BASE_AGE.min(it / 2));
         let age = head.point().time_micros.abs_diff(base.end_point().time_micros);
         let change_bytes = head.end.bytes.saturating_sub(base.start().bytes);
-        let mut obstacles = self.unreadable.iter().chain(&head.clock_set_back);
         base.name.sequence.chain != head.name.sequence.chain
             || base.header.key_id != self.context.archive.keys.current_id()
             || Duration::from_micros(age) > max_age
             || change_bytes > MIN_CHANGE_BYTES.max(base.end().bytes.saturating_mul(2))
-            || obstacles.any(|name| name.sequence > base.name.sequence)
+            || head.end.clock_resets > base.start().clock_resets
+            || self.unreadable.iter().any(|name| name.sequence > base.name.sequence)
     }
 
     async fn wait_for_work(&self, base: &Object, objects: u64) {

@@ -75,7 +75,7 @@ pub struct Restored {
 /// directory that is left incomplete, and the next call takes it over.
 pub async fn restore(archive: &Archive, options: &RestoreOptions) -> Result<Restored, BackupError> {
     let timelines = Timeline::describe(archive, options.timeline).await?;
-    let plans = Plan::all(&timelines, options.target)?;
+    let plans = etcd_backup::plans(archive, &timelines, options.target).await?;
     let restore = Restore { archive, options, plans, progress: Progress::new() };
     let (moment, paths) = match &options.output {
         RestoreOutput::Nothing => (restore.read(None).await?.0, Vec::new()),

@@ -72,6 +72,9 @@ pub struct ChainEnd {
     pub records: u64,
     #[prost(uint64, tag = "5")]
     pub bytes: u64,
+    /// How often time has stepped back by over a minute in the chain. A base follows each step.
+    #[prost(uint32, tag = "6")]
+    pub clock_resets: u32,
 }
 /// The start of every object. It is never encrypted.
 #[derive(Clone, PartialEq, ::prost::Message)]

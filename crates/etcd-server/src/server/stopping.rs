@@ -52,6 +52,8 @@ impl Server {
 
     async fn transfer_leadership(&self) {
         if let Some(successor) = self.raft.successor() {
+            // The successor may be stopping too.
+            self.backup.flush().await;
             let deadline = Instant::now() + self.raft.election_timeout() / 2;
             match self.raft.step_down(successor, deadline).await {
                 Ok(()) => {
