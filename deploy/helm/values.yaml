@@ -120,6 +120,18 @@ metrics:
   dashboard:
     enabled: false
 
+# The continuous backup: see deploy/manual/continuous-backup.md.
+backup:
+  # Such as s3://bucket/prod. Empty turns it off.
+  url: ""
+  retention: 14d
+  # A secret whose entries become variables, such as AWS_ACCESS_KEY_ID.
+  credentialsSecret: ""
+  # A secret whose entry backup.key encrypts the archive.
+  keySecret: ""
+  # The NetworkPolicy opens these ports, to any address.
+  egressPorts: [443]
+
 snapshots:
   enabled: false
   # Each schedule replaces its own file, such as hourly.db, so their number is bounded. An empty

@@ -150,21 +150,34 @@ restore_job() {
     kubectl set env --local --filename - "SNAPSHOT=$1" --output yaml
 }
 
-# check_snapshot FILE: restores it into a temporary directory.
-check_snapshot() {
-  restore_job "$1" | kubectl patch --local --filename - --output yaml --patch \
+# Prints the job that restores the continuous backup, with these further flags of etcdutl.
+backup_job() {
+  local flags=
+  (($# == 0)) || printf -v flags '"%s",' "$@"
+  kubectl create job "$STATEFULSET-restore" --from "cronjob/$STATEFULSET-restore-backup" --dry-run=client --output yaml |
+    kubectl patch --local --filename - --output yaml --type json --patch \
+      "[{\"op\": \"add\", \"path\": \"/spec/template/spec/containers/0/args\", \"value\": [${flags%,}]}]"
+}
+
+check_snapshot() { try_restore restore_job "$1"; }
+restore_snapshot() { restore restore_job "$1"; }
+restore_backup() { restore backup_job "$@"; }
+
+# try_restore COMMAND...: runs the job that it prints on a temporary directory.
+try_restore() {
+  "$@" | kubectl patch --local --filename - --output yaml --patch \
     '{"spec": {"template": {"spec": {"volumes": [{"name": "data", "persistentVolumeClaim": null, "emptyDir": {}}]}}}}' |
     run_job "$STATEFULSET-restore"
 }
 
-# restore_snapshot FILE: deletes all members' volumes, and starts the first member from the file.
-restore_snapshot() {
+# restore COMMAND...: deletes all members' volumes, and fills the first one's by the job that it prints.
+restore() {
   VIA=$STATEFULSET-0
-  check_snapshot "$1" && stop_members &&
+  try_restore "$@" && stop_members &&
     kubectl delete pvc "data-$STATEFULSET-"{0..6} --ignore-not-found &&
     kubectl get statefulset "$STATEFULSET" --output jsonpath='{.spec.volumeClaimTemplates[0]}' |
     kubectl patch --local --filename - --patch "{\"metadata\": {\"name\": \"data-$VIA\"}}" --output yaml |
     kubectl create --filename - &&
-    restore_job "$1" | run_job "$STATEFULSET-restore" &&
+    "$@" | run_job "$STATEFULSET-restore" &&
     scale 1 && retry record_members
 }

@@ -192,3 +192,32 @@ groups:
           summary: 'A certificate in --{{ $labels.file }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
           description: 'After that, new connections fail. Replace the file; the member needs no restart.'
           runbook_url: 'deploy/manual/security.md#renew-a-certificate'
+  - name: etcd backup
+    rules:
+      - alert: EtcdBackupIsBehind
+        expr: 'etcd_backup_lag_seconds > 300'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The backup of {{ $labels.instance }} lacks the last {{ $value | humanizeDuration }}'
+          description: 'These changes cannot be restored. Its log has the cause.'
+          runbook_url: 'deploy/manual/continuous-backup.md#check-it'
+      - alert: EtcdBackupHasNoUploader
+        expr: 'max without (instance, pod) (etcd_backup_is_uploader) == 0'
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'No member uploads the backup'
+          description: 'Only the leader does. Give every member the --backup-url.'
+          runbook_url: 'deploy/manual/continuous-backup.md#turn-it-on'
+      - alert: EtcdBackupHasGap
+        expr: 'increase(etcd_backup_gaps_total[1h]) > 0'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The backup of {{ $labels.instance }} has a new gap'
+          description: 'The states in it cannot be restored; earlier and later ones can.'
+          runbook_url: 'deploy/manual/continuous-backup.md#when-the-bucket-fails'

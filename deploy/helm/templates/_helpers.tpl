@@ -140,3 +140,8 @@ matchLabels:
   app.kubernetes.io/name: {{ $name }}
 {{- end -}}
 {{- end -}}
+
+{{/* The values of the backup; none if it is off. With --reuse-values of an earlier chart, the defaults are missing. */}}
+{{- define "etcd.backup" -}}
+{{- if (.Values.backup).url }}{{ merge (dict) .Values.backup (dict "retention" "14d" "egressPorts" (list 443)) | toYaml }}{{ end }}
+{{- end }}

@@ -35,6 +35,10 @@ spec:
       ports:
         - port: peer
         - port: client
+    {{- range (include "etcd.backup" . | fromYaml).egressPorts }}
+    - ports:
+        - port: {{ . }}
+    {{- end }}
     # DNS at any address: a node-local cache runs in the node's network, where no selector matches.
     - ports:
         - port: 53

@@ -1,4 +1,5 @@
 {{- $name := include "etcd.name" . -}}
+{{- $backup := include "etcd.backup" . | fromYaml -}}
 {{- $scheme := include "etcd.scheme" . -}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
 {{- if ne (int .spec.replicas) (int $.Values.replicaCount) -}}
@@ -80,6 +81,10 @@ spec:
             - configMapRef:
                 name: {{ $name }}-members
                 optional: true
+            {{- with $backup.credentialsSecret }}
+            - secretRef:
+                name: {{ quote . }}
+            {{- end }}
           # Settings are environment variables, so that an overlay can patch one by name. As in
           # etcd, also passing the same setting as a flag is an error.
           env:
@@ -146,6 +151,16 @@ spec:
               value: {{ $name }}-0.{{ $name }}-peers.$(POD_NAMESPACE).svc
             {{- end }}
             {{- end }}
+            {{- if $backup }}
+            - name: ETCD_BACKUP_URL
+              value: {{ quote $backup.url }}
+            - name: ETCD_BACKUP_RETENTION
+              value: {{ quote $backup.retention }}
+            {{- end }}
+            {{- if $backup.keySecret }}
+            - name: ETCD_BACKUP_KEY_FILE
+              value: /etc/etcd/backup/backup.key
+            {{- end }}
             # For `kubectl exec POD -- etcdctl`.
             - name: ETCDCTL_ENDPOINTS
               value: $(ETCD_ADVERTISE_CLIENT_URLS)
@@ -185,13 +200,19 @@ spec:
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/etcd}
+            {{- if $backup.keySecret }}
+            - {name: backup-key, mountPath: /etc/etcd/backup, readOnly: true}
+            {{- end }}
             {{- if .Values.tls.enabled }}
             - {name: server-tls, mountPath: /etc/etcd/server, readOnly: true}
             - {name: peer-tls, mountPath: /etc/etcd/peer, readOnly: true}
             {{- end }}
-      {{- if or .Values.tls.enabled (not .Values.persistence.enabled) }}
+      {{- if or .Values.tls.enabled $backup.keySecret (not .Values.persistence.enabled) }}
       volumes:
       {{- end }}
+        {{- with $backup.keySecret }}
+        - {name: backup-key, secret: {secretName: {{ quote . }}, defaultMode: 288}}
+        {{- end }}
         {{- if .Values.tls.enabled }}
         {{- include "etcd.tlsVolume" (list . "server") | nindent 8 }}
         {{- include "etcd.tlsVolume" (list . "peer") | nindent 8 }}

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 2adc7e33d5c6bd46
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: df0ee1192bb88514
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

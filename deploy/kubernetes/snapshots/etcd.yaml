@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: c1beaf86bd87059c
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 64317c6bcf56cb19
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1

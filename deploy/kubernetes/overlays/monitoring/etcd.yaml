@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: c1bff3f7465821cc
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 7c1aecba6c629c25
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1
@@ -230,6 +230,36 @@ spec:
       for: 10m
       labels:
         severity: critical
+  - name: etcd backup
+    rules:
+    - alert: EtcdBackupIsBehind
+      annotations:
+        description: These changes cannot be restored. Its log has the cause.
+        runbook_url: deploy/manual/continuous-backup.md#check-it
+        summary: The backup of {{ $labels.instance }} lacks the last {{ $value | humanizeDuration
+          }}
+      expr: etcd_backup_lag_seconds > 300
+      for: 1m
+      labels:
+        severity: critical
+    - alert: EtcdBackupHasNoUploader
+      annotations:
+        description: Only the leader does. Give every member the --backup-url.
+        runbook_url: deploy/manual/continuous-backup.md#turn-it-on
+        summary: No member uploads the backup
+      expr: max without (instance, pod) (etcd_backup_is_uploader) == 0
+      for: 10m
+      labels:
+        severity: critical
+    - alert: EtcdBackupHasGap
+      annotations:
+        description: The states in it cannot be restored; earlier and later ones can.
+        runbook_url: deploy/manual/continuous-backup.md#when-the-bucket-fails
+        summary: The backup of {{ $labels.instance }} has a new gap
+      expr: increase(etcd_backup_gaps_total[1h]) > 0
+      for: 1m
+      labels:
+        severity: warning
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 5ae25665cae96c6a
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 22e446aa8b1c48ed
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

@@ -1,0 +1,61 @@
+{{- $backup := include "etcd.backup" . | fromYaml -}}
+{{- if and $backup .Values.persistence.enabled }}
+{{- $name := include "etcd.name" . }}
+{{- $url := printf "%s://%s-0.%s-peers.%s.svc:2380" (include "etcd.scheme" .) $name $name .Release.Namespace }}
+---
+# Never scheduled: the template of the job that restores the backup to the first member's
+# volume. It fails if the volume has data.
+apiVersion: batch/v1
+kind: CronJob
+{{ include "etcd.metadata" (list . "-restore-backup") }}
+spec:
+  suspend: true
+  schedule: "@yearly"
+  jobTemplate:
+    spec:
+      backoffLimit: 0
+      template:
+        spec:
+          {{- include "etcd.pod" . | nindent 10 }}
+          restartPolicy: Never
+          containers:
+            - name: restore
+              command:
+                - /usr/local/bin/etcdutl
+                - backup
+                - restore
+                - {{ quote $backup.url }}
+                - --data-dir=/var/lib/etcd/data
+                - --name={{ $name }}-0
+                - --initial-cluster={{ $name }}-0={{ $url }}
+                - --initial-advertise-peer-urls={{ $url }}
+                # A new cluster id keeps out members with old data.
+                - --initial-cluster-token=$(POD_NAME)
+                {{- if $backup.keySecret }}
+                - --backup-key-file=/etc/etcd/backup/backup.key
+                {{- end }}
+              {{- with $backup.credentialsSecret }}
+              envFrom:
+                - secretRef:
+                    name: {{ quote . }}
+              {{- end }}
+              {{- include "etcd.container" . | nindent 14 }}
+              resources: {{- toYaml .Values.jobResources | nindent 16 }}
+              env:
+                - name: POD_NAME
+                  valueFrom:
+                    fieldRef:
+                      fieldPath: metadata.name
+              volumeMounts:
+                {{- if $backup.keySecret }}
+                - {name: backup-key, mountPath: /etc/etcd/backup, readOnly: true}
+                {{- end }}
+                - {name: data, mountPath: /var/lib/etcd}
+          volumes:
+            {{- with $backup.keySecret }}
+            - {name: backup-key, secret: {secretName: {{ quote . }}, defaultMode: 288}}
+            {{- end }}
+            - name: data
+              persistentVolumeClaim:
+                claimName: data-{{ $name }}-0
+{{- end }}
