@@ -47,6 +47,7 @@ func main() {
 	var cancel func()
 	ctx, cancel = context.WithTimeout(context.Background(), 170*time.Second)
 	defer cancel()
+	time.AfterFunc(180*time.Second, func() { log.Fatal("the load hangs outside of a call") })
 	if *passwords {
 		root := dial(*endpoint)
 		must(root.UserAdd(ctx, "root", "secret"))
@@ -189,6 +190,10 @@ func fill(r *rand.Rand, prefix string) (keys, size int) {
 	for first := 0; first < keys; first += perTxn {
 		var puts []clientv3.Op
 		for i := first; i < min(first+perTxn, keys); i++ {
+			if *compress {
+				// Equal values would shrink to less than a throttled client waits for.
+				value = random(rand.New(rand.NewSource(int64(i))), size)
+			}
 			puts = append(puts, clientv3.OpPut(fmt.Sprint(prefix, i), value))
 		}
 		must(client.Txn(ctx).Then(puts...).Commit())
