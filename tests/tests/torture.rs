@@ -1,5 +1,7 @@
 //! A short torture run with a fixed seed finds no violation, and finds planted defects.
 
+use std::cell::Cell;
+
 use clap::{Parser as _, ValueEnum as _};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::random::usual_or_full;
@@ -44,7 +46,13 @@ fn restores_from_a_failing_bucket_have_what_the_cluster_had() {
 fn check_faults(arguments: &[&str], is_included: fn(&Fault) -> bool) {
     let mut options = Options::parse_from(["torture", "--seed=1"].iter().chain(arguments));
     options.faults = Fault::value_variants().iter().copied().filter(is_included).collect();
-    let report = torture::run(&options, |fault| eprintln!("{fault}")).expect("no violation");
+    let has_pushes = Cell::new(false);
+    let print = |line: String| {
+        has_pushes.set(has_pushes.get() || line.starts_with("pushed progress"));
+        eprintln!("{line}");
+    };
+    let report = torture::run(&options, print).expect("no violation");
+    assert!(has_pushes.get() || !server_is_ours(), "no watcher got pushed progress");
     assert!(report.unanswered > 0 && report.leases > 0 && report.locks > 0, "{report:?}");
 }
 

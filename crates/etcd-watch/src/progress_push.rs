@@ -1,7 +1,8 @@
 //! Decides when a stream gets progress that it has not asked for.
 //!
 //! For a consistent list, kube-apiserver waits until its watch has reached the current revision. It asks for progress
-//! at once, but then not again for 100 ms. Pushes fill that gap.
+//! at once, but then not again for 100 ms. Pushes fill that gap. They cost it processor time, so they begin only
+//! when a request was held back. While they work it hardly asks, so only a pause shows whether they are still needed.
 
 use std::future::pending;
 use std::pin::Pin;
@@ -11,8 +12,12 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::hub::Hub;
 
-/// How long pushes go on after a request: kube-apiserver's gap, and as much again for a busy machine.
+/// A request this soon after another was held back: kube-apiserver's gap, and a margin for a busy machine.
+pub(crate) const HELD_BACK: Duration = Duration::from_millis(120);
+/// How long pushes go on after such a request. It doubles each time that they are needed again at once.
 pub(crate) const WINDOW: Duration = Duration::from_millis(200);
+/// Bounds the pushes that nobody needs, after the last list.
+pub(crate) const MAX_WINDOW: Duration = Duration::from_secs(5);
 /// The least time between two pushes to one stream.
 pub(crate) const STREAM_INTERVAL: Duration = Duration::from_millis(2);
 /// All streams together push to one watcher in this time, beside the first push of each window.
@@ -20,6 +25,9 @@ pub(crate) const WATCHER_INTERVAL: Duration = Duration::from_micros(100);
 
 /// The pushes of one stream.
 pub(crate) struct ProgressPush {
+    last_request: Option<Instant>,
+    /// The length and the end of the last window.
+    window: Duration,
     until: Instant,
     not_before: Instant,
     /// Set by a notification, so that at most one push is on its way.
@@ -29,11 +37,24 @@ pub(crate) struct ProgressPush {
 impl ProgressPush {
     pub(crate) fn new() -> ProgressPush {
         let now = Instant::now();
-        ProgressPush { until: now, not_before: now, due: None }
+        ProgressPush {
+            last_request: None,
+            window: Duration::ZERO,
+            until: now,
+            not_before: now,
+            due: None,
+        }
     }
 
-    pub(crate) fn open_window(&mut self) {
-        self.until = Instant::now() + WINDOW;
+    pub(crate) fn note_request(&mut self) {
+        let now = Instant::now();
+        let Some(previous) = self.last_request.replace(now) else { return };
+        if now <= previous + HELD_BACK {
+            let is_still_needed = previous <= self.until + HELD_BACK;
+            self.window =
+                if is_still_needed { (2 * self.window).clamp(WINDOW, MAX_WINDOW) } else { WINDOW };
+            self.until = now + self.window;
+        }
     }
 
     /// Notes that the stream has reported `revision`. The next push waits for a later one.

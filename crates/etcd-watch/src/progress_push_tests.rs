@@ -1,11 +1,17 @@
 //! Tests of pushed progress, on a paused clock.
 
+use std::time::Duration;
+
 use tokio::time::{Instant, advance, timeout};
 
 use crate::WatchStream;
 use crate::harness::{Harness, interest, next};
-use crate::progress_push::{STREAM_INTERVAL, WATCHER_INTERVAL, WINDOW};
+use crate::progress_push::{HELD_BACK, MAX_WINDOW, STREAM_INTERVAL, WATCHER_INTERVAL, WINDOW};
 use crate::stream_queue::QUEUE_ITEMS;
+
+/// The least time between two requests of kube-apiserver.
+const PERIOD: Duration = Duration::from_millis(100);
+const TICK: Duration = Duration::from_millis(1);
 
 fn pushing() -> Harness {
     let harness = Harness::new();
@@ -13,15 +19,35 @@ fn pushing() -> Harness {
     harness
 }
 
-/// A stream with watchers of "quiet", whose request for progress was answered.
+/// A stream with watchers of "quiet", whose second request for progress was held back.
 async fn asking(harness: &Harness, watchers: usize) -> WatchStream {
     let mut stream = harness.hub.stream();
     for _ in 0..watchers {
         stream.watch(0, interest("quiet", "", 0)).expect("a watcher");
     }
-    stream.follow_progress();
-    assert_eq!(next(&mut stream).await, format!("all progress {}", harness.mvcc.revision()));
+    ask_twice(harness, &mut stream).await;
     stream
+}
+
+async fn ask(harness: &Harness, stream: &mut WatchStream) {
+    stream.follow_progress();
+    assert_eq!(next(stream).await, format!("all progress {}", harness.mvcc.revision()));
+}
+
+async fn ask_twice(harness: &Harness, stream: &mut WatchStream) {
+    ask(harness, stream).await;
+    advance(PERIOD).await;
+    ask(harness, stream).await;
+}
+
+/// Checks that pushes end `window` from now.
+async fn check_window(harness: &mut Harness, stream: &mut WatchStream, window: Duration) {
+    advance(window.saturating_sub(TICK)).await;
+    harness.put("busy", "");
+    assert!(!is_silent(stream).await, "shorter than {window:?}");
+    advance(TICK).await;
+    harness.put("busy", "");
+    assert!(is_silent(stream).await, "longer than {window:?}");
 }
 
 async fn is_silent(stream: &mut WatchStream) -> bool {
@@ -47,6 +73,35 @@ async fn progress_is_pushed_while_the_revision_rises_and_the_request_is_recent()
     advance(WINDOW).await;
     harness.put("busy", "");
     assert!(is_silent(&mut stream).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_that_were_not_held_back_neither_begin_nor_prolong_pushes() {
+    let mut harness = pushing();
+    let mut stream = harness.hub.stream();
+    stream.watch(0, interest("quiet", "", 0)).expect("a watcher");
+    for _ in 0..3 {
+        ask(&harness, &mut stream).await;
+        harness.put("busy", "");
+        assert!(timeout(HELD_BACK + TICK, stream.next()).await.is_err());
+    }
+    ask_twice(&harness, &mut stream).await;
+    advance(HELD_BACK + TICK).await;
+    ask(&harness, &mut stream).await;
+    check_window(&mut harness, &mut stream, WINDOW.saturating_sub(HELD_BACK + TICK)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_window_doubles_while_it_is_needed_again_at_once() {
+    let mut harness = pushing();
+    let mut stream = asking(&harness, 1).await;
+    for window in [1, 2, 4, 8, 16].map(|times| times * WINDOW).into_iter().chain([MAX_WINDOW; 2]) {
+        check_window(&mut harness, &mut stream, window).await;
+        ask_twice(&harness, &mut stream).await;
+    }
+    advance(MAX_WINDOW + HELD_BACK + TICK).await;
+    ask_twice(&harness, &mut stream).await;
+    check_window(&mut harness, &mut stream, WINDOW).await;
 }
 
 #[tokio::test(start_paused = true)]

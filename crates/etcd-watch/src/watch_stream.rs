@@ -187,11 +187,12 @@ impl WatchStream {
         self.push_progress(None, &ids);
     }
 
-    /// Like [`WatchStream::request_progress`]. If the hub [allows it](Hub::enable_progress_push), further notifications
-    /// follow for 200 ms as the revision rises, or until a watcher is created or reads history from storage.
+    /// Like [`WatchStream::request_progress`]. If the hub [allows it](Hub::enable_progress_push) and the last call
+    /// was within 120 ms, further notifications follow as the revision rises: for 0.2 to 5 s, or
+    /// until a watcher is created or reads history from storage.
     pub fn follow_progress(&mut self) {
         if self.hub.shared.pushes_progress.load(Ordering::Relaxed) {
-            self.push.get_or_insert_with(ProgressPush::new).open_window();
+            self.push.get_or_insert_with(ProgressPush::new).note_request();
         }
         self.request_progress();
     }

@@ -67,6 +67,8 @@ pub(super) struct History {
     pub(super) compacted: i64,
     /// The next revision that each watcher expects.
     pub(super) watchers: Vec<i64>,
+    /// Progress notifications beyond those that their streams had asked for.
+    pub(super) pushes: usize,
     /// The first violation that a client has found by itself.
     pub(super) violation: Option<Violation>,
     /// Tells the clients to send no more requests.

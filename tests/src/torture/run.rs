@@ -213,6 +213,9 @@ fn run_plan(
     history.violation.clone().map_or(Ok(()), Err)?;
     linearizability::check(&history.operations, &history.events)?;
     lease_client::check_lifetimes(&history)?;
+    if history.pushes > 0 {
+        print(format!("pushed progress: {} notifications checked", history.pushes));
+    }
     let report = Report {
         operations: history.operations.len(),
         unanswered: history.operations.iter().filter(|it| it.response.is_none()).count(),

@@ -1,5 +1,7 @@
 //! Watchers of all keys. They check what they get, and add it to the event log.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use etcd_proto::etcdserverpb as pb;
@@ -13,6 +15,7 @@ use super::proxy::Proxy;
 use super::violation::{Property, Violation};
 
 const RECONNECT_PAUSE: Duration = Duration::from_millis(50);
+/// That of kube-apiserver, so that members also push progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a watcher with several members stays with one.
 const STAY: Duration = Duration::from_millis(700);
@@ -61,6 +64,9 @@ async fn watch(
         }
         RequestUnion::ProgressRequest(pb::WatchProgressRequest {})
     });
+    let unanswered = Arc::new(AtomicUsize::new(0));
+    let asked = Arc::clone(&unanswered);
+    let later = later.inspect(move |_| _ = asked.fetch_add(1, Ordering::Relaxed));
     let requests = stream::iter([create]).chain(later);
     let requests = requests.map(|request| pb::WatchRequest { request_union: Some(request) });
     let Ok(mut responses) = proxy.watch(requests).await else { return Ok(()) };
@@ -68,6 +74,14 @@ async fn watch(
         record(&mut history.lock(), watcher, &response)?;
         if response.canceled {
             break;
+        }
+        // Only progress for the whole stream has this id.
+        if response.watch_id == -1 {
+            if unanswered.load(Ordering::Relaxed) == 0 {
+                history.lock().pushes += 1;
+            } else {
+                unanswered.fetch_sub(1, Ordering::Relaxed);
+            }
         }
     }
     Ok(())

@@ -8,7 +8,7 @@ use etcd_tests::cluster::eventually;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Fixture, Member, Scrape};
 
-/// Opens a stream with a watcher for each value of `progress_notify`, and asks for progress once. Returns whether
+/// Opens a stream with a watcher for each value of `progress_notify`, and asks for progress twice. Returns whether
 /// more progress comes during some puts.
 fn gets_pushes(server: &Member, progress_notify: &[bool]) -> bool {
     let (client, mut stream) = (server.client(), WatchStream::open(server, &[]));
@@ -18,8 +18,10 @@ fn gets_pushes(server: &Member, progress_notify: &[bool]) -> bool {
         stream.send(RequestUnion::CreateRequest(create));
         assert!(stream.next().expect("a response").created);
     }
-    stream.send(RequestUnion::ProgressRequest(WatchProgressRequest {}));
-    assert_eq!(stream.next().expect("progress").watch_id, -1);
+    for _ in 0..2 {
+        stream.send(RequestUnion::ProgressRequest(WatchProgressRequest {}));
+        assert_eq!(stream.next().expect("progress").watch_id, -1);
+    }
     for key in ["busy"; 20].into_iter().chain(["quiet"]) {
         client.put(key, "").expect("a put");
     }
@@ -33,7 +35,7 @@ fn progress_is_pushed_if_all_watchers_want_it_and_the_gate_is_on() {
     }
     let fixture = Fixture::new();
     let mut member = fixture.start(&["--unsafe-no-fsync"]);
-    // On a busy machine, the first put may come after the window.
+    // On a busy machine, the second request or the first put may come too late.
     eventually(TIMEOUT, "a push", || gets_pushes(&member, &[true, true]).then_some(()));
     assert!(!gets_pushes(&member, &[true, false]));
     member.kill();
