@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use clap::{Parser, ValueEnum};
 
+use crate::api_server::ApiServer;
 use crate::load::pods::Pods;
 use crate::program::Program;
 use crate::run_config::{Purpose, RunConfig};
@@ -27,6 +28,9 @@ pub(crate) struct Arguments {
     /// Another etcd to compare with, run in turn with this one.
     #[arg(long)]
     against: Option<PathBuf>,
+    /// The API server of the scenario `kubernetes`.
+    #[arg(long, value_name = "PATH", default_value = "kube-apiserver")]
+    kube_apiserver: PathBuf,
     /// Runs of each scenario on each server. The default is 5, or 1 for opt-in scenarios.
     #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
     runs: Option<u16>,
@@ -98,6 +102,10 @@ impl Arguments {
                 notes.push(note.to_owned());
                 continue;
             }
+            if scenario == Scenario::Kubernetes {
+                let version = ApiServer::version(&self.kube_apiserver)?;
+                notes.push(format!("The API server is that of {version}."));
+            }
             let runs = self.runs.map_or(scenario.default_runs(), usize::from);
             schedule.add(scenario, runs, programs, &config);
             if !scenario.counts_syncs() || config.purpose != Purpose::Measure {
@@ -134,6 +142,7 @@ impl Arguments {
             keys: self.keys,
             growth_to: self.growth_to,
             pods: Pods { count: self.pods, bytes: self.pod_size },
+            kube_apiserver: self.kube_apiserver.clone(),
             scratch: self.scratch.clone(),
             loads: self.load.clone(),
             purpose,
@@ -208,6 +217,15 @@ mod tests {
         let defaults = parse("").scenarios().unwrap_or_default();
         assert!(defaults.contains(&Scenario::Requests) && !defaults.contains(&Scenario::Soak));
         assert_eq!(parse("--only soak").scenarios().unwrap_or_default(), [Scenario::Soak]);
+    }
+
+    #[test]
+    fn only_kubernetes_needs_an_api_server() {
+        let schedule = |words| parse(words).schedule(&mut Vec::new());
+        assert!(schedule("--kube-apiserver ./missing").is_ok());
+        let error =
+            schedule("--kube-apiserver ./missing --only kubernetes").expect_err("no program");
+        assert!(error.to_string().contains("--kube-apiserver PATH"), "{error}");
     }
 
     #[test]

@@ -1,8 +1,9 @@
-//! The gRPC clients: tonic's for the setup, and one with a low CPU cost for the measured load.
+//! The clients: tonic's for the setup, one with a low CPU cost for the measured load, and one of Kubernetes.
 
 pub(crate) mod tonic_connection;
 pub(crate) mod kv_requests;
 pub(crate) mod admin_client;
+pub(crate) mod kubernetes_client;
 mod frames;
 pub(crate) mod request_headers;
 mod response_headers;

@@ -252,7 +252,12 @@ async fn is_serving(address: SocketAddr) -> bool {
         .is_ok()
 }
 
-fn spawn(program: &Path, arguments: &[String], log: &Path, trace: Option<&Path>) -> Result<Child> {
+pub(crate) fn spawn(
+    program: &Path,
+    arguments: &[String],
+    log: &Path,
+    trace: Option<&Path>,
+) -> Result<Child> {
     let log = File::options().create(true).append(true).open(log)?;
     let mut command = match trace {
         None => Command::new(program),
@@ -268,7 +273,7 @@ fn spawn(program: &Path, arguments: &[String], log: &Path, trace: Option<&Path>)
 }
 
 /// Returns `count` distinct unused loopback ports.
-fn free_ports(count: usize) -> Result<Vec<u16>> {
+pub(crate) fn free_ports(count: usize) -> Result<Vec<u16>> {
     let listeners: Vec<TcpListener> = (0..count)
         .map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))
         .collect::<Result<_, _>>()?;

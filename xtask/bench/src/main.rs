@@ -10,6 +10,7 @@ mod syncs;
 mod figures;
 mod client;
 mod cluster;
+mod api_server;
 mod load;
 mod run_config;
 mod outcome;

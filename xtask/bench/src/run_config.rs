@@ -22,6 +22,8 @@ pub(crate) struct RunConfig {
     pub(crate) growth_to: u64,
     /// The contents of the store in the `size` scenario.
     pub(crate) pods: Pods,
+    /// The program of the `kubernetes` scenario.
+    pub(crate) kube_apiserver: PathBuf,
     /// Where members keep their data.
     pub(crate) scratch: PathBuf,
     /// The names of the loads to run. Empty means all.

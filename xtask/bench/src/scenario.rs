@@ -4,6 +4,7 @@ mod scenario_run;
 pub(crate) mod ordinary_day;
 mod watch_fanout;
 mod control_plane;
+mod kubernetes;
 mod lease_keep_alive;
 mod compaction;
 mod growth;
@@ -65,6 +66,8 @@ pub(crate) enum Scenario {
     Compaction,
     /// Three members: etcd's own tool `benchmark`, also with TLS and with tokens.
     EtcdsTool,
+    /// Three members: requests through a real kube-apiserver. Opt-in.
+    Kubernetes,
     /// One member: the same loads on a growing store. Opt-in.
     Growth,
     /// One member with gigabytes of pods: disk, reads, snapshot, compaction, start. Opt-in.
@@ -96,6 +99,7 @@ impl Scenario {
             Scenario::ControlPlane => control_plane::run(program, config, progress).await?.into(),
             Scenario::Compaction => compaction::run(program, config, progress).await?.into(),
             Scenario::EtcdsTool => etcd_benchmark::run(program, config, progress).await?,
+            Scenario::Kubernetes => kubernetes::run(program, config, progress).await?,
             Scenario::Growth => growth::run(program, config, progress).await?,
             Scenario::Size => size::run(program, config, progress).await?,
             Scenario::LoadCurve => load_curve::run(program, config, progress).await?,
@@ -114,7 +118,8 @@ impl Scenario {
     pub(crate) fn runs_by_default(self) -> bool {
         !matches!(
             self,
-            Scenario::Growth
+            Scenario::Kubernetes
+                | Scenario::Growth
                 | Scenario::Size
                 | Scenario::LoadCurve
                 | Scenario::Soak
@@ -133,6 +138,7 @@ impl Scenario {
             Scenario::Requests => REQUESTS.to_vec(),
             Scenario::Large => LARGE.to_vec(),
             Scenario::Puts => PUTS.iter().map(|(name, ..)| *name).collect(),
+            Scenario::Kubernetes => kubernetes::LOADS.to_vec(),
             Scenario::Growth => growth::LOADS.to_vec(),
             Scenario::Size => size::LOADS.to_vec(),
             Scenario::LoadCurve => load_curve::LOADS.to_vec(),
@@ -165,6 +171,7 @@ impl Scenario {
             Scenario::Requests | Scenario::Puts | Scenario::EtcdsTool => {
                 config.load_duration() * loads
             }
+            Scenario::Kubernetes => SETUP_TIME + config.load_duration() * loads,
             Scenario::Large => fill(config.keys) + config.load_duration() * loads,
             Scenario::Leases
             | Scenario::Watch

@@ -98,6 +98,7 @@ mod tests {
             keys: 1,
             growth_to: 1,
             pods: crate::load::pods::Pods { count: 1, bytes: 1 },
+            kube_apiserver: std::path::PathBuf::new(),
             scratch: std::path::PathBuf::new(),
             loads: Vec::new(),
             purpose: Purpose::Measure,
