@@ -2,6 +2,9 @@
 
 mod model;
 
+use std::io::{Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+
 use etcd_proto::etcdserverpb::{self as pb, request_op::Request};
 use etcd_tests::Signal;
 use etcd_tests::backup::Archive;
@@ -55,7 +58,99 @@ fn many_pages_are_shown_and_undone_without_authors() {
     let body = br#"{"key": "AA==", "range_end": "AA==", "keys_only": true}"#;
     let response = http_client::send("POST", &url, &[], body).expect("a response");
     let page: Value = serde_json::from_str(&response.body).expect("JSON");
-    assert_eq!([&page["changes"][0]["revision"], &page["next_revision"]], ["2", "13"]);
+    assert_eq!([&page["changes"][0]["revision"], &page["next_revision"]], ["2", "12"]);
+    let count = |change: &Value| change["events"].as_array().expect("events").len();
+    assert_eq!(page["next_sub_revision"], count(&page["changes"][10]).to_string());
+
+    let joined = etcdctl.succeed(&["history", "--prefix", "k/", "-wjson"]);
+    let joined: Value = serde_json::from_str(&joined).expect("JSON");
+    assert_eq!([10, 11, 12].map(|at| count(&joined["changes"][at])), [100, 100, 1200]);
+}
+
+/// Runs etcdctl through a relay, which signals it while a request with `marker` is on its way.
+fn interrupt(member: &Member, arguments: &[&str], marker: &[u8], signal: Signal) -> String {
+    let relay = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let endpoint = relay.local_addr().expect("an address").to_string();
+    let mut process = etcdctl(member).with_endpoints(&[endpoint]).spawn(arguments);
+    let (mut client, _) = relay.accept().expect("a connection");
+    let address = member.client_url.trim_start_matches("http://");
+    let mut server = TcpStream::connect(address).expect("a connection");
+    let [mut from, mut to] = [&server, &client].map(|it| it.try_clone().expect("a descriptor"));
+    std::thread::spawn(move || std::io::copy(&mut from, &mut to));
+    let (mut buffer, mut signal) = ([0; 4096], Some(signal));
+    while let Ok(len @ 1..) = client.read(&mut buffer) {
+        let has_marker = buffer[..len].windows(marker.len()).any(|it| it == marker);
+        if let Some(signal) = signal.take_if(|_| has_marker) {
+            process.signal(signal);
+            // This txn must not race with the next run.
+            if signal == Signal::KILL {
+                break;
+            }
+        }
+        server.write_all(&buffer[..len]).expect("a running member");
+    }
+    assert!(!process.wait_for_exit(Archive::TIMEOUT).success());
+    process.lines().join("\n")
+}
+
+#[test]
+fn an_interrupted_undo_writes_the_rest_when_it_is_run_again() {
+    if !server_is_ours() {
+        return;
+    }
+    for source in ["--revision=14", "--to-revision=13"] {
+        let home = tempfile::tempdir().expect("a directory");
+        let mut member = Member::standalone(home.path());
+        let client = member.start_serving();
+        fill(&client);
+        let (before, undo) = (contents(&client), ["undo", "--prefix", "k/", source, "--yes"]);
+        client.delete_prefix("k/").expect("a deletion");
+
+        interrupt(&member, &undo, b"k/10/", Signal::KILL);
+        assert_eq!(contents(&client).len(), 128);
+        let output = interrupt(&member, &undo, b"k/11/", Signal::TERM);
+        let written = contents(&client).len();
+        assert!(output.contains(&format!("\n{} written\nTo undo this", written - 128)), "{output}");
+        assert!(output.contains("run it again"), "{output}");
+
+        let output = etcdctl(&member).succeed(&undo);
+        assert!(output.contains(&format!("0 to leave\n{} written", 1200 - written)), "{output}");
+        assert!(contents(&client) == before);
+        assert!(client.get_prefix("k/").expect("a range").iter().all(|kv| kv.version == 1));
+    }
+}
+
+#[test]
+fn an_archived_range_of_several_pages_is_undone_and_damage_is_logged() {
+    if !server_is_ours() {
+        return;
+    }
+    let home = tempfile::tempdir().expect("a directory");
+    let (mut member, directory) = (Member::standalone(home.path()), home.path().join("archive"));
+    let archive = Archive::in_directory(&directory);
+    archive.configure(&mut member, "10ms");
+    let (client, etcdctl) = (member.start_serving(), etcdctl(&member));
+    let timeline = archive.wait_for(1);
+    for key in 0..10 {
+        client.put(&format!("k/{key}"), &"v".repeat(1 << 20)).expect("a put");
+    }
+    // The second page corrects the first.
+    client.delete_prefix("k/0").expect("a deletion");
+    client.put("k/1", "new").expect("a put");
+    let before = contents(&client);
+    client.delete_prefix("k/").expect("a deletion");
+    archive.wait_for(14);
+    client.compact(pb::CompactionRequest { revision: 14, physical: true }).expect("a compaction");
+    let undo = ["undo", "--prefix", "k/", "--to-revision=13", "--yes"];
+    etcdctl.succeed(&undo);
+    assert!(contents(&client) == before);
+
+    let objects = directory.join(timeline).read_dir().expect("a timeline").flatten();
+    let mut paths = objects.map(|object| object.path());
+    let first = paths.find(|path| path.to_string_lossy().ends_with("0001-changes-000001"));
+    std::fs::write(first.expect("the first upload"), "cut").expect("a writable file");
+    assert!(etcdctl.fail(&undo).contains("the archive cannot be read"));
+    member.process().wait_for_line("changes-000001 is cut short", Archive::TIMEOUT);
 }
 
 #[test]

@@ -4,23 +4,27 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
 use etcd_journal::Journal;
+use etcd_proto::historypb::{
+    ArchivedRangeRequest, ArchivedRangeResponse, ChangesRequest, ChangesResponse,
+};
 use etcd_raft::Raft;
+use parking_lot::Mutex;
 use prometheus::Registry;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
-use crate::read::history::{self, HistoryPage, HistoryQuery};
+use crate::catalog::Catalog;
 use crate::read::replay::{plans, reached_by};
 use crate::read::timeline::{Damage, LISTINGS};
+use crate::read::{history, range};
 use crate::source::{Consensus, Source, Standalone};
 use crate::status::Status;
 use crate::write::changes::{find_head, upload_changes};
 use crate::write::context::{Backoff, Context, Schedule};
 use crate::write::maintenance::Maintenance;
-use crate::{Archive, Error, Plan, Target, Timeline};
+use crate::{Archive, Error, Target, Timeline};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(10);
@@ -38,6 +42,8 @@ const MAX_READERS: usize = 2;
 pub struct Backup {
     pub(crate) context: Arc<Context>,
     readers: Arc<Semaphore>,
+    /// The listing for the next page of a history.
+    listing: Arc<Mutex<Option<Arc<Catalog>>>>,
 }
 
 impl Backup {
@@ -67,7 +73,11 @@ impl Backup {
     fn new(archive: Archive, schedule: Schedule, source: Source) -> Backup {
         let status = Arc::new(Status::new(schedule.interval));
         let context = Context { archive, source, schedule, status, upload_now: Notify::new() };
-        Backup { context: Arc::new(context), readers: Arc::new(Semaphore::new(MAX_READERS)) }
+        Backup {
+            context: Arc::new(context),
+            readers: Arc::new(Semaphore::new(MAX_READERS)),
+            listing: Arc::default(),
+        }
     }
 
     /// Adds the metrics of the backup.
@@ -112,18 +122,34 @@ impl Backup {
         timeout(FLUSH_TIMEOUT, until(is_done)).await.is_ok()
     }
 
-    /// Reads a page of the archived changes of some keys.
+    /// Reads about `max_bytes` of the archived changes of a range. The last revision must be set.
     ///
     /// # Errors
     /// The archive cannot be read, or the cluster has no quorum.
-    pub async fn history(&self, query: HistoryQuery) -> Result<HistoryPage, Error> {
-        let (Context { archive, source, .. }, mut listings) = (&*self.context, 1);
+    pub async fn history(
+        &self,
+        request: &ChangesRequest,
+        max_bytes: usize,
+    ) -> Result<ChangesResponse, Error> {
+        let (Context { archive, source, .. }, mut listings) = (&*self.context, 0);
         let _permit = self.readers.acquire().await;
+        let mut earlier = self.listing.lock().clone();
         loop {
-            let (catalog, _) = source.find_timeline(archive).await?;
-            match history::history(archive, &catalog, query.clone()).await {
-                Err(Error::Missing(_)) if listings < LISTINGS => listings += 1,
-                page => return page,
+            let catalog = if let Some(catalog) = earlier.take() {
+                catalog
+            } else {
+                listings += 1;
+                Arc::new(source.find_timeline(archive).await?.0)
+            };
+            match history::page(archive, &catalog, request, max_bytes).await {
+                // Objects never change, so an old listing can only be wrong about what is absent.
+                Ok(ChangesResponse { gap: Some(_), .. }) | Err(_) if listings == 0 => {}
+                Err(Error::Missing(_)) if listings < LISTINGS => {}
+                page => {
+                    let has_next = page.as_ref().is_ok_and(|page| page.next_revision != 0);
+                    *self.listing.lock() = has_next.then_some(catalog);
+                    return page;
+                }
             }
         }
     }
@@ -138,7 +164,7 @@ impl Backup {
         let last = spawn_blocking(move || journal.last_point()).await??;
         let timeline = [self.timeline().await?];
         let plans = match plans(&self.context.archive, &timeline, Target::Time(time_micros)).await {
-            Err(Error::NotRestorable(_)) => return Ok(None),
+            Err(Error::NotRestorable(_)) => return timeline[0].check_intact().map(|()| None),
             plans => plans?,
         };
         let end = plans[0].span.end;
@@ -148,23 +174,23 @@ impl Backup {
         Ok(Some(reached_by(&self.context.archive, plans[0]).await?.revision))
     }
 
-    /// The first `max_bytes` of a range at a revision, as encoded key-values, and whether there may be
-    /// more. It reads a whole base.
+    /// Reads about `max_bytes` of a range at a revision; `None` if the archive is intact, but lacks it.
     ///
     /// # Errors
-    /// As [`Backup::history`]; `NotRestorable` if the archive lacks the revision.
+    /// As [`Backup::history`].
     pub async fn range_at(
         &self,
-        key: Bytes,
-        range_end: Bytes,
-        revision: i64,
+        request: &ArchivedRangeRequest,
         max_bytes: usize,
-    ) -> Result<(Vec<Bytes>, bool), Error> {
+    ) -> Result<Option<ArchivedRangeResponse>, Error> {
+        let (archive, mut listings) = (&self.context.archive, 1);
         let _permit = self.readers.acquire().await;
-        let timeline = [self.timeline().await?];
-        let lacking = |_| Error::NotRestorable(format!("the archive lacks revision {revision}"));
-        let plans = Plan::all(&timeline, Target::Revision(revision)).map_err(lacking)?;
-        history::range_at(&self.context.archive, plans[0], key, range_end, max_bytes).await
+        loop {
+            match range::page(archive, &self.timeline().await?, request, max_bytes).await {
+                Err(Error::Missing(_)) if listings < LISTINGS => listings += 1,
+                page => return page,
+            }
+        }
     }
 
     async fn timeline(&self) -> Result<Timeline, Error> {

@@ -17,7 +17,7 @@ use object_store::{GetOptions, ObjectStore, ObjectStoreExt as _, PutMode, RetryC
 use url::Url;
 
 use crate::Error;
-use crate::catalog::{Catalog, Listed};
+use crate::catalog::{Catalog, ObjectMetadata};
 use crate::format::builder::Sealed;
 use crate::format::name::{Name, TimelineId};
 
@@ -82,7 +82,9 @@ impl Bucket {
             let text = text.unwrap_or_default().trim_start_matches('/');
             let modified_micros = object.last_modified.timestamp_micros();
             if let Some(name) = Name::parse(text) {
-                catalog.objects.insert(name, Listed { bytes: object.size, modified_micros });
+                catalog
+                    .objects
+                    .insert(name, ObjectMetadata { bytes: object.size, modified_micros });
             } else if catalog.foreign.len() < MAX_FOREIGN_NAMES && text.contains('/') {
                 catalog.foreign.push(text.to_owned());
             }

@@ -6,7 +6,7 @@ use crate::format::name::{Kind, Name, Sequence, TimelineId};
 
 /// What a listing has of an object.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Listed {
+pub(crate) struct ObjectMetadata {
     pub(crate) bytes: u64,
     /// By the bucket's clock.
     pub(crate) modified_micros: i64,
@@ -16,7 +16,7 @@ pub(crate) struct Listed {
 #[derive(Debug, Clone)]
 pub(crate) struct Catalog {
     pub(crate) timeline: TimelineId,
-    pub(crate) objects: BTreeMap<Name, Listed>,
+    pub(crate) objects: BTreeMap<Name, ObjectMetadata>,
     /// The first of the names in its folder that no uploader writes.
     pub(crate) foreign: Vec<String>,
 }

@@ -1,8 +1,9 @@
 //! A state of the cluster as users name it: by its revision and its time.
 
 use std::fmt;
+use std::time::SystemTime;
 
-use chrono::{DateTime, SecondsFormat, Utc};
+use etcd_cli::time;
 use etcd_proto::backuppb::Point;
 
 /// A larger step back in time means that a clock was wrong, before or after it.
@@ -22,22 +23,17 @@ impl Moment {
     pub(crate) fn of(Point { revision, time_micros, .. }: Point) -> Moment {
         Moment { revision, time_micros }
     }
-
-    /// The time in UTC, by RFC 3339.
-    pub fn time(&self) -> String {
-        let time = DateTime::from_timestamp_micros(self.time_micros).unwrap_or_default();
-        time.to_rfc3339_opts(SecondsFormat::Micros, true)
-    }
 }
 
 impl fmt::Display for Moment {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "revision {} ({})", self.revision, self.time())
+        write!(formatter, "revision {} ({})", self.revision, time::format(self.time_micros))
     }
 }
 
-pub(crate) fn now_micros() -> i64 {
-    Utc::now().timestamp_micros()
+/// The Unix time of this machine, as commands and archives record it.
+pub fn now_micros() -> i64 {
+    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_micros() as i64)
 }
 
 /// Replaces an unknown time by the present. That is never too early, so a restore to a time has no

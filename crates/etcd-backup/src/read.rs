@@ -4,5 +4,8 @@ pub(crate) mod timeline;
 pub(crate) mod verify;
 pub(crate) mod plan;
 pub(crate) mod replay;
+mod scan;
 pub(crate) mod history;
-mod history_response;
+pub(crate) mod range;
+#[cfg(test)]
+mod tests;

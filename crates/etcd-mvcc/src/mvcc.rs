@@ -13,12 +13,12 @@ use crate::hash;
 use crate::large_range::range_pages::RangePages;
 use crate::query::{Content, KeyValues, RangeQuery, RangeResult};
 use crate::read::cursor::Cursor;
-use crate::read::history::{self, History, HistoryLimits};
+use crate::read::history::{self, History, HistoryLimits, PageEnd};
 use crate::read::reader::Reader;
 use crate::store::Store;
 use crate::store::hash_cache::KeyValueHash;
 use crate::writer::Writer;
-use crate::{Error, KeyRange, Metrics};
+use crate::{Error, Event, KeyRange, Metrics, Revision};
 
 /// How often a read of the current revision is retried if a compaction overtakes it.
 const RETRIES_MAX: usize = 8;
@@ -128,7 +128,23 @@ impl Mvcc {
         wanted: &dyn Fn(&[u8]) -> bool,
         limits: HistoryLimits,
     ) -> Result<History, Error> {
-        history::history(&self.store, from, wanted, limits)
+        let (from, end) = (Revision::first_of(from), PageEnd::BetweenRevisions);
+        let (events, next) = history::history(&self.store, from, wanted, limits, end)?;
+        Ok(History { events, next_revision: next.main })
+    }
+
+    /// As [`Self::history`], but a page may begin and end within a main revision. Also returns where
+    /// the next page starts.
+    ///
+    /// # Errors
+    /// `Compacted` if `from` is less than the compact revision.
+    pub fn changes(
+        &self,
+        from: Revision,
+        wanted: &dyn Fn(&[u8]) -> bool,
+        limits: HistoryLimits,
+    ) -> Result<(Vec<Event>, Revision), Error> {
+        history::history(&self.store, from, wanted, limits, PageEnd::BetweenChanges)
     }
 
     /// Hashes all records up to a revision, as etcd's `HashKV` does; zero is the current one. If

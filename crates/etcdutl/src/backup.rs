@@ -117,7 +117,7 @@ fn as_text(timelines: &[Timeline]) -> String {
 }
 
 fn as_json(timelines: &[Timeline]) -> String {
-    let moment = |it: &Moment| json!({ "revision": it.revision, "time": it.time() });
+    let moment = |it: &Moment| json!({ "revision": it.revision, "time": etcd_cli::time::format(it.time_micros) });
     let range = |(from, to): &(Moment, Moment)| json!({ "from": moment(from), "to": moment(to) });
     let timelines = timelines.iter().map(|it| {
         json!({

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use etcd_apply::{Reply, Views};
 use etcd_auth::Identity;
 use etcd_budget::{Pool, Reservation};
@@ -27,9 +26,9 @@ use crate::history::stored::{self, EMPTY_REVISION};
 use crate::kv::reader::Reader;
 use crate::{Api, Error, Limits};
 
-/// A page ends with the revision that reaches this size.
+/// A page ends with the event that reaches this size.
 const PAGE_BYTES: usize = 1 << 20;
-/// For each page of a range, the archive reads a whole base.
+/// For each page of a range, the archive is listed.
 const RANGE_PAGE_BYTES: usize = 8 << 20;
 /// The memory of a page: as it is read, decoded, and encoded.
 const PAGE_MEMORY_BYTES: usize = 3 * PAGE_BYTES;
@@ -82,11 +81,7 @@ impl HistoryService {
         let (mut page, memory) = self.page(&caller, &request).await?;
         self.authorizer.check_unchanged(&identity)?;
         if page.next_revision > request.last_revision {
-            page.next_revision = 0;
-        }
-        if request.keys_only {
-            let events = page.changes.iter_mut().flat_map(|change| &mut change.events);
-            events.flat_map(|event| &mut event.kv).for_each(|kv| kv.value = Bytes::new());
+            (page.next_revision, page.next_sub_revision) = (0, 0);
         }
         page.header = Some(self.headers.header(current));
         Ok(self.respond(&caller, &request.key, page, memory))

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use etcd_apply::{Authors, Error, Refusal, Views};
-use etcd_mvcc::{HistoryLimits, KeyRange, Kind};
+use etcd_mvcc::{HistoryLimits, KeyRange, Kind, Revision};
 use etcd_proto::historypb::{Author, Change, ChangesRequest, ChangesResponse, RevisionAtResponse};
 use etcd_proto::mvccpb::event::EventType;
 use etcd_proto::mvccpb::{Event, KeyValue};
@@ -21,9 +21,10 @@ pub(super) fn changes(
     let range = KeyRange::new(request.key.clone(), request.range_end.clone());
     let mut limits = HistoryLimits { bytes: max_bytes, ..HistoryLimits::default() };
     limits.revisions = limits.revisions.min((last - first + 1) as usize);
-    let page = views.mvcc.history(first, &|key| range.contains(key), limits)?;
+    let from = Revision { main: first, sub: request.first_sub_revision };
+    let (events, next) = views.mvcc.changes(from, &|key| range.contains(key), limits)?;
     let (mut authors, mut changes) = (Authors::new(&views.storage), Vec::new());
-    let revisions = page.events.chunk_by(|one, next| one.revision.main == next.revision.main);
+    let revisions = events.chunk_by(|one, next| one.revision.main == next.revision.main);
     for events in revisions.take_while(|events| events[0].revision.main <= last) {
         let revision = events[0].revision.main;
         let known = authors.get(revision)?.unwrap_or_default();
@@ -33,7 +34,7 @@ pub(super) fn changes(
             author: Author::decode(known.author).ok().filter(|it| *it != Author::default()),
             events: events
                 .iter()
-                .map(|it| event(it.kind, revision, &it.record))
+                .map(|it| event(it, request.keys_only))
                 .collect::<Result<_, _>>()?,
         });
     }
@@ -41,11 +42,20 @@ pub(super) fn changes(
     if first <= views.mvcc.compact_revision() {
         return Err(Refusal::Compacted.into());
     }
-    Ok(ChangesResponse { changes, next_revision: page.next_revision, ..Default::default() })
+    Ok(ChangesResponse {
+        changes,
+        next_revision: next.main,
+        next_sub_revision: next.sub,
+        ..Default::default()
+    })
 }
 
-fn event(kind: Kind, mod_revision: i64, record: &Bytes) -> Result<Event, Error> {
-    let kv = KeyValue::decode(record.clone());
+fn event(change: &etcd_mvcc::Event, keys_only: bool) -> Result<Event, Error> {
+    let (kind, mod_revision) = (change.kind, change.revision.main);
+    let kv = match keys_only {
+        true => Ok(KeyValue { key: Bytes::copy_from_slice(&change.key), ..KeyValue::default() }),
+        false => KeyValue::decode(change.record.clone()),
+    };
     let kv = kv.map_err(|error| Error::Damaged { table: "key", reason: error.to_string() })?;
     let kind = if kind == Kind::Put { EventType::Put } else { EventType::Delete };
     Ok(Event { r#type: kind.into(), kv: Some(KeyValue { mod_revision, ..kv }), prev_kv: None })

@@ -25,7 +25,7 @@ impl Block {
 pub(crate) fn decode_records(
     mut encoded: Bytes,
     value_bytes: usize,
-    wanted: impl Fn(&Record) -> bool,
+    mut wanted: impl FnMut(&Record) -> bool,
 ) -> Option<Vec<(Record, Range<usize>)>> {
     let (mut records, mut offset) = (Vec::new(), 0);
     while !encoded.is_empty() {

@@ -22,7 +22,7 @@ pub(crate) const HEADER_NONCE: u32 = u32::MAX;
 const CUT: &str = "is cut short";
 const CHANGED: &str = "was changed: its checksum is wrong";
 const FORGED: &str = "was changed: it fails authentication";
-const MALFORMED: &str = "is malformed";
+pub(crate) const MALFORMED: &str = "is malformed";
 
 /// An object with a checked header, and as much of its start as was fetched.
 #[derive(Debug)]
@@ -118,7 +118,7 @@ impl Object {
         &self,
         cipher: &Cipher,
         block: usize,
-        wanted: impl Fn(&Record) -> bool,
+        wanted: impl FnMut(&Record) -> bool,
     ) -> Result<Vec<(Record, Range<usize>)>, Error> {
         let stored = self.bytes.get(self.place(block)).unwrap_or_default();
         let value_bytes = self.header.sections[self.blocks() + block].plain_bytes as usize;

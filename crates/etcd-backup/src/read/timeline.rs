@@ -35,6 +35,8 @@ pub struct Timeline {
     pub problems: Vec<String>,
     /// The first part of each base without a manifest. Its upload may still go on.
     pub unfinished_bases: Vec<String>,
+    /// Whether an object is missing or damaged.
+    has_damage: bool,
     pub(crate) spans: Vec<Span>,
     /// Without the damaged objects.
     pub(crate) catalog: Catalog,
@@ -93,6 +95,11 @@ impl Timeline {
         Timeline::load_once(archive, id, damage.clone()).await
     }
 
+    /// Fails if damage may be the reason why the timeline lacks a state.
+    pub(crate) fn check_intact(&self) -> Result<(), Error> {
+        if self.has_damage { Err(Error::NotRestorable(self.problems.join("; "))) } else { Ok(()) }
+    }
+
     async fn load_once(
         archive: &Archive,
         id: TimelineId,
@@ -101,6 +108,7 @@ impl Timeline {
         let catalog = archive.bucket.list(id).await?;
         let (tail, mut unfinished) = (catalog.tail(), catalog.unfinished_parts());
         unfinished.dedup_by_key(|part| part.sequence);
+        let missing = missing_objects(&catalog);
         let mut timeline = Timeline {
             id,
             cluster_id: 0,
@@ -108,12 +116,14 @@ impl Timeline {
             objects: catalog.objects.len(),
             bytes: catalog.objects.values().map(|object| object.bytes).sum(),
             key_ids: BTreeSet::new(),
-            problems: listed_problems(&catalog),
+            problems: listed_problems(&catalog, &missing),
+            has_damage: !missing.is_empty(),
             unfinished_bases: unfinished.iter().map(Name::to_string).collect(),
             spans: Vec::new(),
             catalog,
         };
         let points = timeline.read_points(archive, &mut damage).await?;
+        timeline.has_damage |= !damage.is_empty();
         timeline.problems.extend(damage.into_values());
         let changes = timeline.catalog.changes();
         for manifest in timeline.catalog.bases() {
@@ -175,8 +185,7 @@ impl Timeline {
     }
 }
 
-/// The problems that show in the names alone.
-fn listed_problems(catalog: &Catalog) -> Vec<String> {
+fn missing_objects(catalog: &Catalog) -> BTreeSet<Name> {
     let mut missing =
         BTreeSet::from_iter(catalog.manifests().flat_map(|it| catalog.missing_part(it)));
     let changes = catalog.changes();
@@ -187,6 +196,11 @@ fn listed_problems(catalog: &Catalog) -> Vec<String> {
         let later = catalog.objects.range(name..).next();
         missing.extend(later.filter(|(it, _)| it.sequence.chain == next.chain).map(|_| name));
     }
+    missing
+}
+
+/// The problems that show in the names alone.
+fn listed_problems(catalog: &Catalog, missing: &BTreeSet<Name>) -> Vec<String> {
     let mut problems = Vec::from_iter(missing.iter().map(|name| format!("{name} is missing")));
     let (timeline, chain) = (catalog.timeline, catalog.tail().chain);
     if !catalog.manifests().any(|manifest| manifest.sequence.chain == chain) {

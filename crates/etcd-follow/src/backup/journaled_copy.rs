@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::path::Path;
-use std::time::SystemTime;
 
+use etcd_backup::now_micros;
 use etcd_journal::{Journal, JournalWriter};
 use etcd_migration::Bootstrap;
 use etcd_mvcc::Replica;
@@ -130,8 +130,4 @@ impl JournaledCopy {
         let (index, revision, time_micros) = (self.index, self.converter.revision(), now_micros());
         Point { index, term: 0, tag: time_micros.unsigned_abs(), revision, time_micros }
     }
-}
-
-fn now_micros() -> i64 {
-    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_micros() as i64)
 }

@@ -40,10 +40,18 @@ impl Default for HistoryLimits {
     }
 }
 
+/// Where a page may end.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PageEnd {
+    BetweenRevisions,
+    BetweenChanges,
+}
+
 /// Collects the changes of a page.
 struct Page<'w> {
     wanted: &'w dyn Fn(&[u8]) -> bool,
     limits: HistoryLimits,
+    end: PageEnd,
     events: Vec<Event>,
     /// The main revision of the last row.
     main: i64,
@@ -52,24 +60,23 @@ struct Page<'w> {
     looked_at: usize,
 }
 
-/// Reads a page of the changes from the main revision `from` on, of those keys for which `wanted`
-/// is true.
+/// Reads a page of the changes from `start` on, of those keys for which `wanted` is true. Also returns
+/// where the next page starts.
 pub(crate) fn history(
     store: &Store,
-    from: i64,
+    start: Revision,
     wanted: &dyn Fn(&[u8]) -> bool,
     limits: HistoryLimits,
-) -> Result<History, Error> {
-    let (current, storage) = store.current();
+    end: PageEnd,
+) -> Result<(Vec<Event>, Revision), Error> {
+    let ((current, storage), from) = (store.current(), start.main);
     store.check_readable(from)?;
-    let nothing = Vec::new();
     if from > current {
-        return Ok(History { events: nothing, next_revision: from });
+        return Ok((Vec::new(), start));
     }
-    let (revisions, bytes, looked_at) = (0, 0, 0);
-    let mut page =
-        Page { wanted, limits, events: nothing, main: from, revisions, bytes, looked_at };
-    let mut start = Revision::first_of(from.max(0));
+    let (events, revisions, bytes, looked_at) = (Vec::new(), 0, 0, 0);
+    let mut page = Page { wanted, limits, end, events, main: from, revisions, bytes, looked_at };
+    let mut start = Revision { main: from.max(0), sub: start.sub.max(0) };
     let next_revision = loop {
         match page.scan(&storage, &mut start, current + 1) {
             Err(error) if error.is_lost_row() => start = page.skip_lost(&storage, start, error)?,
@@ -79,12 +86,17 @@ pub(crate) fn history(
     // A compaction raises the compact revision before it removes anything. So if `from` is still
     // readable, the scan has missed nothing.
     store.check_readable(from)?;
-    Ok(History { events: page.events, next_revision })
+    Ok((page.events, next_revision))
 }
 
 impl Page<'_> {
     /// Adds the rows from `start` on, which moves past each. Returns where the next page starts.
-    fn scan(&mut self, storage: &Storage, start: &mut Revision, end: i64) -> Result<i64, Error> {
+    fn scan(
+        &mut self,
+        storage: &Storage,
+        start: &mut Revision,
+        end: i64,
+    ) -> Result<Revision, Error> {
         let mut outcome = Ok(None);
         storage.scan(
             Table::Key,
@@ -99,7 +111,7 @@ impl Page<'_> {
                 }
             },
         )?;
-        Ok(outcome?.unwrap_or(end))
+        Ok(outcome?.unwrap_or(Revision::first_of(end)))
     }
 
     /// Returns the revision after the lost row at which a scan has failed, unless that row is wanted.
@@ -121,16 +133,17 @@ impl Page<'_> {
         }
     }
 
-    /// Adds a row. If the page is full, returns the main revision at which the next one starts
-    /// instead.
-    fn add_row(&mut self, key: &[u8], value: &[u8]) -> Result<Option<i64>, Error> {
+    /// Adds a row. If the page is full, returns where the next one starts instead.
+    fn add_row(&mut self, key: &[u8], value: &[u8]) -> Result<Option<Revision>, Error> {
         let RecordKey { revision, kind } = RecordKey::decode(key)
             .ok_or_else(|| Error::damaged(key, "its key is not a revision"))?;
         if revision.main != self.main {
-            if self.is_full() {
-                return Ok(Some(revision.main));
+            if self.is_full() || self.revisions >= self.limits.revisions {
+                return Ok(Some(Revision::first_of(revision.main)));
             }
             self.main = revision.main;
+        } else if self.end == PageEnd::BetweenChanges && self.is_full() {
+            return Ok(Some(revision));
         }
         self.looked_at += 1;
         let key = parse(revision, value)?.key;
@@ -147,8 +160,7 @@ impl Page<'_> {
     }
 
     fn is_full(&self) -> bool {
-        let Page { limits, revisions, bytes, looked_at, .. } = self;
-        *revisions >= limits.revisions || *bytes >= limits.bytes || *looked_at >= limits.looked_at
+        self.bytes >= self.limits.bytes || self.looked_at >= self.limits.looked_at
     }
 }
 

@@ -55,11 +55,14 @@ pub struct ChangesRequest {
     /// Zero: up to the current one.
     #[prost(int64, tag = "4")]
     pub last_revision: i64,
-    /// Leaves the values out.
+    /// The key-values have only key and mod_revision. The archive is much faster with it.
     #[prost(bool, tag = "5")]
     pub keys_only: bool,
+    /// Where to begin within first_revision.
+    #[prost(int64, tag = "6")]
+    pub first_sub_revision: i64,
 }
-/// A page has changes, or a gap, or neither.
+/// A page has changes, or a gap, or neither. The events of its last revision may go on in the next page.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ChangesResponse {
     #[prost(message, optional, tag = "1")]
@@ -71,6 +74,9 @@ pub struct ChangesResponse {
     /// The first_revision of the next page; zero after the last page.
     #[prost(int64, tag = "4")]
     pub next_revision: i64,
+    /// The first_sub_revision of the next page.
+    #[prost(int64, tag = "5")]
+    pub next_sub_revision: i64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RevisionAtRequest {
@@ -98,7 +104,12 @@ pub struct ArchivedRangeRequest {
     pub range_end: ::prost::bytes::Bytes,
     #[prost(int64, tag = "3")]
     pub revision: i64,
+    /// From the page before; absent for the first.
+    #[prost(message, optional, tag = "4")]
+    pub cursor: ::core::option::Option<ArchiveCursor>,
 }
+/// The archive is ordered by revision, so a page may replace or delete keys of earlier pages.
+/// The range is known only after the last page.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ArchivedRangeResponse {
     #[prost(message, optional, tag = "1")]
@@ -106,9 +117,26 @@ pub struct ArchivedRangeResponse {
     /// In key order.
     #[prost(message, repeated, tag = "2")]
     pub kvs: ::prost::alloc::vec::Vec<super::mvccpb::KeyValue>,
-    /// Whether keys follow the last one.
-    #[prost(bool, tag = "3")]
-    pub more: bool,
+    /// None of them is in kvs.
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub deleted_keys: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// Absent after the last page.
+    #[prost(message, optional, tag = "4")]
+    pub next: ::core::option::Option<ArchiveCursor>,
+}
+/// Where a page of an archived range begins. Clients pass it on unchanged, to any member.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ArchiveCursor {
+    /// The log index of the base that is read.
+    #[prost(uint64, tag = "1")]
+    pub base_index: u64,
+    /// How many of its parts are done.
+    #[prost(uint32, tag = "2")]
+    pub parts: u32,
+    #[prost(int64, tag = "3")]
+    pub revision: i64,
+    #[prost(int64, tag = "4")]
+    pub sub_revision: i64,
 }
 /// Generated client implementations.
 pub mod history_client {

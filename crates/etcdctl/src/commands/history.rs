@@ -5,8 +5,8 @@ mod listing;
 
 use std::collections::BTreeSet;
 
-use etcd_cli::{Flag, Format, Kind, ParsedArgs, time};
-use etcd_proto::historypb::{Change, ChangesRequest, RevisionAtRequest};
+use etcd_cli::{Flag, Format, Kind, ParsedArgs, print_error, time};
+use etcd_proto::historypb::{Change, ChangesRequest, ChangesResponse, RevisionAtRequest};
 use etcd_proto::mvccpb::event::EventType;
 
 use self::listing::Listing;
@@ -53,12 +53,13 @@ async fn history(args: &ParsedArgs) -> Result {
             }
             None => args.int("rev").max(1),
         },
+        first_sub_revision: 0,
         last_revision: reader.current,
         keys_only: !has_diff && matches!(printer.format, Format::Simple | Format::Table),
     };
-    let mut values = Values::new();
+    let (mut values, mut unfinished) = (Values::new(), None);
     while request.first_revision != 0 {
-        let mut page = reader.call(request.clone()).await?;
+        let mut page = next_page(&reader, &mut request, &mut unfinished).await?;
         let kept = values.values().map(|kv| size_of_val(kv) + kv.key.len() + kv.value.len());
         if page.gap.is_some() || kept.sum::<usize>() > KEPT_BYTES {
             values.clear();
@@ -68,10 +69,30 @@ async fn history(args: &ParsedArgs) -> Result {
         }
         // Where the revision at that time is unknown, the pages begin before it.
         page.changes.retain(|change| !(1..since.unwrap_or(0)).contains(&change.time_micros));
-        request.first_revision = page.next_revision;
         listing.add(page)?;
     }
     listing.finish()
+}
+
+/// Reads a page of whole revisions, and moves the request past it. `unfinished` keeps the start of a
+/// revision that goes on in the next page.
+async fn next_page(
+    reader: &Reader,
+    request: &mut ChangesRequest,
+    unfinished: &mut Option<Change>,
+) -> Result<ChangesResponse> {
+    let mut page = reader.call(request.clone()).await?;
+    // A gap begins with the unfinished revision.
+    if let Some(mut start) = unfinished.take().filter(|_| page.gap.is_none()) {
+        if page.changes.first().is_some_and(|rest| rest.revision == start.revision) {
+            start.events.extend(page.changes.remove(0).events);
+        }
+        page.changes.insert(0, start);
+    }
+    *unfinished = page.changes.pop_if(|last| last.revision == page.next_revision);
+    request.first_revision = page.next_revision;
+    request.first_sub_revision = std::mem::take(&mut page.next_sub_revision);
+    Ok(page)
 }
 
 /// Sets `prev_kv` in the events of a page, where that is still known. `values` has some keys as the page finds them.
@@ -85,7 +106,13 @@ async fn add_previous_values(
     let mut seen = BTreeSet::new();
     let older = kvs.filter(|kv| seen.insert(&kv.key) && kv.version != 1).map(|kv| kv.key.clone());
     let unknown = older.filter(|key| !values.contains_key(key)).collect();
-    values.extend(reader.values(unknown, before).await?.unwrap_or_default());
+    match reader.values(unknown, before).await {
+        Ok(found) => values.extend(found.unwrap_or_default()),
+        // Damage in the archive must not hide the changes after it.
+        Err(failure) => {
+            print_error(&format!("cannot read revision {before}: {}\n", failure.message))
+        }
+    }
     for event in changes.iter_mut().flat_map(|change| &mut change.events) {
         let Some(kv) = &event.kv else { continue };
         event.prev_kv = match event.r#type() {

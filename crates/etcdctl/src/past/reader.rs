@@ -20,6 +20,8 @@ use crate::past::keys::Keys;
 use crate::settings::Settings;
 
 const PAGE_KEYS: usize = 1000;
+/// Up to so many keys are read from the archive one by one, since the whole store may lie between them.
+const SINGLE_KEYS: usize = 4;
 /// The time for a page unless `--command-timeout` is set. The archive may be far away.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -66,7 +68,7 @@ impl Reader {
         self.client.timed().call(RevisionAtRequest { time_micros: i64::MAX }).await.is_ok()
     }
 
-    /// Passes all keys at a revision to `visit`. Returns false if the revision is no longer known.
+    /// Passes all keys at a revision to `visit`. Returns false if the revision is compacted.
     pub(crate) async fn scan(
         &self,
         revision: i64,
@@ -82,6 +84,16 @@ impl Reader {
         Ok(false)
     }
 
+    /// All keys at a revision; `None` if the revision is no longer known.
+    pub(crate) async fn all_values(&self, revision: i64) -> Result<Option<Values>> {
+        let mut values = Values::new();
+        if self.scan(revision, |kv| drop(values.insert(kv.key.clone(), kv))).await? {
+            return Ok(Some(values));
+        }
+        drop(values);
+        self.archived(self.keys.clone(), revision, |_| true).await
+    }
+
     /// Those of some keys that were live at a revision; `None` if the revision is no longer known.
     pub(crate) async fn values(
         &self,
@@ -92,7 +104,16 @@ impl Reader {
         while let (Some(first), Some(last)) = (wanted.first(), wanted.last()) {
             let range_end = if first == last { Bytes::new() } else { successor(last) };
             let span = Keys { key: first.clone(), range_end };
-            let Some((kvs, more)) = self.page(span, revision).await? else { return Ok(None) };
+            let Some((kvs, more)) = self.page(span.clone(), revision).await? else {
+                let single = |key: &Bytes| Keys { key: key.clone(), range_end: Bytes::new() };
+                let is_few = wanted.len() <= SINGLE_KEYS;
+                for keys in if is_few { wanted.iter().map(single).collect() } else { vec![span] } {
+                    let found = self.archived(keys, revision, |key| wanted.contains(key)).await?;
+                    let Some(found) = found else { return Ok(None) };
+                    values.extend(found);
+                }
+                break;
+            };
             let rest = kvs.last().filter(|_| more).map(|kv| wanted.split_off(&successor(&kv.key)));
             let found = kvs.into_iter().filter(|kv| wanted.contains(&kv.key));
             values.extend(found.map(detach).map(|kv| (kv.key.clone(), kv)));
@@ -101,9 +122,9 @@ impl Reader {
         Ok(Some(values))
     }
 
-    /// The first keys of a range, and whether more follow.
+    /// The first keys of a range, and whether more follow; `None` if the revision is compacted.
     async fn page(&self, keys: Keys, revision: i64) -> Result<Option<(Vec<KeyValue>, bool)>> {
-        let (client, Keys { key, range_end }) = (self.client.within(self.timeout), keys.clone());
+        let (client, Keys { key, range_end }) = (self.client.within(self.timeout), keys);
         let limit = PAGE_KEYS as i64;
         match client
             .call(RangeRequest { key, range_end, revision, limit, ..Default::default() })
@@ -111,17 +132,40 @@ impl Reader {
         {
             // Revision 1 is the empty store.
             Err(Error::Status(_, text)) if text == COMPACTED && revision == 1 => {
-                return Ok(Some((Vec::new(), false)));
+                Ok(Some((Vec::new(), false)))
             }
-            Err(Error::Status(_, text)) if text == COMPACTED => {}
-            page => return Ok(Some(page.map(|page| (page.kvs, page.more))?)),
-        }
-        let Keys { key, range_end } = keys;
-        match client.call(ArchivedRangeRequest { key, range_end, revision }).await {
-            Err(Error::Status(code, text)) if code == Code::Unimplemented || text == COMPACTED => {
-                Ok(None)
-            }
+            Err(Error::Status(_, text)) if text == COMPACTED => Ok(None),
             page => Ok(Some(page.map(|page| (page.kvs, page.more))?)),
+        }
+    }
+
+    /// The wanted keys of a range; `None` if no archive has the revision.
+    async fn archived(
+        &self,
+        Keys { key, range_end }: Keys,
+        revision: i64,
+        is_wanted: impl Fn(&Bytes) -> bool,
+    ) -> Result<Option<Values>> {
+        let mut request = ArchivedRangeRequest { key, range_end, revision, cursor: None };
+        let mut values = Values::new();
+        loop {
+            let page = match self.client.within(self.timeout).call(request.clone()).await {
+                Err(Error::Status(code, text))
+                    if code == Code::Unimplemented || text == COMPACTED =>
+                {
+                    return Ok(None);
+                }
+                page => page?,
+            };
+            for key in &page.deleted_keys {
+                values.remove(key);
+            }
+            let found = page.kvs.into_iter().filter(|kv| is_wanted(&kv.key));
+            values.extend(found.map(detach).map(|kv| (kv.key.clone(), kv)));
+            request.cursor = page.next;
+            if request.cursor.is_none() {
+                return Ok(Some(values));
+            }
         }
     }
 }

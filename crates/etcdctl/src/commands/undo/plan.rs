@@ -1,11 +1,12 @@
 //! Compares earlier values with the current ones. The steps are in key order.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use etcd_cli::Failure;
 use etcd_proto::etcdserverpb::LeaseTimeToLiveRequest;
-use etcd_proto::historypb::{Change, ChangesRequest};
+use etcd_proto::historypb::ChangesRequest;
 use etcd_proto::mvccpb::KeyValue;
 use etcd_proto::mvccpb::event::EventType;
 
@@ -13,7 +14,6 @@ use super::revisions::Revisions;
 use super::step::{Status, Step, mod_revision};
 use crate::Result;
 use crate::client::Client;
-use crate::past::keys::Keys;
 use crate::past::reader::{Reader, Values};
 
 /// A key that the revisions to take back have changed.
@@ -28,10 +28,7 @@ struct Touched {
 
 /// The steps that make the keys what they were at a revision.
 pub(super) async fn to_revision(reader: &Reader, revision: i64) -> Result<Vec<Step>> {
-    let mut values = Values::new();
-    if !reader.scan(revision, |kv| drop(values.insert(kv.key.clone(), kv))).await? {
-        return Err(compacted(revision));
-    }
+    let values = reader.all_values(revision).await?.ok_or_else(|| compacted(revision))?;
     to_values(reader, values).await
 }
 
@@ -51,20 +48,7 @@ pub(super) async fn to_values(reader: &Reader, mut values: Values) -> Result<Vec
 pub(super) async fn before(reader: &Reader, revisions: &Revisions) -> Result<Vec<Step>> {
     let mut touched = BTreeMap::new();
     for range in &revisions.0 {
-        let Keys { key, range_end } = reader.keys.clone();
-        let (first_revision, last_revision) = (*range.start(), *range.end());
-        let mut request =
-            ChangesRequest { key, range_end, first_revision, last_revision, keys_only: true };
-        while request.first_revision != 0 {
-            let page = reader.call(request.clone()).await?;
-            if let Some(gap) = page.gap {
-                let (revision, reason) =
-                    (gap.first_revision, gap.reason.replace(char::is_control, " "));
-                return Err(Failure::error(format!("revision {revision} is {reason}")));
-            }
-            add_page(reader, &page.changes, &mut touched).await?;
-            request.first_revision = page.next_revision;
-        }
+        add_revisions(reader, range, &mut touched).await?;
     }
     let current = reader.values(touched.keys().cloned().collect(), reader.current).await?;
     let current = current.ok_or_else(overtaken)?;
@@ -76,17 +60,37 @@ pub(super) async fn before(reader: &Reader, revisions: &Revisions) -> Result<Vec
     Ok(steps.collect())
 }
 
-async fn add_page(
+/// Reads the earlier values once for all pages, since the archive scans a base for them.
+async fn add_revisions(
     reader: &Reader,
-    changes: &[Change],
+    revisions: &RangeInclusive<i64>,
     all: &mut BTreeMap<Bytes, Touched>,
 ) -> Result {
-    let Some(revision) = changes.first().map(|first| first.revision - 1) else { return Ok(()) };
-    let mut after = BTreeMap::new();
-    for event in changes.iter().flat_map(|change| &change.events) {
-        let put = event.kv.as_ref().filter(|_| event.r#type() == EventType::Put);
-        after.extend(event.kv.as_ref().map(|kv| (kv.key.clone(), mod_revision(put))));
+    let mut request = ChangesRequest {
+        key: reader.keys.key.clone(),
+        range_end: reader.keys.range_end.clone(),
+        first_revision: *revisions.start(),
+        first_sub_revision: 0,
+        last_revision: *revisions.end(),
+        keys_only: true,
+    };
+    let (mut before, mut after) = (None, BTreeMap::new());
+    while request.first_revision != 0 {
+        let page = reader.call(request.clone()).await?;
+        if let Some(gap) = page.gap {
+            let (revision, reason) =
+                (gap.first_revision, gap.reason.replace(char::is_control, " "));
+            return Err(Failure::error(format!("revision {revision} is {reason}")));
+        }
+        before = before.or(page.changes.first().map(|first| first.revision - 1));
+        for event in page.changes.iter().flat_map(|change| &change.events) {
+            let put = event.kv.as_ref().filter(|_| event.r#type() == EventType::Put);
+            after.extend(event.kv.as_ref().map(|kv| (kv.key.clone(), mod_revision(put))));
+        }
+        request.first_revision = page.next_revision;
+        request.first_sub_revision = page.next_sub_revision;
     }
+    let Some(revision) = before else { return Ok(()) };
     let values = reader.values(after.keys().cloned().collect(), revision).await?;
     let mut values = values.ok_or_else(|| compacted(revision))?;
     for (key, last) in after {
