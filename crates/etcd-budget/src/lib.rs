@@ -11,6 +11,7 @@
 #![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
 mod client;
+mod counted;
 mod error;
 mod pool;
 mod fair_queue;
@@ -29,6 +30,7 @@ mod tests;
 
 pub use budget::{Budget, Charge, Options};
 pub use client::Client;
+pub use counted::Counted;
 #[expect(deprecated, reason = "programs that use the earlier names still compile")]
 pub use deprecated::MAX_WAIT;
 pub use error::Error;

@@ -1,6 +1,6 @@
 //! The order in which waiting reads get a thread.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
 /// One in this many turns of pages goes to the page that has waited longest, so that none starves.
 const OLDEST_PAGE_PERIOD: u64 = 4;
@@ -16,12 +16,10 @@ pub(crate) struct Ticket {
 /// shortest remaining response goes first: in round-robin order, all would end as late as the last.
 pub(crate) struct ReadQueue<R> {
     arrivals: u64,
-    /// The reads that are no pages, by arrival.
-    others: BTreeMap<u64, R>,
-    /// By arrival.
-    pages: BTreeMap<u64, (Ticket, R)>,
-    /// The tickets of `pages`.
-    tickets: BTreeSet<Ticket>,
+    /// First the reads that are no pages, by arrival, and then the pages.
+    reads: BTreeMap<Ticket, R>,
+    /// The tickets of the pages, by arrival.
+    pages: BTreeMap<u64, Ticket>,
     /// The arrivals at which some page is due. Invariant: as many as `pages`.
     page_turns: VecDeque<u64>,
     served_pages: u64,
@@ -29,54 +27,46 @@ pub(crate) struct ReadQueue<R> {
 
 impl<R> Default for ReadQueue<R> {
     fn default() -> Self {
-        let (others, pages, tickets, page_turns) = Default::default();
-        ReadQueue { arrivals: 0, others, pages, tickets, page_turns, served_pages: 0 }
+        let (reads, pages, page_turns) = Default::default();
+        ReadQueue { arrivals: 0, reads, pages, page_turns, served_pages: 0 }
     }
 }
 
 impl<R> ReadQueue<R> {
     pub(crate) fn len(&self) -> usize {
-        self.others.len() + self.pages.len()
+        self.reads.len()
     }
 
     /// Adds a read. For a page, `unread` is the remaining length of its response.
     pub(crate) fn push(&mut self, read: R, unread: Option<usize>) -> Ticket {
         self.arrivals += 1;
         let ticket = Ticket { unread, arrival: self.arrivals };
+        self.reads.insert(ticket, read);
         if unread.is_some() {
-            self.pages.insert(ticket.arrival, (ticket, read));
-            self.tickets.insert(ticket);
+            self.pages.insert(ticket.arrival, ticket);
             self.page_turns.push_back(ticket.arrival);
-        } else {
-            self.others.insert(ticket.arrival, read);
         }
         ticket
     }
 
     pub(crate) fn pop(&mut self) -> Option<R> {
-        let other = self.others.keys().next().copied().unwrap_or(u64::MAX);
-        if self.page_turns.front().is_none_or(|turn| other < *turn) {
-            return self.others.remove(&other);
+        let mut next = *self.reads.keys().next()?;
+        let is_due = |turn: &mut u64| next.unread.is_some() || *turn < next.arrival;
+        if self.page_turns.pop_front_if(is_due).is_some() {
+            self.served_pages += 1;
+            next = match self.served_pages.is_multiple_of(OLDEST_PAGE_PERIOD) {
+                true => *self.pages.values().next()?,
+                false => *self.reads.range(Ticket { unread: Some(0), arrival: 0 }..).next()?.0,
+            };
         }
-        self.page_turns.pop_front();
-        self.served_pages += 1;
-        let ticket = match self.served_pages.is_multiple_of(OLDEST_PAGE_PERIOD) {
-            true => self.pages.values().next()?.0,
-            false => *self.tickets.first()?,
-        };
-        self.remove_page(ticket)
+        self.cancel(next)
     }
 
     /// Removes a read, unless it has had its turn.
     pub(crate) fn cancel(&mut self, ticket: Ticket) -> Option<R> {
-        let read = self.others.remove(&ticket.arrival).or_else(|| self.remove_page(ticket));
+        self.pages.remove(&ticket.arrival);
         self.page_turns.truncate(self.pages.len());
-        read
-    }
-
-    fn remove_page(&mut self, ticket: Ticket) -> Option<R> {
-        self.tickets.remove(&ticket);
-        self.pages.remove(&ticket.arrival).map(|(_, read)| read)
+        self.reads.remove(&ticket)
     }
 }
 

@@ -10,7 +10,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use etcd_budget::{Budget, Charge, Client, Holder, Pool, Reservation};
+use etcd_budget::{Budget, Charge, Client, Counted, Holder, Pool, Reservation};
 use http::Version;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -213,8 +213,8 @@ impl Account {
         }
         let bytes = UNSENT_STREAM_BYTES + data.len();
         self.unsent.fetch_add(bytes, Relaxed);
-        let _memory = budget.charge(Pool::Streams, bytes);
-        Some(Bytes::from_owner(Unsent { data, account: self, _memory }))
+        let memory = Unsent { memory: budget.charge(Pool::Streams, bytes), account: self };
+        Some(Bytes::from_owner(Counted { data, memory }))
     }
 
     /// An empty reservation for [`Account::admit_headers`].
@@ -377,22 +377,15 @@ impl Holder for Account {
     }
 }
 
-/// Data of a response. h2 takes a small response whole, so it outlives its [`OpenStream`].
+/// Counts data of a response. h2 takes a small response whole, so it outlives its [`OpenStream`].
 struct Unsent {
-    data: Bytes,
     account: Arc<Account>,
-    _memory: Charge,
-}
-
-impl AsRef<[u8]> for Unsent {
-    fn as_ref(&self) -> &[u8] {
-        &self.data
-    }
+    memory: Charge,
 }
 
 impl Drop for Unsent {
     fn drop(&mut self) {
-        self.account.unsent.fetch_sub(UNSENT_STREAM_BYTES + self.data.len(), Relaxed);
+        self.account.unsent.fetch_sub(self.memory.bytes(), Relaxed);
     }
 }
 

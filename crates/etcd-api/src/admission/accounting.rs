@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use etcd_apply::Views;
 use etcd_auth::TokenKind;
-use etcd_budget::{Budget, Charge, Client, Cost, Pool, Reservation};
+use etcd_budget::{Budget, Client, Cost, Counted, Pool, Reservation};
 use etcd_grpc::response_body::Held;
 use etcd_proto::etcdserverpb::LeaseTimeToLiveRequest;
 
@@ -147,8 +147,8 @@ impl Admission {
         if !MEDIUM_BYTES.contains(&command.len()) {
             return command;
         }
-        let _memory = self.budget().charge(Pool::MediumProposals, command.len());
-        Bytes::from_owner(ChargedCommand { command, _memory })
+        let memory = self.budget().charge(Pool::MediumProposals, command.len());
+        Bytes::from_owner(Counted { data: command, memory })
     }
 
     /// Waits for the memory of a command of `bytes`; `None` for one that needs no reservation.
@@ -174,17 +174,5 @@ impl Admission {
     pub(crate) fn try_reserve(&self, caller: &Caller, bytes: usize) -> Option<Reservation> {
         let mut memory = self.budget().reservation(Pool::Responses, self.client(caller));
         memory.try_spare(bytes).then_some(memory)
-    }
-}
-
-/// A command that counts against the budget until its last copy is dropped.
-struct ChargedCommand {
-    command: Bytes,
-    _memory: Charge,
-}
-
-impl AsRef<[u8]> for ChargedCommand {
-    fn as_ref(&self) -> &[u8] {
-        &self.command
     }
 }

@@ -51,16 +51,9 @@ impl WritePaging {
         range: &RangeRequest,
         deadline: Deadline,
     ) -> Result<Option<Reservation>, Error> {
-        if let Err(error) =
-            self.authorizer.permit_read(caller, deadline, &range.key, &range.range_end).await
-        {
-            return self.reserve_without_permission(caller, error, deadline).map(Some);
-        }
-        let ranges = vec![range.clone()];
-        if are_short(&self.views, ranges.iter()) {
-            return Ok(None);
-        }
-        self.reserve_selections(caller, ranges).await.map(Some)
+        let permit = self.authorizer.permit_read(caller, deadline, &range.key, &range.range_end);
+        let ranges = permit.await.map(|_| vec![range.clone()]);
+        self.reserve(caller, ranges, 0, deadline).await
     }
 
     /// Whether the response to a txn of `bytes` may need pages. Reads only the index.
@@ -82,40 +75,36 @@ impl WritePaging {
         deadline: Deadline,
     ) -> Result<Option<Reservation>, Error> {
         let check = |views: &Views, user: &Identity| txn.visit(|txn| views.check_txn(user, txn));
-        if let Err(error) = self.authorizer.permit(caller, deadline, check).await {
-            return self.reserve_without_permission(caller, error, deadline).map(Some);
-        }
-        let mut ranges = Vec::new();
-        txn.visit(|txn| returned_ranges(txn, &mut |range| ranges.push(range.clone())));
-        if ranges.len() * bytes <= OWN_PUTS_BYTES && are_short(&self.views, ranges.iter()) {
+        let ranges = self.authorizer.permit(caller, deadline, check).await.map(|_| {
+            let mut ranges = Vec::new();
+            txn.visit(|txn| returned_ranges(txn, &mut |range| ranges.push(range.clone())));
+            ranges
+        });
+        self.reserve(caller, ranges, bytes, deadline).await
+    }
+
+    /// Waits for the memory to find the keys of the `permitted` ranges of a write that puts up to `put_bytes`.
+    ///
+    /// After a failed permission check the reservation is empty. The command is still proposed, because this member may
+    /// not have applied a new permission yet. The check's error is returned if it has used up the deadline.
+    async fn reserve(
+        &self,
+        caller: &Caller,
+        permitted: Result<Vec<RangeRequest>, Error>,
+        put_bytes: usize,
+        deadline: Deadline,
+    ) -> Result<Option<Reservation>, Error> {
+        let (budget, client) = (self.admission.budget(), || self.admission.client(caller));
+        let ranges = match permitted {
+            Ok(ranges) => ranges,
+            Err(error) if Instant::now() >= deadline.at => return Err(error),
+            Err(_) => return Ok(Some(budget.reservation(Pool::Lists, client()))),
+        };
+        if ranges.len() * put_bytes <= OWN_PUTS_BYTES && are_short(&self.views, ranges.iter()) {
             return Ok(None);
         }
-        self.reserve_selections(caller, ranges).await.map(Some)
-    }
-
-    /// An empty reservation, after a failed permission check. The command is still proposed, because this member may
-    /// not have applied a new permission yet. Returns `error` if the check has used up the deadline.
-    fn reserve_without_permission(
-        &self,
-        caller: &Caller,
-        error: Error,
-        deadline: Deadline,
-    ) -> Result<Reservation, Error> {
-        if Instant::now() >= deadline.at {
-            return Err(error);
-        }
-        Ok(self.admission.budget().reservation(Pool::Lists, self.admission.client(caller)))
-    }
-
-    /// Waits for the memory to find the keys of `ranges`.
-    async fn reserve_selections(
-        &self,
-        caller: &Caller,
-        ranges: Vec<RangeRequest>,
-    ) -> Result<Reservation, Error> {
         let bytes = FIRST_BYTES + self.reader.selections_bytes(caller, ranges).await?;
-        let client = self.admission.client(caller);
-        Ok(self.admission.budget().reserve(Pool::Lists, &client, bytes).await?)
+        Ok(Some(budget.reserve(Pool::Lists, &client(), bytes).await?))
     }
 
     /// Measures what a write has returned, and makes a response of it.

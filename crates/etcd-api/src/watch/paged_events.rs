@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
-use etcd_budget::{Budget, Client, Pool, Reservation};
+use etcd_budget::{Budget, Client, Counted, Pool, Reservation};
 use etcd_grpc::unary_fast_path::check_len;
 use etcd_mvcc::{FrozenVersions, Mvcc, field_bytes};
 use etcd_proto::etcdserverpb::WatchResponse;
@@ -51,15 +51,6 @@ pub(crate) struct ReservedEvents {
     memory: Arc<Reservation>,
 }
 
-/// Bytes that keep their memory reserved until they are sent.
-struct Part(Bytes, #[expect(dead_code, reason = "it is only dropped")] Arc<Reservation>);
-
-impl AsRef<[u8]> for Part {
-    fn as_ref(&self) -> &[u8] {
-        &self.0
-    }
-}
-
 impl ReservedEvents {
     /// Measures the events in the index, and waits for the memory of their pages.
     pub(crate) async fn new(
@@ -92,7 +83,7 @@ impl ReservedEvents {
             self = read.await.ok_or(Error::Stopped)??;
         }
         let part = self.events.parts.pop_front().expect("a page has an event");
-        let part = Bytes::from_owner(Part(part, Arc::clone(&self.memory)));
+        let part = Bytes::from_owner(Counted { data: part, memory: Arc::clone(&self.memory) });
         let has_more = self.events.unread > 0 || !self.events.parts.is_empty();
         Ok((part, has_more.then_some(self)))
     }

@@ -4,7 +4,7 @@ use std::io;
 
 use axum::body::Body;
 use bytes::{Buf as _, Bytes, BytesMut};
-use etcd_budget::{Budget, Client, Pool, Reservation};
+use etcd_budget::{Budget, Client, Counted, Pool, Reservation};
 use etcd_proto::grpc_framing::PREFIX_BYTES;
 use futures_util::{StreamExt as _, stream};
 use prost_reflect::MethodDescriptor;
@@ -40,17 +40,7 @@ pub(crate) struct JsonResponse {
 }
 
 /// Text that keeps its reservation until it is sent.
-#[derive(Default)]
-struct Chunk {
-    text: Vec<u8>,
-    memory: Option<Reservation>,
-}
-
-impl AsRef<[u8]> for Chunk {
-    fn as_ref(&self) -> &[u8] {
-        &self.text
-    }
-}
+type Chunk = Counted<Vec<u8>, Option<Reservation>>;
 
 impl JsonResponse {
     pub(crate) fn new(
@@ -76,18 +66,18 @@ impl JsonResponse {
                 is_whole = self.start_message(&mut chunk);
             }
             if let Some(printer) = &mut self.printer {
-                let printed = printer.print(&mut self.input, &mut chunk.text);
+                let printed = printer.print(&mut self.input, &mut chunk.data);
                 if printed.map_err(|reason| GatewayError::new(Code::Internal, reason))? {
-                    self.end_message(&mut chunk.text);
+                    self.end_message(&mut chunk.data);
                     return Ok(Some(Bytes::from_owner(chunk)));
                 }
                 self.printed_parts += 1;
                 if self.printed_parts.is_multiple_of(PARTS_PER_YIELD) {
                     tokio::task::yield_now().await;
                 }
-                if !is_whole && !chunk.text.is_empty() {
-                    chunk.text.shrink_to_fit();
-                    return Ok(Some(chunk.text.into()));
+                if !is_whole && !chunk.data.is_empty() {
+                    chunk.data.shrink_to_fit();
+                    return Ok(Some(chunk.data.into()));
                 }
             }
             if self.frame.is_empty() {
@@ -106,9 +96,9 @@ impl JsonResponse {
         self.input.advance(1);
         let len = self.input.get_u32() as usize;
         if self.method.is_server_streaming() {
-            chunk.text.extend_from_slice(b"{\"result\":");
+            chunk.data.extend_from_slice(b"{\"result\":");
         }
-        self.printer = Some(JsonPrinter::new(self.method.output(), len, &mut chunk.text));
+        self.printer = Some(JsonPrinter::new(self.method.output(), len, &mut chunk.data));
         if (SMALL_BYTES..WHOLE_BYTES).contains(&len) && self.method.name() != "Snapshot" {
             let mut memory = self.budget.reservation(Pool::Lists, self.client.clone());
             chunk.memory = memory.try_spare(JSON_FACTOR * len).then_some(memory);
