@@ -3,6 +3,8 @@
    At a page fault the kernel maps 64 KiB of the program, so code that never runs is resident if it lies between
    functions that do. The patterns match mangled names. One that matches nothing, or too much, does no harm. */
 SECTIONS {
+  /* What a profile has shown to run often stays together, whatever its name. */
+  .text.hot : { *(.text.hot.*) }
   .text.rare : {
     /* The proxies, and the import from etcd */
     *(.text.*etcd_grpcproxy* .text.*etcd_tcpproxy* .text.*etcd_proxy_config* .text.*etcd_cli*)

@@ -2,6 +2,7 @@
 
 mod file_tree;
 mod elf;
+mod pgo;
 mod programs;
 mod manuals;
 mod sbom;
@@ -29,13 +30,16 @@ pub(crate) struct Options {
     /// Repeat it for another architecture.
     #[arg(long, value_name = "DIRECTORY")]
     programs: Vec<PathBuf>,
+    /// Build without profile-guided optimization: in half the time, but the server is slower.
+    #[arg(long, conflicts_with = "programs")]
+    no_pgo: bool,
 }
 
 /// Builds and packages the programs. Replaces the previous release only when all is done.
 pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     host::provide(host::DIST)?;
     let directories = match options.programs.is_empty() {
-        true => programs::build(checkout)?,
+        true => programs::build(checkout, !options.no_pgo)?,
         false => options.programs.clone(),
     };
     // The modes in the packages must not depend on who makes them.

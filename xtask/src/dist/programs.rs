@@ -5,9 +5,11 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Result, bail, ensure};
+use serde_json::json;
 
 use super::elf::Elf;
 use super::file_tree::FileTree;
+use super::pgo::{self, Profdata};
 use crate::checkout::Checkout;
 use crate::subprocess::{output, run_checked};
 use crate::target::Target;
@@ -68,35 +70,65 @@ impl Programs {
 }
 
 /// Builds for this machine, and for arm64 if it can. Returns the directories of the programs.
-pub(super) fn build(checkout: &Checkout) -> Result<Vec<PathBuf>> {
+pub(super) fn build(checkout: &Checkout, use_pgo: bool) -> Result<Vec<PathBuf>> {
     host::provide(host::BUILD)?;
     rocksdb::provide(checkout)?;
-    let mut arguments = vec!["build", "--release", "--locked"];
-    arguments.extend(PACKAGES.iter().flat_map(|package| ["--package", package]));
+    let (built, usual) = (build_for_host(checkout, use_pgo)?, checkout.target.join("release"));
+    // The manual installs them from there. A file that is already there is a link to one of cargo's.
+    let files = PACKAGES.map(|package| built.join(package));
+    run_checked(Command::new("cp").arg("--remove-destination").args(files).arg(&usual))?;
+    let mut directories = vec![usual];
     let arm = Target::linux("aarch64");
-    // jemalloc does not start on larger pages than it was built for, and arm64 has up to 64 KiB.
-    let large_pages = || ("JEMALLOC_SYS_WITH_LG_PAGE", "16".into());
-    let environment = BTreeMap::from_iter(arm.is_host.then(large_pages));
-    cargo::run_with(&checkout.root, &arguments, &environment)?;
-    let mut directories = vec![checkout.target.join("release")];
     if arm.is_host {
         return Ok(directories);
     }
-    if !has_cross_compilers(&arm) {
+    if has_cross_compilers(&arm) {
+        directories.push(compile(checkout, &arm, &[])?);
+    } else {
         say!("No arm64: that needs {} and `rustup target add {}`", arm.tool("g++"), arm.triple);
-        return Ok(directories);
     }
-    let library = rocksdb::library_directory(checkout, &cargo::graph(&checkout.root)?, &arm)?;
-    let environment = BTreeMap::from([
-        ("ROCKSDB_LIB_DIR", library.into_os_string()),
-        ("ROCKSDB_STATIC", "1".into()),
-        ("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", arm.tool("gcc").into()),
-        large_pages(),
-    ]);
-    arguments.extend(["--target", &arm.triple]);
-    cargo::run_with(&checkout.root, &arguments, &environment)?;
-    directories.push(checkout.target.join(&arm.triple).join("release"));
     Ok(directories)
+}
+
+fn build_for_host(checkout: &Checkout, use_pgo: bool) -> Result<PathBuf> {
+    let host = Target::host()?;
+    if !use_pgo {
+        return compile(checkout, &host, &[]);
+    }
+    let Some(profdata) = Profdata::find()? else {
+        say!("No profile-guided optimization: that needs the llvm-profdata of rustc's LLVM");
+        return compile(checkout, &host, &[]);
+    };
+    // Unlike RUSTFLAGS, this adds to the flags of `.cargo/config.toml`.
+    let config = |flags| format!("--config=target.{}.rustflags={flags}", host.triple);
+    let instrumented =
+        compile(checkout, &host, &[&config(json!(pgo::INSTRUMENT)), "--bin=etcd-server"])?;
+    let profile = profdata.train(checkout, &instrumented.join("etcd-server"))?;
+    compile(checkout, &host, &[&config(json!(pgo::flags_for(&profile)))])
+}
+
+/// Returns the directory of the programs. The packages are the same for each build, since their features go into the
+/// names of functions, by which a profile is applied.
+fn compile(checkout: &Checkout, target: &Target, more_arguments: &[&str]) -> Result<PathBuf> {
+    // With `--target`, the compiler's flags do not apply to build scripts and macros.
+    let mut arguments = vec!["build", "--release", "--locked", "--target", &target.triple];
+    arguments.extend(PACKAGES.iter().flat_map(|package| ["--package", package]));
+    arguments.extend(more_arguments);
+    let mut environment = BTreeMap::new();
+    if target.cpu() == "aarch64" {
+        // jemalloc does not start on larger pages than it was built for, and arm64 has up to 64 KiB.
+        environment.insert("JEMALLOC_SYS_WITH_LG_PAGE", "16".into());
+    }
+    if !target.is_host {
+        let library = rocksdb::library_directory(checkout, &cargo::graph(&checkout.root)?, target)?;
+        environment.extend([
+            ("ROCKSDB_LIB_DIR", library.into_os_string()),
+            ("ROCKSDB_STATIC", "1".into()),
+            ("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", target.tool("gcc").into()),
+        ]);
+    }
+    cargo::run_with(&checkout.root, &arguments, &environment)?;
+    Ok(checkout.target.join(&target.triple).join("release"))
 }
 
 fn has_cross_compilers(target: &Target) -> bool {

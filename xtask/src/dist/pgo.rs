@@ -1,0 +1,96 @@
+//! Profile-guided optimization: records what a server runs under load, for the compiler.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Result, ensure};
+
+use super::file_tree::FileTree;
+use crate::cargo;
+use crate::checkout::Checkout;
+use crate::subprocess::{output, run_checked};
+
+/// The benchmark's arguments for each run. The scenarios `requests`, `ordinary-day` and `kubernetes` are left out, so
+/// that they can measure the result.
+const TRAINING: [&str; 3] = [
+    "--only=control-plane,watch,leases,large,compaction --keys=200000 --clients=300",
+    "--only=etcds-tool --clients=20 --value-size=3000",
+    "--only=control-plane --clients=4",
+];
+
+/// rustc's flags for a server that records a profile. A member ends by a signal, so it counts in a mapped file: LLVM's
+/// continuous mode, which cannot profile values.
+pub(super) const INSTRUMENT: [&str; 3] =
+    ["-Cprofile-generate", "-Cllvm-args=-runtime-counter-relocation", NO_VALUE_PROFILE];
+const NO_VALUE_PROFILE: &str = "-Cllvm-args=-disable-vp";
+
+/// rustc's flags for a build that uses `profile`.
+pub(super) fn flags_for(profile: &Path) -> [String; 2] {
+    [format!("-Cprofile-use={}", profile.display()), NO_VALUE_PROFILE.to_owned()]
+}
+
+/// `llvm-profdata`, of the compiler's version of LLVM.
+pub(super) struct Profdata(PathBuf);
+
+impl Profdata {
+    /// Looks in the toolchain and on the search path, and then asks rustup for it.
+    pub(super) fn find() -> Result<Option<Profdata>> {
+        let rustc = |argument| output(Command::new("rustc").arg(argument));
+        let (compiler, libraries) = (rustc("-vV")?, rustc("--print=target-libdir")?);
+        let bundled = Path::new(libraries.trim()).with_file_name("bin/llvm-profdata");
+        let fits = |path: &PathBuf| {
+            let version = output(Command::new(path).args(["merge", "--version"]));
+            version.is_ok_and(|version| llvm_major(&version) == llvm_major(&compiler))
+        };
+        let found =
+            [bundled.clone(), "llvm-profdata".into()].into_iter().find(fits).or_else(|| {
+                run_checked(Command::new("rustup").args(["component", "add", "llvm-tools"]))
+                    .ok()?;
+                Some(bundled).filter(fits)
+            });
+        Ok(found.map(Profdata))
+    }
+
+    /// Puts load on an instrumented server, and returns the path of its profile.
+    pub(super) fn train(&self, checkout: &Checkout, server: &Path) -> Result<PathBuf> {
+        let work = FileTree::create(checkout.target.join("pgo"))?;
+        let counters = work.subtree("counters")?;
+        for (run, arguments) in TRAINING.into_iter().enumerate() {
+            say!("Training: {arguments}");
+            let mut bench = cargo::command(&checkout.root);
+            bench.args(["run", "--release", "--quiet", "--package=xtask-bench", "--"]);
+            bench.arg("--server").arg(server).arg("--scratch").arg(work.path("members"));
+            bench.args(["--runs=1", "--duration=3"]).args(arguments.split(' '));
+            if run + 1 == TRAINING.len() {
+                let archive = work.subtree("archive")?;
+                bench.env("ETCD_BACKUP_URL", format!("file://{}", archive.root.display()));
+                bench.env("ETCD_AUDIT_LOG", "/dev/null");
+            }
+            run_checked(bench.env("LLVM_PROFILE_FILE", counters.path("%p%c.profraw")))?;
+        }
+        ensure!(
+            !counters.entries()?.is_empty(),
+            "the server has written no profile: unset RUSTFLAGS"
+        );
+        let profile = work.path("etcd-server.profdata");
+        // Functions that never ran are left out. Else a restore or an import would be optimized for size.
+        let mut merge = Command::new(&self.0);
+        run_checked(merge.args(["merge", "--sparse", "-o"]).arg(&profile).arg(&counters.root))?;
+        Ok(profile)
+    }
+}
+
+fn llvm_major(version: &str) -> Option<&str> {
+    version.split_once("LLVM version")?.1.trim_start_matches([':', ' ']).split('.').next()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_version_is_read_from_rustc_and_from_llvm() {
+        assert_eq!(llvm_major("release: 1.95.0\nLLVM version: 22.1.2\n"), Some("22"));
+        assert_eq!(llvm_major("Debian LLVM version 14.0.6\n  Optimized build.\n"), Some("14"));
+    }
+}
