@@ -14,26 +14,18 @@ const CHILDREN_TIMES: usize = 13;
 pub(crate) struct Usage {
     /// User and system time.
     pub(crate) cpu_seconds: f64,
-    /// Bytes sent to the storage layer, including delayed writeback from the page cache.
+    /// Bytes that the whole machine has sent to its disks, or that wait for them in the page cache.
     pub(crate) written_bytes: u64,
 }
 
 impl Usage {
     pub(crate) fn of(process: u32) -> Result<Usage> {
-        let io = read(process, "io")?;
-        let written = io.lines().find_map(|line| line.strip_prefix("write_bytes: "));
-        let written_bytes = written.context("the kernel counts no written bytes")?.parse()?;
-        Ok(Usage { cpu_seconds: cpu_seconds(process, OWN_TIMES)?, written_bytes })
+        Usage::of_all([process])
     }
 
     pub(crate) fn of_all(processes: impl IntoIterator<Item = u32>) -> Result<Usage> {
-        let mut sum = Usage::default();
-        for process in processes {
-            let usage = Usage::of(process)?;
-            sum.cpu_seconds += usage.cpu_seconds;
-            sum.written_bytes += usage.written_bytes;
-        }
-        Ok(sum)
+        let seconds = processes.into_iter().map(|process| cpu_seconds(process, OWN_TIMES));
+        Ok(Usage { cpu_seconds: seconds.sum::<Result<_>>()?, written_bytes: written_bytes()? })
     }
 
     /// Returns the usage of this process, the load generator.
@@ -48,9 +40,21 @@ impl Sub for Usage {
     fn sub(self, earlier: Usage) -> Usage {
         Usage {
             cpu_seconds: self.cpu_seconds - earlier.cpu_seconds,
-            written_bytes: self.written_bytes - earlier.written_bytes,
+            // The dirty pages of a deleted file are never written.
+            written_bytes: self.written_bytes.saturating_sub(earlier.written_bytes),
         }
     }
+}
+
+/// The `write_bytes` of a process would be wrong: they count a whole folio of the page cache, up to 2 MiB, when one
+/// block of it is written, and leave out the file system's journal.
+fn written_bytes() -> Result<u64> {
+    let counters = fs::read_to_string("/proc/vmstat").context("reading /proc/vmstat")?;
+    let counter = |name| {
+        let number = counters.lines().find_map(|line| line.strip_prefix(name)?.parse::<u64>().ok());
+        number.context("the kernel counts no written bytes")
+    };
+    Ok(counter("pgpgout ")? * 1024 + counter("nr_dirty ")? * rustix::param::page_size() as u64)
 }
 
 /// The CPU time of the children of this process that have ended.
