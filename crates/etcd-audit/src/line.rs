@@ -1,7 +1,6 @@
 //! Formats lines of JSON that consist of printable ASCII.
 
 use std::fmt::{Arguments, Write as _};
-use std::net::SocketAddr;
 use std::time::SystemTime;
 
 use crate::Record;
@@ -14,10 +13,7 @@ pub(crate) fn of_record(record: &Record) -> String {
     let mut line = Line::start();
     line.text("user", &record.user);
     line.text("certificate", &record.certificate);
-    if let Some(address) = record.address {
-        let address = SocketAddr::new(address.ip().to_canonical(), address.port());
-        line.add(format_args!(r#","address":"{address}""#));
-    }
+    line.text("address", &record.address);
     line.text("operation", record.operation);
     for (at, range) in record.ranges.iter().enumerate() {
         let before = if at == 0 { r#","ranges":["# } else { "," };
@@ -84,10 +80,9 @@ impl Line {
         }
         self.0.extend([",\"", name, "-hex\":\""]);
         for byte in key.iter().take(MAX_TEXT_BYTES) {
-            self.0.extend(
-                [byte >> 4, byte & 15]
-                    .map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])),
-            );
+            for digit in [byte >> 4, byte & 15] {
+                self.0.push(b"0123456789abcdef"[usize::from(digit)].into());
+            }
         }
         self.end_text(name, key.len());
     }

@@ -1,7 +1,6 @@
 //! What is known of one request.
 
 use std::borrow::Cow;
-use std::net::SocketAddr;
 
 use bytes::Bytes;
 
@@ -36,7 +35,7 @@ pub struct Record {
     /// The common name of the client's certificate.
     pub certificate: String,
     /// The client's address.
-    pub address: Option<SocketAddr>,
+    pub address: String,
     /// What else the request names, such as a role or a lease.
     pub details: Vec<(&'static str, String)>,
     /// The revision after a write, or the one that the request names.

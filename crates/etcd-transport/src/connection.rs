@@ -16,25 +16,38 @@ pub struct Connection {
     pub listener: Arc<str>,
     /// The client's identity from the TLS handshake; `None` without TLS.
     pub tls: Option<Arc<TlsInfo>>,
-    last_user: Arc<Mutex<String>>,
+    shared: Arc<Shared>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    address: String,
+    last_user: Mutex<String>,
 }
 
 impl Connection {
     pub(crate) fn new(remote: Remote, listener: Arc<str>, tls: Option<TlsInfo>) -> Connection {
         let name = tls.as_ref().and_then(|tls| tls.common_name.clone()).unwrap_or_default();
-        Connection { remote, listener, tls: tls.map(Arc::new), last_user: Arc::new(name.into()) }
+        let address = remote.socket_address().map(|it| it.to_string()).unwrap_or_default();
+        let shared = Arc::new(Shared { address, last_user: name.into() });
+        Connection { remote, listener, tls: tls.map(Arc::new), shared }
+    }
+
+    /// The client's address and port, formatted once for all requests; empty on a Unix socket.
+    pub fn address(&self) -> &str {
+        &self.shared.address
     }
 
     /// Names the user of a request. The log has the last one when this connection reaches a limit.
     pub fn note_user(&self, user: &str) {
-        if let Ok(mut last) = self.last_user.lock() {
+        if let Ok(mut last) = self.shared.last_user.lock() {
             user.clone_into(&mut last);
         }
     }
 
     /// The last user that was noted, else the common name of the certificate, else nothing.
     pub(crate) fn last_user(&self) -> String {
-        self.last_user.lock().map(|user| user.clone()).unwrap_or_default()
+        self.shared.last_user.lock().map(|user| user.clone()).unwrap_or_default()
     }
 }
 

@@ -1,6 +1,5 @@
 //! The metadata and the connection of a request, which identify its caller.
 
-use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -109,6 +108,14 @@ impl Caller {
         remote.or_else(|| self.extensions.get::<Remote>())?.socket_address()
     }
 
+    /// [`Caller::address`] as text; empty if there is none.
+    pub(crate) fn address_text(&self) -> String {
+        match self.connection() {
+            Some(connection) => connection.address().to_owned(),
+            None => self.address().map(|address| address.to_string()).unwrap_or_default(),
+        }
+    }
+
     /// The first token, valid or not. A token that is not text is returned as an empty string,
     /// which is invalid.
     pub(crate) fn token(&self) -> Option<&str> {
@@ -140,13 +147,8 @@ impl Caller {
     /// The caller as the author of a revision.
     pub(crate) fn author(&self, user: &str) -> Author {
         let cut = |name: &str| name[..name.floor_char_boundary(AUTHOR_NAME_BYTES)].to_owned();
-        let mut address = String::with_capacity("255.255.255.255:65535".len());
-        if let Some(remote) = self.address() {
-            let remote = SocketAddr::new(remote.ip().to_canonical(), remote.port());
-            write!(address, "{remote}").expect("writing to a string cannot fail");
-        }
         let certificate = cut(self.accounted_name().unwrap_or_default());
-        Author { user: cut(user), certificate, address, ..Author::default() }
+        Author { user: cut(user), certificate, address: self.address_text(), ..Author::default() }
     }
 
     /// Begins a step of a traced request. It ends when it is dropped.

@@ -35,7 +35,7 @@ impl AuditGuard {
     ) -> AuditGuard {
         let mut record = Record::new(method.name, class_of(method.service, method.name));
         let caller = Caller::of(request);
-        record.address = caller.address();
+        record.address = caller.address_text();
         caller.accounted_name().unwrap_or_default().clone_into(&mut record.certificate);
         let token = caller.token().and_then(|token| token.parse().ok());
         caller.put_back(request);
