@@ -45,7 +45,9 @@ impl Queue {
             self.changed.wait_for(&mut pending, RETRY_INTERVAL);
         }
         pending.is_writing = true;
-        std::mem::take(&mut pending.lines)
+        // With room for the next batch, no request copies the lines under the lock.
+        let next = String::with_capacity(MAX_BYTES.min(2 * pending.lines.len()));
+        std::mem::replace(&mut pending.lines, next)
     }
 
     /// Waits until all lines are written. Returns whether that was within `limit`.

@@ -69,6 +69,10 @@ impl Record {
     /// Adds keys that the request names. Beyond a bound, ranges are only counted.
     pub fn add_range(&mut self, action: &'static str, key: &Bytes, end: &Bytes) {
         if self.ranges.len() < MAX_RANGES {
+            if self.ranges.is_empty() {
+                // Most requests have one range.
+                self.ranges.reserve_exact(1);
+            }
             self.ranges.push(Range { action, key: key.clone(), end: end.clone() });
         } else {
             self.omitted_ranges += 1;
