@@ -26,7 +26,7 @@ pub(crate) async fn page(
         return timeline.check_intact().map(|()| None);
     };
     // Another base may have compacted the deletion of a key that an earlier page has.
-    plans.retain(|plan| request.cursor.is_none_or(|it| it.base_index == plan.span.start.index));
+    plans.retain(|plan| request.cursor.is_none_or(|it| it.base == base_id(plan)));
     let gone = || Error::Unavailable("the base of the earlier pages is gone".to_owned());
     let plan = *plans.first().ok_or_else(gone)?;
     let manifest = archive.fetch(plan.span.manifest, Extent::Header).await?;
@@ -48,7 +48,7 @@ pub(crate) async fn page(
         next = page.fill(scan(archive, names, previous, Filter { from, last, ..filter })).await?;
     }
 
-    let next = next.map(|next| ArchiveCursor { base_index: base.index, ..next });
+    let next = next.map(|next| ArchiveCursor { base: base_id(&plan), ..next });
     let mut response = ArchivedRangeResponse { next, ..ArchivedRangeResponse::default() };
     for (key, kv) in page.keys {
         match kv {
@@ -57,6 +57,14 @@ pub(crate) async fn page(
         }
     }
     Ok(Some(response))
+}
+
+/// Two bases of one point differ if a compaction was still removing rows, so a cursor needs this id.
+fn base_id(plan: &Plan<'_>) -> u32 {
+    match plan.span.manifest.kind {
+        Kind::Manifest { base, .. } => base,
+        _ => unreachable!("a span begins with a manifest"),
+    }
 }
 
 struct Page {
@@ -84,12 +92,7 @@ impl Page {
                         Kind::Part { number, .. } => number,
                         _ => u32::MAX,
                     };
-                    return Ok(Some(ArchiveCursor {
-                        base_index: 0,
-                        parts,
-                        revision,
-                        sub_revision,
-                    }));
+                    return Ok(Some(ArchiveCursor { base: 0, parts, revision, sub_revision }));
                 }
                 self.set(kv.key.clone(), (!record.is_delete).then_some(kv));
             }

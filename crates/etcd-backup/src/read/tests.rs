@@ -160,6 +160,17 @@ async fn a_page_of_a_range_does_not_read_the_parts_before_it() {
 }
 
 #[tokio::test]
+async fn a_range_is_not_continued_in_another_base_of_the_same_point() {
+    let sample = Sample::new().await;
+    let cursor = sample.range(&all_at(3), 1 << 20).await.unwrap().unwrap().next;
+    sample.write(name(0, "base-00000002-part-000000"), 3, "cab").await;
+    sample.write(name(0, "base-00000002-total-000001"), 3, "").await;
+    std::fs::remove_file(sample.path(name(0, "base-00000001-total-000002"))).unwrap();
+    let page = sample.range(&ArchivedRangeRequest { cursor, ..all_at(3) }, 1 << 20).await;
+    assert!(matches!(page, Err(Error::Unavailable(_))), "{page:?}");
+}
+
+#[tokio::test]
 async fn damage_is_not_taken_for_a_revision_that_the_archive_lacks() {
     let sample = Sample::new().await;
     let has = async |at| sample.range(&all_at(at), usize::MAX).await.map(|page| page.is_some());

@@ -127,9 +127,9 @@ pub struct ArchivedRangeResponse {
 /// Where a page of an archived range begins. Clients pass it on unchanged, to any member.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ArchiveCursor {
-    /// The log index of the base that is read.
-    #[prost(uint64, tag = "1")]
-    pub base_index: u64,
+    /// The id of the base that is read.
+    #[prost(uint32, tag = "1")]
+    pub base: u32,
     /// How many of its parts are done.
     #[prost(uint32, tag = "2")]
     pub parts: u32,

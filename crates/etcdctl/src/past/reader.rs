@@ -68,7 +68,7 @@ impl Reader {
         self.client.timed().call(RevisionAtRequest { time_micros: i64::MAX }).await.is_ok()
     }
 
-    /// Passes all keys at a revision to `visit`. Returns false if the revision is compacted.
+    /// Passes all keys at a revision to `visit`. Returns false if the revision is no longer known.
     pub(crate) async fn scan(
         &self,
         revision: i64,
@@ -81,17 +81,15 @@ impl Reader {
             let Some(next) = next else { return Ok(true) };
             rest.key = next;
         }
-        Ok(false)
+        let rest = self.archived(rest, revision, |_| true).await?;
+        Ok(rest.map(|values| values.into_values().for_each(visit)).is_some())
     }
 
     /// All keys at a revision; `None` if the revision is no longer known.
     pub(crate) async fn all_values(&self, revision: i64) -> Result<Option<Values>> {
         let mut values = Values::new();
-        if self.scan(revision, |kv| drop(values.insert(kv.key.clone(), kv))).await? {
-            return Ok(Some(values));
-        }
-        drop(values);
-        self.archived(self.keys.clone(), revision, |_| true).await
+        let is_known = self.scan(revision, |kv| drop(values.insert(kv.key.clone(), kv))).await?;
+        Ok(is_known.then_some(values))
     }
 
     /// Those of some keys that were live at a revision; `None` if the revision is no longer known.
