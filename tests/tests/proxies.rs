@@ -2,6 +2,7 @@
 
 pub(crate) mod setup;
 mod watch_stream;
+mod doctor;
 mod flags;
 mod gateway;
 mod parity;

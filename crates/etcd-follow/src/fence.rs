@@ -9,6 +9,7 @@ use std::cell::Cell;
 use std::hash::{BuildHasher as _, RandomState};
 
 use etcd_membership::ClusterId;
+use etcd_proto::FENCE_MARK;
 use etcd_proto::etcdserverpb::alarm_request::AlarmAction;
 use etcd_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType, StatusRequest};
@@ -16,9 +17,7 @@ use etcd_proto::etcdserverpb::{AlarmRequest, AlarmType, StatusRequest};
 use crate::Error;
 use crate::source::{REQUEST_TIMEOUT, Source};
 
-/// The member id of an alarm has these three bytes, by which the gRPC proxy knows a fence. Two bytes
-/// of the new cluster's id and three random ones follow.
-const MARK: u64 = 0xfe_9ced;
+/// The member id of an alarm has [`FENCE_MARK`], two bytes of the new cluster's id, and so many random bits.
 const RANDOM_BITS: u32 = 24;
 
 /// This process's alarm at the source.
@@ -33,7 +32,7 @@ pub(crate) struct Fence<'s> {
 impl<'s> Fence<'s> {
     pub(crate) fn new(source: &'s Source, cluster: ClusterId) -> Fence<'s> {
         let random = RandomState::new().hash_one(()) >> (u64::BITS - RANDOM_BITS);
-        let id = (MARK << 16 | cluster.0 >> 48) << RANDOM_BITS | random;
+        let id = (FENCE_MARK << 16 | cluster.0 >> 48) << RANDOM_BITS | random;
         Fence { source, id, is_raised: Cell::new(false) }
     }
 

@@ -37,6 +37,9 @@ pub use codec::buffer_settings;
 /// names: for those who learn at run time what messages look like.
 pub const DESCRIPTORS: &[u8] = include_bytes!("gen/descriptors.bin");
 
+/// The first three bytes of the member id in an alarm that is the fence of a live move, and no sign of corruption.
+pub const FENCE_MARK: u64 = 0xfe_9ced;
+
 /// Keys at their revisions, and events.
 pub mod mvccpb {
     include!("gen/mvccpb.rs");

@@ -66,6 +66,21 @@ fn a_member_with_the_alarm_corrupt_gets_new_data() {
 }
 
 #[test]
+fn the_fence_of_a_live_move_is_not_taken_for_corruption() {
+    if !server_is_ours() {
+        return;
+    }
+    let cluster = Cluster::start(&ClusterConfig::loopback(1));
+    let alarm = AlarmRequest {
+        action: AlarmAction::Activate as i32,
+        member_id: etcd_proto::FENCE_MARK << 40 | 1,
+        alarm: AlarmType::Corrupt as i32,
+    };
+    cluster.members[0].client().alarm(alarm).expect("an alarm");
+    assert!(!advice(&Doctor::of(&cluster).finds(&["fenced"])).contains("etcdctl alarm disarm"));
+}
+
+#[test]
 fn a_damaged_value_is_overwritten() {
     if !server_is_ours() {
         return;

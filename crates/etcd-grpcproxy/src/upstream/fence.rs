@@ -4,14 +4,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use etcd_proto::FENCE_MARK;
 use etcd_proto::etcdserverpb::AlarmResponse;
 use prost::Message as _;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::{Code, Status};
 
-/// The first three bytes of the member id in an alarm that etcd-follow raises.
-const FENCE_MARK: u64 = 0xfe_9ced;
 const REFUSAL: &str = "etcdserver: corrupt cluster";
 const HOLD_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);

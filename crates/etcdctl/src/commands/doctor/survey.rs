@@ -65,6 +65,12 @@ impl Survey {
         let confirmed = list(&client, &urls.collect::<Vec<_>>(), CONFIRMED).await;
         // The first list may come from a member that is cut off.
         let is_confirmed = confirmed.map(|current| records = current).is_ok();
+        // A gRPC proxy lists itself, without an id.
+        if list_error.is_none() && records.iter().any(|record| record.id == 0) {
+            return Err(Failure::error(
+                "an endpoint is a gRPC proxy: name the members in --endpoints",
+            ));
+        }
         records.sort_by(|one, other| one.name.cmp(&other.name));
         let members = look_twice(&client, records, &known, metrics_urls, interval).await;
         let has_leader = members.iter().any(|member| member.last.has_leader());

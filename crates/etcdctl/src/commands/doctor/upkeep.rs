@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use etcd_cli::size;
+use etcd_proto::FENCE_MARK;
 
 use super::finding::Finding;
 use super::sample::now;
@@ -53,6 +54,11 @@ fn alarms(survey: &Survey, kind: &str) -> BTreeSet<u64> {
 fn corrupt(survey: &Survey, id: u64) -> Finding {
     let finding = match survey.members.iter().find(|member| member.record.id == id) {
         Some(member) => Finding::about(member, "corrupt", "has the alarm CORRUPT"),
+        None if id >> 40 == FENCE_MARK => {
+            return Finding::new("fenced", "a live move has fenced this cluster, so writes fail").note(
+                "Point the clients at the new cluster. Disarm the alarm only to give the move up, and stop the new cluster first.",
+            );
+        }
         None => Finding::new("corrupt", "the alarm CORRUPT is raised"),
     };
     finding
