@@ -3,7 +3,7 @@
 use crate::Error;
 
 #[derive(Clone, Default)]
-pub(crate) struct MemberBackup;
+pub(crate) struct MemberBackup {}
 
 impl MemberBackup {
     pub(crate) fn open(flags: &etcd_config::Backup) -> Result<MemberBackup, Error> {
@@ -11,7 +11,7 @@ impl MemberBackup {
         flags
             .backup_url
             .is_empty()
-            .then_some(MemberBackup)
+            .then_some(MemberBackup {})
             .ok_or(Error::Configuration(reason.into()))
     }
 

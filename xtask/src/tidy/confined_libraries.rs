@@ -11,11 +11,12 @@ struct Rule {
     owner: &'static str,
 }
 
-const RULES: [Rule; 5] = [
+const RULES: [Rule; 6] = [
     Rule { pattern: "rocksdb::", library: Some("rocksdb"), owner: "etcd-storage" },
     Rule { pattern: "openraft::", library: Some("openraft"), owner: "etcd-raft" },
     Rule { pattern: "opentelemetry", library: Some("opentelemetry"), owner: "etcd-spans" },
     Rule { pattern: "tokio::net", library: None, owner: "etcd-transport" },
+    Rule { pattern: "object_store::", library: Some("object_store"), owner: "etcd-backup" },
     Rule { pattern: "rustls_pemfile", library: Some("rustls-pemfile"), owner: "etcd-transport" },
 ];
 
