@@ -112,7 +112,9 @@ configure m4
 add m4
 intact m1 m2 m4
 
-say "a live member is replaced"
+say "a live member is replaced through a follower"
+use m1
+[ "$(etcdctl endpoint status -w fields | awk '/"(MemberID|Leader)"/ {print $3}' | uniq | wc --lines)" = 2 ] || use m2
 rm join.env
 OLD=m4 NAME=m3 IP=10.0.0.3 documented operate/replace-a-member-1 &
 replacing=$!

@@ -125,7 +125,7 @@ impl Replacement {
                     print(&settings)?;
                     self.settings = settings;
                 }
-                self.promote(new).await
+                self.promote(new, &live).await
             }
             Step::Remove(id) => {
                 // The old member may be the only endpoint.
@@ -150,7 +150,7 @@ impl Replacement {
     }
 
     /// The leader asks only for nine tenths of the log, which in an old cluster can be days too few.
-    async fn promote(&mut self, new: &pb::Member) -> Result<String, Error> {
+    async fn promote(&mut self, new: &pb::Member, live: &[&pb::Member]) -> Result<String, Error> {
         let kept_up = std::mem::take(&mut self.kept_up);
         let Ok(learner) = self.client.at(&new.client_urls) else {
             return Ok(
@@ -158,7 +158,8 @@ impl Replacement {
                     .to_owned(),
             );
         };
-        let committed = self.client.timed().call(pb::StatusRequest {}).await?.raft_index;
+        let pb::StatusResponse { raft_index: committed, leader, .. } =
+            self.client.timed().call(pb::StatusRequest {}).await?;
         sleep(INTERVAL).await;
         let applied = match learner.timed().call(pb::StatusRequest {}).await {
             Ok(status) if status.header.is_some_and(|it| it.member_id == new.id) => {
@@ -178,7 +179,15 @@ impl Replacement {
         if self.kept_up < STABLE_CHECKS {
             return Ok("The new member has caught up".to_owned());
         }
-        self.client.timed().call(pb::MemberPromoteRequest { id: new.id }).await?;
+        // A follower forwards only a token, so the leader would refuse a user who is known by a certificate.
+        let leader = live.iter().find(|member| member.id == leader);
+        let leader = leader.and_then(|member| self.client.at(&member.client_urls).ok());
+        leader
+            .as_ref()
+            .unwrap_or(&self.client)
+            .timed()
+            .call(pb::MemberPromoteRequest { id: new.id })
+            .await?;
         Ok(format!("Promoted the new member {:x}", new.id))
     }
 }
