@@ -68,7 +68,7 @@ impl Reader {
         self.client.timed().call(RevisionAtRequest { time_micros: i64::MAX }).await.is_ok()
     }
 
-    /// Passes all keys at a revision to `visit`. Returns false if the revision is no longer known.
+    /// Passes all keys at a revision to `visit`. Returns false if neither store nor archive has it.
     pub(crate) async fn scan(
         &self,
         revision: i64,
@@ -85,14 +85,14 @@ impl Reader {
         Ok(rest.map(|values| values.into_values().for_each(visit)).is_some())
     }
 
-    /// All keys at a revision; `None` if the revision is no longer known.
+    /// All keys at a revision; `None` if neither store nor archive has it.
     pub(crate) async fn all_values(&self, revision: i64) -> Result<Option<Values>> {
         let mut values = Values::new();
         let is_known = self.scan(revision, |kv| drop(values.insert(kv.key.clone(), kv))).await?;
         Ok(is_known.then_some(values))
     }
 
-    /// Those of some keys that were live at a revision; `None` if the revision is no longer known.
+    /// Those of some keys that were live at a revision; `None` if neither store nor archive has it.
     pub(crate) async fn values(
         &self,
         mut wanted: BTreeSet<Bytes>,
