@@ -1,5 +1,6 @@
 //! `cargo xtask profile`: profiles the leader's CPU usage under one load.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::PathBuf;
 
@@ -34,7 +35,7 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     let arguments = ["--runs", "1", "--load", &options.load, "--duration", &seconds, "--profile"];
     let mut arguments: Vec<OsString> = arguments.map(OsString::from).into();
     arguments.push(directory.clone().into_os_string());
-    bench::run_benchmark(checkout, &server, &arguments)?;
+    bench::run_benchmark(checkout, Some(&server), &arguments, &BTreeMap::new())?;
     say!("A flame graph (.svg) and lists of functions (.txt) are in {}", directory.display());
     Ok(())
 }

@@ -19,8 +19,8 @@ use crate::{profiler, syncs};
 #[derive(Parser)]
 #[command(bin_name = "cargo xtask bench")]
 pub(crate) struct Arguments {
-    /// This project's server.
-    #[arg(long, hide = true)]
+    /// This project's server, such as that of `dist`. By default xtask makes a plain release build.
+    #[arg(long, value_name = "PATH")]
     server: PathBuf,
     /// The parent of the members' temporary data directories.
     #[arg(long, hide = true)]

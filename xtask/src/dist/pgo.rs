@@ -1,31 +1,32 @@
 //! Profile-guided optimization: records what a server runs under load, for the compiler.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Result, ensure};
 
 use super::file_tree::FileTree;
-use crate::cargo;
+use crate::bench;
 use crate::checkout::Checkout;
 use crate::subprocess::{output, run_checked};
 
 /// The benchmark's arguments for each run. The scenarios `requests`, `ordinary-day` and `kubernetes` are left out, so
-/// that they can measure the result.
+/// that they can measure the result. The last run also has a backup and an audit log.
 const TRAINING: [&str; 3] = [
     "--only=control-plane,watch,leases,large,compaction --keys=200000 --clients=300",
     "--only=etcds-tool --clients=20 --value-size=3000",
     "--only=control-plane --clients=4",
 ];
 
-/// rustc's flags for a server that records a profile. A member ends by a signal, so it counts in a mapped file: LLVM's
-/// continuous mode, which cannot profile values.
-pub(super) const INSTRUMENT: [&str; 3] =
+/// rustc's flags for a server that records a profile. A member ends by a signal and writes nothing at exit, so this
+/// uses LLVM's continuous mode, which cannot profile values.
+pub(super) const GENERATE_FLAGS: [&str; 3] =
     ["-Cprofile-generate", "-Cllvm-args=-runtime-counter-relocation", NO_VALUE_PROFILE];
 const NO_VALUE_PROFILE: &str = "-Cllvm-args=-disable-vp";
 
 /// rustc's flags for a build that uses `profile`.
-pub(super) fn flags_for(profile: &Path) -> [String; 2] {
+pub(super) fn use_flags(profile: &Path) -> [String; 2] {
     [format!("-Cprofile-use={}", profile.display()), NO_VALUE_PROFILE.to_owned()]
 }
 
@@ -57,21 +58,22 @@ impl Profdata {
         let counters = work.subtree("counters")?;
         for (run, arguments) in TRAINING.into_iter().enumerate() {
             say!("Training: {arguments}");
-            let mut bench = cargo::command(&checkout.root);
-            bench.args(["run", "--release", "--quiet", "--package=xtask-bench", "--"]);
-            bench.arg("--server").arg(server).arg("--scratch").arg(work.path("members"));
-            bench.args(["--runs=1", "--duration=3"]).args(arguments.split(' '));
+            let mut environment = BTreeMap::new();
+            environment.insert("LLVM_PROFILE_FILE", counters.path("%p%c.profraw").into());
             if run + 1 == TRAINING.len() {
-                let archive = work.subtree("archive")?;
-                bench.env("ETCD_BACKUP_URL", format!("file://{}", archive.root.display()));
-                bench.env("ETCD_AUDIT_LOG", "/dev/null");
+                let url = format!("file://{}", work.subtree("archive")?.root.display());
+                environment.insert("ETCD_BACKUP_URL", url.into());
+                environment.insert("ETCD_AUDIT_LOG", "/dev/null".into());
             }
-            run_checked(bench.env("LLVM_PROFILE_FILE", counters.path("%p%c.profraw")))?;
+            let words = arguments.split(' ').chain(["--runs=1", "--duration=3"]);
+            bench::run_benchmark(
+                checkout,
+                Some(server),
+                &Vec::from_iter(words.map(Into::into)),
+                &environment,
+            )?;
         }
-        ensure!(
-            !counters.entries()?.is_empty(),
-            "the server has written no profile: unset RUSTFLAGS"
-        );
+        ensure!(!counters.entries()?.is_empty(), "the server has written no profile: use --no-pgo");
         let profile = work.path("etcd-server.profdata");
         // Functions that never ran are left out. Else a restore or an import would be optimized for size.
         let mut merge = Command::new(&self.0);

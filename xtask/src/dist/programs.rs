@@ -95,6 +95,11 @@ fn build_for_host(checkout: &Checkout, use_pgo: bool) -> Result<PathBuf> {
     if !use_pgo {
         return compile(checkout, &host, &[]);
     }
+    if ["RUSTFLAGS", "CARGO_ENCODED_RUSTFLAGS"].iter().any(|name| std::env::var_os(name).is_some())
+    {
+        say!("No profile-guided optimization: RUSTFLAGS would override its flags");
+        return compile(checkout, &host, &[]);
+    }
     let Some(profdata) = Profdata::find()? else {
         say!("No profile-guided optimization: that needs the llvm-profdata of rustc's LLVM");
         return compile(checkout, &host, &[]);
@@ -102,9 +107,9 @@ fn build_for_host(checkout: &Checkout, use_pgo: bool) -> Result<PathBuf> {
     // Unlike RUSTFLAGS, this adds to the flags of `.cargo/config.toml`.
     let config = |flags| format!("--config=target.{}.rustflags={flags}", host.triple);
     let instrumented =
-        compile(checkout, &host, &[&config(json!(pgo::INSTRUMENT)), "--bin=etcd-server"])?;
+        compile(checkout, &host, &[&config(json!(pgo::GENERATE_FLAGS)), "--bin=etcd-server"])?;
     let profile = profdata.train(checkout, &instrumented.join("etcd-server"))?;
-    compile(checkout, &host, &[&config(json!(pgo::flags_for(&profile)))])
+    compile(checkout, &host, &[&config(json!(pgo::use_flags(&profile)))])
 }
 
 /// Returns the directory of the programs. The packages are the same for each build, since their features go into the
