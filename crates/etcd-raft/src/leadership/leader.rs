@@ -100,11 +100,20 @@ impl LeaderWatch {
 
     /// Waits until a leader is known, but only until the last one has been silent for two election timeouts.
     pub(crate) async fn after_election(&self) -> Option<u64> {
-        // No event signals that a quorum has confirmed this member.
-        while self.id().is_none() && self.liveness.had_recent_leader() {
+        loop {
+            let leader = self.id();
+            if leader.is_some() || !self.had_recent_leader() {
+                return leader;
+            }
+            // No event signals that a quorum has confirmed this member.
             tokio::time::sleep(ELECTION_POLL_INTERVAL).await;
         }
-        self.id()
+    }
+
+    /// This member's own election counts too: confirmations are only sampled, so a short term may have none.
+    fn had_recent_leader(&self) -> bool {
+        self.liveness.had_recent_leader()
+            || self.elected_at().is_some_and(|at| self.liveness.is_recent(at, Instant::now()))
     }
 
     /// The id of [`LeaderWatch::current`].

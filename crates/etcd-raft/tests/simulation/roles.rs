@@ -192,3 +192,26 @@ fn replicas_that_are_cut_off_with_the_leader_serve_no_read() {
         cluster.recover().await;
     });
 }
+
+#[test]
+fn a_leader_that_steps_down_just_after_its_election_waits_for_its_successor() {
+    check(1, async {
+        let cluster = Cluster::new(Config { latency: SECOND / 50, ..TRIO }).await;
+        // After a restart no member has heard an earlier leader.
+        cluster.crash(cluster.hosts(), Crash::Kill).await;
+        let [first, second] = [1, 2];
+        tokio::join!(cluster.start(first), cluster.start(second));
+        let leads = |id| member(&cluster, id).raft.leader() == Some(MemberId(id));
+        eventually("a leader", || leads(first) || leads(second)).await;
+        let (old, new) = if leads(first) { (first, second) } else { (second, first) };
+        let raft = member(&cluster, old).raft;
+        let successor = async {
+            eventually("the election", || raft.leader().is_none()).await;
+            raft.leader_after_election().await
+        };
+        let (stepped, successor) =
+            tokio::join!(raft.step_down(MemberId(new), deadline()), successor);
+        stepped.expect("it steps down");
+        assert_eq!(successor, Some(MemberId(new)));
+    });
+}
