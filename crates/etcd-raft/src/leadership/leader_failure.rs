@@ -65,21 +65,31 @@ impl<M: StateMachine> LeaderFailure<M> {
         let connection = self.peers.connection(leader, urls, Purpose::Control);
         loop {
             connection.disconnected().await;
-            let last_heartbeat = self.liveness.last_heartbeat();
             if !is_refused(&connection).await {
                 sleep(interval).await;
                 continue;
             }
-            let overdue =
-                last_heartbeat.unwrap_or_else(Instant::now) + interval * MISSED_HEARTBEATS;
-            sleep_until(overdue).await;
-            // A supervisor may have started a new process by now, which takes connections, but does not lead.
-            while self.liveness.last_heartbeat() == last_heartbeat {
-                self.campaign(leader).await;
-                // The other members may notice it later.
-                sleep(interval / 2).await;
+            // An append counts as a heartbeat once it is synced, which may be after the leader's death. Only a second
+            // one shows that the leader lives.
+            for _ in 0..2 {
+                self.campaign_while_silent(leader).await;
             }
-            sleep(interval * REFUSED_INTERVALS).await;
+            // The refusal may date from before the leader's start.
+            let _ = timeout(interval * REFUSED_INTERVALS, connection.connected()).await;
+        }
+    }
+
+    /// Returns after the leader's next heartbeat, and campaigns while that is overdue.
+    async fn campaign_while_silent(&self, leader: u64) {
+        let interval = self.timing.heartbeat_interval;
+        let last_heartbeat = self.liveness.last_heartbeat();
+        let overdue = last_heartbeat.unwrap_or_else(Instant::now) + interval * MISSED_HEARTBEATS;
+        sleep_until(overdue).await;
+        // A supervisor may have started a new process by now, which takes connections, but does not lead.
+        while self.liveness.last_heartbeat() == last_heartbeat {
+            self.campaign(leader).await;
+            // The other members may notice it later.
+            sleep(interval / 2).await;
         }
     }
 

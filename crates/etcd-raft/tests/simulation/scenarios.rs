@@ -240,3 +240,28 @@ fn responses_from_before_a_read_do_not_confirm_the_leader() {
         assert!(leader.raft.leader_confirmed() <= Some(cut_at));
     });
 }
+
+#[test]
+fn a_killed_leader_is_replaced_early_although_its_last_entry_is_synced_after_its_death() {
+    check(2, async {
+        const STEP: Duration = Duration::from_millis(50);
+        let cluster = Cluster::new(Config { members: 3, snapshot_entries: 5000, ..PAIR }).await;
+        let old = cluster.leader();
+        let others = cluster.hosts().filter(|id| *id != old);
+        let followers: Vec<_> = others.filter_map(|id| cluster.member(id)).collect();
+        let set_disks = |speed| {
+            for follower in &followers {
+                follower.disk.log_speed.send_replace(speed);
+            }
+        };
+        sleep(STEP * 10).await;
+        set_disks(Speed::Stalled);
+        assert!(timeout(STEP, cluster.member(old).expect("it runs").write()).await.is_err());
+        cluster.crash([old], Crash::Kill).await;
+        sleep(STEP).await;
+        set_disks(Speed::Normal);
+        let raft = &followers[0].raft;
+        let replaced = eventually("a new leader", || raft.leader().is_some_and(|id| id.0 != old));
+        timeout(raft.election_timeout() / 2, replaced).await.expect("no election timeout");
+    });
+}
