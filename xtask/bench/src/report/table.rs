@@ -204,10 +204,10 @@ mod tests {
 
     #[test]
     fn a_target_holds_by_the_ratio_of_medians() {
-        let table = targets(&results(&[(40.0, 10.0)])).next().map(|(_, table)| table.to_string());
+        let table = targets(&results(&[(60.0, 10.0)])).next().map(|(_, table)| table.to_string());
         let table = table.unwrap_or_default();
         let lines: Vec<_> = table.lines().map(cells).collect();
-        let row = ["put", "requests/s", "40.0", "10.0", "4.00", "4.00", "4.00", "≥ 4 ×", "holds"];
+        let row = ["put", "requests/s", "60.0", "10.0", "6.00", "6.00", "6.00", "≥ 6 ×", "holds"];
         assert_eq!(lines[2], row);
     }
 
