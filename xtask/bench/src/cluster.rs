@@ -288,6 +288,10 @@ fn evict(path: &Path) -> Result<()> {
     if path.is_dir() {
         return fs::read_dir(path)?.try_for_each(|entry| evict(&entry?.path()));
     }
+    // A data directory may hold a dangling link.
+    if !path.is_file() {
+        return Ok(());
+    }
     let file = File::open(path)?;
     // Dirty pages would stay.
     file.sync_data()?;
@@ -306,4 +310,14 @@ fn directory_bytes(directory: &Path) -> Result<u64> {
         }
     }
     Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_directory_with_a_dangling_link_is_evicted() {
+        let directory = tempfile::tempdir().expect("a directory");
+        std::os::unix::fs::symlink("nowhere", directory.path().join("snap")).expect("a link");
+        super::evict(directory.path()).expect("the link is skipped");
+    }
 }
