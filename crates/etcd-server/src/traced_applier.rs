@@ -43,7 +43,7 @@ impl StateMachine for TracedApplier {
     }
 
     fn now_micros() -> i64 {
-        etcd_backup::now_micros()
+        SystemTime::UNIX_EPOCH.elapsed().map_or(0, |time| time.as_micros() as i64)
     }
 
     fn apply_timed(
