@@ -151,7 +151,7 @@ pub(crate) fn run_with(
 
 /// Builds a binary as the tests do, and returns a command that runs it.
 pub(crate) fn build_program(root: &Path, name: &str) -> Result<Command> {
-    run(root, &[&xtask_launcher::DEV_BUILD[..], &[name]].concat())?;
+    run(root, &[&xtask_launcher::DEV_BUILD[..], &["--bin", name]].concat())?;
     Ok(Command::new(target_directory(root)?.join("debug").join(name)))
 }
 
@@ -166,37 +166,45 @@ pub(crate) enum Profile {
     Release,
 }
 
-/// Builds the server's binary and returns its path. Cargo shows its own progress.
-pub(crate) fn build_server(root: &Path, profile: Profile) -> Result<PathBuf> {
-    say!("Building etcd-server ({})", format!("{profile:?}").to_lowercase());
+/// Builds the programs with these names, each from the package of that name, and returns their
+/// directory. Cargo shows its own progress.
+pub(crate) fn build(root: &Path, profile: Profile, names: &[&str]) -> Result<PathBuf> {
+    let list = names.join(", ");
+    say!("Building {list} ({})", format!("{profile:?}").to_lowercase());
     let mut build = command(root);
-    match profile {
-        Profile::Dev => build.args(xtask_launcher::DEV_BUILD),
-        // jemalloc's makefile ignores the profile, but reads this variable.
-        Profile::Quick => build.args(xtask_launcher::QUICK_BUILD).env("EXTRA_CFLAGS", "-Og -g0"),
-        Profile::Release => build.args(["build", "--release", "--package"]),
+    let selector = match profile {
+        Profile::Dev => {
+            build.args(xtask_launcher::DEV_BUILD);
+            "--bin"
+        }
+        Profile::Quick => {
+            // jemalloc's makefile ignores the profile, but reads this variable.
+            build.args(xtask_launcher::QUICK_BUILD).env("EXTRA_CFLAGS", "-Og -g0");
+            "--bin"
+        }
+        Profile::Release => {
+            build.args(["build", "--release"]);
+            "--package"
+        }
     };
     let mut build = build
-        .arg("etcd-server")
+        .args(names.iter().flat_map(|name| [selector, name]))
         .arg("--message-format=json-render-diagnostics")
         .stdout(Stdio::piped())
         .spawn()
         .context("running cargo build")?;
     let messages = BufReader::new(build.stdout.take().expect("the output is piped"));
-    let mut program = None;
+    let mut directory = None;
     for line in messages.lines() {
         let message: Value = serde_json::from_str(&line?).unwrap_or_default();
-        program = executable(&message).or(program);
+        let program = message["executable"].as_str().map(Path::new);
+        directory = program.and_then(Path::parent).map(Path::to_owned).or(directory);
     }
     let status = build.wait()?;
     if !status.success() {
-        bail!("building etcd-server failed: {status}");
+        bail!("building {list} failed: {status}");
     }
-    program.context("package etcd-server has no executable")
-}
-
-fn executable(message: &Value) -> Option<PathBuf> {
-    message.get("executable").and_then(Value::as_str).map(PathBuf::from)
+    directory.context("cargo has built no program")
 }
 
 /// Fails when a build would have to change `Cargo.lock`.

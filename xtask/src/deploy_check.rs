@@ -33,10 +33,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 
-use crate::cargo::{self, Profile};
+use crate::cargo::Profile;
 use crate::checkout::Checkout;
 use crate::timings::Timings;
-use crate::{host, rocksdb, subprocess};
+use crate::{host, server_build, subprocess};
 use image::Image;
 pub(crate) use image::{IMAGE_PATH, NSS_FILES};
 use tools::Tools;
@@ -162,11 +162,7 @@ fn server(checkout: &Checkout, options: &Options) -> Result<PathBuf> {
     if let Some(server) = &options.server {
         return Ok(std::path::absolute(server)?);
     }
-    host::provide(host::BUILD)?;
-    rocksdb::provide(checkout)?;
-    cargo::build_program(&checkout.root, "etcdctl")?;
-    cargo::build_program(&checkout.root, "etcdutl")?;
-    cargo::build_server(&checkout.root, Profile::Dev)
+    server_build::with_tools(checkout, Profile::Dev)
 }
 
 /// Renders each kustomization and checks it and the other manifests against their schemas.

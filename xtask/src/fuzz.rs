@@ -45,7 +45,7 @@ pub(crate) fn run(checkout: &Checkout, options: &Options) -> Result<()> {
     let wrapper = directory.join("rustc-wrapper");
     fs::write(&wrapper, RUSTC_WRAPPER)?;
     fs::set_permissions(&wrapper, Permissions::from_mode(0o755))?;
-    let build = [&xtask_launcher::DEV_BUILD[..], &["fuzzer", "--features=etcd-fuzz/fuzzer"]];
+    let build = [&xtask_launcher::DEV_BUILD[..], &["--bin=fuzzer", "--features=etcd-fuzz/fuzzer"]];
     let variable = ("RUSTC_WORKSPACE_WRAPPER", wrapper.into());
     cargo::run_with(&checkout.root, &build.concat(), &[variable].into())?;
     let fuzzers = options.targets.iter().map(|it| start(checkout, it, options.seconds));

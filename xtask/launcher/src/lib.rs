@@ -1,19 +1,21 @@
 //! The build settings that the launcher and xtask must agree on.
 
-/// Cargo's arguments for a build with the features of the tests; the name of a binary follows them.
-pub const DEV_BUILD: [&str; 3] = ["build", "--workspace", "--bin"];
+/// Cargo's arguments for a build with the features of the tests.
+pub const DEV_BUILD: [&str; 2] = ["build", "--workspace"];
 
-/// Cargo's arguments for a build in the `quick` profile; the name of a binary follows them.
+/// Cargo's arguments for a build in the `quick` profile.
 ///
-/// Both packages are selected for either binary. Cargo then gives their common dependencies the
-/// same features, and compiles each once.
-pub const QUICK_BUILD: [&str; 6] = [
+/// All packages are selected for each binary. Cargo then gives their common dependencies the same
+/// features, and compiles each once. Only xtask is built without its default features.
+pub const QUICK_BUILD: [&str; 8] = [
     "build",
     "--profile=quick",
     "--package=xtask",
     "--package=etcd-server",
+    "--package=etcdctl",
+    "--package=etcdutl",
     "--no-default-features",
-    "--bin",
+    "--features=etcd-server/default",
 ];
 
 /// Returns a cargo command without the variables in which `cargo run` describes this program.

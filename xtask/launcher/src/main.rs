@@ -28,7 +28,7 @@ fn xtask() -> io::Result<Command> {
     };
     // The build may replace this program's file.
     let mut xtask = Command::new(env::current_exe()?.with_file_name(program));
-    if !cargo().args(build).arg("xtask").status()?.success() {
+    if !cargo().args(build).arg("--bin=xtask").status()?.success() {
         return Err(io::Error::other("its build failed"));
     }
     // xtask finds the checkout through this variable.

@@ -1,4 +1,4 @@
-//! Formats the table of members and the example commands.
+//! Formats the table of members and the line that sets up a shell.
 
 use anyhow::Result;
 use comfy_table::{ContentArrangement, Table, presets};
@@ -83,26 +83,31 @@ fn render(rows: &[Row]) -> String {
     table.to_string()
 }
 
-/// Returns example commands for this cluster, ready to paste.
-pub(crate) fn commands(cluster: &Cluster) -> Vec<String> {
-    let endpoints: Vec<_> = cluster.members.iter().map(|m| m.client_url.as_str()).collect();
-    let mut lines = vec![format!("export ETCDCTL_ENDPOINTS={}", endpoints.join(","))];
-    if let Some(identity) = cluster.members.iter().find_map(|m| m.identity.as_ref()) {
-        lines.push(format!("export ETCDCTL_CACERT={}", identity.authority.display()));
-        lines.push(format!("export ETCDCTL_CERT={}", identity.certificate.display()));
-        lines.push(format!("export ETCDCTL_KEY={}", identity.key.display()));
+/// Returns the shell command that puts the programs beside the server on the search path, and
+/// points etcdctl at this cluster.
+pub(crate) fn export_line(cluster: &Cluster) -> String {
+    let mut line = String::from("export");
+    let programs = cluster.program.parent().filter(|it| it.is_absolute());
+    if let Some(programs) = programs.filter(|it| it.join("etcdctl").is_file()) {
+        line += &format!(" PATH={}:\"$PATH\"", quote(&programs.to_string_lossy()));
     }
-    let rest = [
-        "etcdctl put greeting hello",
-        "etcdctl get greeting",
-        "etcdctl member list --write-out=table",
-        "cargo xtask cluster-kill 1",
-        "cargo xtask cluster-restart 1",
-        "cargo xtask cluster-status",
-        "cargo xtask cluster-down",
-    ];
-    lines.extend(rest.map(str::to_owned));
-    lines
+    let endpoints: Vec<_> = cluster.members.iter().map(|m| m.client_url.as_str()).collect();
+    line += &format!(" ETCDCTL_ENDPOINTS={}", quote(&endpoints.join(",")));
+    if let Some(identity) = cluster.members.iter().find_map(|m| m.identity.as_ref()) {
+        let files = [&identity.authority, &identity.certificate, &identity.key];
+        for (name, file) in ["CACERT", "CERT", "KEY"].iter().zip(files) {
+            line += &format!(" ETCDCTL_{name}={}", quote(&file.to_string_lossy()));
+        }
+    }
+    line
+}
+
+/// Quotes a word for a POSIX shell, unless it has no special character.
+fn quote(word: &str) -> String {
+    match word.chars().all(|it| it.is_ascii_alphanumeric() || "/.,:_-".contains(it)) {
+        true => word.to_owned(),
+        false => format!("'{}'", word.replace('\'', r"'\''")),
+    }
 }
 
 #[cfg(test)]
@@ -110,8 +115,10 @@ mod tests {
     use super::*;
     use crate::cluster::plan;
     use crate::cluster::topology::Security;
+    use crate::subprocess;
     use expect_test::expect;
     use std::path::Path;
+    use std::process::Command;
 
     fn status(member_id: u64, leader: u64) -> Result<pb::StatusResponse> {
         let header = Some(pb::ResponseHeader { member_id, ..Default::default() });
@@ -148,20 +155,19 @@ mod tests {
     }
 
     #[test]
-    fn commands_for_a_cluster_with_tls_name_the_certificates() {
-        let cluster = plan::local(Path::new("/c"), 2, 2379, Security::Tls).unwrap();
-        expect![[r#"
-            export ETCDCTL_ENDPOINTS=https://127.0.0.1:2379,https://127.0.0.1:2389
-            export ETCDCTL_CACERT=/c/tls/ca.pem
-            export ETCDCTL_CERT=/c/tls/client.pem
-            export ETCDCTL_KEY=/c/tls/client-key.pem
-            etcdctl put greeting hello
-            etcdctl get greeting
-            etcdctl member list --write-out=table
-            cargo xtask cluster-kill 1
-            cargo xtask cluster-restart 1
-            cargo xtask cluster-status
-            cargo xtask cluster-down"#]]
-        .assert_eq(&commands(&cluster).join("\n"));
+    fn a_shell_gets_the_programs_endpoints_and_certificates_from_the_export_line() {
+        let directory = tempfile::Builder::new().prefix("it's my $HOME ").tempdir().unwrap();
+        let mut cluster = plan::local(directory.path(), 2, 2379, Security::Tls).unwrap();
+        cluster.program = directory.path().join("etcd-server");
+        assert!(!export_line(&cluster).contains("PATH="));
+        std::fs::write(directory.path().join("etcdctl"), "").unwrap();
+        let variables = "$PATH $ETCDCTL_ENDPOINTS $ETCDCTL_CACERT $ETCDCTL_CERT $ETCDCTL_KEY";
+        let script = format!("PATH=/bin; {}; echo \"{variables}\"", export_line(&cluster));
+        let output = subprocess::output(Command::new("sh").args(["-c", &script])).unwrap();
+        assert_eq!(
+            output.trim_end().replace(directory.path().to_str().unwrap(), "/c"),
+            "/c:/bin https://127.0.0.1:2379,https://127.0.0.1:2389 \
+             /c/tls/ca.pem /c/tls/client.pem /c/tls/client-key.pem"
+        );
     }
 }

@@ -37,9 +37,9 @@ pub(crate) fn up(checkout: &Checkout, options: &UpOptions) -> Result<()> {
     earlier.iter().try_for_each(|earlier| check_same_topology(earlier, &cluster.shape))?;
     cluster.program = match &options.server {
         Some(program) => resolve_program(program)?,
-        None if options.release => server_build::run(checkout, Profile::Release)?,
+        None if options.release => server_build::with_tools(checkout, Profile::Release)?,
         None => {
-            let server = server_build::run(checkout, Profile::Quick)?;
+            let server = server_build::with_tools(checkout, Profile::Quick)?;
             say!("This build is only lightly optimized. To measure speed, use `--release`.");
             server
         }
@@ -116,12 +116,15 @@ async fn run(directory: &Path, mut cluster: Cluster, options: &UpOptions) -> Res
         }
     };
     say!("{}", report::table(&cluster).await);
-    say!("Logs and data are in {}. To try it:\n", directory.display());
-    report::commands(&cluster).iter().for_each(|command| say!("  {command}"));
+    say!("Logs and data are in {}.", directory.display());
+    match options.detach {
+        true => say!("`cargo xtask cluster-down` stops the cluster. To use it, paste this line:"),
+        false => say!("Ctrl-C stops the cluster. To use it, paste this line into another shell:"),
+    }
+    say!("\n{}", report::export_line(&cluster));
     if options.detach {
         return Ok(());
     }
-    say!("\nCtrl-C stops the cluster.");
     tokio::select! {
         result = supervise(directory, children) => result,
         name = shutdown_signal() => {
