@@ -34,7 +34,11 @@ const GLOBAL_FLAGS: &[Flag] = &[
     Format::FLAG,
 ];
 
-/// The command tree. Commands that etcd's program lacks are hidden.
+/// The heading of the commands that etcd's program lacks. They are hidden from abbreviations and
+/// suggestions, so that `ver` still stands for `version`.
+const ADDITIONS: &str = "Additional Commands:";
+
+/// The command tree.
 pub(crate) const PROGRAM: &Program<Task> = &Program { root: ROOT };
 
 const MEMBER_WAL_DIR: Flag =
@@ -60,6 +64,7 @@ const VERIFY: Command<Task> = Command {
     action: Action::Run(Task::Verify),
     arguments: Arguments::One,
     is_hidden: true,
+    group: ADDITIONS,
     flags: &[MEMBER_WAL_DIR],
     ..Command::EMPTY
 };
@@ -70,6 +75,7 @@ const PREFLIGHT: Command<Task> = Command {
     about: "Checks beside a running etcd whether this server can take its place",
     action: Action::Run(Task::Preflight),
     is_hidden: true,
+    group: ADDITIONS,
     flags: &[Flag::new("manifest", Kind::Text, "", "Static pod with etcd's flags and variables")],
     ..Command::EMPTY
 };
@@ -87,6 +93,7 @@ const ROLLBACK: Command<Task> = Command {
     about: "Turns the data directory of a stopped member into one of etcd",
     action: Action::Run(Task::Rollback),
     is_hidden: true,
+    group: ADDITIONS,
     flags: &[
         Flag::new("data-dir", Kind::Text, "", "Path to the data directory")
             .required()
@@ -108,6 +115,7 @@ const BACKUP: Command<Task> = Command {
     synopsis: "backup <subcommand>",
     about: "Manages the archive of a continuous backup",
     is_hidden: true,
+    group: ADDITIONS,
     subcommands: &[
         Command {
             name: "describe",
@@ -203,6 +211,7 @@ const ROOT: Command<Task> = Command {
     synopsis: "etcdutl",
     about: "An administrative command line tool for etcd3.",
     flags: GLOBAL_FLAGS,
+    groups: &[Command::<Task>::EMPTY.group, ADDITIONS],
     subcommands: &[
         Command::COMPLETE,
         Command::COMPLETION,
@@ -217,6 +226,7 @@ const ROOT: Command<Task> = Command {
             about: "Makes a data directory readable for release 0.1.0 of this server",
             action: Action::Run(Task::Decompress),
             is_hidden: true,
+            group: ADDITIONS,
             flags: &[Flag::new(
                 "data-dir",
                 Kind::Text,
@@ -248,6 +258,7 @@ const ROOT: Command<Task> = Command {
             about: "Makes the data directory of an etcd from this server's",
             action: Action::Run(Task::Export),
             is_hidden: true,
+            group: ADDITIONS,
             flags: EXPORT_FLAGS,
             ..Command::EMPTY
         },
@@ -257,6 +268,7 @@ const ROOT: Command<Task> = Command {
             about: "Copies a running etcd and follows it, until a new cluster takes its place",
             action: Action::Run(Task::Follow),
             is_hidden: true,
+            group: ADDITIONS,
             flags: FOLLOW_FLAGS,
             ..Command::EMPTY
         },
@@ -480,3 +492,20 @@ const RESTORE_FLAGS: &[Flag] = &[
     )
     .candidates(Candidates::Directories),
 ];
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_command_but_the_one_for_completion_scripts_is_listed() {
+        let mut commands = vec![&ROOT];
+        while let Some(parent) = commands.pop() {
+            for command in parent.subcommands.iter().filter(|it| it.name != "__complete") {
+                assert!(!command.is_hidden || command.group == ADDITIONS, "{}", command.name);
+                assert!(parent.groups.contains(&command.group), "{}", command.name);
+                commands.push(command);
+            }
+        }
+    }
+}

@@ -5,7 +5,7 @@
 //!
 //! Only the level, message and fields of a log line are compared; lines of libraries and stack
 //! traces are ignored. So is the database size in JSON, because the two programs write databases
-//! differently.
+//! differently, and so are the commands that this program adds to lists.
 
 mod fixtures;
 
@@ -13,6 +13,20 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+
+/// The commands that etcd's program lacks.
+const ADDITIONS: [&str; 8] =
+    ["backup", "decompress", "export", "follow", "preflight", "rollback", "salvage", "verify"];
+const HEADING: &str = "\nAdditional Commands:\n";
+
+#[test]
+fn the_help_lists_the_additional_commands() {
+    let help = Command::new(env!("CARGO_BIN_EXE_etcdutl")).arg("--help").output().expect("it runs");
+    let help = String::from_utf8(help.stdout).expect("it prints text");
+    let (_, list) = help.split_once(HEADING).expect("a heading");
+    let names = list.lines().map_while(|line| line.split_whitespace().next());
+    assert_eq!(names.collect::<Vec<_>>(), ADDITIONS);
+}
 
 #[test]
 fn every_command_prints_the_output_recorded_from_etcd() {
@@ -76,12 +90,21 @@ fn without_size(transcript: &str) -> String {
     format!("{before}\"totalSize\":*{after}")
 }
 
+/// Removes [`ADDITIONS`] from a help text or from completions.
+fn without_additions(output: &str) -> String {
+    let is_addition = |line: &str| {
+        let start = |name| [format!("  {name} "), format!("{name}\t")];
+        ADDITIONS.iter().flat_map(start).any(|start| line.starts_with(&start))
+    };
+    output.replace(HEADING, "").split_inclusive('\n').filter(|line| !is_addition(line)).collect()
+}
+
 fn run(directory: &Path, args: &[String]) -> String {
     let program = std::env::var_os("ETCDUTL");
     let program = program.unwrap_or_else(|| env!("CARGO_BIN_EXE_etcdutl").into());
     let output = Command::new(program).args(args).current_dir(directory).output();
     let output = output.expect("the program can be run");
-    let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("it prints text");
+    let text = |bytes| without_additions(&String::from_utf8(bytes).expect("it prints text"));
     let mut transcript = without_size(&text(output.stdout));
     let mut is_trace = false;
     for line in text(output.stderr).lines() {

@@ -8,12 +8,8 @@ use super::programs::Programs;
 /// Each program, its summary, and the commands that its help has no table for.
 const PAGES: [(&str, &str, &[&str]); 3] = [
     ("etcd", "replicated key-value store", &["gateway start", "grpc-proxy start"]),
-    ("etcdctl", "command line client for etcd", &["top"]),
-    (
-        "etcdutl",
-        "tool for data directories and snapshots of etcd",
-        &["export", "follow", "preflight", "rollback"],
-    ),
+    ("etcdctl", "command line client for etcd", &["auth setup"]),
+    ("etcdutl", "tool for data directories and snapshots of etcd", &[]),
 ];
 /// Where Debian's shells look below `/usr/share`; `*` is the program.
 const COMPLETIONS: [(&str, &str); 3] = [
