@@ -5,8 +5,10 @@ mod job;
 mod programs;
 mod report;
 mod scheduler;
+mod features;
 mod checks;
 
+use std::num::NonZeroUsize;
 use std::path::Path;
 use std::process::Command;
 
@@ -18,17 +20,22 @@ use crate::{cargo, host, rocksdb, subprocess};
 use job::Job;
 use privileges::Privileges;
 use programs::{CLUSTER_TESTS, TestProgram};
+use scheduler::Load;
 
 /// Options of `test`.
 #[derive(clap::Args)]
 pub(crate) struct Options {
-    /// Run only the cluster tests whose names start so, such as `disk` or `tls::rotation`, and no
-    /// checks.
+    /// Run only the tests whose names start so, such as `disk`, `tls::rotation` or `etcd-raft::`,
+    /// and no checks.
     suites: Vec<String>,
     /// Run the lints, and only the tests of the crates with uncommitted changes, or else of those
     /// that the last commit changed.
     #[arg(long, conflicts_with_all = ["suites", "full"])]
     quick: bool,
+    /// Run each test this often beside a busy loop, to find those that fail by chance. Without
+    /// names, that is all cluster tests.
+    #[arg(long, value_name = "TIMES", conflicts_with_all = ["quick", "release"])]
+    repeat: Option<NonZeroUsize>,
     /// Run all rounds of the random tests, and the slow tests.
     #[arg(long)]
     full: bool,
@@ -69,11 +76,19 @@ fn parts(
     timings: &mut Timings,
 ) -> Result<()> {
     let has_suites = !options.suites.is_empty();
+    let has_checks = !has_suites && options.repeat.is_none();
     timings.part("rocksdb", || rocksdb::provide(checkout))?;
-    if !has_suites {
+    if has_checks {
         checks::lints(checkout, timings)?;
     }
-    let targets = if has_suites { "--test=cluster" } else { "--tests" };
+    if has_checks && !options.quick {
+        timings.part("features", || features::check_each(checkout))?;
+    }
+    if has_checks && options.full {
+        timings.part("crates alone", || features::check_crates_alone(checkout))?;
+    }
+    let names_a_crate = options.suites.iter().any(|suite| suite.starts_with("etcd-"));
+    let targets = if has_checks || names_a_crate { "--tests" } else { "--test=cluster" };
     let mut programs = timings.part("build", || TestProgram::build(checkout, targets))?;
     let mut jobs = Vec::new();
     if options.quick {
@@ -86,24 +101,27 @@ fn parts(
         // The tests have no network from which they could fetch these.
         let mut fetch = Command::new(checkout.target.join("debug/fetch_programs"));
         timings.part("etcd's programs", || subprocess::run_checked(&mut fetch))?;
-        if !has_suites {
+        if has_checks {
             jobs = checks::jobs(checkout, privileges)?;
         }
     }
-    for program in &programs {
-        jobs.extend(program.jobs(privileges, options.full)?);
+    for _ in 0..options.repeat.map_or(1, NonZeroUsize::get) {
+        for program in &programs {
+            jobs.extend(program.jobs(privileges, options.full)?);
+        }
     }
     if has_suites {
         jobs.retain(|job| options.suites.iter().any(|suite| job.name.starts_with(suite)));
         ensure!(!jobs.is_empty(), "no test has such a name; tests/tests/main.rs lists the suites");
     }
     jobs.retain(|job| privileges.allow(&job.name));
-    timings.part("tests", || run_jobs(checkout, jobs))?;
+    let load = if options.repeat.is_some() { Load::BusyLoop } else { Load::None };
+    timings.part("tests", || run_jobs(checkout, jobs, load))?;
     if options.release { check_release(checkout, timings) } else { Ok(()) }
 }
 
-fn run_jobs(checkout: &Checkout, jobs: Vec<Job>) -> Result<()> {
-    let outcomes = scheduler::run(jobs, &checkout.target.join("test-logs"))?;
+fn run_jobs(checkout: &Checkout, jobs: Vec<Job>, load: Load) -> Result<()> {
+    let outcomes = scheduler::run(jobs, load, &checkout.target.join("test-logs"))?;
     say!("{}", report::summary(&outcomes));
     let failed = outcomes.iter().filter(|outcome| outcome.failure.is_some()).count();
     ensure!(failed == 0, "{failed} of {} tests failed", outcomes.len());

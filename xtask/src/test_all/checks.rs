@@ -1,10 +1,10 @@
 //! The checks beside the tests: lints, generated files, documentation and deployments.
 
-use std::collections::BTreeMap;
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 
+use super::features;
 use super::job::Job;
 use super::privileges::Privileges;
 use crate::checkout::Checkout;
@@ -18,7 +18,7 @@ pub(super) fn lints(checkout: &Checkout, timings: &mut Timings) -> Result<()> {
     timings.part("tidy", || tidy::run(checkout))?;
     timings.part("dependencies", || {
         cargo::check_lock(root)?;
-        check_features(checkout)
+        features::check_dev_dependencies(checkout)
     })?;
     timings.part("clippy", || {
         cargo::run(root, &["clippy", "--workspace", "--all-targets", "--", "--deny", "warnings"])
@@ -87,25 +87,4 @@ fn linter(checkout: &Checkout, name: &str) -> Option<Command> {
     let mut command = Command::new(program);
     command.current_dir(&checkout.root);
     Some(command)
-}
-
-/// Fails if a dev-dependency adds a feature, since all above it would then compile twice.
-fn check_features(checkout: &Checkout) -> Result<()> {
-    let tree = |edges| {
-        let mut tree = cargo::command(&checkout.root);
-        tree.args(["tree", "--workspace", "--prefix=none", "--format={p} [{f}]", "--edges", edges]);
-        subprocess::output(&mut tree).map(|text| text.replace(" (*)", ""))
-    };
-    let (plain, with_tests) = (tree("normal,build")?, tree("normal,build,dev")?);
-    let features: BTreeMap<_, _> =
-        with_tests.lines().filter_map(|it| it.split_once(" [")).collect();
-    for line in plain.lines() {
-        let package = line.split(" [").next().unwrap_or_default();
-        ensure!(
-            with_tests.contains(line),
-            "with tests, {package} has the features [{}; enable them in tests/Cargo.toml",
-            features.get(package).unwrap_or(&"]")
-        );
-    }
-    Ok(())
 }

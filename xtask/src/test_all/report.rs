@@ -1,7 +1,7 @@
 //! Formats the outcomes of a run: failures, and where the time went.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::job::Outcome;
@@ -21,7 +21,13 @@ pub(super) fn summary(outcomes: &[Outcome]) -> String {
         failures().map(|(name, output)| format!("\n---- {name} ----\n{output}\n")).collect();
     text += &slowest("suites", outcomes, |name| name.split("::").next().unwrap_or(name));
     text += &slowest("tests", outcomes, |name| name);
-    text.extend(failures().map(|(name, _)| format!("\nfailed: {name}")));
+    for name in BTreeSet::from_iter(failures().map(|(name, _)| name)) {
+        let failed = failures().filter(|failure| failure.0 == name).count();
+        text += &match outcomes.iter().filter(|outcome| outcome.name == *name).count() {
+            1 => format!("\nfailed: {name}"),
+            runs => format!("\nfailed: {name} ({failed} of {runs} runs)"),
+        };
+    }
     let failed = failures().count();
     let verdict = if failed > 0 { "FAILED" } else { "ok" };
     format!("{text}\ntest result: {verdict}. {} passed; {failed} failed", outcomes.len() - failed)
@@ -46,14 +52,24 @@ fn slowest(title: &str, outcomes: &[Outcome], group: fn(&str) -> &str) -> String
 mod tests {
     use super::*;
 
-    #[test]
-    fn suites_add_up_their_tests_and_failures_come_last() {
-        let outcome = |name: &str, seconds, failure: Option<&str>| Outcome {
+    fn outcome(name: &str, seconds: u64, failure: Option<&str>) -> Outcome {
+        Outcome {
             name: name.to_owned(),
             elapsed: Duration::from_secs(seconds),
             processor_time: Duration::from_secs(1),
             failure: failure.map(str::to_owned),
-        };
+        }
+    }
+
+    #[test]
+    fn a_repeated_test_is_listed_once_with_its_count_of_failures() {
+        let runs = [Some("why"), None, Some("why")].map(|failure| outcome("a::one", 1, failure));
+        let end = "\n\nfailed: a::one (2 of 3 runs)\ntest result: FAILED. 1 passed; 2 failed";
+        assert!(summary(&runs).ends_with(end), "{}", summary(&runs));
+    }
+
+    #[test]
+    fn suites_add_up_their_tests_and_failures_come_last() {
         let text = summary(&[
             outcome("a::one", 5, None),
             outcome("b::two", 3, Some("why")),

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::sync::mpsc;
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -16,23 +16,43 @@ const MAX_JOBS_PER_PROCESSOR: usize = 5;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 /// The idle time in one interval that admits another job, in hundredths of a second.
 const MIN_IDLE_TICKS: u64 = 5;
+/// A busy loop leaves no idle time that could admit jobs, so this many always run beside it.
+const LOADED_JOBS_PER_PROCESSOR: usize = 3;
+
+/// What competes with the jobs for the processors.
+#[derive(Clone, Copy)]
+pub(super) enum Load {
+    None,
+    /// One thread that never waits.
+    BusyLoop,
+}
 
 /// Starts the jobs in order, and prints each outcome. Their output stays in the directory `logs`.
-pub(super) fn run(jobs: Vec<Job>, logs: &Path) -> Result<Vec<Outcome>> {
+pub(super) fn run(jobs: Vec<Job>, load: Load, logs: &Path) -> Result<Vec<Outcome>> {
     let _ = fs::remove_dir_all(logs);
     fs::create_dir_all(logs).with_context(|| format!("creating {}", logs.display()))?;
     let (total, processors) = (jobs.len(), thread::available_parallelism()?.get());
+    // The loop ends when this function returns, and so drops the other reference.
+    let is_running = Arc::new(());
+    let min_jobs = match load {
+        Load::None => processors,
+        Load::BusyLoop => {
+            let is_running = Arc::downgrade(&is_running);
+            thread::spawn(move || while is_running.strong_count() > 0 {});
+            processors * LOADED_JOBS_PER_PROCESSOR
+        }
+    };
     say!("running {total} tests");
     let (mut waiting, mut outcomes) = (jobs.into_iter().enumerate(), Vec::new());
     let (finish, finished) = mpsc::channel();
     let (mut sampled_at, mut idle_before) = (Instant::now(), idle_ticks()?);
     while outcomes.len() < total {
         let running = total - waiting.len() - outcomes.len();
-        let mut wanted = processors;
+        let mut wanted = min_jobs;
         if sampled_at.elapsed() >= SAMPLE_INTERVAL {
             let idle = idle_ticks()?;
             if idle >= idle_before + MIN_IDLE_TICKS {
-                wanted = (running + 1).clamp(processors, processors * MAX_JOBS_PER_PROCESSOR);
+                wanted = (running + 1).clamp(min_jobs, processors * MAX_JOBS_PER_PROCESSOR);
             }
             (sampled_at, idle_before) = (Instant::now(), idle);
         }
