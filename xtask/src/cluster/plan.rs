@@ -52,8 +52,23 @@ impl UpOptions {
             return config_files::plan(directory, &self.config);
         }
         let security = if self.tls { Security::Tls } else { Security::Plain };
-        local(directory, self.members, self.base_port, security)
+        let mut cluster = local(directory, self.members, self.base_port, security)?;
+        if let Some(archive) = self.archive(directory) {
+            let flag = format!("--backup-url={}", archive_url(&archive));
+            cluster.members.iter_mut().for_each(|member| member.arguments.push(flag.clone()));
+        }
+        Ok(cluster)
     }
+
+    /// The directory of the continuous backup. A server or configuration of the user's gets none.
+    pub(crate) fn archive(&self, directory: &Path) -> Option<PathBuf> {
+        (self.server.is_none() && self.config.is_empty()).then(|| directory.join("backup"))
+    }
+}
+
+/// The `file:` URL of an archive, whose path must be absolute.
+pub(crate) fn archive_url(archive: &Path) -> url::Url {
+    url::Url::from_file_path(archive).expect("cargo's target directory is absolute")
 }
 
 /// Where the certificates of a cluster with TLS are.
@@ -224,6 +239,7 @@ mod tests {
             --initial-cluster=m1=http://127.0.0.1:2380,m2=http://127.0.0.1:2390,m3=http://127.0.0.1:2400
             --initial-cluster-token=etcd-cluster
             --initial-cluster-state=new
+            --backup-url=file:///c/backup
         "#]],
         );
     }
@@ -252,6 +268,7 @@ mod tests {
                 --peer-key-file=/c/tls/m1-key.pem
                 --peer-trusted-ca-file=/c/tls/ca.pem
                 --peer-client-cert-auth=true
+                --backup-url=file:///c/backup
             "#]],
         );
     }

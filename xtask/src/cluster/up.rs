@@ -49,6 +49,10 @@ pub(crate) fn up(checkout: &Checkout, options: &UpOptions) -> Result<()> {
         let tls = plan::certificates_directory(&directory);
         certificates::provide(&tls, &[names, vec![plan::CLIENT]].concat())?;
     }
+    if let Some(archive) = options.archive(&directory) {
+        std::fs::create_dir_all(&archive).context("creating the directory of the backup")?;
+        say!("The members back up to {}", plan::archive_url(&archive));
+    }
     if earlier.is_some() {
         say!("Reusing the data in {}", directory.display());
     }
