@@ -106,7 +106,7 @@ enum Command {
     /// Test the contents of `deploy/`: manifests, image, unit, alerts, dashboard.
     #[cfg(feature = "full")]
     DeployCheck(deploy_check::Options),
-    /// Run the README's tour and the manual's procedures as they are written; needs root.
+    /// Run the manual's procedures as they are written; needs root.
     #[cfg(feature = "full")]
     ManualCheck {
         /// A prebuilt server, with etcdctl and etcdutl in the same directory.

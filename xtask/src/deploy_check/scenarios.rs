@@ -14,7 +14,7 @@ use crate::checkout::Checkout;
 use crate::host;
 use crate::timings::Timings;
 
-/// The files of `tests/deploy/scenarios`, except the tour and the one that needs a release.
+/// The files of `tests/deploy/scenarios`, except the one that needs a release.
 pub(crate) const NAMES: [&str; 6] =
     ["procedures", "hosts", "moving", "helm", "manifests", "scaling"];
 /// Ends a scenario in which a documented loop never does.
@@ -49,7 +49,7 @@ pub(crate) fn run(
     Ok(())
 }
 
-/// Runs the README's tour and the procedures for hosts, with `server` and the programs beside it.
+/// Runs the procedures for hosts, with `server` and the programs beside it.
 pub(super) fn run_manual(checkout: &Checkout, server: &Path, directory: &Path) -> Result<()> {
     let bin = directory.join("bin");
     fs::create_dir(&bin)?;
@@ -58,18 +58,14 @@ pub(super) fn run_manual(checkout: &Checkout, server: &Path, directory: &Path) -
     for name in ["etcdctl", "etcdutl"] {
         fs::copy(server.with_file_name(name), bin.join(name)).context(name)?;
     }
-    // A build may have replaced the file of this program.
-    fs::copy("/proc/self/exe", bin.join("xtask"))?;
-    for (from, to) in
-        [("deploy", "deploy"), ("tests/deploy", "scripts"), ("README.md", "README.md")]
-    {
+    for (from, to) in [("deploy", "deploy"), ("tests/deploy", "scripts")] {
         let paths = [checkout.root.join(from), directory.join(to)];
         run_checked(Command::new("cp").arg("--archive").args(paths))?;
     }
     // The members run as their own user, whatever the umask was.
     run_checked(Command::new("chmod").args(["--recursive", "a+rX"]).arg(directory))?;
     write_blocks(&checkout.root.join("deploy"), &directory.join("blocks"))?;
-    ["tour", "procedures"].iter().try_for_each(|name| run_scenario(directory, name))
+    run_scenario(directory, "procedures")
 }
 
 /// Runs the scenario that installs the release in `dist` on a private copy of this machine.
