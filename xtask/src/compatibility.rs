@@ -15,8 +15,11 @@ use crate::checkout::Checkout;
 use crate::rocksdb;
 
 /// The commits of all releases, the oldest first.
-pub(crate) const RELEASES: [&str; 2] =
-    ["77cd4f6f04cc5ae7fc3d07285102178e5eae1a73", "e6717778daef562aa4e7f9756cda9a78e5afb3bd"];
+pub(crate) const RELEASES: [&str; 3] = [
+    "77cd4f6f04cc5ae7fc3d07285102178e5eae1a73",
+    "e6717778daef562aa4e7f9756cda9a78e5afb3bd",
+    "b9b355094b252af8620f8e6e9fdc71b5f23b8198",
+];
 /// The folders of a crate with programs that use it from outside.
 const PROGRAMS: [&str; 2] = ["examples", "tests"];
 const SEMVER_CHECKS: &str = "cargo-semver-checks";

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: df0ee1192bb88514
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: f796e1dd4b988d8f
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
@@ -199,7 +199,7 @@ spec:
       containers:
         - name: etcd
           command: [/usr/local/bin/etcd]
-          image: etcd-rust:3.7.5-0.1.2
+          image: etcd-rust:3.7.5-0.1.3
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

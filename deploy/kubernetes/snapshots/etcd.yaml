@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 64317c6bcf56cb19
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 5c1a0591d0ea6f19
 ---
 # Source: etcd/templates/snapshots.yaml
 apiVersion: v1
@@ -56,7 +56,7 @@ spec:
             - name: snapshot
               # etcdctl replaces the file only when the new snapshot is complete.
               command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/even-days.db]
-              image: etcd-rust:3.7.5-0.1.2
+              image: etcd-rust:3.7.5-0.1.3
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
@@ -129,7 +129,7 @@ spec:
             - name: snapshot
               # etcdctl replaces the file only when the new snapshot is complete.
               command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/hourly.db]
-              image: etcd-rust:3.7.5-0.1.2
+              image: etcd-rust:3.7.5-0.1.3
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
@@ -202,7 +202,7 @@ spec:
             - name: snapshot
               # etcdctl replaces the file only when the new snapshot is complete.
               command: [/usr/local/bin/etcdctl, snapshot, save, /snapshots/odd-days.db]
-              image: etcd-rust:3.7.5-0.1.2
+              image: etcd-rust:3.7.5-0.1.3
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false
@@ -281,7 +281,7 @@ spec:
                 - --initial-cluster-token=$(POD_NAME)
                 - --bump-revision=1000000000
                 - --mark-compacted
-              image: etcd-rust:3.7.5-0.1.2
+              image: etcd-rust:3.7.5-0.1.3
               imagePullPolicy: IfNotPresent
               securityContext:
                 allowPrivilegeEscalation: false

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 7c1aecba6c629c25
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 4a13f5a6340c5a5a
 ---
 # Source: etcd/templates/monitoring.yaml
 apiVersion: v1

@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 820a97b503832bd3
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 1bafb28462257af9
 ---
 # Source: etcd/templates/certificates.yaml
 apiVersion: cert-manager.io/v1

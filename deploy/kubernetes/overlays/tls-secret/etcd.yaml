@@ -1,4 +1,4 @@
-# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 22e446aa8b1c48ed
+# Generated from deploy/helm by `cargo xtask deploy-check --render`. Checksum: 1569eb5a5e5919bd
 ---
 # Source: etcd/templates/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1
@@ -199,7 +199,7 @@ spec:
       containers:
         - name: etcd
           command: [/usr/local/bin/etcd]
-          image: etcd-rust:3.7.5-0.1.2
+          image: etcd-rust:3.7.5-0.1.3
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
