@@ -2,6 +2,7 @@
 
 mod model;
 
+use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 
@@ -131,9 +132,14 @@ fn an_archived_range_of_several_pages_is_undone_and_damage_is_logged() {
     archive.configure(&mut member, "10ms");
     let (client, etcdctl) = (member.start_serving(), etcdctl(&member));
     let timeline = archive.wait_for(1);
-    for key in 0..10 {
-        client.put(&format!("k/{key}"), &"v".repeat(1 << 20)).expect("a put");
-    }
+    // Returns the objects of the archive once it has these keys.
+    let put = |keys: std::ops::Range<u32>| -> BTreeSet<_> {
+        let put = |key| client.put(&format!("k/{key}"), &"v".repeat(1 << 20)).expect("a put");
+        archive.wait_for(keys.map(put).fold(0, i64::max));
+        let objects = directory.join(&timeline).read_dir().expect("a timeline").flatten();
+        objects.map(|object| object.path()).collect()
+    };
+    let (earlier, later) = (put(0..5), put(5..10));
     // The second page corrects the first.
     client.delete_prefix("k/0").expect("a deletion");
     client.put("k/1", "new").expect("a put");
@@ -145,10 +151,10 @@ fn an_archived_range_of_several_pages_is_undone_and_damage_is_logged() {
     etcdctl.succeed(&undo);
     assert!(contents(&client) == before);
 
-    let objects = directory.join(timeline).read_dir().expect("a timeline").flatten();
-    let mut paths = objects.map(|object| object.path());
-    let first = paths.find(|path| path.to_string_lossy().ends_with("0001-changes-000001"));
-    std::fs::write(first.expect("the first upload"), "cut").expect("a writable file");
+    // The base may cover the first uploads, but no base has these.
+    for upload in later.difference(&earlier) {
+        std::fs::write(upload, "cut").expect("a writable file");
+    }
     assert!(etcdctl.fail(&undo).contains("the archive cannot be read"));
     member.process().wait_for_line("changes-000001 is cut short", Archive::TIMEOUT);
 }
