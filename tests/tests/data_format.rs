@@ -1,9 +1,10 @@
-//! Data directories of every earlier format open whole.
+//! Data directories and backup archives of every earlier format open whole.
 
+use etcd_tests::backup::Archive;
 use etcd_tests::cluster::eventually;
 use etcd_tests::process::Signal;
 use etcd_tests::revision_files::{TEMPORARY, files, has_compressed, has_no_leftovers};
-use etcd_tests::{ServerLock, member::Member};
+use etcd_tests::{Client, Etcdctl, ServerLock, member::Member};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -33,6 +34,17 @@ const FORMAT_2: Written = Written {
     hash: 3_388_965_474,
     member: 0x8203_9f3e_ee02_bfb3,
 };
+
+/// Written by the release of commit b9b3550, with authors and the journal of a backup.
+const FORMAT_3: Written = Written {
+    fixture: "fixtures/data-format-3.tar.gz",
+    revision: 44,
+    hash: 244_244_563,
+    member: 0x2e12_59d4_15f2_a040,
+};
+
+/// The backup of that member, with its key file. It is not encrypted up to revision 21.
+const ARCHIVE_FORMAT_1: &str = "fixtures/archive-format-1.tar.gz";
 
 /// Written by the release of commit 77cd4f6: 70 MB with updates, a deletion and a compaction.
 const LARGE_FORMAT_1: &str = "fixtures/data-format-1-large.tar.gz";
@@ -89,6 +101,49 @@ fn data_of_format_2_open_whole() {
     check_opens_whole(&FORMAT_2);
 }
 
+#[test]
+fn data_of_format_3_open_whole() {
+    check_opens_whole(&FORMAT_3);
+}
+
+#[test]
+fn an_archive_of_format_1_is_restored_and_continued() {
+    let _server_lock = ServerLock::take();
+    let (home, backup) = (unpack(FORMAT_3.fixture), unpack(ARCHIVE_FORMAT_1));
+    let archive = Archive::in_directory(&backup.path().join("archive"));
+    let key_file = backup.path().join("backup.key").display().to_string();
+    let key = format!("--backup-key-file={key_file}");
+    archive.run(&["verify", &key]).expect("no problem");
+    archive.with_restored(&[&key], |client| check_contents(client, &FORMAT_3));
+    let keys = |client: &Client| client.get_prefix("k").expect("readable").len();
+    assert_eq!(archive.with_restored(&[&key, "--to-revision=15"], keys), 14);
+
+    let mut member = Member::standalone(home.path());
+    archive.configure(&mut member, "10ms");
+    member.set_flag("--backup-key-file", &key_file);
+    member.set_flag("--backup-retention", "0");
+    let (timeline, ranges) = (archive.wait_for(FORMAT_3.revision), archive.ranges().len());
+    let revision = member.start_serving().put("new", "value").expect("it serves");
+    assert_eq!((archive.wait_for(revision), archive.ranges().len()), (timeline, ranges));
+    // The first change is only in the archive.
+    let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]).with_long_timeouts();
+    let history = etcdctl.succeed(&["history", "k7"]);
+    let deletion = "42, 2026-12-30T01:42:27.911355Z, -, 127.0.0.1:34850, DELETE, k7\n";
+    assert!(
+        history.starts_with("8, 2026-12-30T01:42:2") && history.ends_with(deletion),
+        "{history}"
+    );
+}
+
+fn check_contents(client: &Client, written: &Written) {
+    let hash = client.hash_kv(written.revision).expect("the revision is there");
+    assert_eq!((hash.hash, hash.compact_revision), (written.hash, 12));
+    assert_eq!(client.get_prefix("k").expect("readable").len(), 39);
+    let lease = client.time_to_live(777).expect("it lives on");
+    assert_eq!(lease.granted_ttl, 1_000_000);
+    assert_eq!(client.users().expect("readable"), [("someone".into(), vec!["reader".into()])]);
+}
+
 fn check_opens_whole(written: &Written) {
     let _server_lock = ServerLock::take();
     let home = unpack(written.fixture);
@@ -98,12 +153,7 @@ fn check_opens_whole(written: &Written) {
         member.start();
         member.wait_until_ready();
         let client = member.client().with_deadline(TIMEOUT);
-        let hash = client.hash_kv(written.revision).expect("the revision is there");
-        assert_eq!((hash.hash, hash.compact_revision), (written.hash, 12));
-        assert_eq!(client.get_prefix("k").expect("readable").len(), 39);
-        let lease = client.time_to_live(777).expect("it lives on");
-        assert_eq!(lease.granted_ttl, 1_000_000);
-        assert_eq!(client.users().expect("readable"), [("someone".into(), vec!["reader".into()])]);
+        check_contents(&client, written);
         let members = client.members().expect("readable").members;
         assert_eq!(members.iter().map(|member| member.id).collect::<Vec<_>>(), [written.member]);
         assert_eq!(client.put("new", "value").expect("it serves"), written.revision + 1 + writes);
