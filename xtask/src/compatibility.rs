@@ -22,6 +22,8 @@ pub(crate) const RELEASES: [&str; 3] = [
 ];
 /// The folders of a crate with programs that use it from outside.
 const PROGRAMS: [&str; 2] = ["examples", "tests"];
+/// Releases up to 0.1.2 have an unpublished stand-in for this library. Its interface is the registry's.
+const PATCHED_LIBRARY: &str = "base2histogram";
 const SEMVER_CHECKS: &str = "cargo-semver-checks";
 /// Items that are re-exported from another crate. The tool reads one crate at a time, and reports
 /// them as missing, so a program that imports them is compiled instead.
@@ -88,7 +90,7 @@ fn check(checkout: &Checkout, release: &str, options: &Options) -> Result<()> {
     {
         let file = format!("{}.json", package.replace('-', "_"));
         // A crate may be only a program.
-        if !baseline.join(&file).exists() {
+        if !baseline.join(&file).exists() || package == PATCHED_LIBRARY {
             continue;
         }
         let mut command = cargo::command(&checkout.root);

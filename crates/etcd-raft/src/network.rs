@@ -94,7 +94,17 @@ struct KnownPeers {
     connections: HashMap<(u64, Purpose), PeerConnection>,
     acknowledged: HashMap<u64, AcknowledgedLog>,
     /// The latest stream of entries to each.
-    appends: HashMap<u64, AbortHandle>,
+    appends: HashMap<u64, AbortOnDrop>,
+}
+
+/// Fails a stream of entries when it is dropped. Openraft waits for the responses even of a stream that it has
+/// closed, and a member whose disk hangs sends none.
+struct AbortOnDrop(AbortHandle);
+
+impl Drop for AbortOnDrop {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
 }
 
 impl Peers {
@@ -226,7 +236,12 @@ impl Peers {
 
     /// Fails the appends that wait for a member. Openraft then starts anew, with a snapshot if it must.
     pub(crate) fn abort_appends(&self, member: u64) {
-        self.shared.known.lock().appends.get(&member).inspect(|appends| appends.abort());
+        self.shared.known.lock().appends.remove(&member);
+    }
+
+    /// Must be called when this member stops leading.
+    pub(crate) fn stop_leading(&self) {
+        self.shared.known.lock().appends.clear();
     }
 
     /// How long a healthy member may take to write entries.

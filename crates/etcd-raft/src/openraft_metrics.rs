@@ -3,6 +3,8 @@
 use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::metrics::RaftServerMetrics;
 use openraft::{OptionalSend, RaftMetrics};
+use tokio::runtime::Handle;
+use tokio::sync::watch;
 
 use crate::StateMachine;
 use crate::openraft_types::{MetricsReceiver, TypeConfig};
@@ -16,7 +18,11 @@ pub(crate) type ServerMetrics = Latest<RaftServerMetrics<TypeConfig>>;
 
 /// The latest metrics of one kind.
 #[derive(Clone)]
-pub(crate) struct Latest<T: OptionalSend + Sync>(MetricsReceiver<T>);
+pub(crate) struct Latest<T: OptionalSend + Sync> {
+    metrics: MetricsReceiver<T>,
+    /// Signals the changes that matter; `None` if all do.
+    changes: Option<watch::Receiver<()>>,
+}
 
 /// Raft has stopped, and publishes no more metrics.
 #[derive(Debug)]
@@ -24,30 +30,52 @@ pub(crate) struct Ended;
 
 impl OpenRaftMetrics {
     pub(crate) fn of<M: StateMachine>(raft: &OpenRaft<M>) -> OpenRaftMetrics {
-        Latest(raft.metrics())
+        Latest { metrics: raft.metrics(), changes: None }
     }
 }
 
 impl ServerMetrics {
-    pub(crate) fn of_servers<M: StateMachine>(raft: &OpenRaft<M>) -> ServerMetrics {
-        Latest(raft.server_metrics())
+    /// Openraft's time of the last contact with the leader changes with every append. One task leaves that out, so
+    /// that the others are not woken.
+    pub(crate) fn start<M: StateMachine>(raft: &OpenRaft<M>, thread: &Handle) -> ServerMetrics {
+        let (changed, changes) = watch::channel(());
+        let mut all = Latest { metrics: raft.server_metrics(), changes: None };
+        let essence = |it: &RaftServerMetrics<TypeConfig>| {
+            let memberships = [&it.membership_config, &it.committed_membership_config];
+            (it.vote, it.state, it.current_leader, memberships.map(|it| *it.log_id()))
+        };
+        let mut last = all.read_and_update(essence);
+        // It ends with openraft, which tells the others that raft has stopped.
+        thread.spawn(async move {
+            while all.changed().await.is_ok() {
+                let next = all.read_and_update(essence);
+                if std::mem::replace(&mut last, next) != next {
+                    changed.send_replace(());
+                }
+            }
+        });
+        Latest { metrics: raft.server_metrics(), changes: Some(changes) }
     }
 }
 
 impl<T: OptionalSend + Sync + 'static> Latest<T> {
     /// Reads the metrics.
     pub(crate) fn with<A>(&self, read: impl FnOnce(&T) -> A) -> A {
-        read(&self.0.borrow_watched())
+        read(&self.metrics.borrow_watched())
     }
 
     /// Reads the metrics. [`Latest::changed`] then waits for newer ones.
     pub(crate) fn read_and_update<A>(&mut self, read: impl FnOnce(&T) -> A) -> A {
-        read(&self.0.borrow_and_update())
+        self.changes.iter_mut().for_each(watch::Receiver::mark_unchanged);
+        read(&self.metrics.borrow_and_update())
     }
 
     /// Waits for metrics that were not read yet.
     pub(crate) async fn changed(&mut self) -> Result<(), Ended> {
-        self.0.changed().await.map_err(|_| Ended)
+        match &mut self.changes {
+            Some(changes) => changes.changed().await.map_err(|_| Ended),
+            None => self.metrics.changed().await.map_err(|_| Ended),
+        }
     }
 
     /// Waits until raft has stopped.

@@ -39,12 +39,12 @@ pub(crate) type Term = CommittedLeaderIdOf<TypeConfig>;
 pub(crate) type LogId = LogIdOf<TypeConfig>;
 pub(crate) type Vote = VoteOf<TypeConfig>;
 pub(crate) type RaftEntry = EntryOf<TypeConfig>;
-pub(crate) type RaftPayload = openraft::EntryPayload<Commands, u64, Node>;
+pub(crate) type RaftPayload = openraft::EntryPayload<Commands, Membership>;
 pub(crate) type Membership = openraft::Membership<u64, Node>;
 pub(crate) type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
 pub(crate) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 pub(crate) type AppendEntriesRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
-pub(crate) type StreamAppendResult = openraft::raft::StreamAppendResult<TypeConfig>;
+pub(crate) type AppendResult = openraft::raft::AppendResult<TypeConfig>;
 pub(crate) type RaftState = openraft::RaftState<TypeConfig>;
 pub(crate) type MetricsReceiver<T> = openraft::alias::WatchReceiverOf<TypeConfig, T>;
 

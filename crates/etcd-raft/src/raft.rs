@@ -32,6 +32,7 @@ use crate::log::status_record::{StatusRecord, load_addresses};
 use crate::log::store::LogView;
 use crate::member_change::reconfiguration::Context;
 use crate::network::{NetworkFactory, Peers};
+use crate::openraft_metrics::ServerMetrics;
 use crate::openraft_types::TypeConfig;
 use crate::peer::message_stream::{ConnectFramed, Connector, connect_framed};
 use crate::peer::route::Connect;
@@ -254,6 +255,7 @@ impl<R: Send + 'static> Raft<R> {
         let context = Context {
             member: options.member,
             raft: raft.clone(),
+            servers: ServerMetrics::start(&raft, tasks.consensus()),
             peers: peers.clone(),
             applied: applied_position,
             members,

@@ -25,11 +25,12 @@ const FAILED_CHECKS: u32 = 2 * CHECKS_PER_TIMEOUT;
 /// Checks the quorum whenever this member leads, until raft stops.
 pub(crate) async fn run<M: StateMachine>(
     raft: OpenRaft<M>,
+    mut servers: ServerMetrics,
     peers: Peers,
     liveness: LeaderLiveness,
     election_timeout: Duration,
 ) {
-    let (mut servers, metrics) = (ServerMetrics::of_servers(&raft), OpenRaftMetrics::of(&raft));
+    let metrics = OpenRaftMetrics::of(&raft);
     let (mut last, mut failed) = (None, 0);
     while let Ok(term) = servers
         .wait_for(|it| (it.state == ServerState::Leader).then_some(it.vote.leader_id.term))
@@ -58,9 +59,15 @@ pub(crate) async fn abstain<M: StateMachine>(
     raft: &OpenRaft<M>,
     term: u64,
 ) -> Result<(), Fatal<TypeConfig>> {
-    // No member has the id 0. Neither a longer log nor a leader's lease makes openraft refuse this request.
     let longest = Position { term: u64::MAX, index: u64::MAX }.log_id();
-    let mut request = VoteRequest::new(Vote::new(term, 0), longest);
-    request.leadership_transfer = true;
-    raft.vote(request).await.map(drop).map_err(|_| Fatal::Stopped)
+    let mut vote = raft.with_raft_state(|state| *state.vote_ref()).await?;
+    loop {
+        // No member has the id 0. Only a lease that has begun meanwhile makes openraft refuse this request.
+        let mut request = VoteRequest::new(Vote::new(term, 0), longest);
+        request.leadership_transfer_from = Some(vote);
+        vote = raft.vote(request).await.map_err(|_| Fatal::Stopped)?.vote;
+        if vote.leader_id.term >= term {
+            return Ok(());
+        }
+    }
 }

@@ -75,11 +75,11 @@ impl LeaderWatch {
     /// Starts to watch openraft's metrics and the leader's heartbeats.
     pub(crate) fn start<M: StateMachine>(
         raft: &OpenRaft<M>,
+        servers: ServerMetrics,
         liveness: LeaderLiveness,
         tasks: &Tasks,
     ) -> LeaderWatch {
         let (sender, state) = watch::channel(LeaderState::default());
-        let servers = ServerMetrics::of_servers(raft);
         tasks.spawn(update(servers.clone(), liveness.clone(), sender));
         let (metrics, step_down_term) = (OpenRaftMetrics::of(raft), Arc::default());
         LeaderWatch { metrics, servers, step_down_term, liveness, state }

@@ -36,7 +36,8 @@ pub(crate) fn start<M: StateMachine>(
     timing: Timing,
     tasks: &Tasks,
 ) {
-    tasks.spawn(send_heartbeats(raft.clone(), servers.clone(), timing.heartbeat_interval));
+    let interval = timing.heartbeat_interval;
+    tasks.spawn(send_heartbeats(raft.clone(), servers.clone(), peers.clone(), interval));
     let elections = Elections { raft: raft.clone(), liveness: liveness.clone(), peers, timing };
     tasks.spawn(elections.run(servers.clone()));
 }
@@ -45,6 +46,7 @@ pub(crate) fn start<M: StateMachine>(
 async fn send_heartbeats<M: StateMachine>(
     raft: OpenRaft<M>,
     mut servers: ServerMetrics,
+    peers: Peers,
     heartbeat_interval: Duration,
 ) {
     let mut ticks = interval(heartbeat_interval);
@@ -53,6 +55,9 @@ async fn send_heartbeats<M: StateMachine>(
         let leads = |metrics: &RaftServerMetrics<TypeConfig>| {
             (metrics.state == ServerState::Leader).then_some(())
         };
+        if servers.with(leads).is_none() {
+            peers.stop_leading();
+        }
         if servers.wait_for(leads).await.is_err() {
             return;
         }

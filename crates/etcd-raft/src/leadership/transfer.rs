@@ -97,7 +97,7 @@ async fn campaign_again<M: StateMachine>(
     }
     tracing::warn!(%target, "leadership transfer timed out; campaigning to lead again");
     let mut request = VoteRequest::new(Vote::new(term + 1, target.0), last);
-    request.leadership_transfer = true;
+    request.leadership_transfer_from = Some(vote);
     if raft.vote(request).await.is_ok_and(|response| response.vote_granted) {
         raft.trigger().elect(true).await?;
     }

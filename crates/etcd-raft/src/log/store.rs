@@ -308,10 +308,6 @@ impl RaftLogReader<TypeConfig> for LogStore {
         if let Some(entries) = self.read_from_disk(start..end).await {
             return Ok(entries);
         }
-        // Openraft purges without regard to a stream that it has just closed. An error would stop the member.
-        if start < self.purged().index {
-            return Ok(Vec::new());
-        }
         self.read(start..end, MESSAGE_BYTES)
     }
 }

@@ -19,6 +19,7 @@ use crate::member_change::encoding::{
     ChangeRequest, ChangeResult, request_from_wire, result_to_wire,
 };
 use crate::network::Peers;
+use crate::openraft_metrics::ServerMetrics;
 use crate::openraft_types::{LogId, Membership, Node, StoredMembership, TypeConfig, addresses};
 use crate::state_machine::adapter::OpenRaft;
 use crate::tasks::Tasks;
@@ -64,6 +65,7 @@ enum Promotion {
 pub(crate) struct Context<M: StateMachine> {
     pub(crate) member: MemberId,
     pub(crate) raft: OpenRaft<M>,
+    pub(crate) servers: ServerMetrics,
     pub(crate) peers: Peers,
     pub(crate) applied: watch::Receiver<Position>,
     pub(crate) members: watch::Receiver<Arc<Members>>,
@@ -76,6 +78,7 @@ impl<M: StateMachine> Clone for Context<M> {
         Context {
             member: self.member,
             raft: self.raft.clone(),
+            servers: self.servers.clone(),
             peers: self.peers.clone(),
             applied: self.applied.clone(),
             members: self.members.clone(),

@@ -4,7 +4,6 @@ use openraft::ServerState;
 
 use crate::StateMachine;
 use crate::member_change::reconfiguration::Context;
-use crate::openraft_metrics::ServerMetrics;
 use crate::recovery::member_status::{Event, MemberStatus};
 use crate::tasks::Tasks;
 
@@ -23,7 +22,7 @@ pub(crate) fn start<M: StateMachine>(context: &Context<M>, tasks: &Tasks) {
 /// Draws the id of a new history if this member commits its first entry. At most one member does: it has followed no
 /// leader, so that entry is its own.
 async fn draw_history_id<M: StateMachine>(mut context: Context<M>) {
-    let (gate, mut servers) = (context.peers.gate(), ServerMetrics::of_servers(&context.raft));
+    let (gate, mut servers) = (context.peers.gate(), context.servers.clone());
     let first_leader = servers.wait_for(|metrics| {
         let leads = metrics.state == ServerState::Leader;
         metrics.vote.committed.then_some((leads, metrics.vote.leader_id.term))

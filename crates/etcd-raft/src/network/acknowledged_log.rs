@@ -6,10 +6,10 @@
 use std::sync::Arc;
 
 use etcd_membership::MemberId;
-use openraft::raft::StreamAppendError;
+use openraft::raft::AppendError;
 use parking_lot::Mutex;
 
-use crate::openraft_types::{LogId, StreamAppendResult, Vote};
+use crate::openraft_types::{AppendResult, LogId, Vote};
 
 /// The last entry that one member has acknowledged. Cheap to clone; clones share it.
 #[derive(Clone, Default)]
@@ -44,8 +44,8 @@ impl AcknowledgedLog {
     }
 
     /// Forgets the acknowledgements of a member that has rejoined, if `result` contradicts one up to `before`.
-    pub(crate) fn revert(&self, result: &StreamAppendResult, before: Option<LogId>) {
-        if matches!(result, Err(StreamAppendError::Conflict(conflict)) if Some(*conflict) <= before)
+    pub(crate) fn revert(&self, result: &AppendResult, before: Option<LogId>) {
+        if matches!(result, Err(AppendError::Conflict { log_id: conflict, .. }) if Some(*conflict) <= before)
         {
             self.state.lock().last = None;
         }
@@ -63,8 +63,8 @@ impl AcknowledgedLog {
         member: MemberId,
         vote: &Vote,
         before: Option<LogId>,
-        result: StreamAppendResult,
-    ) -> Result<StreamAppendResult, Reverted> {
+        result: AppendResult,
+    ) -> Result<AppendResult, Reverted> {
         let mut state = self.state.lock();
         if state.vote.as_ref() != Some(vote) {
             *state = State { vote: Some(*vote), may_revert: state.may_revert, ..State::default() };
@@ -74,7 +74,9 @@ impl AcknowledgedLog {
                 state.last = state.last.max(*matching);
                 state.has_lost_entries = false;
             }
-            Err(StreamAppendError::Conflict(conflict)) if Some(*conflict) <= state.last => {
+            Err(AppendError::Conflict { log_id: conflict, .. })
+                if Some(*conflict) <= state.last =>
+            {
                 if Some(*conflict) > before {
                     return Err(Reverted::Reordered);
                 }
@@ -101,7 +103,7 @@ mod tests {
     fn a_member_may_lack_only_what_it_has_not_acknowledged() {
         let log = AcknowledgedLog::default();
         let id = |index| Position { term: 1, index }.log_id().expect("not the first position");
-        let conflict = |index| Err(StreamAppendError::Conflict(id(index)));
+        let conflict = |index| Err(AppendError::Conflict { log_id: id(index), hint: None });
         let check =
             |term, result| log.check(MemberId(7), &Vote::new(term, 1), log.last(), result).is_ok();
         assert!(check(1, conflict(9)), "the leader looks for the end of the member's log");

@@ -149,8 +149,11 @@ impl<S: Stream<Item = AppendEntriesRequest> + Unpin> Stream for AppendStream<S> 
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         let this = self.get_mut();
-        if this.aborted.as_mut().is_some_and(|aborted| aborted.poll_unpin(cx).is_ready()) {
-            return Poll::Ready(Some(Err(CallError::Lost("the member lags too far".to_owned()))));
+        if this.aborted.take_if(|aborted| aborted.poll_unpin(cx).is_ready()).is_some() {
+            // Openraft reads a stream that it has closed to the end, even after an error.
+            (this.requests, this.queue) = (None, ThriftyQueue::default());
+            this.calls.in_flight.clear();
+            return Poll::Ready(Some(Err(CallError::Lost("the appends were given up".to_owned()))));
         }
         this.poll_requests(cx);
         let Some(Call { sent, response, .. }) = this.calls.in_flight.front_mut() else {

@@ -14,17 +14,16 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, SnapshotResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
-use openraft::raft::{StreamAppendError, TransferLeaderError, TransferLeaderResponse};
+use openraft::raft::{AppendError, TransferLeaderError, TransferLeaderResponse};
 use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use tokio::time::Instant;
 
-use super::{Peers, Purpose};
+use super::{AbortOnDrop, Peers, Purpose};
 use crate::network::acknowledged_log::AcknowledgedLog;
 use crate::network::append_stream::{AppendStream, SentAppend};
-use crate::openraft_types::{Node, StreamAppendResult, TypeConfig, Vote};
+use crate::openraft_types::{AppendResult, Node, TypeConfig, Vote};
 use crate::peer::backoff::{pause_after, snapshot_pause};
 use crate::peer::call::CallError;
 use crate::peer::codec;
@@ -113,7 +112,7 @@ impl Network {
         &self,
         sent: SentAppend,
         response: &Message,
-    ) -> Result<StreamAppendResult, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult, RPCError<TypeConfig>> {
         let member = self.route.to;
         let is_reverted = response.context == codec::REVERTED;
         if self.kind == MessageType::MsgHeartbeat && !is_reverted {
@@ -128,7 +127,7 @@ impl Network {
             self.acknowledged.revert(&result, sent.acknowledged);
         }
         let checked = self.acknowledged.check(member, &sent.vote, sent.acknowledged, result);
-        if matches!(checked, Ok(Ok(_) | Err(StreamAppendError::Conflict(_)))) {
+        if matches!(checked, Ok(Ok(_) | Err(AppendError::Conflict { .. }))) {
             self.peers.confirmations().record(member.0, sent.vote.leader_id.term, sent.at);
         }
         checked.map_err(|error| RPCError::Unreachable(Unreachable::from_string(error.to_string())))
@@ -162,14 +161,9 @@ impl RaftNetworkV2<TypeConfig> for Network {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult, RPCError<TypeConfig>> {
         let message = codec::append_to_wire(self.kind, &rpc);
-        let response = self.call(&self.entries, message, &option).await?;
-        Ok(match codec::append_result_from_wire(&response) {
-            Ok(_) => AppendEntriesResponse::Success,
-            Err(StreamAppendError::Conflict(_)) => AppendEntriesResponse::Conflict,
-            Err(StreamAppendError::HigherVote(vote)) => AppendEntriesResponse::HigherVote(vote),
-        })
+        Ok(codec::append_result_from_wire(&self.call(&self.entries, message, &option).await?))
     }
 
     fn stream_append<'s, S>(
@@ -178,10 +172,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         option: RPCOption,
     ) -> BoxFuture<
         's,
-        Result<
-            BoxStream<'s, Result<StreamAppendResult, RPCError<TypeConfig>>>,
-            RPCError<TypeConfig>,
-        >,
+        Result<BoxStream<'s, Result<AppendResult, RPCError<TypeConfig>>>, RPCError<TypeConfig>>,
     >
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
@@ -200,7 +191,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
         if self.kind == MessageType::MsgHeartbeat {
             self.record_heartbeat();
         } else {
-            self.peers.shared.known.lock().appends.insert(self.route.to.0, appends.abort_handle());
+            let abort = AbortOnDrop(appends.abort_handle());
+            self.peers.shared.known.lock().appends.insert(self.route.to.0, abort);
         }
         let responses = appends.map(move |response| {
             let (sent, response) = response.map_err(rpc_error)?;

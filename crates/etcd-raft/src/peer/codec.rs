@@ -3,11 +3,11 @@
 use bytes::Bytes;
 use etcd_proto::raftpb::{Message, MessageType};
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 
 use crate::log::records::{entry_from_wire, entry_to_wire};
-use crate::openraft_types::{LogId, StreamAppendResult, TypeConfig, Vote};
+use crate::openraft_types::{AppendResult, LogId, TypeConfig, Vote};
 use crate::{Error, Position};
 
 /// The context of vote requests after a leadership transfer, as in etcd's raft. Members must not refuse them although
@@ -76,28 +76,28 @@ pub(crate) fn append_from_wire(
     })
 }
 
-pub(crate) fn append_result_to_wire(kind: MessageType, result: &StreamAppendResult) -> Message {
+pub(crate) fn append_result_to_wire(kind: MessageType, result: &AppendResult) -> Message {
     match result {
         Ok(matching) => message(kind, None, *matching),
-        Err(StreamAppendError::Conflict(conflict)) => {
+        Err(AppendError::Conflict { log_id: conflict, .. }) => {
             let position = Position::of(Some(*conflict));
             let message = message(kind, None, Some(*conflict));
             Message { reject: true, reject_hint: position.index, ..message }
         }
-        Err(StreamAppendError::HigherVote(vote)) => {
+        Err(AppendError::HigherVote(vote)) => {
             Message { reject: true, ..message(kind, Some(vote), None) }
         }
     }
 }
 
-pub(crate) fn append_result_from_wire(message: &Message) -> StreamAppendResult {
+pub(crate) fn append_result_from_wire(message: &Message) -> AppendResult {
     if !message.reject {
         return Ok(position(message));
     }
     // Only a rejection for a higher vote has a member in its vote. Ids of members are not zero.
     match position(message) {
-        Some(conflict) if message.vote_for == 0 => Err(StreamAppendError::Conflict(conflict)),
-        _ => Err(StreamAppendError::HigherVote(vote(message))),
+        Some(log_id) if message.vote_for == 0 => Err(AppendError::Conflict { log_id, hint: None }),
+        _ => Err(AppendError::HigherVote(vote(message))),
     }
 }
 
@@ -106,7 +106,7 @@ pub(crate) fn vote_request_to_wire(
     kind: MessageType,
     request: &VoteRequest<TypeConfig>,
 ) -> Message {
-    let context = if request.leadership_transfer { TRANSFER } else { b"" };
+    let context = if request.leadership_transfer_from.is_some() { TRANSFER } else { b"" };
     Message {
         context: Bytes::from_static(context),
         ..message(kind, Some(&request.vote), request.last_log_id)
@@ -124,10 +124,13 @@ pub(crate) fn reports_failed_leader(message: &Message) -> bool {
     message.context == LEADER_FAILED
 }
 
+/// Whether a vote request follows a leadership transfer.
+pub(crate) fn is_transfer(message: &Message) -> bool {
+    message.context == TRANSFER
+}
+
 pub(crate) fn vote_request_from_wire(message: &Message) -> VoteRequest<TypeConfig> {
-    let mut request = VoteRequest::new(vote(message), position(message));
-    request.leadership_transfer = message.context == TRANSFER;
-    request
+    VoteRequest::new(vote(message), position(message))
 }
 
 pub(crate) fn vote_response_to_wire(

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use etcd_budget::Pool;
 use etcd_membership::MemberId;
 use etcd_proto::raftpb::{Message, MessageType, ProposalBatch};
-use openraft::raft::{StreamAppendError, TransferLeaderRequest, VoteResponse};
+use openraft::raft::{AppendError, TransferLeaderRequest, VoteResponse};
 use prost::Message as _;
-use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 use tonic::Status;
 
 use crate::channels::Channels;
@@ -19,9 +19,7 @@ use crate::member_change::report::{self, ReportResponse};
 use crate::network::Peers;
 use crate::network::priorities::Priorities;
 use crate::openraft_metrics::ServerMetrics;
-use crate::openraft_types::{
-    AppendEntriesRequest, LogId, RaftState, StreamAppendResult, Vote, vote_and_last_log_id,
-};
+use crate::openraft_types::{AppendEntriesRequest, AppendResult, Vote, vote_and_last_log_id};
 use crate::peer::call::MSG_BOUND_PROP;
 use crate::peer::codec;
 use crate::proposer::Submission;
@@ -46,8 +44,6 @@ pub(crate) struct MessageHandler<M: StateMachine> {
     pub(crate) liveness: LeaderLiveness,
     pub(crate) peers: Peers,
     pub(crate) heartbeat_interval: Duration,
-    /// One permit, which is held while a snapshot is installed.
-    pub(crate) installing: Semaphore,
     pub(crate) log: LogView,
     pub(crate) tasks: Tasks,
 }
@@ -85,11 +81,7 @@ impl<M: StateMachine> MessageHandler<M> {
             MessageType::MsgVote | MessageType::MsgPreVote if !self.may_vote(&message) => {
                 Box::pin(self.refuse_vote(kind)).await?
             }
-            MessageType::MsgVote => {
-                let response =
-                    Box::pin(self.raft.vote(codec::vote_request_from_wire(&message))).await;
-                codec::vote_response_to_wire(MessageType::MsgVoteResp, &response.map_err(stopped)?)
-            }
+            MessageType::MsgVote => Box::pin(self.vote(&message)).await?,
             MessageType::MsgPreVote => Box::pin(self.pre_vote(&message)).await?,
             MessageType::MsgTimeoutNow => Box::pin(self.transfer(&message)).await?,
             MessageType::MsgReadIndex => Box::pin(self.read_index()).await,
@@ -129,6 +121,14 @@ impl<M: StateMachine> MessageHandler<M> {
             _ => MessageType::MsgPreVoteResp,
         };
         Ok(codec::vote_response_to_wire(kind, &VoteResponse::new(vote, last, false)))
+    }
+
+    async fn vote(&self, message: &Message) -> Result<Message, Status> {
+        let mut request = codec::vote_request_from_wire(message);
+        let own = self.servers.with(|metrics| metrics.vote);
+        request.leadership_transfer_from = codec::is_transfer(message).then_some(own);
+        let response = self.raft.vote(request).await.map_err(stopped)?;
+        Ok(codec::vote_response_to_wire(MessageType::MsgVoteResp, &response))
     }
 
     /// The leader's lease ends if the candidate reports that the leader has failed, and this member agrees, or if the
@@ -180,28 +180,19 @@ impl<M: StateMachine> MessageHandler<M> {
         if has_history || overlap.term > applied.term {
             self.check_divergence(&request.vote, overlap)?;
         }
-        if self.installing.available_permits() == 0 {
-            return Err(Status::unavailable("the member installs a snapshot"));
-        }
         self.log.set_leader_commit(request.leader_commit);
         let result = self.append_request(request).await?;
         Ok(self.append_response(MessageType::MsgAppResp, &result, Bytes::new()))
     }
 
-    fn append_response(
-        &self,
-        kind: MessageType,
-        result: &StreamAppendResult,
-        context: Bytes,
-    ) -> Message {
-        let is_reverted = matches!(result, Err(StreamAppendError::Conflict(_)))
+    fn append_response(&self, kind: MessageType, result: &AppendResult, context: Bytes) -> Message {
+        let is_reverted = matches!(result, Err(AppendError::Conflict { .. }))
             && matches!(self.peers.gate().status(), MemberStatus::CatchingUp { .. });
         let context = if is_reverted { Bytes::from_static(codec::REVERTED) } else { context };
         Message { context, ..codec::append_result_to_wire(kind, result) }
     }
 
-    /// Openraft responds when all earlier entries are synced. A heartbeat, and with it every read index, only asks
-    /// whether this member follows the leader, which needs no disk.
+    /// A heartbeat names only entries that this member has acknowledged, so its response waits for no disk.
     async fn heartbeat(&self, message: Message) -> Result<Message, Status> {
         self.peers.gate().follow_encoded(&message.context)?;
         let is_earlier_release = message.context.is_empty();
@@ -209,28 +200,9 @@ impl<M: StateMachine> MessageHandler<M> {
         let (vote, previous) = (request.vote, request.prev_log_id);
         let committed = Position::of(request.leader_commit);
         self.check_divergence(&vote, committed)?;
-        let follows = async {
-            let (sender, follows) = oneshot::channel();
-            let check = move |state: &RaftState| {
-                // If entries are missing, openraft responds with a conflict.
-                let follows = *state.vote_ref() == vote && has(state, previous);
-                // Openraft may have responded by now.
-                let _ = sender.send(follows);
-            };
-            self.raft.external_request(check).await.ok()?;
-            follows.await.ok()
-        };
-        let result = tokio::select! {
-            // Polled in this order, so openraft has handled the heartbeat before it runs the check.
-            biased;
-            result = self.append_request(request) => result?,
-            Some(true) = follows => {
-                self.record_leader(&vote);
-                Ok(previous)
-            }
-        };
+        let result = self.append_request(request).await?;
         // The previous entry of a heartbeat is the last one that this member has acknowledged.
-        if matches!(result, Err(StreamAppendError::Conflict(_))) {
+        if matches!(result, Err(AppendError::Conflict { .. })) {
             let (gate, entry) = (self.peers.gate(), Position::of(previous));
             // Only the leader's history would show that this log is an older copy of the leader's.
             if is_earlier_release
@@ -296,46 +268,19 @@ impl<M: StateMachine> MessageHandler<M> {
 MemberId(vote.leader_id.voted_for))))
     }
 
-    async fn append_request(
-        &self,
-        request: AppendEntriesRequest,
-    ) -> Result<StreamAppendResult, Status> {
-        let (vote, previous) = (request.vote, request.prev_log_id);
-        let last = request.entries.last().map(|entry| entry.log_id).or(previous);
-        let response = self.raft.append_entries(request).await.map_err(stopped)?;
-        let result = response.into_stream_result(previous, last);
+    async fn append_request(&self, request: AppendEntriesRequest) -> Result<AppendResult, Status> {
+        let vote = request.vote;
+        let result = self.raft.append_entries(request).await.map_err(stopped)?;
         // A conflict is a response to the current leader, too. Only a higher vote means that it is outdated.
-        if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
+        if !matches!(result, Err(AppendError::HigherVote(_))) {
             self.record_leader(&vote);
         }
         Ok(result)
     }
 
     /// Installs a snapshot, and returns this member's vote.
-    ///
-    /// A snapshot may come late, or twice. Openraft would acknowledge it before the entries that it covers are synced,
-    /// and could apply entries before it. So no append runs beside it, and all earlier ones are synced first.
     pub(crate) async fn install(&self, vote: Vote, snapshot: Snapshot) -> Result<Vote, Status> {
-        let last = snapshot.meta.last_log_id;
-        self.check_divergence(&vote, Position::of(last))?;
-        let _permit = self.installing.acquire().await.map_err(stopped)?;
-        let sync = AppendEntriesRequest {
-            vote,
-            prev_log_id: None,
-            entries: Vec::new(),
-            leader_commit: None,
-        };
-        // The leader keeps its log for this member until it has a response.
-        let synced =
-            tokio::time::timeout(self.peers.disk_timeout(), self.append_request(sync)).await;
-        let synced =
-            synced.map_err(|_| Status::resource_exhausted("the member's disk hangs"))??;
-        if let Err(StreamAppendError::HigherVote(higher)) = synced {
-            return Ok(higher);
-        }
-        if self.raft.with_raft_state(move |state| has(state, last)).await.map_err(stopped)? {
-            return Ok(vote);
-        }
+        self.check_divergence(&vote, Position::of(snapshot.meta.last_log_id))?;
         Ok(self.raft.install_full_snapshot(vote, snapshot).await.map_err(stopped)?.vote)
     }
 
@@ -383,12 +328,6 @@ MemberId(vote.leader_id.voted_for))))
 
 fn append_request(message: Message) -> Result<AppendEntriesRequest, Status> {
     codec::append_from_wire(message).map_err(|error| Status::invalid_argument(error.to_string()))
-}
-
-/// Whether an entry is in the log, or was purged from it.
-fn has(state: &RaftState, entry: Option<LogId>) -> bool {
-    let log = &state.log_ids;
-    entry.is_none_or(|entry| log.get(entry.index) == Some(entry) || log.purged() >= Some(&entry))
 }
 
 fn stopped(error: impl std::fmt::Display) -> Status {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use etcd_membership::{ClusterId, MemberId};
 use etcd_storage::{Log, Storage};
-use openraft::errors::Fatal;
-use openraft::{Config, SnapshotPolicy};
+use openraft::errors::RaftError;
+use openraft::{Config, ConfigError, SnapshotPolicy};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
@@ -72,11 +72,13 @@ pub(super) fn start_tasks<M: StateMachine>(
 ) -> StartedTasks {
     // A follower campaigns after two election timeouts at the latest.
     let liveness = LeaderLiveness::new(context.timing.election_timeout * 2);
-    let leader = LeaderWatch::start(&context.raft, liveness.clone(), tasks);
+    let leader =
+        LeaderWatch::start(&context.raft, context.servers.clone(), liveness.clone(), tasks);
     status_monitor::start(&context, tasks);
     tasks.spawn(Rejoin { context: context.clone(), log }.run());
     tasks.spawn(check_quorum::run(
         context.raft.clone(),
+        context.servers.clone(),
         context.peers.clone(),
         liveness.clone(),
         context.timing.election_timeout,
@@ -165,7 +167,6 @@ pub(super) fn peer_service<M: StateMachine>(
         liveness: started.liveness.clone(),
         peers: peers.clone(),
         heartbeat_interval: timing.heartbeat_interval,
-        installing: Semaphore::new(1),
         log,
         tasks: tasks.clone(),
     };
@@ -187,7 +188,9 @@ pub(super) fn peer_service<M: StateMachine>(
 /// Starts openraft on the thread of the consensus. All its tasks run where the first one is spawned.
 pub(super) async fn start_on<M: StateMachine>(
     thread: &Handle,
-    starting: impl Future<Output = Result<OpenRaft<M>, Fatal<TypeConfig>>> + Send + 'static,
+    starting: impl Future<Output = Result<OpenRaft<M>, RaftError<TypeConfig, ConfigError>>>
+    + Send
+    + 'static,
 ) -> Result<OpenRaft<M>, Error> {
     let started = thread.spawn(starting).await;
     let started = started.map_err(|error| Error::Stopped(error.to_string()))?;
@@ -262,6 +265,7 @@ pub(super) fn config(options: &Options) -> Result<Config, Error> {
         cluster_name: options.cluster.to_string(),
         // This crate has its own timers. These are the timeouts for responses to heartbeats and votes, and the time
         // after a heartbeat in which other candidates are refused.
+        enable_tick: false,
         enable_heartbeat: false,
         enable_elect: false,
         heartbeat_interval: election * 3 / 4,

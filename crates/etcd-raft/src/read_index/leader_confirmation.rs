@@ -7,10 +7,8 @@ use etcd_proto::raftpb::MessageType;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use openraft::ReadPolicy;
-use tokio::time::Instant;
 
 use crate::network::{Peers, Purpose};
-use crate::openraft_metrics::OpenRaftMetrics;
 use crate::openraft_types::{AppendEntriesRequest, RaftState};
 use crate::peer::codec;
 use crate::state_machine::adapter::OpenRaft;
@@ -30,7 +28,7 @@ pub(crate) async fn confirm_leader<M: StateMachine>(
     let has_distant_members = peers.round_trip() >= LONG_ROUND_TRIP;
     tokio::select! {
         biased;
-        confirmed = confirm_by_openraft(raft, peers) => confirmed,
+        confirmed = read_index(raft, ReadPolicy::ReadIndex) => confirmed,
         Some(confirmed) = confirm_directly(raft, peers), if has_distant_members => Some(confirmed),
         () = tokio::time::sleep(TIMEOUT) => None,
     }
@@ -40,21 +38,6 @@ pub(crate) async fn confirm_leader<M: StateMachine>(
 async fn read_index<M: StateMachine>(raft: &OpenRaft<M>, policy: ReadPolicy) -> Option<Position> {
     let linearizer = raft.get_read_linearizer(policy).await.ok()?;
     Some(Position::of(Some(*linearizer.read_log_id().log_id())))
-}
-
-/// Shares heartbeats with other callers. Openraft may count a response that was sent before this call.
-async fn confirm_by_openraft<M: StateMachine>(
-    raft: &OpenRaft<M>,
-    peers: &Peers,
-) -> Option<Position> {
-    let started = Instant::now();
-    let position = read_index(raft, ReadPolicy::ReadIndex).await?;
-    let confirmed = OpenRaftMetrics::of(raft)
-        .with(|metrics| peers.confirmations().by_quorum(position.term, metrics));
-    if confirmed >= Some(started) {
-        return Some(position);
-    }
-    send_heartbeats(raft, peers, position).await
 }
 
 /// Takes the read index, and then sends heartbeats of its own. The result does not depend on the
