@@ -15,8 +15,6 @@ use tokio::time::Instant;
 
 /// How often the leader checks the versions of the members (etcd: 4 s).
 const POLL_INTERVAL: Duration = Duration::from_secs(4);
-/// The timeout for the version of a member.
-const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Sets the cluster version while this member is the leader. It is cheap to clone.
 #[derive(Clone)]
@@ -110,7 +108,7 @@ impl VersionMonitor {
         let mut versions = vec![Version::parse(ETCD_VERSION)];
         let cluster = self.views.cluster();
         for member in cluster.members.iter().filter(|member| member.id != own) {
-            let version = peer_client::version(&self.dialer, member, VERSION_TIMEOUT).await;
+            let version = peer_client::version(&self.dialer, member, crate::PEER_TIMEOUT).await;
             versions.push(version.as_deref().and_then(Version::parse));
         }
         versions

@@ -14,7 +14,6 @@ use tokio_util::task::TaskTracker;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often the members are asked for their releases while files wait to be compressed.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(4);
-const RELEASE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs until it is dropped. `tasks` tracks the step that is in progress then.
 pub async fn run(own: MemberId, views: Views, dialer: Dialer, tasks: TaskTracker) {
@@ -61,7 +60,8 @@ impl CompressionGate {
         let (before, cluster) = (std::mem::take(&mut self.upgraded), views.cluster());
         let mut waiting_for = None;
         for member in cluster.members.iter().filter(|member| member.id != self.own) {
-            let is_first = peer_client::runs_first_release(dialer, member, RELEASE_TIMEOUT).await;
+            let is_first =
+                peer_client::runs_first_release(dialer, member, crate::PEER_TIMEOUT).await;
             if is_first.unwrap_or(!before.contains(&member.id)) {
                 waiting_for = Some(member.id);
             } else {

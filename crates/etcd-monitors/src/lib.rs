@@ -16,3 +16,7 @@ pub mod memory;
 pub mod role;
 pub mod slow_disk;
 pub mod stalled_disk;
+
+/// How long another member may take to say what it runs, a new connection included. With a shorter time a cluster on
+/// a slow network would never get its version, compression or quotas.
+const PEER_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(15);

@@ -16,7 +16,6 @@ use tokio::time::{Instant, sleep};
 
 /// How often the file is read.
 const INTERVAL: Duration = Duration::from_secs(1);
-const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
 /// The limits of users and prefixes, as they were last read.
@@ -149,7 +148,9 @@ async fn replicate(api: &Api, wanted: PrefixQuotas) -> Result<(), String> {
 
 async fn knows_quotas(api: &Api, member: &Member) -> bool {
     for url in &member.peer_urls {
-        if let Ok(response) = api.reconfiguration.dialer.get(url, "/version", PEER_TIMEOUT).await {
+        if let Ok(response) =
+            api.reconfiguration.dialer.get(url, "/version", crate::PEER_TIMEOUT).await
+        {
             return response.headers().contains_key(PREFIX_QUOTAS_HEADER);
         }
     }

@@ -1,38 +1,56 @@
 //! Transfers leadership away from a member whose disk hangs: its writes neither succeed nor fail.
+//!
+//! A quorum commits without the leader's sync, so a slow log alone harms nobody, while an election would. The leader
+//! hands over only if it holds the cluster up, and the other members have shown that their disks are faster.
 
 use etcd_apply::Reply;
+use etcd_membership::MemberId;
 use etcd_raft::Raft;
 use tokio::time::{Instant, sleep};
 
-/// How long a member must have been the leader before it may transfer leadership to one that lacks entries, in
-/// election timeouts. Otherwise members with slow disks would only elect each other.
-const MIN_LEADER_TIMEOUTS: u32 = 5;
+/// After so many election timeouts of one write the leader hands over even while it applies entries, since it keeps
+/// all unsynced ones in memory.
+const MAX_WRITE_TIMEOUTS: u32 = 8;
+/// The election timeouts between two transfers.
+const PAUSE_TIMEOUTS: u32 = 5;
+/// The samples in an election timeout while a write is slow.
+const SAMPLES_PER_TIMEOUT: u32 = 10;
 
-/// Transfers leadership when a write to the raft log has taken longer than an election timeout. Runs until it
-/// is dropped.
+/// Transfers leadership when a write to the raft log has taken longer than an election timeout, a quorum of other
+/// members has synced the log meanwhile, and this member does not apply it. Runs until it is dropped.
 pub async fn monitor(raft: Raft<Reply>) {
-    let timeout = raft.election_timeout();
-    let mut last_transfer = None;
+    let (timeout, own) = (raft.election_timeout(), raft.status().member);
+    let interval = timeout / SAMPLES_PER_TIMEOUT;
     loop {
-        // No write can be overdue before then.
-        sleep(timeout.checked_sub(raft.log_write_time()).unwrap_or(timeout / 10)).await;
+        // No write can be overdue before the sample after this one.
+        sleep((timeout - interval).saturating_sub(raft.log_write_time())).await;
+        if raft.log_write_time() < timeout - interval {
+            continue;
+        }
+        let end = raft.progress(own).map(|progress| progress.leader);
+        let (was_synced, applied) = (is_synced_by_others(&raft, own, end), raft.status().applied);
+        sleep(interval).await;
         let took = raft.log_write_time();
-        if took < timeout {
+        let is_stuck = was_synced && raft.status().applied == applied && end > Some(applied.index);
+        let hangs = took >= timeout * MAX_WRITE_TIMEOUTS && is_synced_by_others(&raft, own, end);
+        if !(is_stuck && took >= timeout || hangs) {
             continue;
         }
         let Some(successor) = raft.successor_with_disk_space() else { continue };
-        // A member that has synced the whole log has the faster disk.
-        let is_faster = raft.progress(successor).is_some_and(|it| it.member == Some(it.leader));
-        let led_since = if is_faster { last_transfer } else { raft.elected().max(last_transfer) };
-        if led_since.is_some_and(|since| since.elapsed() < timeout * MIN_LEADER_TIMEOUTS) {
-            continue;
-        }
         tracing::warn!(
             ?took, transferee = %successor,
             "this leader's disk hangs: a write to the raft log has not returned; transferring leadership"
         );
-        last_transfer = Some(Instant::now());
         // The result is unknown until the disk works again.
         let _ = raft.step_down(successor, Instant::now() + timeout * 2).await;
+        sleep(timeout * PAUSE_TIMEOUTS).await;
     }
+}
+
+/// Whether a quorum without this member has synced the log up to `end`. `false` unless this member leads.
+fn is_synced_by_others(raft: &Raft<Reply>, own: MemberId, end: Option<u64>) -> bool {
+    let voters = raft.voters();
+    let has_synced =
+        |id: &&MemberId| **id != own && raft.progress(**id).is_some_and(|it| it.member >= end);
+    end.is_some() && voters.iter().filter(has_synced).count() > voters.len() / 2
 }

@@ -17,7 +17,8 @@ pub fn run(input: &[u8]) -> usize {
     let fields = [input.len() as u32, 0, crc32c(input)].map(u32::to_le_bytes).concat();
     let bytes = [&fields[..], &crc32c(&fields).to_le_bytes(), input, input].concat();
     let (mut buffer, mut count) = (BytesMut::from(&bytes[..]), 0);
-    while let Ok(Some(batch)) = FrameCodec.decode(&mut buffer) {
+    let mut frames = FrameCodec::default();
+    while let Ok(Some(batch)) = frames.decode(&mut buffer) {
         for message in batch.messages {
             let _ = codec::append_result_from_wire(&message);
             let _ = codec::vote_request_from_wire(&message);

@@ -1,10 +1,11 @@
 //! The connections to the other members.
 
 mod acknowledged_log;
-mod confirmations;
+pub(crate) mod confirmations;
 pub(crate) mod priorities;
 mod thrifty;
 mod append_stream;
+mod heartbeats;
 mod client;
 
 use std::collections::{BTreeMap, HashMap};
@@ -48,9 +49,6 @@ pub(crate) enum Purpose {
     Change,
 }
 
-/// So many election timeouts a request may wait for the other member's disk before its connection is closed, if that
-/// member sends no keep-alives.
-const DISK_TIMEOUTS: u32 = 5;
 /// So many heartbeat intervals a stream of another member may be silent and still be used for calls to that member.
 const REVERSE_IDLE_INTERVALS: u32 = 3;
 
@@ -69,8 +67,9 @@ struct Shared {
     version: &'static str,
     connector: Connector,
     confirmations: Confirmations,
-    election_timeout: Duration,
-    heartbeat_interval: Duration,
+    timing: Timing,
+    /// The term in which this member leads, or zero.
+    led_term: AtomicU64,
     metrics: Arc<Metrics>,
     tasks: Tasks,
     budget: Budget,
@@ -117,21 +116,20 @@ impl Peers {
         tasks: Tasks,
         budget: Budget,
     ) -> Peers {
-        let Timing { heartbeat_interval, election_timeout, .. } = timing;
         let shared = Shared {
             cluster,
             member,
             version,
             connector,
             confirmations: Confirmations::default(),
-            election_timeout,
-            heartbeat_interval,
+            timing,
+            led_term: AtomicU64::new(0),
             metrics,
             tasks,
             budget,
             disk_spaces: DiskSpaces::default(),
             priorities: Priorities::new(),
-            reverse: ReverseCalls::new(heartbeat_interval * REVERSE_IDLE_INTERVALS),
+            reverse: ReverseCalls::new(timing.heartbeat_interval * REVERSE_IDLE_INTERVALS),
             handler: Arc::default(),
             known: Mutex::default(),
             round_trip: Mutex::default(),
@@ -171,14 +169,13 @@ impl Peers {
     fn open(&self, member: u64, urls: PeerUrls, purpose: Purpose) -> PeerConnection {
         let shared = &self.shared;
         let response_timeout = match purpose {
-            Purpose::Control => shared.election_timeout,
-            Purpose::Append | Purpose::Propose => self.disk_timeout(),
+            Purpose::Append | Purpose::Control | Purpose::Propose => shared.timing.disk_timeout(),
             Purpose::Change => CHANGE_TIMEOUT,
         };
         // Entries would get out of order if they changed streams at each short interruption. And a leader closes its
         // own stream to a member that it removes, before that member has the response.
         let reverse_after = match purpose {
-            Purpose::Append | Purpose::Change => shared.election_timeout,
+            Purpose::Append | Purpose::Change => shared.timing.election_timeout,
             Purpose::Control | Purpose::Propose => Duration::ZERO,
         };
         // A leader would close the stream at a ping of a member that has just removed itself.
@@ -190,8 +187,8 @@ impl Peers {
                 framed: shared.connector.framed.clone().filter(|_| may_ping),
             },
             response_timeout,
-            keep_alive_timeout: shared.election_timeout,
-            ping_interval: may_ping.then_some(shared.heartbeat_interval),
+            timing: shared.timing,
+            ping_interval: may_ping.then_some(shared.timing.heartbeat_interval),
             reverse: shared.reverse.clone(),
             reverse_after,
             handler: (purpose == Purpose::Control).then(|| self.request_handler()),
@@ -239,14 +236,23 @@ impl Peers {
         self.shared.known.lock().appends.remove(&member);
     }
 
+    /// Must be called when this member leads in `term`.
+    pub(crate) fn lead(&self, term: u64) {
+        self.shared.led_term.store(term, Ordering::Relaxed);
+    }
+
     /// Must be called when this member stops leading.
     pub(crate) fn stop_leading(&self) {
+        self.lead(0);
         self.shared.known.lock().appends.clear();
     }
 
-    /// How long a healthy member may take to write entries.
-    pub(crate) fn disk_timeout(&self) -> Duration {
-        self.shared.election_timeout * DISK_TIMEOUTS
+    fn leads_in(&self, term: u64) -> bool {
+        self.shared.led_term.load(Ordering::Relaxed) == term
+    }
+
+    pub(crate) fn timing(&self) -> Timing {
+        self.shared.timing
     }
 
     pub(crate) fn confirmations(&self) -> &Confirmations {

@@ -11,5 +11,6 @@ pub(crate) mod message_counts;
 pub(crate) mod reverse_calls;
 pub(crate) mod backoff;
 mod connection_log;
+mod attempts;
 pub(crate) mod connection_driver;
 pub(crate) mod connection;

@@ -213,7 +213,7 @@ impl<M: StateMachine> Shared<M> {
         if peers.disk_spaces().own() == DiskSpace::Full {
             return Err(Status::resource_exhausted("the member's disk is full"));
         }
-        if log.writing_for() > peers.disk_timeout() {
+        if log.writing_for() > peers.timing().disk_timeout() {
             return Err(Status::resource_exhausted("the member's disk hangs"));
         }
         let permit = self.snapshot_permits.clone().try_acquire_owned();

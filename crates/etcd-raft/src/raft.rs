@@ -44,6 +44,7 @@ use crate::retention::purge_log;
 use crate::state_machine::adapter::{Applier, OpenRaft, PublishedState, StateMachineAdapter};
 use crate::state_machine::waiters::Waiters;
 use crate::tasks::{BlockingExecutor, Failure, Tasks, Thread};
+use crate::timing::Timing;
 use crate::{
     Applied, DiskSpace, Error, LogStats, Membership, Metrics, Position, ProposeError, ReadError,
     StateMachine, Status, TransferError,
@@ -133,7 +134,7 @@ trait Core: Send + Sync {
         leader: &'c LeaderWatch,
         target: MemberId,
         fallback: Fallback,
-        election_timeout: Duration,
+        timing: Timing,
         tasks: &'c Tasks,
     ) -> BoxFuture<'c, Result<(), TransferError>>;
     fn confirm_leader<'c>(&'c self, peers: &'c Peers) -> BoxFuture<'c, Option<Position>>;
@@ -152,10 +153,10 @@ impl<M: StateMachine> Core for CoreOf<M> {
         leader: &'c LeaderWatch,
         target: MemberId,
         fallback: Fallback,
-        election_timeout: Duration,
+        timing: Timing,
         tasks: &'c Tasks,
     ) -> BoxFuture<'c, Result<(), TransferError>> {
-        Box::pin(transfer_leader(&self.raft, leader, target, fallback, election_timeout, tasks))
+        Box::pin(transfer_leader(&self.raft, leader, target, fallback, timing, tasks))
     }
 
     fn confirm_leader<'c>(&'c self, peers: &'c Peers) -> BoxFuture<'c, Option<Position>> {

@@ -27,7 +27,7 @@ pub(crate) async fn purge_log<M: StateMachine>(
 ) {
     let mut snapshots = raft.watch_snapshot_progress();
     let metrics = OpenRaftMetrics::of(&raft);
-    let mut followers = LaggingFollowers::new(peers.disk_timeout());
+    let mut followers = LaggingFollowers::new(peers.timing().disk_timeout());
     let mut last = None;
     loop {
         tokio::select! {

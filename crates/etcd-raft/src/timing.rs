@@ -1,13 +1,98 @@
-//! The times by which members expect messages of each other.
+//! The timeouts of elections, leaders and connections.
+//!
+//! They follow one rule. A timeout decides when to try something else as well, and discards no result that is still
+//! valid. What fails by a timeout gets more time at its next attempt, up to a bound, and success takes that back.
 
+use std::ops::Range;
 use std::time::Duration;
 
-/// When leaders send heartbeats, and when followers campaign.
+/// The most times that a timeout doubles.
+const MAX_DOUBLINGS: u32 = 3;
+/// A name lookup, a sidecar or a TLS handshake may take this long, whatever the election timeout (etcd: 10 s).
+const SLOW_HANDSHAKE: Duration = Duration::from_secs(10);
+
+/// The two times that the user sets, from which the others follow.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Timing {
     pub(crate) heartbeat_interval: Duration,
-    /// A follower that hears no leader campaigns after one to two of them.
+    /// A follower that hears no leader campaigns after one to two of them. For one it refuses other candidates.
     pub(crate) election_timeout: Duration,
     /// Whether it asks for pre-votes first.
     pub(crate) pre_vote: bool,
+}
+
+/// The factor of a timeout after so many failures in a row.
+pub(crate) fn backoff(failures: u32) -> u32 {
+    1 << failures.min(MAX_DOUBLINGS)
+}
+
+impl Timing {
+    /// How long a leader counts as alive after its last message, or after the last response of a quorum. By then its
+    /// followers have campaigned.
+    pub(crate) fn leader_timeout(self) -> Duration {
+        self.election_timeout * 2
+    }
+
+    /// How long a new leader waits for the first response of a quorum, after so many terms in which it got none.
+    /// That response takes a whole round trip, while later ones follow each other at the heartbeat interval.
+    pub(crate) fn first_quorum_timeout(self, failures: u32) -> Duration {
+        self.leader_timeout() * backoff(failures.saturating_add(1))
+    }
+
+    /// When a member campaigns after its last vote or heartbeat. It begins just after one election timeout: the
+    /// others refuse until then, and the last heartbeat may have reached them later. The range grows with the failed
+    /// elections, until it spans the syncs and round trips of one.
+    pub(crate) fn campaign_after(self, failed_elections: u32) -> Range<Duration> {
+        let timeout = self.election_timeout;
+        timeout + self.heartbeat_margin()..timeout + timeout * backoff(failed_elections)
+    }
+
+    /// How much later a heartbeat may have reached another follower.
+    pub(crate) fn heartbeat_margin(self) -> Duration {
+        self.heartbeat_interval.min(self.election_timeout / 4)
+    }
+
+    /// When pre-votes are asked for again. They disturb nobody, and responses to earlier rounds still count.
+    pub(crate) fn pre_vote_again_after(self) -> Range<Duration> {
+        self.election_timeout / 2..self.election_timeout
+    }
+
+    /// How long each step of a leadership transfer may take, given the time of the target's last responses. The leader
+    /// takes no writes during the second step, so it does not wait for a target that has just become slow.
+    pub(crate) fn transfer_timeout(self, response_time: Duration) -> Duration {
+        self.election_timeout + (response_time * 2).min(self.max_wait())
+    }
+
+    /// How long a new member may take for a round of catching up (Raft thesis, section 4.2.1), after so many that
+    /// took longer. A member with a slow disk or link must get its vote too.
+    pub(crate) fn catch_up_round(self, failures: u32) -> Duration {
+        self.election_timeout * backoff(failures)
+    }
+
+    /// How long a rejoining member waits for a report, after so many attempts. A member that hangs delays each one.
+    pub(crate) fn report_timeout(self, failures: u32) -> Duration {
+        self.leader_timeout() * backoff(failures)
+    }
+
+    /// How long calls wait for a new connection. The attempt then goes on beside further ones.
+    pub(crate) fn redial_after(self) -> Duration {
+        self.election_timeout
+    }
+
+    /// How long a stream may be silent while calls are pending. A shorter silence must not cost the stream, since
+    /// it would not have cost the leader its term.
+    pub(crate) fn silence_timeout(self, round_trip: Duration) -> Duration {
+        self.leader_timeout() + (round_trip * 2).min(self.max_wait())
+    }
+
+    /// A write that takes longer hangs. Such a member gets no snapshot, and no log is kept for it. This also limits
+    /// calls on streams without keep-alives, whose responses may wait for the disk.
+    pub(crate) fn disk_timeout(self) -> Duration {
+        self.election_timeout * 5
+    }
+
+    /// Bounds work that goes on while others are tried: an attempt to connect, a vote, the confirmation of a read.
+    pub(crate) fn max_wait(self) -> Duration {
+        SLOW_HANDSHAKE + self.election_timeout * 10
+    }
 }

@@ -13,6 +13,9 @@ use tokio::time::Instant;
 
 /// The pause after a failed attempt.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// Each attempt gets twice the time of the last, up to so many request timeouts: on slow disks every commit takes longer
+/// than one.
+const MAX_TIMEOUTS: u32 = 4;
 
 /// Proposes the name and client URLs of a member until they are applied.
 pub(crate) async fn attributes(
@@ -30,8 +33,9 @@ pub(crate) async fn attributes(
         ..InternalRaftRequest::default()
     };
     let command = Bytes::from(request.encode_to_vec());
+    let mut limit = timeout;
     loop {
-        match raft.propose(command.clone(), Instant::now() + timeout).await {
+        match raft.propose(command.clone(), Instant::now() + limit).await {
             Ok(Ok(_)) => {
                 tracing::info!(local_member_id = %member, "published local member to cluster through raft");
                 return;
@@ -43,6 +47,7 @@ pub(crate) async fn attributes(
                 tracing::warn!(%error, "failed to publish local member to cluster through raft");
             }
         }
+        limit = (limit * 2).min(timeout * MAX_TIMEOUTS);
         tokio::time::sleep(RETRY_PAUSE).await;
     }
 }

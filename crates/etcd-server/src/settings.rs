@@ -17,8 +17,11 @@ use etcd_transport::{ClientTls, DialOptions, Dialer, ListenOptions, Proxies, Ser
 
 use crate::Error;
 
-/// The timeout for dialling a peer is this plus the election timeout (etcd: 1 s).
-const BASE_DIAL_TIMEOUT: Duration = Duration::from_secs(1);
+/// The timeout of the TCP handshake with a peer is this plus the election timeout (etcd: 1 s). TCP repeats its first
+/// packet meanwhile, so the longer time does not delay the end of a partition.
+const BASE_DIAL_TIMEOUT: Duration = Duration::from_secs(3);
+/// The additional time for the name lookup and the TLS handshake (etcd: 10 s for TLS).
+const EXTRA_SETUP_TIME: Duration = Duration::from_secs(10);
 
 /// As in etcd, the log level `debug` also enables profiling.
 pub(crate) fn profiling(monitoring: &Monitoring, logging: &Logging) -> Profiling {
@@ -45,7 +48,7 @@ pub(crate) fn dialer(member: &Member, clustering: &Clustering, tls: ClientTls) -
     };
     let options =
         DialOptions { tls: Some(tls), connect_timeout, local_address, ..DialOptions::default() };
-    Dialer::new(options).with_proxies(Proxies::from_env())
+    Dialer::new(options).with_extra_setup_time(EXTRA_SETUP_TIME).with_proxies(Proxies::from_env())
 }
 
 /// The source address for connections to peers: the first advertised address that other machines can reach.

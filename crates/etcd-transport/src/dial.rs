@@ -68,6 +68,7 @@ pub struct Dialer {
     options: Arc<DialOptions>,
     proxies: Arc<Proxies>,
     expected_name: ExpectedName,
+    extra_setup_time: Duration,
 }
 
 /// The name that a server's certificate must have.
@@ -86,6 +87,7 @@ impl Dialer {
             options: Arc::new(options),
             proxies: Arc::default(),
             expected_name: ExpectedName::Host,
+            extra_setup_time: Duration::ZERO,
         }
     }
 
@@ -93,6 +95,13 @@ impl Dialer {
     #[must_use]
     pub fn with_proxies(self, proxies: Proxies) -> Dialer {
         Dialer { proxies: Arc::new(proxies), ..self }
+    }
+
+    /// Gives the name lookup, a proxy and the TLS handshake this much time beyond the `connect_timeout`. A host that
+    /// does not answer still fails within that timeout.
+    #[must_use]
+    pub fn with_extra_setup_time(self, extra_setup_time: Duration) -> Dialer {
+        Dialer { extra_setup_time, ..self }
     }
 
     /// Verifies the certificates of all servers against `name` instead of their hosts.
@@ -201,7 +210,7 @@ impl Dialer {
         target: &Address,
         protocol: Protocol,
     ) -> Result<Stream, Error> {
-        let limit = self.options.connect_timeout;
+        let limit = self.options.connect_timeout.saturating_add(self.extra_setup_time);
         let connected =
             timeout(limit, Box::pin(self.connect_without_timeout(target, protocol))).await;
         connected.unwrap_or_else(|_| Err(failed(target, format!("no connection within {limit:?}"))))
@@ -236,7 +245,13 @@ impl Dialer {
     }
 
     async fn open(&self, address: &Address) -> Result<Stream, String> {
-        match Socket::connect(&address.endpoint, self.options.local_address).await {
+        match Socket::connect(
+            &address.endpoint,
+            self.options.local_address,
+            self.options.connect_timeout,
+        )
+        .await
+        {
             Ok(socket) => Ok(Stream::plain(socket, Arc::clone(&address.url))),
             Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
                 Err(REFUSED.to_owned())

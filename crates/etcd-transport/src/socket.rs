@@ -90,9 +90,25 @@ impl Socket {
     }
 
     /// Connects to an endpoint, from the source address `from` if it is given.
-    pub(crate) async fn connect(endpoint: &Endpoint, from: Option<IpAddr>) -> io::Result<Socket> {
+    /// `limit` is for the handshake of TCP, without the name lookup.
+    pub(crate) async fn connect(
+        endpoint: &Endpoint,
+        from: Option<IpAddr>,
+        limit: Duration,
+    ) -> io::Result<Socket> {
         match endpoint {
-            Endpoint::Tcp { host, port } => Socket::tcp(connect_tcp(host, *port, from).await?),
+            Endpoint::Tcp { host, port } => {
+                let addresses = tokio::net::lookup_host((host.as_str(), *port)).await?.collect();
+                let connected =
+                    tokio::time::timeout(limit, connect_tcp(host, addresses, from)).await;
+                let late = |_| {
+                    io::Error::new(
+                        io::ErrorKind::TimedOut,
+                        format!("no connection within {limit:?}"),
+                    )
+                };
+                Socket::tcp(connected.map_err(late)??)
+            }
             Endpoint::Unix(file) => Ok(Socket::Unix(UnixStream::connect(file).await?)),
         }
     }
@@ -122,8 +138,11 @@ impl Drop for Socket {
 }
 
 /// Races the addresses of a host. With a source address, only those of its family take part.
-async fn connect_tcp(host: &str, port: u16, from: Option<IpAddr>) -> io::Result<TcpStream> {
-    let mut addresses: Vec<_> = tokio::net::lookup_host((host, port)).await?.collect();
+async fn connect_tcp(
+    host: &str,
+    mut addresses: Vec<SocketAddr>,
+    from: Option<IpAddr>,
+) -> io::Result<TcpStream> {
     let Some(from) = from else { return happy_eyeballs::race(addresses, TcpStream::connect).await };
     addresses.retain(|address| address.is_ipv4() == from.is_ipv4());
     if addresses.is_empty() {

@@ -1,55 +1,59 @@
 //! Makes a leader step down that no quorum follows (Raft thesis, section 6.2).
 //!
-//! Openraft's leader only stops taking proposals. Its heartbeats would keep the followers that it still reaches from
-//! voting for another member, and from noticing that they are cut off.
-
-use std::time::Duration;
+//! The heartbeats of such a leader would keep the followers that it still reaches from voting for another member, and
+//! from noticing that they are cut off.
 
 use openraft::ServerState;
 use openraft::errors::Fatal;
 use openraft::raft::VoteRequest;
 use tokio::time::sleep;
 
+use crate::leadership::leader::LeaderWatch;
 use crate::leadership::leader_liveness::LeaderLiveness;
-use crate::network::Peers;
-use crate::openraft_metrics::{OpenRaftMetrics, ServerMetrics};
 use crate::openraft_types::{TypeConfig, Vote};
 use crate::state_machine::adapter::OpenRaft;
+use crate::timing::Timing;
 use crate::{Position, StateMachine};
 
 /// The checks in an election timeout. They are counted, not timed, so a pause of the process counts once.
 const CHECKS_PER_TIMEOUT: u32 = 4;
-/// The leader steps down after so many checks in a row without a new confirmation by a quorum.
-const FAILED_CHECKS: u32 = 2 * CHECKS_PER_TIMEOUT;
 
 /// Checks the quorum whenever this member leads, until raft stops.
 pub(crate) async fn run<M: StateMachine>(
     raft: OpenRaft<M>,
-    mut servers: ServerMetrics,
-    peers: Peers,
+    leader: LeaderWatch,
     liveness: LeaderLiveness,
-    election_timeout: Duration,
+    timing: Timing,
 ) {
-    let metrics = OpenRaftMetrics::of(&raft);
-    let (mut last, mut failed) = (None, 0);
-    while let Ok(term) = servers
-        .wait_for(|it| (it.state == ServerState::Leader).then_some(it.vote.leader_id.term))
+    let (mut servers, interval) =
+        (leader.servers.clone(), timing.election_timeout / CHECKS_PER_TIMEOUT);
+    let (mut last, mut failed_checks, mut failed_terms) = (None, 0, 0);
+    while let Ok((own, term)) = servers
+        .wait_for(|it| (it.state == ServerState::Leader).then_some((it.id, it.vote.leader_id.term)))
         .await
     {
-        let confirmed = (term, metrics.with(|it| peers.confirmations().by_quorum(term, it)));
-        liveness.confirmed(confirmed.1);
-        failed = if last.replace(confirmed) == Some(confirmed) { failed + 1 } else { 0 };
-        if failed >= FAILED_CHECKS {
-            let own = metrics.with(|metrics| metrics.id);
+        let responded = leader.quorum_responded();
+        liveness.confirmed(responded);
+        let is_unchanged = last.replace((term, responded)) == Some((term, responded));
+        failed_checks = if is_unchanged { failed_checks + 1 } else { 0 };
+        let limit = match responded {
+            Some(_) => {
+                failed_terms = 0;
+                timing.leader_timeout()
+            }
+            None => timing.first_quorum_timeout(failed_terms),
+        };
+        if interval * failed_checks >= limit {
             tracing::warn!(
                 logger = "raft",
                 "{own:x} stepped down to follower since quorum is not active"
             );
+            failed_terms += u32::from(responded.is_none());
             if abstain(&raft, term + 1).await.is_err() {
                 return;
             }
         }
-        sleep(election_timeout / CHECKS_PER_TIMEOUT).await;
+        sleep(interval).await;
     }
 }
 

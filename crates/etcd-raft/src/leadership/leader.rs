@@ -5,13 +5,13 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use etcd_membership::MemberId;
-use openraft::Instant as _;
 use openraft::metrics::RaftServerMetrics;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::StateMachine;
 use crate::leadership::leader_liveness::LeaderLiveness;
+use crate::network::confirmations::Confirmations;
 use crate::openraft_metrics::{Ended, OpenRaftMetrics, ServerMetrics};
 use crate::openraft_types::TypeConfig;
 use crate::state_machine::adapter::OpenRaft;
@@ -54,6 +54,7 @@ pub(crate) struct LeaderWatch {
     /// The last term in which this member was to step down.
     pub(crate) step_down_term: Arc<AtomicU64>,
     liveness: LeaderLiveness,
+    confirmations: Confirmations,
     state: watch::Receiver<LeaderState>,
 }
 
@@ -77,15 +78,16 @@ impl LeaderWatch {
         raft: &OpenRaft<M>,
         servers: ServerMetrics,
         liveness: LeaderLiveness,
+        confirmations: Confirmations,
         tasks: &Tasks,
     ) -> LeaderWatch {
         let (sender, state) = watch::channel(LeaderState::default());
         tasks.spawn(update(servers.clone(), liveness.clone(), sender));
         let (metrics, step_down_term) = (OpenRaftMetrics::of(raft), Arc::default());
-        LeaderWatch { metrics, servers, step_down_term, liveness, state }
+        LeaderWatch { metrics, servers, step_down_term, liveness, confirmations, state }
     }
 
-    /// The leader, if this member heard it, or a quorum confirmed it, within two election timeouts. Otherwise it
+    /// The leader, if this member heard it, or a quorum responded to it, within two election timeouts. Otherwise it
     /// could neither commit commands nor confirm reads.
     pub(crate) fn current(&self) -> Leader {
         self.current_with_term().0
@@ -149,21 +151,19 @@ impl LeaderWatch {
             Leader::Unknown => false,
             Leader::Other { member, .. } => self.liveness.was_alive_since(member, moment),
             Leader::This => {
-                self.confirmed().is_some_and(|confirmed| self.liveness.is_recent(confirmed, moment))
+                self.quorum_responded().is_some_and(|at| self.liveness.is_recent(at, moment))
             }
         }
     }
 
-    /// When this member sent the latest message by which a quorum confirmed it as the leader; now if it is the only
-    /// voter.
-    pub(crate) fn confirmed(&self) -> Option<Instant> {
-        self.metrics.with(|metrics| {
-            if metrics.membership_config.voter_ids().count() <= 1 {
-                return Some(Instant::now());
-            }
-            let acked = metrics.last_quorum_acked.as_ref()?;
-            Some(Instant::now() - acked.elapsed())
-        })
+    /// The latest time since which a quorum has responded to this member as its leader; now if it is the only voter.
+    pub(crate) fn quorum_responded(&self) -> Option<Instant> {
+        self.metrics.with(|metrics| self.confirmations.received(metrics))
+    }
+
+    /// How long a follower took for its last responses to this leader.
+    pub(crate) fn response_time(&self, member: MemberId) -> Duration {
+        self.confirmations.response_time(member.0)
     }
 
     /// Whether no connection to this leader was found broken since then.

@@ -69,8 +69,7 @@ impl<M: StateMachine> LeaderFailure<M> {
                 sleep(interval).await;
                 continue;
             }
-            // An append counts as a heartbeat once it is synced, which may be after the leader's death. Only a second
-            // one shows that the leader lives.
+            // The last messages of a dead leader may arrive after the refusal. Only a second one shows that it lives.
             for _ in 0..2 {
                 self.campaign_while_silent(leader).await;
             }

@@ -81,6 +81,12 @@ impl LeaderLiveness {
         (is_same && self.is_recent(last.at, Instant::now())).then_some(last.epoch)
     }
 
+    /// The leader of `term` or a later one that has sent a message within `time`.
+    pub(crate) fn heard_within(&self, time: Duration, term: u64) -> Option<u64> {
+        let last = (*self.shared.last.lock())?;
+        (last.term >= term && last.at.elapsed() < time).then_some(last.leader)
+    }
+
     /// When a leader last sent a message.
     pub(crate) fn last_heartbeat(&self) -> Option<Instant> {
         self.shared.last.lock().map(|last| last.at)
@@ -110,6 +116,9 @@ impl Shared {
     fn heartbeat(&self, leader: u64, term: u64, now: Instant) -> bool {
         let mut last = self.last.lock();
         let previous = *last;
+        if previous.is_some_and(|previous| previous.term > term) {
+            return false;
+        }
         let was_silent = previous.is_some_and(|previous| now - previous.at > self.timeout);
         if let Some(last) = last.as_mut()
             && (last.leader, last.term, was_silent) == (leader, term, false)

@@ -13,6 +13,7 @@ use crate::leadership::transfer::{Fallback, transfer_leader};
 use crate::network::Peers;
 use crate::state_machine::adapter::OpenRaft;
 use crate::tasks::Tasks;
+use crate::timing::Timing;
 
 /// So many election timeouts a member must have kept up, by the number of its short tenures in a row.
 const STABLE_TIMEOUTS: [u32; 5] = [10, 40, 160, 640, 2560];
@@ -24,9 +25,10 @@ pub(crate) async fn run<M: StateMachine>(
     raft: OpenRaft<M>,
     peers: Peers,
     leader: LeaderWatch,
-    election_timeout: Duration,
+    timing: Timing,
     tasks: Tasks,
 ) {
+    let election_timeout = timing.election_timeout;
     let mut members = KeepingUp::new(leader.clone(), peers.clone(), election_timeout);
     let mut tenures = Tenures::new(election_timeout * LONG_TENURE);
     loop {
@@ -47,8 +49,7 @@ pub(crate) async fn run<M: StateMachine>(
         );
         // A transfer that fails counts as a short tenure.
         tenures.observe(target.0);
-        let transfer =
-            transfer_leader(&raft, &leader, target, Fallback::Campaign, election_timeout, &tasks);
+        let transfer = transfer_leader(&raft, &leader, target, Fallback::Campaign, timing, &tasks);
         if transfer.await.is_err() {
             // It may have stopped writes for an election timeout.
             sleep(election_timeout * STABLE_TIMEOUTS[0]).await;

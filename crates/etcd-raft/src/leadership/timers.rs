@@ -1,14 +1,13 @@
 //! The timers of heartbeats and elections.
 //!
-//! Openraft has timers of its own, but uses their settings as timeouts of responses, too. With these timers a
-//! response to a heartbeat or a vote request may take most of an election timeout, however short the heartbeat
-//! interval is.
+//! Openraft has timers of its own, but they follow from its lease, which is too long for them.
 
 use std::ops::Range;
 use std::time::Duration;
 
 use openraft::ServerState;
 use openraft::metrics::RaftServerMetrics;
+use openraft::raft::TransferLeaderRequest;
 use rand::RngExt;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
 
@@ -16,7 +15,7 @@ use crate::StateMachine;
 use crate::leadership::leader_liveness::LeaderLiveness;
 use crate::network::Peers;
 use crate::openraft_metrics::{Ended, ServerMetrics};
-use crate::openraft_types::{TypeConfig, addresses};
+use crate::openraft_types::{TypeConfig, Vote, addresses};
 use crate::peer::backoff::MIN_PAUSE;
 use crate::recovery::member_status::MemberStatus;
 use crate::state_machine::adapter::OpenRaft;
@@ -52,15 +51,14 @@ async fn send_heartbeats<M: StateMachine>(
     let mut ticks = interval(heartbeat_interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        let leads = |metrics: &RaftServerMetrics<TypeConfig>| {
-            (metrics.state == ServerState::Leader).then_some(())
+        let led_term = |metrics: &RaftServerMetrics<TypeConfig>| {
+            (metrics.state == ServerState::Leader).then_some(metrics.vote.leader_id.term)
         };
-        if servers.with(leads).is_none() {
+        if servers.with(led_term).is_none() {
             peers.stop_leading();
         }
-        if servers.wait_for(leads).await.is_err() {
-            return;
-        }
+        let Ok(term) = servers.wait_for(led_term).await else { return };
+        peers.lead(term);
         let (previous, expected_duration) = (Instant::now(), heartbeat_interval * 2);
         ticks.tick().await;
         if let Some(exceeded_duration) = previous.elapsed().checked_sub(expected_duration)
@@ -102,45 +100,72 @@ impl<M: StateMachine> Elections<M> {
         // After a start there may be no leader, so the first timeout is short.
         let mut timer = Timer::new(Duration::ZERO..self.timing.heartbeat_interval * 2);
         let mut voted = servers.with(|metrics| metrics.vote);
+        // The elections in a row that this member has taken part in without learning of a leader. Without pre-votes
+        // none counts: they also fail for a lost quorum or a shorter log, which more time does not mend.
+        let mut elections: u32 = 0;
         self.listen_to_peers(&servers).await;
         loop {
             self.peers.gate().wait_for(MemberStatus::may_campaign).await;
             let (role, vote) = servers.read_and_update(|metrics| (role(metrics), metrics.vote));
             if vote != voted {
-                // The member has voted for a candidate or follows a new leader, which gets a whole timeout.
+                // The vote is on disk now. Its candidate or leader gets a whole timeout from here.
                 voted = vote;
-                timer = self.follower_timer(&servers);
+                let is_counted = self.timing.pre_vote && !vote.committed;
+                elections = if is_counted { elections.saturating_add(1) } else { 0 };
+                timer = self.follower_timer(&servers, elections);
             }
             let done = match role {
                 Role::None => servers.changed().await,
                 Role::OnlyVoter => {
                     // The member cannot lose, so it has data of its own from here on.
                     self.peers.gate().lead();
-                    self.campaign(false, &mut servers).await
+                    self.campaign(&mut servers).await
                 }
                 Role::Voter => tokio::select! {
                     changed = servers.changed() => changed,
-                    () = sleep_until(timer.due()) => match self.liveness.last_heartbeat() {
-                        Some(heartbeat) if heartbeat > timer.since => {
-                            timer = Timer { since: heartbeat, ..self.follower_timer(&servers) };
-                            Ok(())
-                        }
-                        // Pre-votes keep a shorter log from raising the term.
-                        _ if !self.timing.pre_vote && !vote.committed && self.peers.take_longer_log() => {
-                            timer.time += self.timing.election_timeout * SHORTER_LOG_TIMEOUTS;
-                            Ok(())
-                        }
-                        _ => {
-                            timer = self.retry_timer();
-                            self.campaign(self.timing.pre_vote, &mut servers).await
-                        }
-                    },
+                    () = sleep_until(timer.due()) => {
+                        self.time_out(&mut timer, vote, elections, &mut servers).await
+                    }
                 },
             };
             if done.is_err() {
                 return;
             }
         }
+    }
+
+    /// Campaigns unless the member has voted or heard a leader since `timer` began, and sets the next timer.
+    async fn time_out(
+        &self,
+        timer: &mut Timer,
+        vote: Vote,
+        elections: u32,
+        servers: &mut ServerMetrics,
+    ) -> Result<(), Ended> {
+        let heard = |since| self.liveness.last_heartbeat().filter(|at| *at > since);
+        // The metrics of a restarted leader still call its vote committed, so only the candidates are compared.
+        if heard(timer.since).is_none() && self.synced_vote().await?.leader_id != vote.leader_id {
+            return servers.changed().await;
+        }
+        if let Some(heartbeat) = heard(timer.since) {
+            *timer = Timer { since: heartbeat, ..self.follower_timer(servers, elections) };
+            Ok(())
+        } else if self.timing.pre_vote {
+            *timer = Timer::new(self.timing.pre_vote_again_after());
+            self.ask_for_pre_votes(vote).await
+        } else if !vote.committed && self.peers.take_longer_log() {
+            // Pre-votes would keep a shorter log from raising the term.
+            timer.time += self.timing.election_timeout * SHORTER_LOG_TIMEOUTS;
+            Ok(())
+        } else {
+            *timer = self.follower_timer(servers, elections);
+            self.campaign(servers).await
+        }
+    }
+
+    /// This member's vote, once it is on disk: openraft handles no request while it saves one.
+    async fn synced_vote(&self) -> Result<Vote, Ended> {
+        self.raft.with_raft_state(|state| *state.vote_ref()).await.map_err(|_| Ended)
     }
 
     /// Gives the other members a moment to report that this one was removed, or has lost its data.
@@ -163,42 +188,32 @@ impl<M: StateMachine> Elections<M> {
         }
     }
 
-    async fn campaign(&self, pre_vote: bool, servers: &mut ServerMetrics) -> Result<(), Ended> {
+    async fn ask_for_pre_votes(&self, vote: Vote) -> Result<(), Ended> {
         if !self.peers.gate().status().may_campaign() {
             return Ok(());
         }
-        self.raft.trigger().elect(pre_vote).await.map_err(|_| Ended)?;
-        if !pre_vote {
-            // The metrics change when openraft has begun.
-            let limit = self.timing.election_timeout;
-            tokio::select! {
-                changed = servers.changed() => changed?,
-                () = sleep(limit) => {}
-            }
+        // Openraft asks for none during its leader's lease. A transfer ends that, and no member has the id 0.
+        let end_lease = TransferLeaderRequest::new(vote, 0, None);
+        drop(self.raft.handle_transfer_leader(end_lease).await.map_err(|_| Ended)?);
+        self.raft.trigger().elect(true).await.map_err(|_| Ended)
+    }
+
+    async fn campaign(&self, servers: &mut ServerMetrics) -> Result<(), Ended> {
+        if !self.peers.gate().status().may_campaign() {
+            return Ok(());
         }
-        Ok(())
+        self.raft.trigger().elect(false).await.map_err(|_| Ended)?;
+        self.synced_vote().await?;
+        // The metrics change unless openraft has ignored the request.
+        timeout(self.timing.election_timeout, servers.changed()).await.unwrap_or(Ok(()))
     }
 
-    /// The turn of this member, or a random timeout if it has none.
-    fn follower_timer(&self, servers: &ServerMetrics) -> Timer {
-        match servers.with(turn).filter(|_| self.timing.pre_vote) {
-            Some(turn) => Timer::new(turn.timeout(self.timing)),
-            None => self.timer(),
-        }
-    }
-
-    /// One to two election timeouts. Other members refuse pre-votes for an election timeout after the last heartbeat,
-    /// which may have reached them up to an interval later.
-    fn timer(&self) -> Timer {
-        let Timing { heartbeat_interval, election_timeout, .. } = self.timing;
-        let first = election_timeout + heartbeat_interval.min(election_timeout / 4);
-        Timer::new(first..election_timeout * 2)
-    }
-
-    /// Pre-votes disturb nobody, so they are repeated soon.
-    fn retry_timer(&self) -> Timer {
-        let timeout = self.timing.election_timeout;
-        if self.timing.pre_vote { Timer::new(timeout / 2..timeout) } else { self.timer() }
+    /// The turn of this member, or a random timeout if it has none. The last of `elections` may still succeed.
+    fn follower_timer(&self, servers: &ServerMetrics, elections: u32) -> Timer {
+        Timer::new(match servers.with(turn).filter(|_| self.timing.pre_vote) {
+            Some(turn) => turn.timeout(self.timing),
+            None => self.timing.campaign_after(elections.saturating_sub(1)),
+        })
     }
 }
 
@@ -212,8 +227,7 @@ struct Turn {
 impl Turn {
     /// Just over one election timeout for the first, and under two for the last.
     fn timeout(&self, timing: Timing) -> Range<Duration> {
-        let Timing { heartbeat_interval, election_timeout, .. } = timing;
-        let margin = heartbeat_interval.min(election_timeout / 4) / 2;
+        let (election_timeout, margin) = (timing.election_timeout, timing.heartbeat_margin() / 2);
         let start = election_timeout + margin + election_timeout * self.place / self.followers;
         start..start + margin / self.followers
     }

@@ -14,9 +14,10 @@ use crate::leadership::leader::{Leader, LeaderWatch};
 use crate::openraft_types::{TypeConfig, Vote, vote_and_last_log_id};
 use crate::state_machine::adapter::OpenRaft;
 use crate::tasks::Tasks;
+use crate::timing::Timing;
 use crate::{StateMachine, TransferError};
 
-/// What the leader does if the target has responded, but does not become the leader within an election timeout.
+/// What the leader does if the target has responded, but does not become the leader in time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fallback {
     Campaign,
@@ -24,7 +25,7 @@ pub(crate) enum Fallback {
     TransferToAnother,
 }
 
-/// Makes `target` the leader, if it answers and has all committed entries within an election timeout.
+/// Makes `target` the leader, if it answers and has all committed entries within [`Timing::transfer_timeout`].
 ///
 /// A task does this and the `fallback`, also when the caller stops waiting.
 pub(crate) async fn transfer_leader<M: StateMachine>(
@@ -32,17 +33,18 @@ pub(crate) async fn transfer_leader<M: StateMachine>(
     leader: &LeaderWatch,
     target: MemberId,
     fallback: Fallback,
-    election_timeout: Duration,
+    timing: Timing,
     tasks: &Tasks,
 ) -> Result<(), TransferError> {
     if fallback == Fallback::TransferToAnother {
         leader.step_down_term.store(leader.metrics.with(|metrics| metrics.current_term), Relaxed);
     }
+    let limit = timing.transfer_timeout(leader.response_time(target));
     let (done, result) = oneshot::channel();
     let (raft, leader) = (raft.clone(), leader.clone());
     tasks.spawn(async move {
         // The caller may have gone.
-        let _ = done.send(transfer(&raft, &leader, target, fallback, election_timeout).await);
+        let _ = done.send(transfer(&raft, &leader, target, fallback, limit).await);
     });
     result.await.unwrap_or(Err(TransferError::Stopped))
 }
@@ -52,9 +54,9 @@ async fn transfer<M: StateMachine>(
     leader: &LeaderWatch,
     target: MemberId,
     fallback: Fallback,
-    election_timeout: Duration,
+    limit: Duration,
 ) -> Result<(), TransferError> {
-    wait_until_ready(raft, leader, target, election_timeout).await?;
+    wait_until_ready(raft, leader, target, limit).await?;
     let own = MemberId(leader.metrics.with(|metrics| metrics.id));
     tracing::info!(
         local_member_id = %own, current_leader_member_id = %own, transferee_member_id = %target,
@@ -64,7 +66,7 @@ async fn transfer<M: StateMachine>(
     raft.trigger().transfer_leader(target.0).await.map_err(|_| TransferError::Stopped)?;
     let mut watch = leader.clone();
     let replaced = watch.changed_from(&Leader::This);
-    match timeout_at(Instant::now() + election_timeout, replaced).await {
+    match timeout_at(Instant::now() + limit, replaced).await {
         Ok(replaced) => replaced.map_err(|_| TransferError::Stopped),
         Err(_) => {
             let steps_down = leader.step_down_term.load(Relaxed) == term;
@@ -109,7 +111,7 @@ async fn wait_until_ready<M: StateMachine>(
     raft: &OpenRaft<M>,
     leader: &LeaderWatch,
     target: MemberId,
-    election_timeout: Duration,
+    limit: Duration,
 ) -> Result<(), TransferError> {
     let start = Instant::now();
     raft.trigger().heartbeat().await.map_err(|_| TransferError::Stopped)?;
@@ -120,7 +122,7 @@ async fn wait_until_ready<M: StateMachine>(
         let matched = *metrics.replication.as_ref()?.get(&target.0)?;
         (acked.elapsed() < start.elapsed() && matched >= committed).then_some(())
     });
-    match timeout_at(start + election_timeout, ready).await {
+    match timeout_at(start + limit, ready).await {
         Ok(ready) => ready.map_err(|_| TransferError::Stopped),
         Err(_) => Err(TransferError::TimedOut),
     }

@@ -20,6 +20,7 @@ use crate::network::{Peers, Purpose};
 use crate::peer::call::{PeerCall, ping_request};
 use crate::state_machine::adapter::OpenRaft;
 use crate::tasks::Tasks;
+use crate::timing::Timing;
 
 /// The most queued reports. Followers repeat those that are dropped.
 const QUEUE: usize = 16;
@@ -34,12 +35,12 @@ pub(crate) fn start<M: StateMachine>(
     raft: OpenRaft<M>,
     peers: Peers,
     leader: LeaderWatch,
-    election_timeout: Duration,
+    timing: Timing,
     tasks: &Tasks,
 ) -> UnreachableReports {
     let (sender, reports) = mpsc::channel(QUEUE);
-    tasks.spawn(ping_leader(peers.clone(), leader.clone(), election_timeout));
-    tasks.spawn(step_down(reports, raft, peers, leader, election_timeout, tasks.clone()));
+    tasks.spawn(ping_leader(peers.clone(), leader.clone(), timing.election_timeout));
+    tasks.spawn(step_down(reports, raft, peers, leader, timing, tasks.clone()));
     sender
 }
 
@@ -72,7 +73,7 @@ async fn step_down<M: StateMachine>(
     raft: OpenRaft<M>,
     peers: Peers,
     leader: LeaderWatch,
-    election_timeout: Duration,
+    timing: Timing,
     tasks: Tasks,
 ) {
     let mut reported = BTreeMap::new();
@@ -81,7 +82,7 @@ async fn step_down<M: StateMachine>(
         let (own, voters): (u64, Vec<u64>) = leader
             .metrics
             .with(|metrics| (metrics.id, metrics.membership_config.voter_ids().collect()));
-        let lifetime = election_timeout * REPORT_LIFETIME;
+        let lifetime = timing.election_timeout * REPORT_LIFETIME;
         reported.retain(|id, at| voters.contains(id) && at.elapsed() < lifetime);
         let can_connect = |id: &&u64| {
             **id == own
@@ -97,15 +98,9 @@ async fn step_down<M: StateMachine>(
             "no quorum can connect to this leader's peer URLs; transferring leadership"
         );
         // If it fails, the followers report again.
-        let _ = transfer_leader(
-            &raft,
-            &leader,
-            successor,
-            Fallback::TransferToAnother,
-            election_timeout,
-            &tasks,
-        )
-        .await;
+        let _ =
+            transfer_leader(&raft, &leader, successor, Fallback::TransferToAnother, timing, &tasks)
+                .await;
         reported.clear();
     }
 }

@@ -325,8 +325,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
-        let written = self.submit_synced(vote_operations(vote));
-        written.await.map_err(|_| io::Error::other("the log closed"))??;
+        let stored = self.shared.tail.lock().vote;
+        if stored.is_some_and(|stored| stored.leader_id == vote.leader_id) {
+            // The candidate has won. Raft does not need that on disk, and openraft handles nothing while it waits.
+            self.shared.log.submit(vote_operations(vote), None);
+        } else {
+            let written = self.submit_synced(vote_operations(vote));
+            written.await.map_err(|_| io::Error::other("the log closed"))??;
+        }
         self.shared.tail.lock().vote = Some(*vote);
         Ok(())
     }

@@ -94,9 +94,16 @@ pub(crate) struct Reconfiguration<M: StateMachine> {
     leader: LeaderWatch,
     tasks: Tasks,
     changes: mpsc::Receiver<PendingChange>,
-    /// The end of the log at some moment. A new member that has it within an election timeout has caught up (Raft
-    /// thesis, section 4.2.1).
-    catch_up_round: Option<(Option<u64>, Instant)>,
+    catch_up_round: Option<CatchUpRound>,
+}
+
+/// A new member has caught up if it gets the log up to `end` within [`Timing::catch_up_round`].
+#[derive(Clone, Copy)]
+struct CatchUpRound {
+    end: Option<u64>,
+    start: Instant,
+    /// The rounds before it in which a new member had entries, but was too slow.
+    failures: u32,
 }
 
 impl<M: StateMachine> Reconfiguration<M> {
@@ -301,13 +308,13 @@ impl<M: StateMachine> Reconfiguration<M> {
         let Some(successor) = self.leader.successor(self.context.member) else {
             return false;
         };
-        let (raft, limit) = (&self.context.raft, self.context.timing.election_timeout);
+        let (raft, timing) = (&self.context.raft, self.context.timing);
         transfer_leader(
             raft,
             &self.leader,
             successor,
             Fallback::TransferToAnother,
-            limit,
+            timing,
             &self.tasks,
         )
         .await
@@ -384,13 +391,16 @@ impl<M: StateMachine> Reconfiguration<M> {
             let current = metrics.membership_config.clone();
             (current, metrics.replication.clone().unwrap_or_default(), metrics.last_log_index)
         });
-        self.catch_up_round
-            .take_if(|(_, start)| start.elapsed() > self.context.timing.election_timeout);
-        let (end, _) = *self.catch_up_round.get_or_insert((last, Instant::now()));
-        let has_caught_up = |id: &u64| {
-            let matched = replication.get(id).copied().flatten();
-            matched.map(|matched| matched.index) >= end && self.is_connected(*id)
-        };
+        let matched = |id: &u64| replication.get(id).copied().flatten().map(|it| it.index);
+        let next = CatchUpRound { end: last, start: Instant::now(), failures: 0 };
+        let mut round = self.catch_up_round.unwrap_or(next);
+        if round.start.elapsed() > self.context.timing.catch_up_round(round.failures) {
+            let is_slow = awaiting_vote(&current).any(|id| matched(&id).is_some());
+            round =
+                CatchUpRound { failures: round.failures.saturating_add(is_slow.into()), ..next };
+        }
+        self.catch_up_round = Some(round);
+        let has_caught_up = |id: &u64| matched(id) >= round.end && self.is_connected(*id);
         let Some(id) = awaiting_vote(&current).find(has_caught_up) else { return };
         if self.give_vote(id, &current).await.is_some() {
             tracing::info!(member = %MemberId(id), "a member has caught up and is now a voter");

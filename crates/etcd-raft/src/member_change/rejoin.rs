@@ -28,6 +28,8 @@ const QUIET_TIMEOUTS: u32 = 3;
 /// The interval of these log lines.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(30);
 
+/// By id and peer URLs. They outlast an attempt, since they may take longer to open.
+type Connections = BTreeMap<(u64, Vec<String>), PeerConnection>;
 /// The members that have answered.
 type Responses = BTreeMap<u64, (PeerConnection, ReportResponse)>;
 
@@ -62,8 +64,9 @@ impl<M: StateMachine> Rejoin<M> {
             "this member has lost data; it neither votes nor serves until it has rejoined"
         );
         let mut log_at = Instant::now() + timing.election_timeout * QUIET_TIMEOUTS;
+        let (mut connections, mut failures) = (Connections::new(), 0);
         let (Fence { term, floor }, history) = loop {
-            match self.attempt().await {
+            match self.attempt(&mut connections, timing.report_timeout(failures)).await {
                 Ok(found) => break found,
                 Err(_) if peers.gate().is_closed() => return None,
                 Err(reason) if Instant::now() >= log_at => {
@@ -72,6 +75,7 @@ impl<M: StateMachine> Rejoin<M> {
                 }
                 Err(_) => {}
             }
+            failures = failures.saturating_add(1);
             sleep(timing.election_timeout / 2).await;
         };
         abstain(raft, term).await.ok()?;
@@ -100,12 +104,19 @@ impl<M: StateMachine> Rejoin<M> {
     }
 
     /// Gets a fence from the leader, or else from all members. The error tells an operator what to do.
-    async fn attempt(&self) -> Result<(Fence, History), String> {
-        let peers = &self.context.peers;
-        let asked = peers.gate().contacts().into_iter().map(|(id, urls)| async move {
-            let connection = peers.temporary_connection(id, &urls);
-            let response = self.ask(&connection).await?;
-            Some((id, (connection, response)))
+    async fn attempt(
+        &self,
+        connections: &mut Connections,
+        limit: Duration,
+    ) -> Result<(Fence, History), String> {
+        let (peers, mut earlier) = (&self.context.peers, std::mem::take(connections));
+        for contact in peers.gate().contacts() {
+            let open = || peers.temporary_connection(contact.0, &contact.1);
+            let connection = earlier.remove(&contact).unwrap_or_else(open);
+            connections.insert(contact, connection);
+        }
+        let asked = connections.iter().map(|((id, _), connection)| async move {
+            Some((*id, (connection.clone(), ask(connection, limit).await?)))
         });
         let responses: Responses = join_all(asked).await.into_iter().flatten().collect();
         // The addresses of the longest log come last, and stay.
@@ -116,30 +127,25 @@ impl<M: StateMachine> Rejoin<M> {
             .iter()
             .filter(|(id, (_, it))| it.vote.committed && it.vote.leader_id.voted_for == **id);
         for (_, (leader, _)) in leaders {
-            if let Some(found) = self.ask_leader(leader).await? {
+            if let Some(found) = self.ask_leader(leader, limit).await? {
                 return Ok(found);
             }
         }
         self.survey(responses).await
     }
 
-    async fn ask(&self, connection: &PeerConnection) -> Option<ReportResponse> {
-        let limit = self.context.timing.election_timeout * 2;
-        let response = timeout(limit, connection.call(report::request())).await.ok()?.ok()?;
-        Some(ReportResponse::from_wire(&response))
-    }
-
     /// Has the leader commit an entry without this member. `None` if it does not.
     async fn ask_leader(
         &self,
         leader: &PeerConnection,
+        limit: Duration,
     ) -> Result<Option<(Fence, History)>, String> {
         let response = leader.call(Message {
             r#type: MessageType::MsgMemberChange.into(),
             context: request_to_wire(&ChangeRequest::Fence(self.context.member)),
             ..Message::default()
         });
-        let response = timeout(self.context.peers.disk_timeout(), response).await;
+        let response = timeout(self.context.timing.disk_timeout() + limit, response).await;
         let index = match response.ok().and_then(|response| result_from_wire(&response.ok()?)) {
             Some(ChangeResult::Applied(index)) => index,
             Some(ChangeResult::Rejected(etcd_membership::Error::IdExists)) => {
@@ -148,7 +154,7 @@ impl<M: StateMachine> Rejoin<M> {
             Some(ChangeResult::Rejected(error)) => return Err(format!("the leader says: {error}")),
             Some(ChangeResult::NotLeader) | None => return Ok(None),
         };
-        let response = self.ask(leader).await.filter(|response| response.last.index >= index);
+        let response = ask(leader, limit).await.filter(|response| response.last.index >= index);
         Ok(response.map(|ReportResponse { vote, last, details }| {
             let history = details.map_or(History::of(Origin::Unknown), |details| details.history);
             (Fence { term: vote.leader_id.term, floor: last }, history)
@@ -218,4 +224,9 @@ impl<M: StateMachine> Rejoin<M> {
             ),
         }
     }
+}
+
+async fn ask(connection: &PeerConnection, limit: Duration) -> Option<ReportResponse> {
+    let response = timeout(limit, connection.call(report::request())).await.ok()?.ok()?;
+    Some(ReportResponse::from_wire(&response))
 }

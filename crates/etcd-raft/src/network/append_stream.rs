@@ -47,7 +47,6 @@ pub(crate) struct AppendStream<S> {
 }
 
 struct Calls {
-    kind: MessageType,
     /// The leader's history. Requests carry it until one has matched.
     history: Bytes,
     connection: PeerConnection,
@@ -55,7 +54,7 @@ struct Calls {
     budget: Budget,
     in_flight: VecDeque<Call>,
     /// Whether the follower has accepted a request of this stream. Before that, a request without
-    /// entries is a heartbeat or a probe, which needs its response.
+    /// entries is a probe, which needs its response.
     is_matched: bool,
 }
 
@@ -76,7 +75,7 @@ impl Calls {
     }
 
     fn send(&mut self, request: &AppendEntriesRequest) {
-        let mut message = codec::append_to_wire(self.kind, request);
+        let mut message = codec::append_to_wire(MessageType::MsgApp, request);
         if !self.is_matched {
             message.context = self.history.clone();
         }
@@ -94,10 +93,8 @@ impl Calls {
 }
 
 impl<S: Stream<Item = AppendEntriesRequest> + Unpin> AppendStream<S> {
-    /// `kind` is `MsgApp` or `MsgHeartbeat`.
     pub(crate) fn new(
         requests: S,
-        kind: MessageType,
         history: Bytes,
         connection: PeerConnection,
         acknowledged: AcknowledgedLog,
@@ -105,7 +102,7 @@ impl<S: Stream<Item = AppendEntriesRequest> + Unpin> AppendStream<S> {
     ) -> AppendStream<S> {
         let in_flight = VecDeque::new();
         let calls =
-            Calls { kind, history, connection, acknowledged, budget, in_flight, is_matched: false };
+            Calls { history, connection, acknowledged, budget, in_flight, is_matched: false };
         AppendStream {
             requests: Some(requests),
             queue: ThriftyQueue::default(),
@@ -153,7 +150,10 @@ impl<S: Stream<Item = AppendEntriesRequest> + Unpin> Stream for AppendStream<S> 
             // Openraft reads a stream that it has closed to the end, even after an error.
             (this.requests, this.queue) = (None, ThriftyQueue::default());
             this.calls.in_flight.clear();
-            return Poll::Ready(Some(Err(CallError::Lost("the appends were given up".to_owned()))));
+            // After this kind of error openraft pauses. Else it would announce a commit at once, and wait again.
+            return Poll::Ready(Some(Err(CallError::NotSent(
+                "the appends were given up".to_owned(),
+            ))));
         }
         this.poll_requests(cx);
         let Some(Call { sent, response, .. }) = this.calls.in_flight.front_mut() else {

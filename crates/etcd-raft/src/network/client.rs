@@ -3,13 +3,11 @@
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use etcd_membership::MemberId;
-use etcd_metrics::Stopwatch;
 use etcd_proto::raftpb::{Message, MessageType};
 use etcd_storage::Storage;
-use futures_util::{Stream, StreamExt};
+use futures_util::{Stream, StreamExt, stream};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption};
@@ -21,8 +19,10 @@ use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use tokio::time::Instant;
 
 use super::{AbortOnDrop, Peers, Purpose};
+use crate::PeerMetrics;
 use crate::network::acknowledged_log::AcknowledgedLog;
 use crate::network::append_stream::{AppendStream, SentAppend};
+use crate::network::heartbeats::Heartbeats;
 use crate::openraft_types::{AppendResult, Node, TypeConfig, Vote};
 use crate::peer::backoff::{pause_after, snapshot_pause};
 use crate::peer::call::CallError;
@@ -32,7 +32,6 @@ use crate::peer::route::{Connect, Route};
 use crate::snapshot::transfer;
 use crate::snapshot::{Snapshot, SnapshotFiles};
 use crate::tasks::TaskGuard;
-use crate::{Metrics, PeerMetrics};
 
 /// Makes a [`Network`] for each other member.
 pub(crate) struct NetworkFactory {
@@ -55,9 +54,11 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
 impl NetworkFactory {
     fn network(&self, target: u64, node: &Node, purpose: Purpose) -> Network {
         let urls = self.peers.shared.known.lock().urls(target, &node.peer_urls);
+        let control = self.peers.connection(target, &node.peer_urls, Purpose::Control);
         Network {
             entries: self.peers.connection(target, &node.peer_urls, purpose),
-            control: self.peers.connection(target, &node.peer_urls, Purpose::Control),
+            heartbeats: Heartbeats::new(target, control.clone(), self.peers.clone()),
+            control,
             kind: match purpose {
                 Purpose::Control => MessageType::MsgHeartbeat,
                 Purpose::Append | Purpose::Propose | Purpose::Change => MessageType::MsgApp,
@@ -65,10 +66,7 @@ impl NetworkFactory {
             route: self.peers.route(target, urls),
             connect: self.peers.shared.connector.grpc.clone(),
             storage: self.storage.clone(),
-            last_heartbeat: None,
             first_failed_snapshot: None,
-            late_heartbeat: self.peers.shared.heartbeat_interval * 2,
-            metrics: self.peers.shared.metrics.clone(),
             peers: self.peers.clone(),
             acknowledged: self.peers.acknowledged(target),
             peer: self.peers.shared.metrics.peer(MemberId(target)),
@@ -85,13 +83,9 @@ pub(crate) struct Network {
     route: Route,
     connect: Connect,
     storage: Storage,
-    /// The time since the last heartbeat.
-    last_heartbeat: Option<Stopwatch>,
+    heartbeats: Heartbeats,
     /// The end of the first of the snapshots that have failed in a row.
     first_failed_snapshot: Option<Instant>,
-    /// A heartbeat is late if the previous one was sent longer ago than this.
-    late_heartbeat: Duration,
-    metrics: Arc<Metrics>,
     peers: Peers,
     acknowledged: AcknowledgedLog,
     peer: Arc<PeerMetrics>,
@@ -99,12 +93,17 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    /// Counts late heartbeats.
-    fn record_heartbeat(&mut self) {
-        let last = self.last_heartbeat.replace(Stopwatch::start());
-        if last.is_some_and(|last| last.elapsed() > self.late_heartbeat) {
-            self.metrics.late_heartbeats.increment();
-        }
+    async fn heartbeat(
+        &mut self,
+        request: AppendEntriesRequest<TypeConfig>,
+    ) -> Result<AppendResult, RPCError<TypeConfig>> {
+        let acknowledged = self.acknowledged.last();
+        let sent = SentAppend { vote: request.vote, at: Instant::now(), acknowledged };
+        let message = codec::append_to_wire(MessageType::MsgHeartbeat, &request);
+        let response =
+            self.heartbeats.send(Message { context: self.peers.gate().lead(), ..message });
+        let response = response.await.map_err(rpc_error)?;
+        self.append_result(sent, &response)
     }
 
     /// Notes what the response to an append or a heartbeat says, and converts it for openraft.
@@ -128,18 +127,20 @@ impl Network {
         }
         let checked = self.acknowledged.check(member, &sent.vote, sent.acknowledged, result);
         if matches!(checked, Ok(Ok(_) | Err(AppendError::Conflict { .. }))) {
-            self.peers.confirmations().record(member.0, sent.vote.leader_id.term, sent.at);
+            self.peers.confirmations().record(
+                member.0,
+                sent.vote.leader_id.term,
+                self.kind,
+                sent.at,
+            );
         }
         checked.map_err(|error| RPCError::Unreachable(Unreachable::from_string(error.to_string())))
     }
 
-    async fn call(
-        &self,
-        connection: &PeerConnection,
-        message: Message,
-        option: &RPCOption,
-    ) -> Result<Message, RPCError<TypeConfig>> {
-        let response = tokio::time::timeout(option.hard_ttl(), connection.call(message)).await;
+    /// Openraft counts a late response while it is valid, so the call outlasts the time that openraft suggests.
+    async fn call(&mut self, message: Message) -> Result<Message, RPCError<TypeConfig>> {
+        let response = self.control.call(message);
+        let response = tokio::time::timeout(self.peers.timing().max_wait(), response).await;
         let late = || RPCError::Network(NetworkError::from_string("no answer in time"));
         response.map_err(|_| late())?.map_err(rpc_error)
     }
@@ -162,14 +163,14 @@ impl RaftNetworkV2<TypeConfig> for Network {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendResult, RPCError<TypeConfig>> {
-        let message = codec::append_to_wire(self.kind, &rpc);
-        Ok(codec::append_result_from_wire(&self.call(&self.entries, message, &option).await?))
+        let mut responses = self.stream_append(stream::iter([rpc]), option).await?;
+        responses.next().await.expect("the first request of a stream gets a response")
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> BoxFuture<
         's,
         Result<BoxStream<'s, Result<AppendResult, RPCError<TypeConfig>>>, RPCError<TypeConfig>>,
@@ -177,23 +178,23 @@ impl RaftNetworkV2<TypeConfig> for Network {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
-        // The connection has a timeout of its own.
-        let _ = option;
-        let (connection, budget) = (self.entries.clone(), self.peers.budget().clone());
+        if self.kind == MessageType::MsgHeartbeat {
+            let responses = stream::unfold((self, input), |(network, mut input)| async move {
+                let response = network.heartbeat(input.next().await?).await;
+                Some((response, (network, input)))
+            });
+            return Box::pin(async move { Ok(responses.boxed()) });
+        }
+        let (history, budget) = (self.peers.gate().lead(), self.peers.budget().clone());
         let mut appends = AppendStream::new(
             input,
-            self.kind,
-            self.peers.gate().lead(),
-            connection,
+            history,
+            self.entries.clone(),
             self.acknowledged.clone(),
             budget,
         );
-        if self.kind == MessageType::MsgHeartbeat {
-            self.record_heartbeat();
-        } else {
-            let abort = AbortOnDrop(appends.abort_handle());
-            self.peers.shared.known.lock().appends.insert(self.route.to.0, abort);
-        }
+        let abort = AbortOnDrop(appends.abort_handle());
+        self.peers.shared.known.lock().appends.insert(self.route.to.0, abort);
         let responses = appends.map(move |response| {
             let (sent, response) = response.map_err(rpc_error)?;
             self.append_result(sent, &response)
@@ -205,14 +206,14 @@ impl RaftNetworkV2<TypeConfig> for Network {
     async fn vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         // The campaign may have begun just before the status changed.
         if !self.peers.gate().status().may_campaign() {
             return Err(rpc_error(CallError::NotSent("this member may not campaign".to_owned())));
         }
         let message = codec::vote_request_to_wire(MessageType::MsgVote, &rpc);
-        let response = self.call(&self.control, message, &option).await?;
+        let response = self.call(message).await?;
         let response = codec::vote_response_from_wire(&response);
         if response.last_log_id > rpc.last_log_id {
             self.peers.shared.has_seen_longer_log.store(true, Ordering::Relaxed);
@@ -223,11 +224,11 @@ impl RaftNetworkV2<TypeConfig> for Network {
     async fn pre_vote(
         &mut self,
         rpc: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         self.peers.shared.pre_votes.fetch_add(1, Ordering::Relaxed);
         let message = codec::vote_request_to_wire(MessageType::MsgPreVote, &rpc);
-        let response = self.call(&self.control, message, &option).await?;
+        let response = self.call(message).await?;
         Ok(codec::vote_response_from_wire(&response))
     }
 
@@ -288,10 +289,10 @@ impl RaftNetworkV2<TypeConfig> for Network {
     async fn transfer_leader(
         &mut self,
         request: TransferLeaderRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         let message = codec::transfer_to_wire(&request);
-        let response = self.call(&self.control, message, &option).await?;
+        let response = self.call(message).await?;
         if !response.reject {
             return Ok(Ok(()));
         }

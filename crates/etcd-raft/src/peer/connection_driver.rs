@@ -12,11 +12,13 @@ use futures_util::{SinkExt as _, StreamExt as _};
 use prost::Message as _;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, sleep_until};
+use tonic::metadata::MetadataMap;
 use tonic::{Request, Status};
 
 use crate::PeerMetrics;
 use crate::gate::Remote;
 use crate::gate::handshake::Handshake;
+use crate::peer::attempts::{Attempts, Opened};
 use crate::peer::backoff::{MIN_PAUSE, pause_after};
 use crate::peer::call::{CallError, PeerCall, ping_request};
 use crate::peer::connection_log::PeerLog;
@@ -26,6 +28,7 @@ use crate::peer::message_stream::{Connector, MessageSink, MessageStream};
 use crate::peer::pending_calls::{BATCH_BYTES, PendingCalls};
 use crate::peer::reverse_calls::{ReverseCalls, is_reverse};
 use crate::peer::route::{Route, header, with_metadata};
+use crate::timing::Timing;
 
 /// Waiting requests that one batch carries.
 const BATCH_REQUESTS: usize = 256;
@@ -38,11 +41,9 @@ pub(crate) type RequestHandler =
 pub(crate) struct ConnectionOptions {
     pub(crate) route: Route,
     pub(crate) connector: Connector,
-    /// The stream is closed when the other member sends nothing for this long although a call is pending.
+    /// How long a call may wait on a stream without keep-alives: one of release 0.1.0, or a reverse one.
     pub(crate) response_timeout: Duration,
-    /// The same for a member that sends empty messages while it handles calls. It also limits an
-    /// attempt to connect.
-    pub(crate) keep_alive_timeout: Duration,
+    pub(crate) timing: Timing,
     /// The interval of pings while calls are pending, which reveal lost messages; `None` for no pings.
     pub(crate) ping_interval: Option<Duration>,
     pub(crate) reverse: ReverseCalls,
@@ -76,6 +77,7 @@ pub(crate) struct ConnectionDriver {
     pending: PendingCalls,
     /// Requests of the other member that are handled.
     reverse: FuturesUnordered<BoxFuture<'static, Option<Message>>>,
+    attempts: Attempts<(MessageStream, MetadataMap)>,
     failed_attempts: Option<FailedAttempts>,
     /// Counts all failed attempts. After each the next URL comes first, since a silent one takes a whole attempt.
     failures: usize,
@@ -129,6 +131,7 @@ impl ConnectionDriver {
     ) -> ConnectionDriver {
         ConnectionDriver {
             log: options.handler.is_some().then(PeerLog::default),
+            attempts: Attempts::new(options.timing),
             options,
             calls,
             open,
@@ -142,18 +145,24 @@ impl ConnectionDriver {
 
     pub(crate) async fn run(mut self) {
         loop {
-            let first = tokio::select! {
+            let ping = || PeerCall::new(ping_request()).0;
+            let (first, opened) = tokio::select! {
                 call = self.calls.recv() => match call {
-                    Some(call) => call,
+                    Some(call) => (call, None),
                     None => return,
                 },
-                () = self.open.notified() => PeerCall::new(ping_request()).0,
+                () = self.open.notified() => (ping(), None),
+                opened = self.attempts.slow() => (ping(), Some(opened)),
             };
-            if let Some(error) = self.error_during_backoff() {
-                first.fail(error);
-                continue;
-            }
-            match self.connect().await {
+            let opened = match (opened, self.error_during_backoff()) {
+                (Some(opened), _) => opened,
+                (None, None) => self.connect().await,
+                (None, Some(error)) => {
+                    first.fail(error);
+                    continue;
+                }
+            };
+            match opened.and_then(|(stream, took)| self.accept(stream, took)) {
                 Ok(stream) => {
                     self.failed_attempts = None;
                     self.set_connected();
@@ -212,17 +221,26 @@ impl ConnectionDriver {
         self.failed_attempts = Some(FailedAttempts { first, last, error });
     }
 
-    async fn connect(&mut self) -> Result<OpenStream, Status> {
-        let ConnectionOptions { route, connector, response_timeout, .. } = &self.options;
+    async fn connect(&mut self) -> Opened<(MessageStream, MetadataMap)> {
+        let ConnectionOptions { route, connector, .. } = &self.options;
         let (mut metadata, ..) = with_metadata(Request::new(()), route).into_parts();
         if self.options.handler.is_some() {
             route.gate.check_may_follow()?;
             metadata.insert(header::REVERSE, "1".parse().expect("ASCII"));
         }
-        let (mut urls, limit) = (route.urls.current().to_vec(), self.options.keep_alive_timeout);
+        let (mut urls, connector) = (route.urls.current().to_vec(), connector.clone());
         let first_url = self.failures.checked_rem(urls.len()).unwrap_or(0);
         urls.rotate_left(first_url);
-        let (stream, metadata) = connector.open(&urls, metadata, limit).await?;
+        self.attempts.attempt(async move { connector.open(&urls, metadata).await }).await
+    }
+
+    /// Checks the other member's response to an attempt that took so long.
+    fn accept(
+        &mut self,
+        (stream, metadata): (MessageStream, MetadataMap),
+        took: Duration,
+    ) -> Result<OpenStream, Status> {
+        let ConnectionOptions { route, timing, response_timeout, .. } = &self.options;
         let remote = route.gate.accept_handshake(route.to, Handshake::read(&metadata))?;
         self.check(&remote)?;
         if let Some(log) = &mut self.log {
@@ -230,15 +248,14 @@ impl ConnectionDriver {
         }
         let keep_alive = metadata.get(header::KEEP_ALIVE);
         let keep_alive = keep_alive.and_then(|interval| interval.to_str().ok()?.parse().ok());
-        let (response_timeout, ping_interval) = match keep_alive.map(Duration::from_millis) {
-            Some(interval) => {
-                (self.options.keep_alive_timeout.max(interval * 3), self.options.ping_interval)
-            }
+        let (min_timeout, ping_interval) = match keep_alive.map(Duration::from_millis) {
+            Some(interval) => (interval * 3, self.options.ping_interval),
             // A member of release 0.1.0 counts no messages. Its responses to pings would only
             // keep a stream open that has lost some.
             None => (*response_timeout, None),
         };
-        let keep_alive = KeepAlive::new(response_timeout, ping_interval, stream.is_framed);
+        let keep_alive =
+            KeepAlive::new(*timing, min_timeout, took, ping_interval, stream.is_framed);
         Ok(OpenStream { remote, stream, keep_alive })
     }
 
@@ -400,7 +417,11 @@ mod tests {
                 }),
             },
             response_timeout: HEARTBEAT,
-            keep_alive_timeout: HEARTBEAT,
+            timing: Timing {
+                heartbeat_interval: HEARTBEAT,
+                election_timeout: HEARTBEAT,
+                pre_vote: true,
+            },
             ping_interval: None,
             reverse: reverse.clone(),
             reverse_after: HEARTBEAT,

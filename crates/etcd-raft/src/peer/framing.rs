@@ -36,8 +36,13 @@ const MIN_READ_BYTES: usize = 4 << 10;
 /// The most room that a header alone reserves.
 const MAX_READ_BYTES: usize = 2 << 20;
 
-/// Encodes and decodes frames.
-pub(crate) struct FrameCodec;
+/// Encodes and decodes frames. While a frame arrives, the decoder yields an empty batch for each piece: on a thin link
+/// that is the only sign of life.
+#[derive(Default)]
+pub(crate) struct FrameCodec {
+    /// The bytes of the incomplete frame at the last empty batch.
+    arrived: usize,
+}
 
 impl Encoder<Result<MessageBatch, Status>> for FrameCodec {
     type Error = Status;
@@ -82,8 +87,10 @@ impl Decoder for FrameCodec {
         check_length(length)?;
         if let missing @ 1.. = (HEADER_BYTES + length).saturating_sub(buffer.len()) {
             buffer.reserve(missing.min(MAX_READ_BYTES));
-            return Ok(None);
+            let has_grown = std::mem::replace(&mut self.arrived, buffer.len()) < buffer.len();
+            return Ok(has_grown.then(MessageBatch::default));
         }
+        self.arrived = 0;
         buffer.advance(HEADER_BYTES);
         let payload = buffer.split_to(length).freeze();
         verify(&payload, payload_checksum)?;
@@ -124,20 +131,30 @@ mod tests {
         let mut bytes = BytesMut::new();
         items
             .into_iter()
-            .for_each(|item| FrameCodec.encode(item, &mut bytes).expect("it is short"));
+            .for_each(|item| FrameCodec::default().encode(item, &mut bytes).expect("it is short"));
         bytes
     }
 
     #[test]
-    fn batches_and_statuses_arrive_byte_by_byte() {
-        let empty = MessageBatch::default;
-        let (mut buffer, mut decoded) = (BytesMut::new(), Vec::new());
-        for byte in encode([Ok(batch()), Ok(empty()), Err(Status::aborted("no"))]) {
+    fn batches_and_statuses_arrive_byte_by_byte_and_show_their_progress() {
+        let empty = || Ok(MessageBatch::default());
+        let (mut codec, mut buffer, mut decoded) =
+            (FrameCodec::default(), BytesMut::new(), Vec::new());
+        for byte in encode([Ok(batch()), Ok(MessageBatch::default()), Err(Status::aborted("no"))]) {
             buffer.extend([byte]);
-            let next = FrameCodec.decode(&mut buffer);
-            decoded.extend(next.map_err(|it| (it.code(), it.message().to_owned())).transpose());
+            while let Some(next) = codec.decode(&mut buffer).transpose() {
+                decoded.push(next.map_err(|it| (it.code(), it.message().to_owned())));
+            }
         }
-        assert_eq!(decoded, [Ok(batch()), Ok(empty()), Err((Code::Aborted, "no".to_owned()))]);
+        let mut expected = vec![empty(); batch().encoded_len()];
+        expected.extend([
+            Ok(batch()),
+            empty(),
+            empty(),
+            empty(),
+            Err((Code::Aborted, "no".to_owned())),
+        ]);
+        assert_eq!(decoded, expected);
     }
 
     #[test]
@@ -148,7 +165,7 @@ mod tests {
             changed[at] ^= 1;
             shortened.remove(at);
             for damaged in [changed, shortened] {
-                let decoded = FrameCodec.decode(&mut damaged[..].into());
+                let decoded = FrameCodec::default().decode(&mut damaged[..].into());
                 assert_eq!(decoded.map_err(|status| status.code()), Err(Code::DataLoss), "{at}");
             }
         }

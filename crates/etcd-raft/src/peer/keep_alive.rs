@@ -8,8 +8,10 @@ use tokio::time::Instant;
 use crate::peer::call::{PeerCall, ping_request};
 use crate::peer::framing::IDLE_PING_INTERVAL;
 use crate::peer::pending_calls::PendingCalls;
+use crate::timing::Timing;
 
-/// The slowest network on which a stream does not time out, in bytes a second.
+/// The slowest network on which a stream of gRPC does not time out, in bytes a second. On a framed stream the other
+/// member sends keep-alives while a long frame arrives.
 const MIN_BANDWIDTH: u64 = 200_000;
 /// The most pings in a row without any response. A member with a full disk reads none for hours.
 const MAX_UNANSWERED_PINGS: u32 = 10;
@@ -25,7 +27,13 @@ pub(crate) enum Action {
 
 /// The timers of one stream.
 pub(crate) struct KeepAlive {
-    response_timeout: Duration,
+    timing: Timing,
+    /// The shortest silence after which the stream is closed.
+    min_timeout: Duration,
+    /// How long the first response after the last pause took; before that, how long the stream took to open.
+    round_trip: Duration,
+    /// Whether nothing was received since the last pause.
+    is_measuring: bool,
     /// The interval of pings while calls are pending.
     ping_interval: Option<Duration>,
     pings_while_idle: bool,
@@ -36,13 +44,18 @@ pub(crate) struct KeepAlive {
 
 impl KeepAlive {
     pub(crate) fn new(
-        response_timeout: Duration,
+        timing: Timing,
+        min_timeout: Duration,
+        round_trip: Duration,
         ping_interval: Option<Duration>,
         pings_while_idle: bool,
     ) -> KeepAlive {
         let now = Instant::now();
         KeepAlive {
-            response_timeout,
+            timing,
+            min_timeout,
+            round_trip,
+            is_measuring: true,
             ping_interval,
             pings_while_idle,
             last_response: now,
@@ -60,7 +73,7 @@ impl KeepAlive {
         // A large request needs its time on the network.
         let transfer =
             Duration::from_millis(pending.bytes_before_response() as u64 * 1000 / MIN_BANDWIDTH);
-        let timeout = self.response_timeout + transfer;
+        let timeout = self.timing.silence_timeout(self.round_trip).max(self.min_timeout) + transfer;
         let deadline = self.last_response + timeout;
         match self.ping_interval.map(|interval| self.last_ping + interval) {
             Some(at) if at < deadline && self.unanswered_pings < MAX_UNANSWERED_PINGS => {
@@ -74,6 +87,7 @@ impl KeepAlive {
     pub(crate) fn restart(&mut self) {
         self.last_response = Instant::now();
         self.last_ping = self.last_response;
+        self.is_measuring = true;
     }
 
     pub(crate) fn last_response(&self) -> Instant {
@@ -81,7 +95,10 @@ impl KeepAlive {
     }
 
     pub(crate) fn received(&mut self, batch: &MessageBatch) {
-        self.last_response = Instant::now();
+        let before = std::mem::replace(&mut self.last_response, Instant::now());
+        if std::mem::take(&mut self.is_measuring) {
+            self.round_trip = self.last_response - before;
+        }
         if !batch.messages.is_empty() {
             self.unanswered_pings = 0;
         }
@@ -103,11 +120,33 @@ impl KeepAlive {
 mod tests {
     use super::*;
 
+    const SECOND: Duration = Duration::from_secs(1);
+
+    fn keep_alive(round_trip: Duration, pings_while_idle: bool) -> KeepAlive {
+        let timing =
+            Timing { heartbeat_interval: SECOND / 10, election_timeout: SECOND, pre_vote: true };
+        KeepAlive::new(timing, Duration::ZERO, round_trip, None, pings_while_idle)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_timeout_follows_the_round_trip_up_and_down() {
+        let (mut keep_alive, mut pending) = (keep_alive(SECOND * 3, false), PendingCalls::new(1));
+        pending.insert(PeerCall::new(ping_request()).0);
+        assert_eq!(keep_alive.next(&pending).1, Action::Close(SECOND * 8));
+        for (round_trip, timeout) in [(7, 16), (0, 2)] {
+            keep_alive.restart();
+            tokio::time::advance(SECOND * round_trip).await;
+            keep_alive.received(&MessageBatch::default());
+            keep_alive.received(&MessageBatch::default());
+            assert_eq!(keep_alive.next(&pending).1, Action::Close(SECOND * timeout));
+        }
+    }
+
     #[tokio::test(start_paused = true)]
     async fn an_idle_stream_is_pinged_and_closed_without_a_response() {
-        let (timeout, mut pending) = (Duration::from_secs(1), PendingCalls::new(1));
-        assert_eq!(KeepAlive::new(timeout, None, false).next(&pending).1, Action::None);
-        let mut keep_alive = KeepAlive::new(timeout, None, true);
+        let (timeout, mut pending) = (SECOND * 2, PendingCalls::new(1));
+        assert_eq!(keep_alive(Duration::ZERO, false).next(&pending).1, Action::None);
+        let mut keep_alive = keep_alive(Duration::ZERO, true);
         tokio::time::advance(IDLE_PING_INTERVAL).await;
         assert_eq!(keep_alive.next(&pending), (Instant::now(), Action::Ping));
         let ping = keep_alive.ping(&mut pending);

@@ -2,7 +2,6 @@
 
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use axum::http::HeaderMap;
 use etcd_proto::raftpb::MessageBatch;
@@ -11,7 +10,6 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use futures_util::{Sink, SinkExt as _};
 use tokio::sync::mpsc;
-use tokio::time::timeout;
 use tokio_stream::StreamExt as _;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::codec::{FramedRead, FramedWrite};
@@ -43,8 +41,8 @@ impl MessageStream {
     pub(crate) fn framed(connection: Upgraded) -> MessageStream {
         let (reader, writer) = tokio::io::split(connection);
         MessageStream {
-            outgoing: Box::pin(FramedWrite::new(writer, FrameCodec)),
-            incoming: Box::pin(FramedRead::new(reader, FrameCodec)),
+            outgoing: Box::pin(FramedWrite::new(writer, FrameCodec::default())),
+            incoming: Box::pin(FramedRead::new(reader, FrameCodec::default())),
             is_framed: true,
         }
     }
@@ -100,17 +98,14 @@ pub(crate) struct Connector {
 impl Connector {
     /// Opens a stream, and returns it with the metadata of the response. It falls back to gRPC if the
     /// member does not switch protocols: it is of release 0.1.0, a proxy is in between, or it
-    /// refuses this member and says why over gRPC. `limit` is the time for each of both attempts.
+    /// refuses this member and says why over gRPC. The caller must limit the time.
     pub(crate) async fn open(
         &self,
         urls: &[String],
         metadata: MetadataMap,
-        limit: Duration,
     ) -> Result<(MessageStream, MetadataMap), Status> {
-        let late = |_| Status::unavailable("no answer in time");
         if let Some(connect) = &self.framed {
-            let dialing = connect(UPGRADE, urls, metadata.clone().into_headers());
-            match timeout(limit, dialing).await.map_err(late)? {
+            match connect(UPGRADE, urls, metadata.clone().into_headers()).await {
                 Ok(Some((headers, connection))) => {
                     return Ok((
                         MessageStream::framed(connection),
@@ -126,7 +121,7 @@ impl Connector {
         let body = ReceiverStream::new(body).map_while(Item::ok);
         let request = Request::from_parts(metadata, Extensions::new(), body);
         let channel = (self.grpc)(urls).map_err(Status::unavailable)?;
-        let response = timeout(limit, client(channel).messages(request)).await.map_err(late)??;
+        let response = client(channel).messages(request).await?;
         let (metadata, incoming, _) = response.into_parts();
         Ok((MessageStream::grpc(outgoing, incoming), metadata))
     }

@@ -28,8 +28,9 @@ pub(crate) struct ReverseCalls {
 struct Shared {
     /// A stream on which nothing was received for longer than this may be broken, and is not used.
     idle_timeout: Duration,
-    /// The latest stream of each member.
-    streams: Mutex<HashMap<u64, ReverseStream>>,
+    /// The open streams of each member, the latest last. A member may give that one up, if an earlier attempt to
+    /// connect succeeds late.
+    streams: Mutex<HashMap<u64, Vec<ReverseStream>>>,
 }
 
 struct ReverseStream {
@@ -59,13 +60,13 @@ impl ReverseCalls {
         let last_received = Arc::new(Mutex::new(opened_at));
         let stream =
             ReverseStream { calls: sender, opened_at, last_received: last_received.clone() };
-        self.shared.streams.lock().insert(member, stream);
+        self.shared.streams.lock().entry(member).or_default().push(stream);
         ReverseReceiver { registry: self.clone(), member, calls, last_received }
     }
 
     /// Queues a call. Returns it if the member has no such stream.
     pub(crate) fn send(&self, member: u64, call: PeerCall) -> Option<PeerCall> {
-        match self.shared.streams.lock().get(&member) {
+        match self.shared.streams.lock().get(&member).and_then(|all| all.last()) {
             Some(stream) if self.is_alive(stream) => {
                 stream.calls.send(call).err().map(|unsent| unsent.0)
             }
@@ -76,13 +77,14 @@ impl ReverseCalls {
     /// Whether the member has had such a stream all the time since then.
     pub(crate) fn is_connected_since(&self, member: u64, moment: Instant) -> bool {
         let streams = self.shared.streams.lock();
-        let stream = streams.get(&member).filter(|stream| self.is_alive(stream));
+        let stream =
+            streams.get(&member).and_then(|all| all.last()).filter(|stream| self.is_alive(stream));
         stream.is_some_and(|stream| stream.opened_at < moment)
     }
 
     /// When the member opened its stream, if it has one.
     pub(crate) fn opened_at(&self, member: u64) -> Option<Instant> {
-        self.shared.streams.lock().get(&member).map(|stream| stream.opened_at)
+        self.shared.streams.lock().get(&member)?.last().map(|stream| stream.opened_at)
     }
 
     fn is_alive(&self, stream: &ReverseStream) -> bool {
@@ -91,12 +93,8 @@ impl ReverseCalls {
 }
 
 impl ReverseReceiver {
-    /// The next call. Waits for ever if the member has opened another stream since.
     pub(crate) async fn next(&mut self) -> PeerCall {
-        match self.calls.recv().await {
-            Some(call) => call,
-            None => std::future::pending().await,
-        }
+        self.calls.recv().await.expect("the sender is removed only with this receiver")
     }
 
     /// Notes that something was received on the stream.
@@ -108,10 +106,9 @@ impl ReverseReceiver {
 impl Drop for ReverseReceiver {
     fn drop(&mut self) {
         let mut streams = self.registry.shared.streams.lock();
-        // The member may have opened another one.
-        let is_own =
-            |stream: &ReverseStream| Arc::ptr_eq(&stream.last_received, &self.last_received);
-        if streams.get(&self.member).is_some_and(is_own) {
+        let Some(open) = streams.get_mut(&self.member) else { return };
+        open.retain(|stream| !Arc::ptr_eq(&stream.last_received, &self.last_received));
+        if open.is_empty() {
             streams.remove(&self.member);
         }
     }
@@ -133,7 +130,7 @@ mod tests {
         assert!(calls.send(7, call()).is_some());
         let first = calls.register(7);
         let mut second = calls.register(7);
-        drop(first);
+        drop((first, calls.register(7)));
         assert!(calls.send(7, call()).is_none());
         assert!(calls.send(8, call()).is_some(), "another member");
         second.next().await;

@@ -108,6 +108,10 @@ impl<M: StateMachine> IncomingStream<M> {
                 }
                 call = next_call(&mut self.reverse) => self.call(call).await?,
                 batch = self.stream.incoming.next(), if is_open && has_room => match batch {
+                    // A piece of a long request has arrived.
+                    Some(Ok(batch)) if batch.messages.is_empty() => if Instant::now() >= due {
+                        self.flush().await?;
+                    },
                     Some(Ok(batch)) => {
                         if !is_working {
                             self.last_sent = Instant::now();

@@ -1,25 +1,25 @@
 //! Handles the messages of other members.
 
-use std::time::Duration;
+mod votes;
 
 use bytes::Bytes;
 use etcd_budget::Pool;
 use etcd_membership::MemberId;
 use etcd_proto::raftpb::{Message, MessageType, ProposalBatch};
-use openraft::raft::{AppendError, TransferLeaderRequest, VoteResponse};
+use openraft::raft::AppendError;
 use prost::Message as _;
 use tokio::sync::{oneshot, watch};
 use tonic::Status;
 
 use crate::channels::Channels;
+use crate::leadership::leader::LeaderWatch;
 use crate::leadership::leader_liveness::LeaderLiveness;
 use crate::log::store::LogView;
 use crate::member_change::reconfiguration;
 use crate::member_change::report::{self, ReportResponse};
 use crate::network::Peers;
 use crate::network::priorities::Priorities;
-use crate::openraft_metrics::ServerMetrics;
-use crate::openraft_types::{AppendEntriesRequest, AppendResult, Vote, vote_and_last_log_id};
+use crate::openraft_types::{AppendEntriesRequest, AppendResult, Vote};
 use crate::peer::call::MSG_BOUND_PROP;
 use crate::peer::codec;
 use crate::proposer::Submission;
@@ -29,6 +29,7 @@ use crate::recovery::member_status::{Event, MemberStatus};
 use crate::snapshot::Snapshot;
 use crate::state_machine::adapter::OpenRaft;
 use crate::tasks::Tasks;
+use crate::timing::Timing;
 use crate::{Position, StateMachine};
 
 /// A member with more committed entries to apply would stall its clients as the leader.
@@ -40,10 +41,10 @@ pub(crate) struct MessageHandler<M: StateMachine> {
     pub(crate) raft: OpenRaft<M>,
     pub(crate) channels: Channels,
     pub(crate) applied: watch::Receiver<Position>,
-    pub(crate) servers: ServerMetrics,
+    pub(crate) leader: LeaderWatch,
     pub(crate) liveness: LeaderLiveness,
     pub(crate) peers: Peers,
-    pub(crate) heartbeat_interval: Duration,
+    pub(crate) timing: Timing,
     pub(crate) log: LogView,
     pub(crate) tasks: Tasks,
 }
@@ -78,9 +79,6 @@ impl<M: StateMachine> MessageHandler<M> {
             MessageType::MsgPreVote if report::is_request(&message) => {
                 Box::pin(self.report()).await?
             }
-            MessageType::MsgVote | MessageType::MsgPreVote if !self.may_vote(&message) => {
-                Box::pin(self.refuse_vote(kind)).await?
-            }
             MessageType::MsgVote => Box::pin(self.vote(&message)).await?,
             MessageType::MsgPreVote => Box::pin(self.pre_vote(&message)).await?,
             MessageType::MsgTimeoutNow => Box::pin(self.transfer(&message)).await?,
@@ -106,60 +104,6 @@ impl<M: StateMachine> MessageHandler<M> {
     async fn report(&self) -> Result<Message, Status> {
         let response = ReportResponse::own(&self.raft, self.peers.gate()).await;
         Ok(response.ok_or_else(|| stopped("the member is stopping"))?.to_wire())
-    }
-
-    fn may_vote(&self, request: &Message) -> bool {
-        let last = Position::of(codec::vote_request_from_wire(request).last_log_id);
-        self.peers.gate().status().may_vote_for(last)
-    }
-
-    async fn refuse_vote(&self, request: MessageType) -> Result<Message, Status> {
-        let (vote, last) =
-            self.raft.with_raft_state(vote_and_last_log_id).await.map_err(stopped)?;
-        let kind = match request {
-            MessageType::MsgVote => MessageType::MsgVoteResp,
-            _ => MessageType::MsgPreVoteResp,
-        };
-        Ok(codec::vote_response_to_wire(kind, &VoteResponse::new(vote, last, false)))
-    }
-
-    async fn vote(&self, message: &Message) -> Result<Message, Status> {
-        let mut request = codec::vote_request_from_wire(message);
-        let own = self.servers.with(|metrics| metrics.vote);
-        request.leadership_transfer_from = codec::is_transfer(message).then_some(own);
-        let response = self.raft.vote(request).await.map_err(stopped)?;
-        Ok(codec::vote_response_to_wire(MessageType::MsgVoteResp, &response))
-    }
-
-    /// The leader's lease ends if the candidate reports that the leader has failed, and this member agrees, or if the
-    /// candidate is that leader after a restart. Else openraft would refuse all candidates for an election timeout.
-    async fn pre_vote(&self, message: &Message) -> Result<Message, Status> {
-        let request = codec::vote_request_from_wire(message);
-        let (vote, last) =
-            self.raft.with_raft_state(vote_and_last_log_id).await.map_err(stopped)?;
-        let (candidate, leader) = (request.vote.leader_id, vote.leader_id);
-        let has_resigned = vote.committed
-            && candidate.voted_for == leader.voted_for
-            && candidate.term > leader.term
-            && request.last_log_id >= last;
-        // Of two members that could lead, only one campaigns: else each could get half of the votes.
-        let has_failed = codec::reports_failed_leader(message)
-            && self.is_leader_silent()
-            && (request.last_log_id, candidate.voted_for) > (last, self.member.0);
-        if has_resigned || has_failed {
-            let end_lease = TransferLeaderRequest::new(vote, candidate.voted_for, last);
-            let ended = self.raft.handle_transfer_leader(end_lease).await.map_err(stopped)?;
-            // Only the target of a transfer can fail here, and this member is not the target.
-            drop(ended);
-        }
-        let response = self.raft.pre_vote(request).await.map_err(stopped)?;
-        Ok(codec::vote_response_to_wire(MessageType::MsgPreVoteResp, &response))
-    }
-
-    /// Whether the last heartbeat is overdue. The candidate has waited for two intervals.
-    fn is_leader_silent(&self) -> bool {
-        let last = self.liveness.last_heartbeat();
-        last.is_some_and(|last| last.elapsed() > self.heartbeat_interval * 3 / 2)
     }
 
     /// The leader sends its history until a request of its stream has matched this member's log.
@@ -242,7 +186,7 @@ impl<M: StateMachine> MessageHandler<M> {
     /// different entries. Openraft takes any entry below its commit index for its own.
     fn check_divergence(&self, vote: &Vote, entry: Position) -> Result<(), Status> {
         let (gate, applied) = (self.peers.gate(), *self.applied.borrow());
-        let (term, only_voter_since) = self.servers.with(|metrics| {
+        let (term, only_voter_since) = self.leader.servers.with(|metrics| {
             let membership = &metrics.membership_config;
             let since = Position::of(*membership.log_id());
             let is_only_voter = since <= applied && membership.voter_ids().eq([metrics.id]);
@@ -269,24 +213,26 @@ MemberId(vote.leader_id.voted_for))))
     }
 
     async fn append_request(&self, request: AppendEntriesRequest) -> Result<AppendResult, Status> {
-        let vote = request.vote;
-        let result = self.raft.append_entries(request).await.map_err(stopped)?;
-        // A conflict is a response to the current leader, too. Only a higher vote means that it is outdated.
-        if !matches!(result, Err(AppendError::HigherVote(_))) {
-            self.record_leader(&vote);
+        // The leader is alive now, however long this member's disk takes. A leader of an earlier term is outdated.
+        let sender = request.vote.leader_id;
+        if sender.term >= self.leader.servers.with(|metrics| metrics.vote.leader_id.term) {
+            self.liveness.heartbeat(sender.voted_for, sender.term);
         }
-        Ok(result)
+        self.raft.append_entries(request).await.map_err(stopped)
     }
 
     /// Installs a snapshot, and returns this member's vote.
     pub(crate) async fn install(&self, vote: Vote, snapshot: Snapshot) -> Result<Vote, Status> {
-        self.check_divergence(&vote, Position::of(snapshot.meta.last_log_id))?;
-        Ok(self.raft.install_full_snapshot(vote, snapshot).await.map_err(stopped)?.vote)
-    }
-
-    /// Notes a message of the leader of this vote.
-    fn record_leader(&self, vote: &Vote) {
-        self.liveness.heartbeat(vote.leader_id.voted_for, vote.leader_id.term);
+        let last = snapshot.meta.last_log_id;
+        self.check_divergence(&vote, Position::of(last))?;
+        let is_in_log = self.leader.metrics.with(|metrics| last <= metrics.local_committed);
+        tokio::select! {
+            response = self.raft.install_full_snapshot(vote, snapshot) => Ok(response.map_err(stopped)?.vote),
+            // Openraft only waits for the sync of those entries, while the leader keeps its log for this member.
+            () = tokio::time::sleep(self.timing.disk_timeout()), if is_in_log => {
+                Err(Status::resource_exhausted("the member's disk hangs"))
+            }
+        }
     }
 
     async fn transfer(&self, message: &Message) -> Result<Message, Status> {

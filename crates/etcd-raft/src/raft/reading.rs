@@ -41,9 +41,6 @@ impl<R: Send + 'static> Raft<R> {
     /// When this member sent the latest message by which a quorum confirmed it as the leader; now if it is the only
     /// voter. `None` if there is none yet in this term.
     pub fn leader_confirmed(&self) -> Option<Instant> {
-        let (leader, confirmations) = (&self.shared.leader, self.shared.peers.confirmations());
-        let exact =
-            leader.metrics.with(|metrics| confirmations.by_quorum(metrics.current_term, metrics));
-        leader.confirmed().min(exact)
+        self.shared.leader.metrics.with(|metrics| self.shared.peers.confirmations().sent(metrics))
     }
 }

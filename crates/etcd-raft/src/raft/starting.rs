@@ -43,6 +43,9 @@ use crate::{Applied, Error, Metrics, Options, Position, StateMachine};
 
 /// How long a follower may take to install a snapshot.
 const INSTALL_SNAPSHOT_MS: u64 = 10 * 60 * 1000;
+/// Openraft's leader refuses writes unless a quorum has acknowledged a message that was *sent* within its lease. That
+/// never holds if a round trip is longer. So the lease is a year, and this crate decides when a leader is lost.
+const LEASE_MS: u64 = 365 * 24 * 60 * 60 * 1000;
 
 /// What the tasks beside openraft provide.
 pub(super) struct StartedTasks {
@@ -70,18 +73,16 @@ pub(super) fn start_tasks<M: StateMachine>(
     log: LogView,
     tasks: &Tasks,
 ) -> StartedTasks {
-    // A follower campaigns after two election timeouts at the latest.
-    let liveness = LeaderLiveness::new(context.timing.election_timeout * 2);
-    let leader =
-        LeaderWatch::start(&context.raft, context.servers.clone(), liveness.clone(), tasks);
+    let liveness = LeaderLiveness::new(context.timing.leader_timeout());
+    let (servers, confirmations) = (context.servers.clone(), context.peers.confirmations().clone());
+    let leader = LeaderWatch::start(&context.raft, servers, liveness.clone(), confirmations, tasks);
     status_monitor::start(&context, tasks);
     tasks.spawn(Rejoin { context: context.clone(), log }.run());
     tasks.spawn(check_quorum::run(
         context.raft.clone(),
-        context.servers.clone(),
-        context.peers.clone(),
+        leader.clone(),
         liveness.clone(),
-        context.timing.election_timeout,
+        context.timing,
     ));
     timers::start(
         &context.raft,
@@ -123,7 +124,7 @@ pub(super) fn start_tasks<M: StateMachine>(
         context.raft.clone(),
         context.peers.clone(),
         leader.clone(),
-        context.timing.election_timeout,
+        context.timing,
         tasks,
     );
     let (member, peers, timing) = (context.member, context.peers.clone(), context.timing);
@@ -144,7 +145,7 @@ fn start_role_changes<M: StateMachine>(
     let changes = Reconfiguration::start(context, leader.clone(), tasks);
     let timeout = timing.election_timeout;
     tasks.spawn(auto_promotion::run(leader.clone(), peers.clone(), changes.clone(), timeout));
-    tasks.spawn(priority::run(raft, peers, leader.clone(), timeout, tasks.clone()));
+    tasks.spawn(priority::run(raft, peers, leader.clone(), timing, tasks.clone()));
     changes
 }
 
@@ -163,10 +164,10 @@ pub(super) fn peer_service<M: StateMachine>(
         raft,
         channels: started.channels.clone(),
         applied: applied.clone(),
-        servers: started.leader.servers.clone(),
+        leader: started.leader.clone(),
         liveness: started.liveness.clone(),
         peers: peers.clone(),
-        heartbeat_interval: timing.heartbeat_interval,
+        timing,
         log,
         tasks: tasks.clone(),
     };
@@ -260,17 +261,18 @@ pub(super) fn timing(options: &Options) -> Timing {
 
 pub(super) fn config(options: &Options) -> Result<Config, Error> {
     let milliseconds = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-    let election = milliseconds(options.election_timeout);
+    let timing = timing(options);
     let config = Config {
         cluster_name: options.cluster.to_string(),
-        // This crate has its own timers. These are the timeouts for responses to heartbeats and votes, and the time
-        // after a heartbeat in which other candidates are refused.
+        // This crate has its own timers.
         enable_tick: false,
         enable_heartbeat: false,
         enable_elect: false,
-        heartbeat_interval: election * 3 / 4,
-        election_timeout_min: election - 1,
-        election_timeout_max: election,
+        // How long a removed leader waits for its successor.
+        heartbeat_interval: milliseconds(timing.election_timeout * 3 / 4),
+        // How long the target of a transfer waits for its own disk.
+        election_timeout_min: milliseconds(timing.max_wait()),
+        election_timeout_max: LEASE_MS,
         install_snapshot_timeout: INSTALL_SNAPSHOT_MS,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(options.snapshot_entries),
         // The module `retention` purges the log. A member gets a snapshot only if entries that it needs are purged.

@@ -12,8 +12,8 @@ use crate::openraft_types::TypeConfig;
 
 impl<R: Send + 'static> Raft<R> {
     /// Transfers leadership to `target`, and waits until this member knows it as the leader. If the target does not
-    /// respond or lacks committed entries for an election timeout, this member remains the leader. If it fails later,
-    /// this member campaigns again.
+    /// respond or lacks committed entries for an election timeout, plus twice the time of its last responses, this
+    /// member remains the leader. If it fails later, this member campaigns again.
     ///
     /// # Errors
     /// See [`TransferError`].
@@ -56,10 +56,10 @@ impl<R: Send + 'static> Raft<R> {
         }
         let shared = &self.shared;
         let transferred = async {
-            let limit = shared.election_timeout;
+            let timing = shared.peers.timing();
             shared
                 .core
-                .transfer_leader(&shared.leader, target, fallback, limit, &shared.tasks)
+                .transfer_leader(&shared.leader, target, fallback, timing, &shared.tasks)
                 .await?;
             let leads = |metrics: &RaftMetrics<TypeConfig>| {
                 (metrics.current_leader == Some(target.0)).then_some(())

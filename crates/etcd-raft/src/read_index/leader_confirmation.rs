@@ -7,6 +7,7 @@ use etcd_proto::raftpb::MessageType;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use openraft::ReadPolicy;
+use openraft::raft::linearizable_read::LinearizerOption;
 
 use crate::network::{Peers, Purpose};
 use crate::openraft_types::{AppendEntriesRequest, RaftState};
@@ -14,8 +15,6 @@ use crate::peer::codec;
 use crate::state_machine::adapter::OpenRaft;
 use crate::{Position, StateMachine};
 
-/// How long a quorum may be silent.
-const TIMEOUT: Duration = Duration::from_secs(4);
 /// Openraft has one heartbeat in flight to each member, so a confirmation first waits for the
 /// previous one. From this round trip on, that wait costs more than additional heartbeats do.
 const LONG_ROUND_TRIP: Duration = Duration::from_millis(20);
@@ -26,24 +25,30 @@ pub(crate) async fn confirm_leader<M: StateMachine>(
     peers: &Peers,
 ) -> Option<Position> {
     let has_distant_members = peers.round_trip() >= LONG_ROUND_TRIP;
+    // This wait ends earlier if the leader steps down for lack of a quorum.
+    let after_heartbeats =
+        LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(peers.timing().max_wait());
     tokio::select! {
         biased;
-        confirmed = read_index(raft, ReadPolicy::ReadIndex) => confirmed,
+        confirmed = read_index(raft, after_heartbeats) => confirmed,
         Some(confirmed) = confirm_directly(raft, peers), if has_distant_members => Some(confirmed),
-        () = tokio::time::sleep(TIMEOUT) => None,
     }
 }
 
 /// The last committed entry, or the first one of this leader's term if that is later.
-async fn read_index<M: StateMachine>(raft: &OpenRaft<M>, policy: ReadPolicy) -> Option<Position> {
-    let linearizer = raft.get_read_linearizer(policy).await.ok()?;
+async fn read_index<M: StateMachine>(
+    raft: &OpenRaft<M>,
+    option: LinearizerOption,
+) -> Option<Position> {
+    let linearizer = raft.get_read_linearizer(option).await.ok()?;
     Some(Position::of(Some(*linearizer.read_log_id().log_id())))
 }
 
 /// Takes the read index, and then sends heartbeats of its own. The result does not depend on the
 /// leader's lease: that policy only makes openraft return the index at once.
 async fn confirm_directly<M: StateMachine>(raft: &OpenRaft<M>, peers: &Peers) -> Option<Position> {
-    send_heartbeats(raft, peers, read_index(raft, ReadPolicy::LeaseRead).await?).await
+    let at_once = LinearizerOption::from(ReadPolicy::LeaseRead).with_wait_timeout(Duration::ZERO);
+    send_heartbeats(raft, peers, read_index(raft, at_once).await?).await
 }
 
 /// Returns `position` once a quorum has accepted a new heartbeat of its term.

@@ -63,6 +63,8 @@ pub(crate) struct Cluster {
     strays: Mutex<BTreeMap<u64, SharedChecker>>,
     last_id: AtomicU64,
     running: Mutex<BTreeMap<u64, Member>>,
+    /// The time of each sync of the log, by member. It outlasts a restart.
+    pub(crate) sync_times: Mutex<BTreeMap<u64, Duration>>,
 }
 
 impl Cluster {
@@ -70,9 +72,16 @@ impl Cluster {
     pub(crate) async fn new(config: Config) -> Cluster {
         tracing::info!(?config);
         let network = Network::new(config.latency);
-        let (checker, strays, running) = Default::default();
-        let cluster =
-            Cluster { config, network, checker, strays, last_id: config.members.into(), running };
+        let (checker, strays, running, sync_times) = Default::default();
+        let cluster = Cluster {
+            config,
+            network,
+            checker,
+            strays,
+            last_id: config.members.into(),
+            running,
+            sync_times,
+        };
         cluster.checker().lock().membership = membership(1..=config.members);
         for id in 1..=config.members {
             cluster.start_with(id, Flags::Original).await;
@@ -144,6 +153,9 @@ impl Cluster {
     pub(crate) async fn start_with(&self, id: u64, flags: Flags) {
         tracing::info!(member = id, ?flags, "start");
         let (disk, log) = Disk::open(&directory(id).join("log"));
+        if let Some(time) = self.sync_times.lock().get(&id) {
+            disk.log_speed.send_replace(Speed::Steady(*time));
+        }
         let (storage, mut member, mut bootstrap) = (open_state(id), MemberId(id), None);
         match flags {
             Flags::Original => {
@@ -266,13 +278,14 @@ impl Cluster {
         );
     }
 
-    fn statuses(&self) -> Vec<etcd_raft::Status> {
+    pub(crate) fn statuses(&self) -> Vec<etcd_raft::Status> {
         self.running.lock().values().map(|member| member.raft.status()).collect()
     }
 
     /// Ends all faults of the network and the disks.
     pub(crate) fn heal(&self) {
         tracing::info!("heal");
+        self.sync_times.lock().clear();
         self.network.change(|faults| *faults = Faults::default());
         for member in self.running.lock().values() {
             member.disk.log_speed.send_replace(Speed::Normal);

@@ -17,7 +17,10 @@ use tokio_util::sync::CancellationToken;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Speed {
     Normal,
-    Slow,
+    /// A random time up to this.
+    UpTo(Duration),
+    /// Always this time.
+    Steady(Duration),
     Stalled,
 }
 
@@ -138,6 +141,10 @@ impl Disk {
 /// Waits as long as one write takes.
 async fn wait(mut speed: watch::Receiver<Speed>) {
     let speed = speed.wait_for(|speed| *speed != Speed::Stalled).await.map(|speed| *speed);
-    let longest_ms = if matches!(speed, Ok(Speed::Slow)) { 700 } else { 8 };
-    tokio::time::sleep(Duration::from_millis(rand::random_range(0..=longest_ms))).await;
+    let time = match speed {
+        Ok(Speed::Steady(time)) => time,
+        Ok(Speed::UpTo(time)) => rand::random_range(Duration::ZERO..=time),
+        _ => Duration::from_millis(rand::random_range(0..=8)),
+    };
+    tokio::time::sleep(time).await;
 }

@@ -8,11 +8,13 @@ mod hash_chain;
 mod member;
 mod cluster;
 mod operator;
+mod slow_cluster;
 mod nemesis;
 mod scenarios;
 mod recoveries;
 mod unhealthy_follower;
 mod roles;
+mod slowness;
 
 use std::num::NonZero;
 use std::thread;
@@ -47,6 +49,7 @@ fn random_faults_cause_no_violation() {
         "result=Ok(()) change=Add",
         "result=Ok(()) change=Remove",
         "wiped",
+        "slowness=",
         "is_framed: true",
         "is_framed: false",
     ];

@@ -44,20 +44,20 @@ impl Member {
 
     /// Proposes a new command. Returns whether it was acknowledged.
     pub(crate) async fn write(self) -> bool {
-        self.propose(&[]).await
+        self.propose(&[], deadline()).await
     }
 
     /// Writes more than one message between members carries, so that a replay of the log pauses here.
     pub(crate) async fn fill_a_message(self) {
-        assert!(self.propose(&vec![0; 1 << 20]).await);
+        assert!(self.propose(&vec![0; 1 << 20], deadline()).await);
     }
 
-    async fn propose(&self, payload: &[u8]) -> bool {
+    pub(crate) async fn propose(&self, payload: &[u8], deadline: Instant) -> bool {
         static NEXT_ID: AtomicU64 = AtomicU64::new(0);
         let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
         self.checker.lock().issued.insert(id);
         let command = Bytes::from([&id.to_be_bytes(), payload].concat());
-        let result = self.raft.propose(command, deadline()).await;
+        let result = self.raft.propose(command, deadline).await;
         tracing::info!(member = self.id, id, ?result, "write");
         self.checker.lock().proposed(id, &result);
         self.checker.lock().status(self.raft.status());
@@ -66,8 +66,12 @@ impl Member {
 
     /// Makes a linearizable read. Returns whether it succeeded.
     pub(crate) async fn read(self) -> bool {
+        self.read_until(deadline()).await
+    }
+
+    pub(crate) async fn read_until(&self, deadline: Instant) -> bool {
         let committed = self.checker.lock().committed();
-        let result = self.raft.wait_for_read_index(deadline()).await;
+        let result = self.raft.wait_for_read_index(deadline).await;
         tracing::info!(member = self.id, committed, ?result, "read");
         if result.is_ok() {
             self.checker.lock().read(self.id, committed, hash_chain::read(&self.storage));
@@ -77,7 +81,8 @@ impl Member {
 
     /// Waits until the member has published itself, and serves a read.
     pub(crate) async fn serves(&self) {
-        while !(self.propose(&self.id.to_be_bytes()).await && self.clone().read().await) {
+        while !(self.propose(&self.id.to_be_bytes(), deadline()).await && self.clone().read().await)
+        {
             sleep(STATUS_INTERVAL).await;
         }
     }

@@ -13,6 +13,7 @@ use crate::cluster::{Cluster, Config, Flags, eventually};
 use crate::disk::{Crash, Speed, Syncs};
 use crate::member::deadline;
 use crate::network::url;
+use crate::slow_cluster::Slowness;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {
@@ -27,6 +28,7 @@ pub(crate) enum Fault {
     Split,
     Firewall,
     Delay,
+    SlowConnections,
     ResetStreams,
     LoseBytes,
     SlowDisk,
@@ -42,7 +44,7 @@ pub(crate) enum Fault {
 }
 
 impl Fault {
-    pub(crate) const ALL: [Fault; 23] = {
+    pub(crate) const ALL: [Fault; 24] = {
         use Fault::*;
         [
             Kill,
@@ -56,6 +58,7 @@ impl Fault {
             Split,
             Firewall,
             Delay,
+            SlowConnections,
             ResetStreams,
             LoseBytes,
             SlowDisk,
@@ -167,7 +170,9 @@ impl Nemesis<'_> {
         let cluster = self.cluster;
         self.lost.clear();
         let is_healthy = random_bool(0.5);
-        if !is_healthy {
+        if !is_healthy && random_bool(0.25) {
+            self.slow_down().await;
+        } else if !is_healthy {
             self.act().await;
         }
         (self.fewest_voters, self.may_change) = (cluster.voters().len(), false);
@@ -237,6 +242,29 @@ impl Nemesis<'_> {
                 || (0..intact.len()).filter(move |at| set & 1 << at != 0).map(|at| intact[at]);
             ids().all(|one| ids().all(|other| cluster.network.is_healthy(one, other)))
         })
+    }
+
+    /// Makes the healthy cluster slow, which it must serve through. The faults of the round meet a slow cluster.
+    async fn slow_down(&self) {
+        let cluster = self.cluster;
+        let time = |longest_ms| Duration::from_millis(choose([0, random_range(0..=longest_ms)]));
+        cluster.slow_down(Slowness {
+            disks: random_range(1..=cluster.ids().len()),
+            sync: time(5_000),
+            round_trip: time(3_000),
+            connect_delay: time(5_000),
+        });
+        match random_range(0..3) {
+            0 if cluster.voters().len() >= 3 => {
+                cluster.crash([cluster.leader()], Crash::Kill).await
+            }
+            1 => cluster.restart_all().await,
+            _ => {}
+        }
+        // Without pre-votes each member that times out deposes the leader, in etcd too.
+        if cluster.config.pre_vote {
+            cluster.assert_serves_slowly().await;
+        }
     }
 
     /// One act of an operator on the healthy cluster. The faults of the round meet its consequences.
@@ -313,6 +341,7 @@ impl Nemesis<'_> {
     async fn inject(&mut self, fault: Fault, target: u64) {
         let (cluster, network) = (self.cluster, &self.cluster.network);
         let other = choose(cluster.ids());
+        let slow = Duration::from_millis(choose([50, 300, 700, 1_500, 5_000]));
         match fault {
             Fault::Kill => cluster.crash([target], Crash::Kill).await,
             Fault::PowerCut => cluster.crash([target], Crash::PowerCut).await,
@@ -335,17 +364,15 @@ impl Nemesis<'_> {
                 cluster.cut(|from, to| side.contains(&from) != side.contains(&to));
             }
             Fault::Firewall => network.change(|faults| faults.firewalled.insert(target)),
-            Fault::Delay => {
-                let delay = Duration::from_millis(choose([50, 300, 1_500]));
-                network.change(|faults| faults.delays.insert(target, delay));
-            }
+            Fault::Delay => network.change(|it| it.delays.insert(target, slow)),
+            Fault::SlowConnections => network.change(|it| it.connect_delay = slow),
             Fault::ResetStreams => network.reset(target, 0.5),
             Fault::LoseBytes => {
                 network.change(|faults| faults.lossy.insert(target));
                 cluster.load(Duration::from_millis(200)).await;
                 network.change(|faults| faults.lossy.clear());
             }
-            Fault::SlowDisk => self.set_speeds(target, Speed::Slow, Speed::Slow),
+            Fault::SlowDisk => self.set_speeds(target, Speed::UpTo(slow), Speed::UpTo(slow)),
             Fault::StallLog => self.set_speeds(target, Speed::Stalled, Speed::Normal),
             Fault::StallState => self.set_speeds(target, Speed::Normal, Speed::Stalled),
             Fault::TransferLeader => {

@@ -44,6 +44,10 @@ pub(crate) struct Faults {
     pub(crate) delays: BTreeMap<u64, Duration>,
     /// Bytes from and to these hosts vanish, as in a broken proxy.
     pub(crate) lossy: BTreeSet<u64>,
+    /// Added to every round trip.
+    pub(crate) round_trip: Duration,
+    /// Added to every new connection, as by a slow resolver.
+    pub(crate) connect_delay: Duration,
 }
 
 /// Cheap to clone.
@@ -166,7 +170,8 @@ impl Network {
     /// Whether nothing is wrong between two hosts.
     pub(crate) fn is_healthy(&self, one: u64, other: u64) -> bool {
         let state = self.0.lock();
-        let is_delayed = [one, other].iter().any(|host| state.faults.delays.contains_key(host));
+        let is_delayed = [one, other].iter().any(|host| state.faults.delays.contains_key(host))
+            || !(state.faults.round_trip + state.faults.connect_delay).is_zero();
         state.can_connect(one, other) && state.can_connect(other, one) && !is_delayed
     }
 
@@ -178,7 +183,8 @@ impl Network {
     async fn connect(self, client: u64, url: Uri) -> io::Result<Socket> {
         let server = url.port_u16().expect("a port").into();
         let round_trip = self.0.lock().delay(client, server) * 2;
-        sleep(round_trip).await;
+        let connect_delay = self.0.lock().faults.connect_delay;
+        sleep(connect_delay + round_trip).await;
         if !self.0.lock().can_connect(client, server) {
             sleep(DialOptions::default().connect_timeout).await;
             return Err(ErrorKind::TimedOut.into());
@@ -202,6 +208,7 @@ impl State {
         let added: Duration =
             [from, to].iter().filter_map(|host| self.faults.delays.get(host)).sum();
         rand::random_range(Duration::from_millis(1)..=self.latency + added)
+            + self.faults.round_trip / 2
     }
 
     fn can_connect(&self, client: u64, server: u64) -> bool {
