@@ -25,6 +25,7 @@
 //! - [`script`], [`http_script`] and [`behaviour`] run text files of commands, HTTP requests and
 //!   gRPC requests, and compare the output with the recorded one.
 //! - [`parity`] sends random operations to etcd and to this server, and shrinks any difference.
+//! - [`sweep`] runs both servers on slow disks, links and processors.
 //!
 //! The server under test is the program that `ETCD_SERVER` names, by default this project's server
 //! beside the test binary. The same tests pass against a real etcd, which proves that they test
@@ -52,6 +53,7 @@ mod disks;
 mod measurement;
 mod network_faults;
 pub mod torture;
+pub mod sweep;
 mod workloads;
 mod scripts;
 

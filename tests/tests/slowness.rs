@@ -1,6 +1,7 @@
 //! Members serve their clients despite long round trips, slow disks, large requests, and other
 //! clients that read nothing.
 
+mod beyond_timeouts;
 mod distant_members;
 mod large_requests;
 mod many_stalled_clients;

@@ -95,6 +95,13 @@ enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
+    /// Compare this server with a real etcd on slow disks, links and processors (`--help` for more).
+    #[command(disable_help_flag = true)]
+    Sweep {
+        /// See `cargo xtask sweep --help`; `--release` uses a release build of the server.
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
     /// Fuzz requests and parsers.
     Fuzz(fuzz::Options),
     /// Check that programs written against earlier releases still compile: before each release.
@@ -149,6 +156,7 @@ fn run(command: Command) -> Result<()> {
         Command::Profile(options) => profile::run(&checkout, &options),
         Command::Parity { arguments } => test_program::run(&checkout, "parity", &arguments),
         Command::Torture { arguments } => test_program::torture(&checkout, &arguments),
+        Command::Sweep { arguments } => test_program::run(&checkout, "sweep", &arguments),
         Command::Fuzz(options) => fuzz::run(&checkout, &options),
         Command::Compatibility(options) => compatibility::run(&checkout, &options),
         Command::Upgrade(options) => upgrade::run(&checkout, &options),

@@ -45,8 +45,9 @@ pub(crate) struct Options {
 }
 
 /// The commands of xtask that `--release` adds.
-const RELEASE_COMMANDS: [&str; 8] = [
+const RELEASE_COMMANDS: [&str; 9] = [
     "torture",
+    "sweep",
     "parity",
     "suites",
     "compatibility",

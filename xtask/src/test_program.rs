@@ -1,4 +1,4 @@
-//! `cargo xtask parity` and `cargo xtask torture`: build the server, and run the binary of
+//! `cargo xtask parity`, `sweep` and `torture`: build the server, and run the binary of
 //! etcd-tests with that name. `torture` also runs the simulation of etcd-raft.
 
 use std::collections::BTreeMap;

@@ -79,7 +79,7 @@ impl FaultyDisk {
         self.faults.forbid(call, error);
     }
 
-    /// Delays every later call of this name by `time`.
+    /// Delays every later call of this name by `time`, instead of an earlier time.
     pub fn slow_down(&self, call: &'static str, time: Duration) {
         self.faults.slow_down(call, time);
     }

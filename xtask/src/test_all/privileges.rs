@@ -55,7 +55,12 @@ const REQUIREMENTS: [Requirement; 5] = [
     Requirement {
         name: "access to /dev/fuse",
         probe: "test -w /dev/fuse",
-        tests: &["disk::failing", "disk::plain_file_system::", "slowness::slow_syncs::"],
+        tests: &[
+            "disk::failing",
+            "disk::plain_file_system::",
+            "slowness::slow_syncs::",
+            "slowness::beyond_timeouts::slow_syncs",
+        ],
     },
     Requirement { name: "an overlay on /etc", probe: "test -w /etc", tests: &["dns::"] },
 ];

@@ -93,7 +93,7 @@ impl Faults {
         }
         drop(forbidden);
         let slow = self.slow.lock().expect(POISON);
-        let time = slow.iter().find(|(name, _)| *name == call).map(|(_, time)| *time);
+        let time = slow.iter().rfind(|(name, _)| *name == call).map(|(_, time)| *time);
         drop(slow);
         std::thread::sleep(time.unwrap_or_default());
         let number = self.calls.fetch_add(1, Ordering::SeqCst);
