@@ -5,7 +5,7 @@ use etcd_mvcc::{KeyRange, Kind, LeaseChange, Mvcc, Previous, PutArgs, WriteTxn, 
 use etcd_storage::{Batch, Storage, StorageOptions};
 use tempfile::TempDir;
 
-use crate::{Changed, Filter, Hub, Interest, Notification, WatchStream};
+use crate::{Changed, EventBatch, Filter, Hub, Interest, Notification, WatchStream};
 
 pub(crate) struct Harness {
     storage: Storage,
@@ -34,6 +34,12 @@ impl Harness {
     /// Executes transactions in one batch. Calls `before` with the new revision before publishing
     /// it.
     pub(crate) fn batch(&mut self, txns: Vec<Steps>, before: impl FnOnce(i64)) {
+        let events = self.store(txns, before);
+        self.hub.publish(events, self.writer.revision());
+    }
+
+    /// Like [`Harness::batch`], but only readers of the store see it. Returns the events for the hub.
+    pub(crate) fn store(&mut self, txns: Vec<Steps>, before: impl FnOnce(i64)) -> EventBatch {
         let mut events = self.hub.event_batch();
         let mut batch = Batch::new();
         for steps in txns {
@@ -47,7 +53,7 @@ impl Harness {
         self.storage.commit(batch).expect("the storage works");
         before(self.writer.revision());
         self.writer.publish();
-        self.hub.publish(events, self.writer.revision());
+        events
     }
 
     pub(crate) fn put(&mut self, key: &'static str, value: impl Into<Bytes>) -> i64 {

@@ -52,6 +52,9 @@ struct StreamWatcher {
     /// How many watchers were created before this one.
     number: u64,
     state: WatcherState,
+    /// The revision of its last notification from history. That overtakes the queue, and storage may be ahead of the
+    /// hub.
+    history_revision: i64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -131,7 +134,9 @@ impl WatchStream {
         let (number, state) = (self.created, WatcherState::Active);
         self.created += 1;
         self.push = None;
-        self.watchers.insert(id, StreamWatcher { watcher: Arc::clone(&watcher), number, state });
+        let entry =
+            StreamWatcher { watcher: Arc::clone(&watcher), number, state, history_revision: 0 };
+        self.watchers.insert(id, entry);
         self.hub.shared.metrics.watchers.add(1);
         let mut state = self.hub.shared.lock();
         // Readers see a batch shortly before the hub publishes it.
@@ -232,15 +237,18 @@ impl WatchStream {
         self.queued_notices > 0
     }
 
-    /// Whether a notice is valid for all current watchers. It is not valid for a watcher that was
-    /// created after it and starts in the past.
+    /// Whether a notice is valid for all current watchers. It is not valid for a watcher that was created after it
+    /// and starts in the past, or for one that has got later history: its client would resume too early.
     fn is_valid(&self, ProgressNotice { id, revision, created }: ProgressNotice) -> bool {
+        let is_ahead = |watcher: &StreamWatcher| watcher.history_revision > revision;
         let lacks_history = |later: &StreamWatcher| {
             later.number >= created && (1..=revision).contains(&later.watcher.start_revision)
         };
         match id {
-            Some(id) => self.watchers.get(&id).is_some_and(|watcher| watcher.number < created),
-            None => !self.watchers.values().any(lacks_history),
+            Some(id) => {
+                self.watchers.get(&id).is_some_and(|it| it.number < created && !is_ahead(it))
+            }
+            None => !self.watchers.values().any(|it| lacks_history(it) || is_ahead(it)),
         }
     }
 
@@ -289,6 +297,9 @@ impl WatchStream {
             if let Some(notification) = self.ready.pop_front() {
                 if let Notification::Changed(changed) = &notification {
                     self.hub.shared.metrics.events.add(changed.count() as u64);
+                    if let Some(watcher) = self.watchers.get_mut(&changed.id) {
+                        watcher.history_revision = changed.revision;
+                    }
                 }
                 return Some(notification);
             }

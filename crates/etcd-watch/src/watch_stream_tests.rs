@@ -259,6 +259,31 @@ async fn filters_leave_out_kinds_of_changes() {
 }
 
 #[tokio::test]
+async fn progress_never_names_a_revision_before_an_event_that_was_sent() {
+    let mut harness = Harness::new();
+    // Without a stream the hub keeps no events, so the watcher reads storage.
+    harness.put("a", "1");
+    let mut stream = harness.hub.stream();
+    let unpublished = harness.store(vec![vec![("a".into(), Some("2".into()))]], |_| {});
+    stream.watch(0, interest("a", "", 1)).expect("a watcher");
+    assert_eq!(next(&mut stream).await, "0@3: 2:a+ 3:a+");
+    assert_pending(&mut stream);
+    stream.request_progress();
+    stream.request_progress_of(0);
+    assert_pending(&mut stream);
+    harness.hub.publish(unpublished, 3);
+    stream.request_progress();
+    assert_eq!(next(&mut stream).await, "all progress 3");
+
+    // The history of a later watcher overtakes a notice in the queue.
+    stream.request_progress();
+    harness.put("b", "1");
+    stream.watch(0, interest("b", "", 4)).expect("a watcher");
+    assert_eq!(next(&mut stream).await, "1@4: 4:b+");
+    assert_pending(&mut stream);
+}
+
+#[tokio::test]
 async fn progress_is_reported_only_for_synced_watchers() {
     let mut harness = Harness::new();
     let mut stream = harness.hub.stream();

@@ -70,7 +70,9 @@ async fn watch(
     let requests = stream::iter([create]).chain(later);
     let requests = requests.map(|request| pb::WatchRequest { request_union: Some(request) });
     let Ok(mut responses) = proxy.watch(requests).await else { return Ok(()) };
+    let mut reached = 0;
     while let Some(response) = responses.next().await {
+        check_progress_never_falls(&mut reached, &response)?;
         record(&mut history.lock(), watcher, &response)?;
         if response.canceled {
             break;
@@ -84,6 +86,25 @@ async fn watch(
             }
         }
     }
+    Ok(())
+}
+
+/// `reached` is the highest revision of an event or a progress notification on this stream.
+fn check_progress_never_falls(
+    reached: &mut i64,
+    response: &pb::WatchResponse,
+) -> Result<(), Violation> {
+    if response.created || response.canceled {
+        return Ok(());
+    }
+    let revision = match response.events.last().and_then(|event| event.kv.as_ref()) {
+        Some(kv) => kv.mod_revision,
+        None => response.header.unwrap_or_default().revision,
+    };
+    let has_fallen = response.events.is_empty() && revision < *reached;
+    Property::WatchProgress
+        .require(!has_fallen, || format!("after revision {reached} comes {response:?}"))?;
+    *reached = revision.max(*reached);
     Ok(())
 }
 
