@@ -423,7 +423,7 @@ impl<R: Send + 'static> Raft<R> {
                 member,
                 leader: leader.map(MemberId),
                 term,
-                committed: committed(metrics).max(applied.index),
+                committed: Position::of(metrics.local_committed).index.max(applied.index),
                 applied,
                 is_learner: node.is_some_and(|node| node.is_learner),
             }

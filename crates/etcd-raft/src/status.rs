@@ -13,7 +13,7 @@ pub struct Status {
     pub leader: Option<MemberId>,
     /// The current term.
     pub term: u64,
-    /// The last index that is known to be committed.
+    /// The last index of this member's own log that is known to be committed.
     pub committed: u64,
     /// The last entry that this member has applied.
     pub applied: Position,

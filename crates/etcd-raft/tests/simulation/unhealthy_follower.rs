@@ -91,6 +91,19 @@ fn a_follower_with_a_full_disk_does_not_stop_the_purge_and_is_rarely_offered_a_s
     });
 }
 
+/// Operators choose the survivor of a lost quorum by this number.
+#[test]
+fn a_follower_that_gets_only_heartbeats_reports_its_own_commit_index() {
+    check(1, async {
+        let (cluster, follower) = start().await;
+        let raft = member(&cluster, follower).raft;
+        raft.set_disk_space(DiskSpace::Full);
+        write(&cluster).await;
+        assert!(raft.backlog() > 0, "it has heard of later commits");
+        assert_eq!(raft.status().committed, raft.log_stats().expect("an open log").last);
+    });
+}
+
 #[test]
 fn a_snapshot_for_a_follower_whose_disk_hangs_is_given_up() {
     check(1, async {
