@@ -6,17 +6,24 @@
 //! responds to a lease request only after a quorum has confirmed its leadership, in a round that
 //! began after the lease was read. A client counts the time to live from its own request, which is
 //! earlier than the election of any later leader.
+//!
+//! A new leader also adds an election timeout to each lease. So for a renewal the round may have begun that much
+//! earlier, which spares distant members most of a round trip.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use etcd_apply::{Reply, Views};
 use etcd_lease::Leadership;
 use etcd_membership::MemberId;
 use etcd_raft::{Position, Raft};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::call::read_index::{APPLY_TIMEOUT, not_applied};
 use crate::{Api, Error, Leases};
+
+/// How often in an election timeout a renewal looks for responses to earlier heartbeats.
+const SAMPLES_PER_TIMEOUT: u32 = 10;
 
 /// Runs the clocks of leases while this member leads.
 pub(crate) struct LeaseLeader {
@@ -81,6 +88,17 @@ impl LeaseLeader {
         self.confirm_leader().await.is_some_and(|position| position.term == term)
     }
 
+    /// Whether a later leader than that of `term` would keep a lease for its whole time to live from now.
+    pub(crate) async fn is_renewal_confirmed(self: &Arc<Self>, term: u64) -> bool {
+        // Terms only grow, so the confirmation is one of this term.
+        let confirmed = || self.raft.leader_confirmed().filter(|_| self.raft.status().term == term);
+        tokio::select! {
+            biased;
+            is_confirmed = self.is_confirmed(term) => is_confirmed,
+            () = earlier_round(confirmed, self.leases.election_timeout()) => true,
+        }
+    }
+
     /// Like [`LeaseLeader::is_confirmed`], but also waits until this member has applied all entries that
     /// were committed before the call. A lease that it does not have then does not exist.
     pub(crate) async fn is_up_to_date(self: &Arc<Self>, term: u64) -> Result<bool, Error> {
@@ -106,6 +124,15 @@ impl LeaseLeader {
     }
 }
 
+/// Completes when a quorum responds, after this call, to a round that began at most `extension` before it. `confirmed`
+/// returns the start of the latest confirmed round.
+async fn earlier_round(confirmed: impl Fn() -> Option<Instant>, extension: Duration) {
+    let (start, known) = (Instant::now(), confirmed());
+    while !confirmed().is_some_and(|sent| Some(sent) > known && sent + extension >= start) {
+        sleep(extension / SAMPLES_PER_TIMEOUT).await;
+    }
+}
+
 /// Asks a quorum for confirmations until no caller waits for one.
 async fn request_confirmations(lease_leader: Arc<LeaseLeader>) {
     loop {
@@ -118,5 +145,30 @@ async fn request_confirmations(lease_leader: Arc<LeaseLeader>) {
             // The caller may have gone.
             let _ = waiter.send(confirmed);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: Duration = Duration::from_secs(1);
+
+    /// How long a renewal waits if the latest confirmed round began so many milliseconds ago.
+    async fn wait_ms(age_ms: impl Fn(u128) -> u128) -> Option<u128> {
+        sleep(SECOND * 100).await;
+        let start = Instant::now();
+        let age = || Duration::from_millis(age_ms(start.elapsed().as_millis()) as u64);
+        let round = earlier_round(|| Some(Instant::now() - age()), SECOND);
+        tokio::time::timeout(SECOND * 20, round).await.ok().map(|()| start.elapsed().as_millis())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_renewal_needs_a_new_response_to_a_recent_round() {
+        assert_eq!(wait_ms(|_| 900).await, Some(100));
+        assert_eq!(wait_ms(|_| 1500).await, Some(500));
+        assert_eq!(wait_ms(|elapsed| elapsed + 1).await, None, "a partitioned leader");
+        let woken = |elapsed| elapsed + if elapsed == 0 { 5000 } else { 4900 };
+        assert_eq!(wait_ms(woken).await, None, "a leader that reads old responses after a pause");
     }
 }

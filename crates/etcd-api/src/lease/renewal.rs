@@ -103,9 +103,7 @@ impl Renewer {
                 // The leader took a checkpoint after the check above. The next iteration resets it.
                 Ok(Renewal::Renewed { .. }) if lessor.has_checkpoint(id) => {}
                 Ok(Renewal::Renewed { ttl_seconds }) => {
-                    // A later leader is elected after this confirmation, and so after the renewal. It gives
-                    // the lease its whole time to live from then on.
-                    return Ok(match self.lease_leader.is_confirmed(term).await {
+                    return Ok(match self.lease_leader.is_renewal_confirmed(term).await {
                         true => LeaseReply::Found(ttl_seconds),
                         false => LeaseReply::NotPrimary,
                     });
@@ -154,7 +152,8 @@ impl Renewer {
             _ => 0,
         };
         let ttls: Vec<i64> = ids.iter().map(renew).collect();
-        match ttls.iter().all(|ttl| *ttl == 0) || self.lease_leader.is_confirmed(term).await {
+        match ttls.iter().all(|ttl| *ttl == 0) || self.lease_leader.is_renewal_confirmed(term).await
+        {
             true => LeaseReply::Found(ttls),
             false => LeaseReply::NotPrimary,
         }
