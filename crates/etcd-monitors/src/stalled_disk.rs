@@ -21,18 +21,25 @@ const SAMPLES_PER_TIMEOUT: u32 = 10;
 pub async fn monitor(raft: Raft<Reply>) {
     let (timeout, own) = (raft.election_timeout(), raft.status().member);
     let interval = timeout / SAMPLES_PER_TIMEOUT;
+    // The end of the log when the current write was first found slow.
+    let mut first_end = None;
     loop {
         // No write can be overdue before the sample after this one.
-        sleep((timeout - interval).saturating_sub(raft.log_write_time())).await;
-        if raft.log_write_time() < timeout - interval {
+        let until_slow = (timeout - interval).saturating_sub(raft.log_write_time());
+        if !until_slow.is_zero() {
+            first_end = None;
+            sleep(until_slow).await;
             continue;
         }
         let end = raft.progress(own).map(|progress| progress.leader);
+        first_end = first_end.or(end);
         let (was_synced, applied) = (is_synced_by_others(&raft, own, end), raft.status().applied);
         sleep(interval).await;
         let took = raft.log_write_time();
         let is_stuck = was_synced && raft.status().applied == applied && end > Some(applied.index);
-        let hangs = took >= timeout * MAX_WRITE_TIMEOUTS && is_synced_by_others(&raft, own, end);
+        // Under steady writes the others never reach the current end.
+        let hangs =
+            took >= timeout * MAX_WRITE_TIMEOUTS && is_synced_by_others(&raft, own, first_end);
         if !(is_stuck && took >= timeout || hangs) {
             continue;
         }

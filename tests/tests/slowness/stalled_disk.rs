@@ -1,6 +1,7 @@
 //! A disk that hangs: its writes neither succeed nor fail.
 
 use etcd_tests::cluster::eventually;
+use etcd_tests::peer_latency::PeerLatency;
 use etcd_tests::process::server_is_ours;
 use etcd_tests::{Cluster, ClusterConfig, StalledDisk};
 use std::time::Duration;
@@ -36,6 +37,33 @@ fn a_leader_whose_disk_hangs_hands_over() {
     }
     disks[leader].release();
     cluster.wait_for_same_revision();
+}
+
+#[test]
+fn a_leader_whose_disk_hangs_hands_over_while_its_followers_lag() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3).concurrent());
+    let _distance = PeerLatency::between(&mut cluster, Duration::from_millis(500));
+    let home = cluster.home.path();
+    let members = cluster.members.iter_mut();
+    let disks: Vec<_> = members.map(|member| StalledDisk::under(member, home)).collect();
+    cluster.start_all();
+    let leader = cluster.leader();
+    let old = &cluster.members[leader];
+    // It does not wait for its puts, so some are always on their way.
+    let hasty = old.client().with_deadline(Duration::from_millis(20));
+
+    disks[leader].hold();
+    eventually(LIMIT, "a transfer", || {
+        let _ = hasty.put("key", "value");
+        let is_over = |line: &String| {
+            line.contains("transferring leadership") || line.contains("lost leader")
+        };
+        old.process().lines().iter().any(is_over).then_some(())
+    });
+    disks[leader].release();
 }
 
 #[test]
