@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use etcd_tests::Signal;
 use etcd_tests::client::Consistency;
 use etcd_tests::cluster::eventually;
 use etcd_tests::peer_latency::Link;
@@ -52,6 +53,27 @@ fn long_round_trips_end_in_a_leader() {
 }
 
 #[test]
+fn a_distant_leader_hands_over_when_it_stops() {
+    let mut slow = with_link(Link { round_trip: LONG / 2, ..Link::default() }, Event::None);
+    // A busy machine may spoil an attempt.
+    eventually(LIMIT, "a transfer", || {
+        assert_serves(&slow);
+        let leader = slow.cluster.leader();
+        let leader = &mut slow.cluster.members[leader];
+        let process = leader.process();
+        process.signal(Signal::TERM);
+        let is_result = |line: &String| {
+            line.contains("leadership transfer f") || line.contains("skipped leadership")
+        };
+        let result =
+            eventually(LIMIT, "its result", || process.lines().into_iter().find(is_result));
+        leader.kill();
+        leader.start();
+        result.contains("finished").then_some(())
+    });
+}
+
+#[test]
 fn slow_connections_form_a_cluster() {
     assert_serves(&with_link(Link { connect_delay: LONG * 2, ..Link::default() }, Event::Restart));
 }
@@ -59,8 +81,12 @@ fn slow_connections_form_a_cluster() {
 #[test]
 fn a_large_entry_crosses_a_thin_link() {
     let slow = with_link(Link { bytes_per_second: Some(60_000), ..Link::default() }, Event::None);
-    let leader = &slow.cluster.members[slow.cluster.leader()];
+    let client = slow.cluster.members[slow.cluster.leader()].client().with_deadline(DEADLINE);
     // It takes longer than the request may, and is committed all the same.
-    let _ = leader.client().with_deadline(DEADLINE).put("large", &"v".repeat(400_000));
+    eventually(LIMIT, "the large value", || {
+        let _ = client.put("large", &"v".repeat(400_000));
+        eventually(LIMIT, "a put", || client.put("key", "value").ok());
+        client.get("large", Consistency::Serializable).ok()?
+    });
     assert_serves(&slow);
 }

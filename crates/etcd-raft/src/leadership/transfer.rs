@@ -4,11 +4,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use etcd_membership::MemberId;
-use openraft::Instant as _;
 use openraft::errors::Fatal;
 use openraft::raft::VoteRequest;
+use openraft::{Instant as _, RaftMetrics};
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::leadership::leader::{Leader, LeaderWatch};
 use crate::openraft_types::{TypeConfig, Vote, vote_and_last_log_id};
@@ -39,12 +39,11 @@ pub(crate) async fn transfer_leader<M: StateMachine>(
     if fallback == Fallback::TransferToAnother {
         leader.step_down_term.store(leader.metrics.with(|metrics| metrics.current_term), Relaxed);
     }
-    let limit = timing.transfer_timeout(leader.response_time(target));
     let (done, result) = oneshot::channel();
     let (raft, leader) = (raft.clone(), leader.clone());
     tasks.spawn(async move {
         // The caller may have gone.
-        let _ = done.send(transfer(&raft, &leader, target, fallback, limit).await);
+        let _ = done.send(transfer(&raft, &leader, target, fallback, timing).await);
     });
     result.await.unwrap_or(Err(TransferError::Stopped))
 }
@@ -54,8 +53,9 @@ async fn transfer<M: StateMachine>(
     leader: &LeaderWatch,
     target: MemberId,
     fallback: Fallback,
-    limit: Duration,
+    timing: Timing,
 ) -> Result<(), TransferError> {
+    let limit = timing.transfer_timeout(leader.response_time(target));
     wait_until_ready(raft, leader, target, limit).await?;
     let own = MemberId(leader.metrics.with(|metrics| metrics.id));
     tracing::info!(
@@ -80,7 +80,16 @@ async fn transfer<M: StateMachine>(
                 (Fallback::Campaign, _) => campaign_again(raft, term, target).await,
             };
             done.map_err(|_| TransferError::Stopped)?;
-            Err(TransferError::TimedOut)
+            // A target whose disk has just become slow may win all the same.
+            let next = |metrics: &RaftMetrics<TypeConfig>| {
+                metrics.current_leader.filter(|_| metrics.current_term > term)
+            };
+            let has_won = fallback == Fallback::Campaign
+                && matches!(
+                    timeout(timing.max_wait(), watch.metrics.wait_for(next)).await,
+                    Ok(Ok(next)) if next == target.0
+                );
+            has_won.then_some(()).ok_or(TransferError::TimedOut)
         }
     }
 }

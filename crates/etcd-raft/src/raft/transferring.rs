@@ -1,5 +1,7 @@
 //! Transfers of leadership, and the choice of their target.
 
+use std::time::Duration;
+
 use etcd_membership::MemberId;
 use openraft::RaftMetrics;
 use tokio::time::Instant;
@@ -68,6 +70,11 @@ impl<R: Send + 'static> Raft<R> {
         };
         let transferred = tokio::time::timeout_at(deadline, transferred).await;
         transferred.unwrap_or(Err(TransferError::TimedOut))
+    }
+
+    /// How long the last responses of a follower took, with its link and its disk. Zero if this member has not led.
+    pub fn response_time(&self, follower: MemberId) -> Duration {
+        self.shared.leader.response_time(follower)
     }
 
     /// Sets this member's priority, which is 1 at the start. A leader transfers leadership to a voter with a higher

@@ -11,6 +11,8 @@ use crate::spans;
 /// How long a stopping member waits for the keys of its lock waiters to be deleted. Orphaned keys
 /// would block the lock queues.
 const LOCK_RELEASE_TIMEOUT: Duration = Duration::from_secs(3);
+/// A transfer of leadership takes up to so many round trips: the target catches up, is asked, and wins its election.
+const TRANSFER_ROUND_TRIPS: u32 = 5;
 /// How long the last responses may take to be sent.
 const FLUSH_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -54,7 +56,9 @@ impl Server {
         if let Some(successor) = self.raft.successor() {
             // The successor may be stopping too.
             self.backup.flush().await;
-            let deadline = Instant::now() + self.raft.election_timeout() / 2;
+            let responses = self.raft.response_time(successor) * TRANSFER_ROUND_TRIPS;
+            let limit = self.raft.election_timeout() / 2 + responses.min(BASE_REQUEST_TIMEOUT * 2);
+            let deadline = Instant::now() + limit;
             match self.raft.step_down(successor, deadline).await {
                 Ok(()) => {
                     tracing::info!(new_leader_member_id = %successor, "leadership transfer finished")
