@@ -10,7 +10,7 @@ mod client;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use etcd_budget::Budget;
@@ -94,6 +94,8 @@ struct KnownPeers {
     acknowledged: HashMap<u64, AcknowledgedLog>,
     /// The latest stream of entries to each.
     appends: HashMap<u64, AbortOnDrop>,
+    /// Alive while the latest request for a vote has no response.
+    votes: HashMap<u64, Weak<()>>,
 }
 
 /// Fails a stream of entries when it is dropped. Openraft waits for the responses even of a stream that it has
@@ -204,6 +206,7 @@ impl Peers {
         known.urls.retain(|member, _| members.contains_key(member));
         known.connections.retain(|(member, _), _| members.contains_key(member));
         known.acknowledged.retain(|member, _| members.contains_key(member));
+        known.votes.retain(|member, _| members.contains_key(member));
         known.appends.retain(|member, _| members.contains_key(member));
         self.shared.priorities.retain(|member| members.contains_key(member));
         for (member, urls) in members {

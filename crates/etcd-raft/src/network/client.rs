@@ -1,8 +1,8 @@
 //! Openraft's calls to other members.
 
 use std::future::Future;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 
 use etcd_membership::MemberId;
 use etcd_proto::raftpb::{Message, MessageType};
@@ -213,6 +213,8 @@ impl RaftNetworkV2<TypeConfig> for Network {
             return Err(rpc_error(CallError::NotSent("this member may not campaign".to_owned())));
         }
         let message = codec::vote_request_to_wire(MessageType::MsgVote, &rpc);
+        let pending = Arc::new(());
+        self.peers.shared.known.lock().votes.insert(self.route.to.0, Arc::downgrade(&pending));
         let response = self.call(message).await?;
         let response = codec::vote_response_from_wire(&response);
         if response.last_log_id > rpc.last_log_id {
@@ -227,6 +229,12 @@ impl RaftNetworkV2<TypeConfig> for Network {
         _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         self.peers.shared.pre_votes.fetch_add(1, Ordering::Relaxed);
+        // A slow member would grant both at once, and the pre-vote could end an election that its vote has won.
+        let vote =
+            self.peers.shared.known.lock().votes.get(&self.route.to.0).and_then(Weak::upgrade);
+        if vote.is_some() {
+            return Err(rpc_error(CallError::NotSent("its vote is pending".to_owned())));
+        }
         let message = codec::vote_request_to_wire(MessageType::MsgPreVote, &rpc);
         let response = self.call(message).await?;
         Ok(codec::vote_response_from_wire(&response))

@@ -97,7 +97,8 @@ impl KeepAlive {
     pub(crate) fn received(&mut self, batch: &MessageBatch) {
         let before = std::mem::replace(&mut self.last_response, Instant::now());
         if std::mem::take(&mut self.is_measuring) {
-            self.round_trip = self.last_response - before;
+            // It falls slowly, since a message that was already on its way looks like a quick response.
+            self.round_trip = (self.last_response - before).max(self.round_trip / 2);
         }
         if !batch.messages.is_empty() {
             self.unanswered_pings = 0;
@@ -133,7 +134,7 @@ mod tests {
         let (mut keep_alive, mut pending) = (keep_alive(SECOND * 3, false), PendingCalls::new(1));
         pending.insert(PeerCall::new(ping_request()).0);
         assert_eq!(keep_alive.next(&pending).1, Action::Close(SECOND * 8));
-        for (round_trip, timeout) in [(7, 16), (0, 2)] {
+        for (round_trip, timeout) in [(8, 18), (0, 10), (0, 6), (0, 4), (1, 4)] {
             keep_alive.restart();
             tokio::time::advance(SECOND * round_trip).await;
             keep_alive.received(&MessageBatch::default());

@@ -18,7 +18,7 @@ use tokio::time::{sleep, timeout};
 use crate::checker::Checker;
 use crate::disk::{Crash, Disk, Speed, Syncs};
 use crate::hash_chain::HashChain;
-use crate::member::Member;
+use crate::member::{Member, deadline};
 use crate::network::{Faults, Network, url};
 
 /// How long a member may take to serve again. A broken snapshot takes up to 10 s to be noticed, and
@@ -258,18 +258,22 @@ impl Cluster {
 
     /// Asserts that some member acknowledges a write within ten election timeouts.
     pub(crate) async fn assert_writable(&self) {
+        // A leader stays behind a link that is slower than its timeouts, as in etcd. A write then crosses that link.
+        let delay = Some(self.network.longest_delay()).filter(|delay| *delay > ELECTION_TIMEOUT);
+        let crossings = delay.unwrap_or_default() * 4;
         let ids = self.ids().into_iter().filter(|id| !self.strays.lock().contains_key(id));
         let mut writers: FuturesUnordered<_> = ids
             .filter_map(|id| self.member(id))
             .map(|member| async move {
-                while timeout(ELECTION_TIMEOUT, member.clone().write()).await != Ok(true) {
+                let write = || member.propose(&[], deadline() + crossings);
+                while timeout(ELECTION_TIMEOUT + crossings, write()).await != Ok(true) {
                     sleep(ELECTION_TIMEOUT / 10).await;
                 }
             })
             .collect();
         // Without pre-votes, each candidate that cannot win costs further timeouts.
         let limit = if self.config.pre_vote { ELECTION_TIMEOUT * 10 } else { RECOVERY };
-        let written = timeout(limit, writers.next()).await;
+        let written = timeout(limit + crossings * 2, writers.next()).await;
         assert_eq!(
             written,
             Ok(Some(())),

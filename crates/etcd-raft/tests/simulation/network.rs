@@ -175,6 +175,11 @@ impl Network {
         state.can_connect(one, other) && state.can_connect(other, one) && !is_delayed
     }
 
+    /// The longest additional delay of any host.
+    pub(crate) fn longest_delay(&self) -> Duration {
+        self.0.lock().faults.delays.values().copied().max().unwrap_or_default()
+    }
+
     /// A hash of the sockets and times of all writes.
     pub(crate) fn traffic(&self) -> u64 {
         self.0.lock().traffic.finish()

@@ -145,3 +145,31 @@ fn a_member_rejoins_over_slow_links() {
         cluster.assert_serves_slowly().await;
     });
 }
+
+#[test]
+fn a_transfer_to_a_disk_that_has_just_become_slow_reports_its_result() {
+    check(4, async {
+        let cluster = Cluster::new(TRIO).await;
+        let leader = cluster.member(cluster.leader()).expect("it runs");
+        let target = MemberId(leader.id % 3 + 1);
+        cluster.slow_down(syncs(3, 2000));
+        let result = leader.raft.transfer_leader(target, Instant::now() + LIMIT).await;
+        let has_moved = leader.raft.leader() == Some(target);
+        cluster.assert_serves_slowly().await;
+        assert_eq!(result.is_ok(), has_moved || cluster.leader() == target.0, "{result:?}");
+    });
+}
+
+/// Each election takes two syncs and a round trip, and a candidate's timers run out meanwhile.
+#[test]
+fn a_candidate_waits_for_the_vote_of_a_slow_member() {
+    check(12, async {
+        let slowness = Slowness { round_trip: Duration::from_millis(2200), ..syncs(3, 4200) };
+        let cluster = start(TRIO, slowness).await;
+        let term = cluster.statuses()[0].term;
+        cluster.crash([cluster.leader()], Crash::Kill).await;
+        cluster.assert_serves_slowly().await;
+        let elections = cluster.statuses()[0].term - term;
+        assert!(elections <= 6, "{elections}");
+    });
+}
