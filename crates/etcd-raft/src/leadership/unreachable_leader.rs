@@ -27,6 +27,9 @@ const QUEUE: usize = 16;
 /// How long a report counts, in election timeouts. A follower repeats it within one and a half.
 const REPORT_LIFETIME: u32 = 2;
 
+/// A new connection takes so many round trips: TCP, TLS, the upgrade, and the first ping.
+const CONNECT_ROUND_TRIPS: u32 = 4;
+
 /// Takes the ids of followers that cannot connect to this member.
 pub(crate) type UnreachableReports = mpsc::Sender<u64>;
 
@@ -44,9 +47,11 @@ pub(crate) fn start<M: StateMachine>(
     sender
 }
 
-/// Pings the leader, and reports to it when the pings have failed for an election timeout.
+/// Pings the leader, and reports to it when the pings have failed for an election timeout, and for the time of a new
+/// connection.
 async fn ping_leader(peers: Peers, leader: LeaderWatch, election_timeout: Duration) {
     let mut first_failure: Option<(u64, Instant)> = None;
+    let mut round_trip = Duration::ZERO;
     loop {
         sleep(election_timeout / 2).await;
         let earlier = first_failure.take();
@@ -54,11 +59,12 @@ async fn ping_leader(peers: Peers, leader: LeaderWatch, election_timeout: Durati
         let connection = peers.connection(member, &urls, Purpose::Control);
         let sent = Instant::now();
         if connection.ping().await.is_ok() {
+            round_trip = sent.elapsed();
             continue;
         }
         let since = earlier.filter(|(id, _)| *id == member).map_or(sent, |(_, since)| since);
         first_failure = Some((member, since));
-        if since.elapsed() >= election_timeout {
+        if since.elapsed() >= election_timeout + round_trip * CONNECT_ROUND_TRIPS {
             // Only a stream of the leader carries it. A leader that was merely paused has none that
             // is alive, and must not find old reports when it resumes.
             let report = Message { reject: true, ..ping_request() };

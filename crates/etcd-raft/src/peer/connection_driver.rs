@@ -287,7 +287,11 @@ impl ConnectionDriver {
                             return lost.to_string();
                         }
                         keep_alive.received(&received);
+                        let was_busy = !self.pending.is_empty();
                         self.receive(received);
+                        if was_busy && self.pending.is_empty() {
+                            keep_alive.pause();
+                        }
                         if let Err(stuck) = self.pending.check_abandoned(keep_alive.last_response()) {
                             return stuck.to_string();
                         }

@@ -30,9 +30,12 @@ pub(crate) struct KeepAlive {
     timing: Timing,
     /// The shortest silence after which the stream is closed.
     min_timeout: Duration,
-    /// How long the first response after the last pause took; before that, how long the stream took to open.
+    /// At first the time that the stream took to open. The first message after a pause can only raise it, since that
+    /// may have been on its way already. The last response before the next pause can only lower it.
     round_trip: Duration,
-    /// Whether nothing was received since the last pause.
+    /// When the last pause ended.
+    busy_since: Instant,
+    /// Whether nothing was received since then.
     is_measuring: bool,
     /// The interval of pings while calls are pending.
     ping_interval: Option<Duration>,
@@ -55,6 +58,7 @@ impl KeepAlive {
             timing,
             min_timeout,
             round_trip,
+            busy_since: now,
             is_measuring: true,
             ping_interval,
             pings_while_idle,
@@ -87,7 +91,13 @@ impl KeepAlive {
     pub(crate) fn restart(&mut self) {
         self.last_response = Instant::now();
         self.last_ping = self.last_response;
+        self.busy_since = self.last_response;
         self.is_measuring = true;
+    }
+
+    /// Must be called when the last pending call has got its response.
+    pub(crate) fn pause(&mut self) {
+        self.round_trip = self.round_trip.min(self.last_response - self.busy_since);
     }
 
     pub(crate) fn last_response(&self) -> Instant {
@@ -95,10 +105,9 @@ impl KeepAlive {
     }
 
     pub(crate) fn received(&mut self, batch: &MessageBatch) {
-        let before = std::mem::replace(&mut self.last_response, Instant::now());
+        self.last_response = Instant::now();
         if std::mem::take(&mut self.is_measuring) {
-            // It falls slowly, since a message that was already on its way looks like a quick response.
-            self.round_trip = (self.last_response - before).max(self.round_trip / 2);
+            self.round_trip = self.round_trip.max(self.last_response - self.busy_since);
         }
         if !batch.messages.is_empty() {
             self.unanswered_pings = 0;
@@ -134,11 +143,14 @@ mod tests {
         let (mut keep_alive, mut pending) = (keep_alive(SECOND * 3, false), PendingCalls::new(1));
         pending.insert(PeerCall::new(ping_request()).0);
         assert_eq!(keep_alive.next(&pending).1, Action::Close(SECOND * 8));
-        for (round_trip, timeout) in [(8, 18), (0, 10), (0, 6), (0, 4), (1, 4)] {
+        // The seconds until any message, and from there until the response.
+        for (first, response, timeout) in [(7, 0, 16), (0, 7, 16), (0, 0, 2), (0, 7, 2)] {
             keep_alive.restart();
-            tokio::time::advance(SECOND * round_trip).await;
-            keep_alive.received(&MessageBatch::default());
-            keep_alive.received(&MessageBatch::default());
+            for seconds in [first, response] {
+                tokio::time::advance(SECOND * seconds).await;
+                keep_alive.received(&MessageBatch::default());
+            }
+            keep_alive.pause();
             assert_eq!(keep_alive.next(&pending).1, Action::Close(SECOND * timeout));
         }
     }

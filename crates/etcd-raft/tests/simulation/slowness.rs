@@ -81,6 +81,17 @@ fn a_lone_member_on_a_slow_disk_elects_itself_once() {
 }
 
 #[test]
+fn distant_members_keep_their_new_leader() {
+    check(6, async {
+        let cluster =
+            start(Config { members: 4, is_framed: false, ..TRIO }, round_trips(2550)).await;
+        cluster.crash([cluster.leader()], Crash::Kill).await;
+        cluster.assert_serves_slowly().await;
+        assert_steady(&cluster).await;
+    });
+}
+
+#[test]
 fn distant_members_elect_a_leader() {
     check(2, async {
         let cluster = start(TRIO, round_trips(3000)).await;
