@@ -269,12 +269,12 @@ pub(super) fn config(options: &Options) -> Result<Config, Error> {
         enable_heartbeat: false,
         enable_elect: false,
         // How long a removed leader waits for its successor.
-        heartbeat_interval: milliseconds(timing.election_timeout * 3 / 4),
+        heartbeat_interval: milliseconds(timing.election_timeout * 3 / 4).max(1),
         // How long the target of a transfer waits for its own disk.
         election_timeout_min: milliseconds(timing.max_wait()),
         election_timeout_max: LEASE_MS,
         install_snapshot_timeout: INSTALL_SNAPSHOT_MS,
-        snapshot_policy: SnapshotPolicy::LogsSinceLast(options.snapshot_entries),
+        snapshot_policy: SnapshotPolicy::LogsSinceLast(options.snapshot_entries.max(1)),
         // The module `retention` purges the log. A member gets a snapshot only if entries that it needs are purged.
         max_in_snapshot_log_to_keep: u64::MAX,
         replication_lag_threshold: u64::MAX,
