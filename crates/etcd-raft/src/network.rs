@@ -301,6 +301,11 @@ impl Peers {
         self.shared.has_seen_longer_log.swap(false, Ordering::Relaxed)
     }
 
+    /// Whether a member still owes its response to this one's latest request for a vote.
+    pub(crate) fn awaits_vote(&self) -> bool {
+        self.shared.known.lock().votes.values().any(|pending| pending.strong_count() > 0)
+    }
+
     /// The free disk space of the members.
     pub(crate) fn disk_spaces(&self) -> &DiskSpaces {
         &self.shared.disk_spaces

@@ -10,6 +10,8 @@ use std::time::Duration;
 const MAX_DOUBLINGS: u32 = 3;
 /// A name lookup, a sidecar or a TLS handshake may take this long, whatever the election timeout (etcd: 10 s).
 const SLOW_HANDSHAKE: Duration = Duration::from_secs(10);
+/// A new connection takes so many round trips: TCP, TLS, the upgrade, and the first ping.
+const CONNECT_ROUND_TRIPS: u32 = 4;
 
 /// The two times that the user sets, from which the others follow.
 #[derive(Debug, Clone, Copy)]
@@ -47,6 +49,11 @@ impl Timing {
         timeout + self.heartbeat_margin()..timeout + timeout * backoff(failed_elections)
     }
 
+    /// How much longer a candidate waits for a vote that is pending, after so many failed elections.
+    pub(crate) fn pending_vote_timeout(self, failed_elections: u32) -> Duration {
+        self.election_timeout * backoff(failed_elections)
+    }
+
     /// How much later a heartbeat may have reached another follower.
     pub(crate) fn heartbeat_margin(self) -> Duration {
         self.heartbeat_interval.min(self.election_timeout / 4)
@@ -77,6 +84,11 @@ impl Timing {
     /// How long calls wait for a new connection. The attempt then goes on beside further ones.
     pub(crate) fn redial_after(self) -> Duration {
         self.election_timeout
+    }
+
+    /// How long a follower fails to connect to its leader before it reports that, given their last round trip.
+    pub(crate) fn unreachable_after(self, round_trip: Duration) -> Duration {
+        self.election_timeout + (round_trip * CONNECT_ROUND_TRIPS).min(self.max_wait())
     }
 
     /// How long a stream may be silent while calls are pending. A shorter silence must not cost the stream, since

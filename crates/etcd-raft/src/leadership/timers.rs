@@ -150,6 +150,11 @@ impl<M: StateMachine> Elections<M> {
         if let Some(heartbeat) = heard(timer.since) {
             *timer = Timer { since: heartbeat, ..self.follower_timer(servers, elections) };
             Ok(())
+        } else if elections > 1 && self.peers.awaits_vote() && !timer.is_extended {
+            // A rival would grant a pre-vote at once, and so end an election that the pending vote may win.
+            timer.time += self.timing.pending_vote_timeout(elections - 1);
+            timer.is_extended = true;
+            Ok(())
         } else if self.timing.pre_vote {
             *timer = Timer::new(self.timing.pre_vote_again_after());
             self.ask_for_pre_votes(vote).await
@@ -248,12 +253,14 @@ fn turn(metrics: &RaftServerMetrics<TypeConfig>) -> Option<Turn> {
 struct Timer {
     since: Instant,
     time: Duration,
+    /// Whether it has got more time for a pending vote.
+    is_extended: bool,
 }
 
 impl Timer {
     fn new(range: Range<Duration>) -> Timer {
         let time = range.start + (range.end - range.start).mul_f64(rand::rng().random());
-        Timer { since: Instant::now(), time }
+        Timer { since: Instant::now(), time, is_extended: false }
     }
 
     fn due(&self) -> Instant {

@@ -27,9 +27,6 @@ const QUEUE: usize = 16;
 /// How long a report counts, in election timeouts. A follower repeats it within one and a half.
 const REPORT_LIFETIME: u32 = 2;
 
-/// A new connection takes so many round trips: TCP, TLS, the upgrade, and the first ping.
-const CONNECT_ROUND_TRIPS: u32 = 4;
-
 /// Takes the ids of followers that cannot connect to this member.
 pub(crate) type UnreachableReports = mpsc::Sender<u64>;
 
@@ -42,18 +39,18 @@ pub(crate) fn start<M: StateMachine>(
     tasks: &Tasks,
 ) -> UnreachableReports {
     let (sender, reports) = mpsc::channel(QUEUE);
-    tasks.spawn(ping_leader(peers.clone(), leader.clone(), timing.election_timeout));
+    tasks.spawn(ping_leader(peers.clone(), leader.clone(), timing));
     tasks.spawn(step_down(reports, raft, peers, leader, timing, tasks.clone()));
     sender
 }
 
 /// Pings the leader, and reports to it when the pings have failed for an election timeout, and for the time of a new
 /// connection.
-async fn ping_leader(peers: Peers, leader: LeaderWatch, election_timeout: Duration) {
+async fn ping_leader(peers: Peers, leader: LeaderWatch, timing: Timing) {
     let mut first_failure: Option<(u64, Instant)> = None;
     let mut round_trip = Duration::ZERO;
     loop {
-        sleep(election_timeout / 2).await;
+        sleep(timing.election_timeout / 2).await;
         let earlier = first_failure.take();
         let Leader::Other { member, urls } = leader.current() else { continue };
         let connection = peers.connection(member, &urls, Purpose::Control);
@@ -64,7 +61,7 @@ async fn ping_leader(peers: Peers, leader: LeaderWatch, election_timeout: Durati
         }
         let since = earlier.filter(|(id, _)| *id == member).map_or(sent, |(_, since)| since);
         first_failure = Some((member, since));
-        if since.elapsed() >= election_timeout + round_trip * CONNECT_ROUND_TRIPS {
+        if since.elapsed() >= timing.unreachable_after(round_trip) {
             // Only a stream of the leader carries it. A leader that was merely paused has none that
             // is alive, and must not find old reports when it resumes.
             let report = Message { reject: true, ..ping_request() };

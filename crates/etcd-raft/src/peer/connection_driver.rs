@@ -290,7 +290,7 @@ impl ConnectionDriver {
                         let was_busy = !self.pending.is_empty();
                         self.receive(received);
                         if was_busy && self.pending.is_empty() {
-                            keep_alive.pause();
+                            keep_alive.went_idle();
                         }
                         if let Err(stuck) = self.pending.check_abandoned(keep_alive.last_response()) {
                             return stuck.to_string();

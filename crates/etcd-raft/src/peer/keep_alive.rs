@@ -96,7 +96,7 @@ impl KeepAlive {
     }
 
     /// Must be called when the last pending call has got its response.
-    pub(crate) fn pause(&mut self) {
+    pub(crate) fn went_idle(&mut self) {
         self.round_trip = self.round_trip.min(self.last_response - self.busy_since);
     }
 
@@ -150,7 +150,7 @@ mod tests {
                 tokio::time::advance(SECOND * seconds).await;
                 keep_alive.received(&MessageBatch::default());
             }
-            keep_alive.pause();
+            keep_alive.went_idle();
             assert_eq!(keep_alive.next(&pending).1, Action::Close(SECOND * timeout));
         }
     }

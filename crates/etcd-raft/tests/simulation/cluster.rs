@@ -258,9 +258,8 @@ impl Cluster {
 
     /// Asserts that some member acknowledges a write within ten election timeouts.
     pub(crate) async fn assert_writable(&self) {
-        // A leader stays behind a link that is slower than its timeouts, as in etcd. A write then crosses that link.
-        let delay = Some(self.network.longest_delay()).filter(|delay| *delay > ELECTION_TIMEOUT);
-        let crossings = delay.unwrap_or_default() * 4;
+        // A leader stays behind a slow link, as in etcd. A write then crosses that link.
+        let crossings = self.network.longest_delay() * 4;
         let ids = self.ids().into_iter().filter(|id| !self.strays.lock().contains_key(id));
         let mut writers: FuturesUnordered<_> = ids
             .filter_map(|id| self.member(id))
@@ -273,7 +272,8 @@ impl Cluster {
             .collect();
         // Without pre-votes, each candidate that cannot win costs further timeouts.
         let limit = if self.config.pre_vote { ELECTION_TIMEOUT * 10 } else { RECOVERY };
-        let written = timeout(limit + crossings * 2, writers.next()).await;
+        let is_slow = self.network.longest_delay() > ELECTION_TIMEOUT;
+        let written = timeout(limit + crossings * 2 * u32::from(is_slow), writers.next()).await;
         assert_eq!(
             written,
             Ok(Some(())),
