@@ -12,6 +12,7 @@ mod recovery;
 mod first_member;
 mod lost_data;
 mod histories;
+mod checksums;
 mod promotion;
 mod minority;
 mod roles;

@@ -13,6 +13,8 @@ mod watch_tests;
 mod nesting_tests;
 #[cfg(test)]
 mod author_tests;
+#[cfg(test)]
+mod checksum_tests;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,7 +35,8 @@ use etcd_proto::etcdserverpb::{
 };
 use etcd_proto::historypb::Author;
 use etcd_raft::{
-    Applied, Entry, Membership, Payload, Position, Proposal, StateMachine, StateMachineError,
+    Applied, Entry, Membership, Payload, Position, Proposal, RunningChecksum, StateMachine,
+    StateMachineError,
 };
 use etcd_storage::{Batch, Storage};
 use etcd_watch::{EventBatch, Hub};
@@ -52,7 +55,9 @@ use crate::kv::leased_txn::LeasedTxn;
 use crate::kv::prefix_quotas::QuotaTracker;
 use crate::kv::range;
 use crate::kv::result_pages::{Delivery, PagedResults, Selections};
-use crate::{Cluster, CommandResponse, Error, Kind, Outcome, Refusal, Reply, Views, leases};
+use crate::{
+    Cluster, CommandResponse, Error, Kind, Outcome, Refusal, Reply, Views, leases, outcome,
+};
 
 /// About how many bytes a put takes in a batch beside its command.
 const RECORD_OVERHEAD_BYTES: usize = 64;
@@ -65,6 +70,7 @@ pub struct Applier {
     leases: etcd_lease::Writer,
     quotas: QuotaTracker,
     journal: JournalWriter,
+    checksum: RunningChecksum,
     /// Users and roles. The views share them, so the first change of a batch copies them.
     auth: Arc<Store>,
     /// The position of the entry that is executed.
@@ -115,6 +121,7 @@ impl Applier {
         views.publish_quotas(&quotas.0);
         let applier = Applier {
             journal: JournalWriter::new(storage.clone()),
+            checksum: RunningChecksum::load(&storage)?,
             clock: LogClock::load(&storage)?,
             storage,
             writer,
@@ -140,6 +147,15 @@ impl Applier {
         self.journal.enable()
     }
 
+    /// Makes the checksum cover the current state, unless it covers entries already. Members that were restored each by
+    /// itself then find out whether they have got the same state. Reads all current keys.
+    ///
+    /// # Errors
+    /// Fails if the storage fails.
+    pub fn checksum_state(&self) -> Result<(), Error> {
+        self.checksum.cover_state(|| outcome::of_state(&self.views.mvcc, &self.storage))
+    }
+
     /// Executes all commands and commits their changes, which are not visible to readers yet.
     pub(crate) fn execute_and_commit(
         &mut self,
@@ -162,6 +178,7 @@ impl Applier {
                 self.leases.enter_term(entry.position.term);
             }
             self.position = entry.position;
+            let start = batch.position();
             match &entry.payload {
                 Payload::Blank => {}
                 Payload::Membership(membership) => self.reconcile(membership, &mut batch)?,
@@ -179,6 +196,7 @@ impl Applier {
                     }
                 }
             }
+            self.checksum.add(entry, outcome::of_changes(&batch, start));
             let (Position { term, index }, revision) = (entry.position, self.writer.revision());
             let (tag, time_micros) = (self.proposal_id, self.time_micros);
             self.journal.end_entry(&mut batch, Point { index, term, tag, revision, time_micros });
@@ -187,6 +205,7 @@ impl Applier {
         self.authors.save(&mut batch);
         self.clock.save(&mut batch);
         self.journal.end_batch(&mut batch);
+        self.checksum.save(&mut batch);
         applied.save(&mut batch);
         self.views.quota.count(batch.byte_size());
         self.storage.commit(batch)?;
@@ -510,6 +529,10 @@ impl StateMachine for Applier {
         Ok(replies)
     }
 
+    fn checksum(&self) -> Option<RunningChecksum> {
+        Some(self.checksum.clone())
+    }
+
     fn is_brief(&self, command: &[u8]) -> bool {
         crate::command::brevity::is_brief(command)
     }
@@ -544,6 +567,7 @@ impl StateMachine for Applier {
         let applied = Applied::load(&self.storage)?.position;
         self.views.advance(&self.cluster, applied);
         self.journal.reload();
+        self.checksum.reload(&self.storage)?;
         self.views.hub.reload(self.writer.revision());
         self.views.quota.invalidate();
         (self.clock, self.authors) = (LogClock::load(&self.storage)?, AuthorWriter::default());

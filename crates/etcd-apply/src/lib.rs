@@ -31,6 +31,7 @@ mod authors;
 mod reply;
 mod command;
 mod buckets;
+mod outcome;
 mod quota;
 mod views;
 mod access;

@@ -115,6 +115,10 @@ impl<'c> DataLoader<'c> {
             }
             if is_restored(&opened.1) {
                 log.write(etcd_raft::mark_restored(&log, opened.1.mvcc.revision().unsigned_abs()))?;
+                // The members that join a lone one get its state.
+                if members.len() > 1 {
+                    opened.0.checksum_state()?;
+                }
             }
             Ok::<_, Error>((opened, log))
         };

@@ -4,6 +4,7 @@
 //!
 #![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
+pub mod checksum_alarm;
 pub mod clock_drift;
 pub mod cluster_version;
 pub mod corruption;

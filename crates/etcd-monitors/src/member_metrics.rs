@@ -5,6 +5,7 @@ use std::time::UNIX_EPOCH;
 use etcd_config::{AutoCompaction, Clustering, Role};
 use etcd_gateway::AppState;
 use etcd_grpc::families;
+use etcd_raft::Agreement;
 
 /// Registers the gauges `etcd_member_…`.
 pub fn register(state: &AppState, role: Role, clustering: &Clustering) {
@@ -23,6 +24,14 @@ pub fn register(state: &AppState, role: Role, clustering: &Clustering) {
         gauge("auto_compaction", "Whether automatic compaction is on.", Some(compacts.into()));
         let awaits = Some(raft.awaits_promotion().into());
         gauge("awaits_promotion", "Whether the leader is to promote this learner.", awaits);
+        let is = |agreement| Some((raft.agreement() == agreement).into());
+        gauge(
+            "checksum_agreed",
+            "Whether a majority has this member's data.",
+            is(Agreement::Agreed),
+        );
+        let help = "Whether members have different data, and no majority agrees.";
+        gauge("checksum_disputed", help, is(Agreement::Disputed));
         let free = raft.free_bytes().map(|bytes| bytes as f64);
         gauge("disk_free_bytes", "Free space on the fuller of this member's disks.", free);
         let writing = Some(raft.log_write_time().as_secs_f64());

@@ -106,3 +106,6 @@ pub mod snappb {
 }
 
 mod secrets;
+
+/// The member id in the alarm `CORRUPT` that a leader keeps raised while no majority has the same running checksum.
+pub const CHECKSUM_ALARM_ID: u64 = 0xc4ec_5a11;

@@ -40,6 +40,8 @@ pub(crate) struct Gate {
     record: watch::Sender<StatusRecord>,
     /// Whether the member was removed, or its data must not be used.
     is_closed: AtomicBool,
+    /// Whether a voter has another state, and no majority has confirmed this one.
+    is_disputed: AtomicBool,
     /// The members as applied here.
     members: watch::Receiver<Arc<Members>>,
     state: Mutex<State>,
@@ -53,6 +55,8 @@ struct State {
     is_leader: bool,
     /// Whether another member has said in its handshake that it leads, or has a longer log.
     is_behind: bool,
+    /// The last term in which this member led until the processes of a quorum of its followers ended.
+    survived_term: Option<u64>,
     /// The members of the log. While it is empty, those that were stored for a rejoin.
     addresses: Addresses,
     /// Further members that this one has heard of while it rejoins.
@@ -77,7 +81,8 @@ impl Gate {
         let encoded_history = encode(&record.history);
         let state = Mutex::new(State { encoded_history, addresses, ..State::default() });
         let is_closed = AtomicBool::new(record.status == MemberStatus::Removed);
-        Gate { member, record: watch::Sender::new(record), is_closed, members, state, log, tasks }
+        let (record, is_disputed) = (watch::Sender::new(record), AtomicBool::default());
+        Gate { member, record, is_closed, is_disputed, members, state, log, tasks }
     }
 
     pub(crate) fn record(&self) -> StatusRecord {
@@ -99,6 +104,14 @@ impl Gate {
         self.is_closed.load(Relaxed)
     }
 
+    pub(crate) fn is_disputed(&self) -> bool {
+        self.is_disputed.load(Relaxed)
+    }
+
+    pub(crate) fn set_disputed(&self, is_disputed: bool) {
+        self.is_disputed.store(is_disputed, Relaxed);
+    }
+
     /// Changes the status by an event.
     pub(crate) fn observe(&self, event: Event) {
         self.update(|record| record.status = record.status.after(event));
@@ -116,9 +129,8 @@ impl Gate {
             let before = *record;
             change(record);
             if *record != before {
-                // A member without a past may have been taken for an earlier one with its id.
-                if (before.status, record.status) != (MemberStatus::Joining, MemberStatus::Removed)
-                {
+                // A reported removal may be a mistake: of a forced member, or about an earlier member with this id.
+                if record.status != MemberStatus::Removed {
                     self.log.submit(record.save());
                 }
                 self.state.lock().encoded_history = encode(&record.history);
@@ -126,6 +138,12 @@ impl Gate {
             }
             *record != before
         });
+    }
+
+    /// Notes, and stores, that this member has applied its removal.
+    pub(crate) fn record_removal(&self) {
+        self.observe(Event::Removed);
+        self.log.submit(self.record().save());
     }
 
     /// What this member tells `peer` when a stream is opened.
@@ -266,7 +284,7 @@ impl Gate {
         }
     }
 
-    /// Notes that this member was removed, if that is why a call has failed.
+    /// Notes that this member was removed, if that is why a call has failed. That holds until it stops.
     pub(crate) fn record_refusal(&self, status: &Status) {
         if status.code() == Code::PermissionDenied && status.message() == REMOVED {
             self.observe(Event::Removed);
@@ -315,6 +333,14 @@ impl Gate {
         if !members.is_empty() {
             state.addresses.clone_from(members);
         }
+    }
+
+    pub(crate) fn survived_term(&self) -> Option<u64> {
+        self.state.lock().survived_term
+    }
+
+    pub(crate) fn set_survived_term(&self, term: Option<u64>) {
+        self.state.lock().survived_term = term;
     }
 
     /// The members that this one knew before it began to rejoin.

@@ -3,6 +3,7 @@
 //! - [`Raft`] is a member's handle. It proposes commands, gets read indexes, changes the members, and transfers
 //!   leadership.
 //! - [`StateMachine`] is the replicated state. It applies each [`Entry`], and saves [`Applied`] with its changes.
+//!   With a [`RunningChecksum`], a member whose state differs from the others finds that out.
 //! - [`Options`] has the member, its cluster, and the way to connect to other members.
 //!
 //! For data of a member that does not run: [`force_new_cluster`] removes all other members, [`LogImport`] fills a new
@@ -37,6 +38,7 @@ mod leadership;
 mod proposer;
 mod read_index;
 mod member_change;
+mod comparison;
 mod channels;
 mod peer_service;
 mod retention;
@@ -46,6 +48,7 @@ mod deprecated;
 pub mod fuzz;
 
 pub use applied::Applied;
+pub use comparison::tally::Agreement;
 #[expect(deprecated, reason = "programs that use the earlier names still compile")]
 pub use deprecated::{Figures, LogFacts, PeerFigures, make_alone};
 pub use disk_space::DiskSpace;
@@ -63,6 +66,7 @@ pub use peer::message_stream::ConnectFramed;
 pub use peer::route::Connect;
 pub use position::Position;
 pub use raft::{Options, Progress, Raft, check_state};
+pub use state_machine::checksum::RunningChecksum;
 pub use state_machine::replay::{replay, replay_committed};
 pub use state_machine::{StateMachine, StateMachineError};
 pub use status::Status;

@@ -6,6 +6,7 @@ mod transferring;
 mod members;
 mod listening;
 mod reading;
+mod comparing;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +24,7 @@ use tokio::time::Instant;
 use tonic::service::Routes;
 
 use crate::channels::Channels;
+use crate::comparison::rounds::Comparisons;
 use crate::first_error::FirstError;
 use crate::gate::Gate;
 use crate::leadership::leader::LeaderWatch;
@@ -104,6 +106,7 @@ struct Inner<R> {
     peers: Peers,
     leader: LeaderWatch,
     leader_loss: LeaderLoss,
+    comparisons: Comparisons,
     applied: watch::Receiver<Position>,
     members: watch::Receiver<Arc<Members>>,
     first_error: FirstError,
@@ -238,7 +241,7 @@ impl<R: Send + 'static> Raft<R> {
         let (version, budget) = (options.version, machine.budget());
         let peers =
             Peers::new(own, version, connector, timing, metrics.clone(), tasks.clone(), budget);
-        let storage = machine.storage().clone();
+        let (storage, checksum) = (machine.storage().clone(), machine.checksum());
         let network = NetworkFactory { peers: peers.clone(), storage: storage.clone() };
         let applier = Applier {
             machine,
@@ -260,6 +263,7 @@ impl<R: Send + 'static> Raft<R> {
             peers: peers.clone(),
             applied: applied_position,
             members,
+            checksum,
             max_learners: options.max_learners,
             timing,
         };
@@ -276,7 +280,7 @@ impl<R: Send + 'static> Raft<R> {
         let started = start_tasks(context.clone(), &waiters, log.clone(), &tasks);
         let files = (storage, metrics.clone());
         let service = peer_service(peers.cluster(), files, log.clone(), context, &started, &tasks);
-        let StartedTasks { leader, leader_loss, channels, .. } = started;
+        let StartedTasks { leader, leader_loss, comparisons, channels, .. } = started;
         let handle = Inner {
             member,
             election_timeout: timing.election_timeout,
@@ -285,6 +289,7 @@ impl<R: Send + 'static> Raft<R> {
             peers,
             leader,
             leader_loss,
+            comparisons,
             applied,
             members,
             first_error,

@@ -1,5 +1,6 @@
 //! The interface of the replicated state.
 
+pub(crate) mod checksum;
 pub(crate) mod pending_reads;
 pub(crate) mod waiters;
 pub(crate) mod timed_batch;
@@ -10,6 +11,7 @@ use etcd_budget::Budget;
 use etcd_membership::Members;
 use etcd_storage::Storage;
 
+use self::checksum::RunningChecksum;
 use crate::{Applied, Entry};
 
 /// An error of a state machine. The process must end, or members would diverge.
@@ -58,6 +60,12 @@ pub trait StateMachine: Send + Sync + 'static {
     /// The memory budget that counts what a leader holds for other members. By default one without limits.
     fn budget(&self) -> Budget {
         Budget::default()
+    }
+
+    /// The checksum to which the state machine adds each entry, and which it saves in each batch. By default it keeps
+    /// none, and members compare nothing.
+    fn checksum(&self) -> Option<RunningChecksum> {
+        None
     }
 
     /// Whether a command is always applied within microseconds. A few such commands are applied on the thread of the

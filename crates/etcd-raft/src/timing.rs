@@ -81,6 +81,11 @@ impl Timing {
         self.leader_timeout() * backoff(failures)
     }
 
+    /// The pause between two comparisons of checksums.
+    pub(crate) fn comparison_interval(self) -> Duration {
+        self.election_timeout / 2
+    }
+
     /// How long calls wait for a new connection. The attempt then goes on beside further ones.
     pub(crate) fn redial_after(self) -> Duration {
         self.election_timeout

@@ -5,7 +5,7 @@ use std::time::SystemTime;
 use etcd_apply::{Applier, Reply};
 use etcd_budget::Budget;
 use etcd_membership::Members;
-use etcd_raft::{Applied, Entry, Payload, StateMachine, StateMachineError};
+use etcd_raft::{Applied, Entry, Payload, RunningChecksum, StateMachine, StateMachineError};
 use etcd_spans::{ApplyTimes, Spans};
 use etcd_storage::Storage;
 
@@ -59,6 +59,10 @@ impl StateMachine for TracedApplier {
         // Must come before the replies are sent, as their receivers read the times.
         applies.note(entries.iter().flat_map(awaited), started, SystemTime::now());
         replies
+    }
+
+    fn checksum(&self) -> Option<RunningChecksum> {
+        self.applier.checksum()
     }
 
     fn is_brief(&self, command: &[u8]) -> bool {

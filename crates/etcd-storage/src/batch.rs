@@ -139,6 +139,11 @@ impl Batch {
         Rows::new(&self.rows[position.row_bytes..]).count()
     }
 
+    /// The CRC-32C of the puts into [`Table::Key`](crate::Table::Key) after a place of this batch.
+    pub fn revisions_crc_since(&self, position: BatchPosition) -> u32 {
+        crc32c::crc32c(&self.rows[position.row_bytes..])
+    }
+
     /// The table, key and new value of each single row that changes in the other tables after it.
     pub fn other_changes_since(
         &self,

@@ -2,43 +2,39 @@
 
 use super::recovery::{self, ELECTIONS, TIMEOUT, Writes};
 use etcd_tests::cluster::eventually;
+use etcd_tests::data_directory::DataCopy;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Cluster, Member, data_directory, growth};
+use etcd_tests::{Cluster, Member, Signal, data_directory, growth};
 
 /// The old leader's messages race with the start of the forced member.
 const FORCED_STARTS: usize = 3;
 
 #[test]
-fn members_that_were_told_of_their_removal_never_serve_again() {
+fn the_others_exit_beside_a_forced_member_until_that_is_taken_back() {
     if !server_is_ours() {
         return;
     }
     let mut cluster = Cluster::start(&recovery::config(3));
-    let writes = Writes::through(&cluster.members[0], "key/", 50);
-    cluster.members.iter_mut().for_each(Member::kill);
-    let (forced, removed) = cluster.members.split_first_mut().expect("three members");
+    let early = Writes::through(&cluster.members[0], "early/", 20);
+    let (forced, others) = cluster.members.split_first_mut().expect("three members");
+    forced.stop(Signal::TERM);
+    let copy = DataCopy::of(forced);
+    let late = Writes::through(&others[0], "late/", 20);
+    others.iter_mut().for_each(Member::kill);
     forced.set_flag("--force-new-cluster", "true");
     forced.start_serving();
-    for member in &mut *removed {
-        member.start();
-        member.take_process().wait_for_exit(TIMEOUT);
+    for at in [0, 1, 0] {
+        others[at].start();
+        assert!(others[at].stays_unready(TIMEOUT), "it serves after its removal");
+        others[at].take_process().wait_for_exit(TIMEOUT);
     }
-    check_refused_together(removed);
-    writes.check(std::slice::from_ref(forced));
-    forced.kill();
-    check_refused_together(removed);
-}
+    early.check(std::slice::from_ref(forced));
 
-/// Starts members that are a quorum of the old cluster.
-#[track_caller]
-fn check_refused_together(removed: &mut [Member]) {
-    let writers = recovery::writers(&removed[0], "lost/");
-    removed.iter_mut().for_each(Member::start);
-    for member in removed {
-        assert!(member.stays_unready(TIMEOUT), "{} serves after its removal", member.name);
-        member.take_process().wait_for_exit(TIMEOUT);
-    }
-    assert_eq!(writers.finish().acknowledged, 0);
+    forced.kill();
+    forced.set_flag("--force-new-cluster", "false");
+    copy.install(forced);
+    recovery::supervise_until_serving(&mut cluster.members);
+    late.check(&cluster.members);
 }
 
 #[test]

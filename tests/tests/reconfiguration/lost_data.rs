@@ -83,6 +83,26 @@ fn a_wiped_member_with_state_new_and_silent_peers_elects_no_stale_member() {
 }
 
 #[test]
+fn two_wiped_followers_recover_from_the_leader_that_has_seen_them_end() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&recovery::config(3));
+    // The leader must notice within one that the connections have closed.
+    cluster.members[0].set_flag("--election-timeout", "3000");
+    cluster.start_all();
+    recovery::lead(&cluster, 0);
+    let writes = Writes::through(&cluster.members[0], "key/", 50);
+    cluster.members[1..].iter_mut().for_each(Member::kill);
+    for index in [1, 2] {
+        cluster.members[index].delete_data();
+        growth::set_joining_flags(&mut cluster, index);
+    }
+    recovery::supervise_until_serving(&mut cluster.members);
+    writes.check(&cluster.members);
+}
+
+#[test]
 fn two_wiped_members_of_three_wait_for_a_forced_cluster() {
     if !server_is_ours() {
         return;

@@ -9,6 +9,15 @@ use tonic::Status;
 use crate::call::caller::CLIENT_API_VERSION;
 use crate::{Api, Error};
 
+/// What a member serves while its data may be wrong: all that an operator needs to look, to save a snapshot and to
+/// recover.
+const DISPUTED_SERVICES: [&str; 4] = [
+    "/etcdserverpb.Maintenance/",
+    "/etcdserverpb.Cluster/",
+    "/etcdserverpb.Auth/Authenticate",
+    "/grpc.health.",
+];
+
 /// Accepts or rejects a call. Methods that etcd counts have an [`RpcType`] here.
 pub(crate) fn check<B>(
     api: &Api,
@@ -29,6 +38,9 @@ fn check_member(
 ) -> Result<(), Error> {
     if api.stopping.is_stopping() {
         return Err(Error::Stopped);
+    }
+    if api.raft.is_disputed() && !DISPUTED_SERVICES.iter().any(|it| path.starts_with(it)) {
+        return Err(Error::Corrupt);
     }
     if !methods::LEARNER_METHODS.contains(&path)
         && api.views.is_learner(api.member_id)

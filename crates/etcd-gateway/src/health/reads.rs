@@ -31,6 +31,9 @@ impl AppState {
     /// Reads the state after waiting for the read index. The error is etcd's message.
     pub(crate) async fn read_linearizable(&self) -> Result<(), String> {
         self.wait_for_read_index().await?;
+        if self.raft.is_disputed() {
+            return Err("etcdserver: corrupt cluster".to_owned());
+        }
         self.read_serializable()
     }
 

@@ -22,6 +22,7 @@ use crate::network::Peers;
 use crate::openraft_metrics::ServerMetrics;
 use crate::openraft_types::{LogId, Membership, Node, StoredMembership, TypeConfig, addresses};
 use crate::state_machine::adapter::OpenRaft;
+use crate::state_machine::checksum::RunningChecksum;
 use crate::tasks::Tasks;
 use crate::timing::Timing;
 use crate::{Position, StateMachine};
@@ -69,6 +70,7 @@ pub(crate) struct Context<M: StateMachine> {
     pub(crate) peers: Peers,
     pub(crate) applied: watch::Receiver<Position>,
     pub(crate) members: watch::Receiver<Arc<Members>>,
+    pub(crate) checksum: Option<RunningChecksum>,
     pub(crate) max_learners: usize,
     pub(crate) timing: Timing,
 }
@@ -77,6 +79,7 @@ impl<M: StateMachine> Clone for Context<M> {
     fn clone(&self) -> Context<M> {
         Context {
             member: self.member,
+            checksum: self.checksum.clone(),
             raft: self.raft.clone(),
             servers: self.servers.clone(),
             peers: self.peers.clone(),

@@ -50,13 +50,16 @@ impl ReportResponse {
         gate: &Gate,
     ) -> Option<ReportResponse> {
         let StatusRecord { status, history } = gate.record();
+        let (survived_term, own) = (gate.survived_term(), *raft.node_id());
         let respond = move |state: &RaftState| {
             let (vote, last) = (*state.vote_ref(), Position::of(state.log_ids.last().copied()));
             let both = [state.membership_state.committed(), state.membership_state.effective()];
             let addresses: Addresses = both.iter().flat_map(|it| addresses(it)).collect();
             let voters = both.map(|membership| membership.voter_ids().collect());
             let members = addresses.keys().copied().collect();
-            let report = Report { status, term: vote.leader_id.term, last, voters, members };
+            let (term, candidate) = (vote.leader_id.term, vote.leader_id.voted_for);
+            let is_last_leader = survived_term == Some(last.term) && [0, own].contains(&candidate);
+            let report = Report { status, term, last, voters, members, is_last_leader };
             ReportResponse { vote, last, details: Some(Details { report, history, addresses }) }
         };
         raft.with_raft_state(respond).await.ok()

@@ -4,7 +4,7 @@ use openraft::ServerState;
 
 use crate::StateMachine;
 use crate::member_change::reconfiguration::Context;
-use crate::recovery::member_status::{Event, MemberStatus};
+use crate::recovery::member_status::MemberStatus;
 use crate::tasks::Tasks;
 
 pub(crate) fn start<M: StateMachine>(context: &Context<M>, tasks: &Tasks) {
@@ -14,7 +14,7 @@ pub(crate) fn start<M: StateMachine>(context: &Context<M>, tasks: &Tasks) {
     let Context { member, peers, mut members, .. } = context.clone();
     tasks.spawn(async move {
         if members.wait_for(|members| members.is_removed(member)).await.map(drop).is_ok() {
-            peers.gate().observe(Event::Removed);
+            peers.gate().record_removal();
         }
     });
 }

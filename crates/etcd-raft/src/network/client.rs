@@ -122,6 +122,14 @@ impl Network {
             self.peers.priorities().record(member.0, &response.context);
         }
         let result = codec::append_result_from_wire(response);
+        // Only an old copy of a member's data can have another leader of this term. Openraft would stop sending to that
+        // member for the rest of the term, even after it has rejoined.
+        if let Err(AppendError::HigherVote(vote)) = &result
+            && vote.leader_id.term <= sent.vote.leader_id.term
+        {
+            let reason = "the member knows another leader of this term".to_owned();
+            return Err(rpc_error(CallError::NotSent(reason)));
+        }
         if is_reverted {
             self.acknowledged.revert(&result, sent.acknowledged);
         }

@@ -65,6 +65,10 @@ impl Confirmations {
         self.by_quorum(metrics, |follower| follower.received)
     }
 
+    pub(crate) fn has_responded_after(&self, follower: u64, moment: Instant) -> bool {
+        self.0.lock().followers.get(&follower).is_some_and(|it| it.received > moment)
+    }
+
     /// How long a follower took for its last heartbeat or append, whichever is longer.
     pub(crate) fn response_time(&self, follower: u64) -> Duration {
         let state = self.0.lock();

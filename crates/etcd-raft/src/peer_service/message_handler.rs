@@ -6,12 +6,14 @@ use bytes::Bytes;
 use etcd_budget::Pool;
 use etcd_membership::MemberId;
 use etcd_proto::raftpb::{Message, MessageType, ProposalBatch};
+use openraft::ServerState;
 use openraft::raft::AppendError;
 use prost::Message as _;
 use tokio::sync::{oneshot, watch};
 use tonic::Status;
 
 use crate::channels::Channels;
+use crate::comparison::message::{ChecksumResponse, requested_index};
 use crate::leadership::leader::LeaderWatch;
 use crate::leadership::leader_liveness::LeaderLiveness;
 use crate::log::store::LogView;
@@ -20,7 +22,7 @@ use crate::member_change::report::{self, ReportResponse};
 use crate::network::Peers;
 use crate::network::priorities::Priorities;
 use crate::openraft_types::{AppendEntriesRequest, AppendResult, Vote};
-use crate::peer::call::MSG_BOUND_PROP;
+use crate::peer::call::{MSG_BOUND_PROP, ping_request};
 use crate::peer::codec;
 use crate::proposer::Submission;
 use crate::proposer::forwarding::{ForwardResult, ForwardedBatch};
@@ -30,7 +32,7 @@ use crate::snapshot::Snapshot;
 use crate::state_machine::adapter::OpenRaft;
 use crate::tasks::Tasks;
 use crate::timing::Timing;
-use crate::{Position, StateMachine};
+use crate::{Position, RunningChecksum, StateMachine};
 
 /// A member with more committed entries to apply would stall its clients as the leader.
 const MAX_LEADER_BACKLOG: u64 = 1000;
@@ -41,6 +43,7 @@ pub(crate) struct MessageHandler<M: StateMachine> {
     pub(crate) raft: OpenRaft<M>,
     pub(crate) channels: Channels,
     pub(crate) applied: watch::Receiver<Position>,
+    pub(crate) checksum: Option<RunningChecksum>,
     pub(crate) leader: LeaderWatch,
     pub(crate) liveness: LeaderLiveness,
     pub(crate) peers: Peers,
@@ -94,11 +97,22 @@ impl<M: StateMachine> MessageHandler<M> {
                     // If the queue is full, the follower reports again.
                     let _ = self.channels.unreachable_reports.try_send(from);
                 }
-                Message { r#type: MessageType::MsgGreeting.into(), ..Message::default() }
+                requested_index(&message).map_or_else(ping_request, |index| self.checksum(index))
             }
             _ => return Err(Status::unimplemented(format!("message type {kind:?}"))),
         };
         Ok(Message { sequence, to: from, from: self.member.0, ..response })
+    }
+
+    fn checksum(&self, index: u64) -> Message {
+        let checksum = self.checksum.as_ref().and_then(|checksum| checksum.up_to(index));
+        let led_term = self.leader.servers.with(|metrics| {
+            (metrics.state == ServerState::Leader).then_some(metrics.vote.leader_id.term)
+        });
+        // A log that is closed has no last entry.
+        let last_index = self.log.last().index;
+        let led_term = led_term.filter(|_| last_index > 0);
+        ChecksumResponse { checksum, led_term, last_index }.to_wire()
     }
 
     async fn report(&self) -> Result<Message, Status> {

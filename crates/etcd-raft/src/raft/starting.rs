@@ -11,6 +11,7 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
 use crate::channels::Channels;
+use crate::comparison::rounds::Comparisons;
 use crate::first_error::FirstError;
 use crate::leadership::check_quorum;
 use crate::leadership::election_log::ElectionLog;
@@ -52,6 +53,7 @@ pub(super) struct StartedTasks {
     pub(super) liveness: LeaderLiveness,
     pub(super) leader: LeaderWatch,
     pub(super) leader_loss: LeaderLoss,
+    pub(super) comparisons: Comparisons,
     pub(super) channels: Channels,
 }
 
@@ -78,20 +80,10 @@ pub(super) fn start_tasks<M: StateMachine>(
     let leader = LeaderWatch::start(&context.raft, servers, liveness.clone(), confirmations, tasks);
     status_monitor::start(&context, tasks);
     tasks.spawn(Rejoin { context: context.clone(), log }.run());
-    tasks.spawn(check_quorum::run(
-        context.raft.clone(),
-        leader.clone(),
-        liveness.clone(),
-        context.timing,
-    ));
-    timers::start(
-        &context.raft,
-        &leader.servers,
-        &liveness,
-        context.peers.clone(),
-        context.timing,
-        tasks,
-    );
+    let comparisons = Comparisons::start(context.clone(), leader.clone(), tasks);
+    let Context { raft, peers, .. } = context.clone();
+    timers::start(&raft, &leader.servers, &liveness, peers.clone(), context.timing, tasks);
+    tasks.spawn(check_quorum::run(raft, peers, leader.clone(), liveness.clone()));
     let leader_failure = LeaderFailure {
         member: context.member.0,
         raft: context.raft.clone(),
@@ -132,7 +124,7 @@ pub(super) fn start_tasks<M: StateMachine>(
     tasks.spawn(ElectionLog { member, leader: leader.clone(), peers, timing }.run());
     let member_changes = start_role_changes(context, &leader, tasks);
     let channels = Channels { submissions, reads, member_changes, unreachable_reports };
-    StartedTasks { liveness, leader, leader_loss, channels }
+    StartedTasks { liveness, leader, leader_loss, comparisons, channels }
 }
 
 /// Starts the tasks that change who votes and who leads.
@@ -158,12 +150,13 @@ pub(super) fn peer_service<M: StateMachine>(
     started: &StartedTasks,
     tasks: &Tasks,
 ) -> PeerService<M> {
-    let Context { member, raft, peers, applied, timing, .. } = context;
+    let Context { member, raft, peers, applied, checksum, timing, .. } = context;
     let handler = MessageHandler {
         member,
         raft,
         channels: started.channels.clone(),
         applied: applied.clone(),
+        checksum,
         leader: started.leader.clone(),
         liveness: started.liveness.clone(),
         peers: peers.clone(),

@@ -39,6 +39,8 @@ pub(super) enum Defect {
     VotesWithoutData,
     RejoinsBeforeTheCommit,
     LearnersConfirmReads,
+    /// A leader counts as the last one although members that have lost their data have elected a later one.
+    TrustsADeposedLeader,
 }
 
 /// An entry, with the membership after it.
@@ -131,11 +133,13 @@ impl Node {
         self.status = self.status.after(event).after(Event::LogReached(self.last()));
     }
 
-    fn report(&self) -> Report {
+    fn report(&self, may_be_last: bool) -> Report {
         let (committed, latest) = (self.entry(self.commit), self.latest());
         let voters = [ids(committed.voters), ids(latest.voters)];
         let members = ids(committed.members | latest.members);
-        Report { status: self.status, term: self.term.into(), last: self.last(), voters, members }
+        let is_last_leader = may_be_last && matches!(self.role, Role::Leader { .. });
+        let (status, term) = (self.status, self.term.into());
+        Report { status, term, last: self.last(), voters, members, is_last_leader }
     }
 
     fn rejoin(&mut self, fence: Fence) {
@@ -286,10 +290,15 @@ impl State {
     }
 
     /// All members but `silent` report. `silent` may be the member itself, which then hears all.
-    fn survey(&mut self, id: usize, silent: usize) -> Option<()> {
+    fn survey(&mut self, id: usize, silent: usize, defect: Option<Defect>) -> Option<()> {
         let heard =
             self.nodes.iter().enumerate().filter(|(other, _)| *other == id || *other != silent);
-        let reports = heard.map(|(other, node)| (other as u64, node.report())).collect();
+        // The model has no time, so it takes for granted what a leader concludes from closed connections.
+        let may_be_last = |node: &Node| {
+            self.terms_with_leader >> node.term == 1 || defect == Some(Defect::TrustsADeposedLeader)
+        };
+        let reports =
+            heard.map(|(other, node)| (other as u64, node.report(may_be_last(node)))).collect();
         // The operator has listed the current members, and has not wiped the only voter.
         let (current, _) = self.committed.last()?;
         (current.voters != 1 << id).then_some(())?;
@@ -394,7 +403,7 @@ impl Model for Protocol {
                 next.append(id, state.nodes[id].latest())?;
             }
             Step::Wipe => next.lose(id, 0)?.status = MemberStatus::Joining.after(Event::RanBefore),
-            Step::Survey => next.survey(id, other)?,
+            Step::Survey => next.survey(id, other, self.defect)?,
             Step::RequestVote => next.request_vote(id, other, self.defect)?,
             Step::Replicate => next.replicate(id, other)?,
             Step::Change => next.change(id, other)?,

@@ -17,6 +17,9 @@ const GROWN: Protocol = Protocol {
 const FIVE: Protocol =
     Protocol { members: 5, first_entries: &[0b11111; 2], losses: 2, proposals: 0, ..GROWN };
 
+/// Three members, of which two lose their data.
+const TWO_LOSSES: Protocol = Protocol { first_entries: &[0b111], losses: 2, proposals: 0, ..GROWN };
+
 /// Two voters, and enough changes to replace one in any order: an addition, a promotion and a removal.
 const REPLACED: Protocol = Protocol { first_entries: &[0b011], losses: 0, proposals: 3, ..GROWN };
 
@@ -31,7 +34,7 @@ fn counterexample(protocol: Protocol, defect: Defect) -> Vec<(Step, usize, usize
 /// `ETCD_TEST_LARGE_MODELS` adds the larger bounds, which need an optimized build.
 #[test]
 fn no_order_of_steps_gives_two_histories() {
-    let mut bounds = vec![GROWN, REPLACED];
+    let mut bounds = vec![GROWN, REPLACED, TWO_LOSSES];
     if std::env::var_os("ETCD_TEST_LARGE_MODELS").is_some() {
         bounds.extend([
             Protocol { campaigns: 2, losses: 2, ..GROWN },
@@ -73,4 +76,11 @@ fn a_read_replica_that_confirms_a_deposed_leader_is_found() {
     let protocol = Protocol { members: 4, first_entries: &[0b111], losses: 0, ..GROWN };
     let steps = counterexample(protocol, Defect::LearnersConfirmReads);
     assert!(steps.contains(&(Step::Change, 0, 3)), "a learner is added: {steps:?}");
+}
+
+#[test]
+fn two_wiped_members_that_trust_a_deposed_leader_are_found() {
+    let steps =
+        counterexample(Protocol { campaigns: 2, ..TWO_LOSSES }, Defect::TrustsADeposedLeader);
+    assert!(steps.iter().any(|(step, ..)| *step == Step::Survey), "{steps:?}");
 }

@@ -18,6 +18,9 @@ pub(crate) struct Report {
     pub(crate) voters: [BTreeSet<u64>; 2],
     /// All members of both. One without a vote may have got it by an entry that this log lacks.
     pub(crate) members: BTreeSet<u64>,
+    /// Whether it has led until the processes of its followers ended, and knows of no later leader.
+    #[serde(default)]
+    pub(crate) is_last_leader: bool,
 }
 
 /// Upper bounds of what a member has forgotten.
@@ -59,10 +62,11 @@ pub(crate) fn fence(
         _ => !is_intact(**id),
     };
     let has_lost_quorum = |ids: &BTreeSet<u64>| ids.iter().filter(is_lost).count() > ids.len() / 2;
+    let has_last_leader = intact.clone().any(|(_, it)| it.is_last_leader && it.last == latest.last);
     // The log of a learner may be longer than that of any candidate.
     let voters = intact.clone().filter(|(id, _)| latest.voters.iter().any(|ids| ids.contains(id)));
     match voters.map(|(_, report)| report.last).max() {
-        Some(floor) if !latest.voters.iter().any(has_lost_quorum) => {
+        Some(floor) if has_last_leader || !latest.voters.iter().any(has_lost_quorum) => {
             let term = reports.values().map(|report| report.term).fold(0, u64::max);
             Ok(Fence { term, floor })
         }

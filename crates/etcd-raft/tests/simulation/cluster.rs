@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 use etcd_membership::{ClusterId, MemberId};
-use etcd_raft::{Membership, Options, Raft, RaftMember};
+use etcd_raft::{Membership, Options, Raft, RaftMember, RunningChecksum};
 use etcd_storage::{Storage, StorageOptions};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
@@ -65,6 +65,8 @@ pub(crate) struct Cluster {
     running: Mutex<BTreeMap<u64, Member>>,
     /// The time of each sync of the log, by member. It outlasts a restart.
     pub(crate) sync_times: Mutex<BTreeMap<u64, Duration>>,
+    /// The chance that a member keeps no checksum after its start, as an earlier release.
+    pub(crate) earlier_releases: Mutex<f64>,
 }
 
 impl Cluster {
@@ -72,7 +74,7 @@ impl Cluster {
     pub(crate) async fn new(config: Config) -> Cluster {
         tracing::info!(?config);
         let network = Network::new(config.latency);
-        let (checker, strays, running, sync_times) = Default::default();
+        let (checker, strays, running, sync_times, earlier_releases) = Default::default();
         let cluster = Cluster {
             config,
             network,
@@ -81,6 +83,7 @@ impl Cluster {
             last_id: config.members.into(),
             running,
             sync_times,
+            earlier_releases,
         };
         cluster.checker().lock().membership = membership(1..=config.members);
         for id in 1..=config.members {
@@ -193,17 +196,33 @@ impl Cluster {
         };
         let stray = self.strays.lock().get(&id).cloned();
         let (is_stray, checker) = (stray.is_some(), stray.unwrap_or_else(|| self.checker()));
-        let machine = HashChain { member: id, storage: storage.clone(), checker: checker.clone() };
+        let machine = self.state_machine(id, &storage, &checker);
+        let defect = machine.defect.clone();
         let framed = self.config.is_framed.then(|| self.network.framed_dialer(id));
         let starting = Raft::start_simulated(options, machine, framed, disk.clone().executor());
         let raft = timeout(RECOVERY, starting).await.expect("a start in time").expect("a start");
         *disk.syncs.lock() = self.config.syncs;
         self.network
             .serve(id, raft.peer_routes().into_axum_router().merge(raft.peer_upgrade_route()));
-        let member =
-            Member { id, raft, disk, storage, checker, is_stray, has_exited: Arc::default() };
+        let member = Member {
+            id,
+            raft,
+            disk,
+            storage,
+            checker,
+            is_stray,
+            defect,
+            has_exited: Arc::default(),
+        };
         member.spawn(Member::monitor);
         self.running.lock().insert(id, member);
+    }
+
+    fn state_machine(&self, member: u64, storage: &Storage, checker: &SharedChecker) -> HashChain {
+        let is_earlier = rand::random_bool(*self.earlier_releases.lock());
+        let checksum = (!is_earlier).then(|| RunningChecksum::load(storage).expect("a state"));
+        let (storage, checker) = (storage.clone(), checker.clone());
+        HashChain { member, storage, checker, checksum, defect: Arc::default() }
     }
 
     /// Crashes members at one instant. Their tasks end afterwards, without disk or network.

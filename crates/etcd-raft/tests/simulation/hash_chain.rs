@@ -3,9 +3,10 @@
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use etcd_membership::{Member, Members};
-use etcd_raft::{Applied, Entry, Payload, StateMachine, StateMachineError};
+use etcd_raft::{Applied, Entry, Payload, RunningChecksum, StateMachine, StateMachineError};
 use etcd_storage::{Batch, Storage, Table};
 use parking_lot::Mutex;
 
@@ -17,6 +18,10 @@ pub(crate) struct HashChain {
     pub(crate) member: u64,
     pub(crate) storage: Storage,
     pub(crate) checker: Arc<Mutex<Checker>>,
+    /// `None` for a member that runs as an earlier release would.
+    pub(crate) checksum: Option<RunningChecksum>,
+    /// Unless it is zero, it changes the outcomes that the checksum sees.
+    pub(crate) defect: Arc<AtomicU32>,
 }
 
 /// The hash in a member's state.
@@ -77,11 +82,18 @@ impl StateMachine for HashChain {
             }
             hash = hasher.finish();
             self.checker.lock().applied(self.member, entry, hash);
+            let outcome = hash as u32 ^ self.defect.load(Relaxed);
+            self.checksum.iter().for_each(|checksum| checksum.add(entry, outcome));
         }
+        self.checksum.iter().for_each(|checksum| checksum.save(&mut batch));
         batch.put(Table::Meta, HASH, &hash.to_be_bytes());
         applied.save(&mut batch);
         self.storage.commit(batch)?;
         Ok(replies)
+    }
+
+    fn checksum(&self) -> Option<RunningChecksum> {
+        self.checksum.clone()
     }
 
     fn is_brief(&self, command: &[u8]) -> bool {
@@ -114,6 +126,6 @@ impl StateMachine for HashChain {
 
     fn reload(&mut self) -> Result<(), StateMachineError> {
         tracing::info!(member = self.member, "installed a snapshot");
-        Ok(())
+        Ok(self.checksum.iter().try_for_each(|checksum| checksum.reload(&self.storage))?)
     }
 }

@@ -12,6 +12,7 @@ mod slow_cluster;
 mod nemesis;
 mod scenarios;
 mod recoveries;
+mod checksums;
 mod unhealthy_follower;
 mod roles;
 mod slowness;

@@ -1,7 +1,7 @@
 //! A running member, and the requests of its clients.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -31,6 +31,8 @@ pub(crate) struct Member {
     pub(crate) checker: Arc<Mutex<Checker>>,
     /// Whether its data belong to another history than the cluster's.
     pub(crate) is_stray: bool,
+    /// See [`hash_chain::HashChain::defect`].
+    pub(crate) defect: Arc<AtomicU32>,
     /// Whether a server would have exited by now.
     pub(crate) has_exited: Arc<AtomicBool>,
 }
@@ -87,17 +89,19 @@ impl Member {
         }
     }
 
-    /// Reports the member's leader to the checker, until it exits. Only a stray member may fail.
+    /// Reports the member's leader to the checker, until it exits. Only a stray or defective member may fail, or be disputed.
     pub(crate) async fn monitor(self) {
+        let may_differ = || self.is_stray || self.defect.load(Ordering::Relaxed) != 0;
         let sample = async {
             loop {
                 self.checker.lock().status(self.raft.status());
+                assert!(may_differ() || !self.raft.is_disputed(), "a false alarm at {}", self.id);
                 sleep(STATUS_INTERVAL).await;
             }
         };
         tokio::select! {
             error = self.raft.failed() => {
-                let is_expected = self.is_stray && matches!(error, etcd_raft::Error::Damaged(_));
+                let is_expected = may_differ() && matches!(error, etcd_raft::Error::Damaged(_));
                 assert!(is_expected, "member {} failed: {error}", self.id);
             }
             () = async { self.raft.removed().await; sleep(Duration::from_secs(1)).await } => {}

@@ -127,6 +127,7 @@ pub(crate) async fn run(seconds: u64, syncs: Syncs) {
     };
     let end = Instant::now() + Duration::from_secs(seconds);
     let cluster = Cluster::new(config).await;
+    *cluster.earlier_releases.lock() = choose([0.0, 0.0, 0.3]);
     if config.members == 1 {
         cluster.member(1).expect("it runs").fill_a_message().await;
     }

@@ -170,10 +170,6 @@ impl Cluster {
             self.start(*id).await;
         }
         self.load(MEETING).await;
-        // They have been told, and must remember it.
-        sleep(Duration::from_secs(1)).await;
-        self.crash([id], Crash::Kill).await;
-        self.load(MEETING).await;
         self.recover().await;
         self.grow_to(others.len().min(2) + 1).await;
     }

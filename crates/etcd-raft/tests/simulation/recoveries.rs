@@ -74,7 +74,7 @@ fn a_leader_that_reaches_one_follower_of_four_makes_way() {
 }
 
 #[test]
-fn a_forced_member_goes_on_and_the_others_never_do() {
+fn a_forced_member_goes_on_and_the_others_stop() {
     check(2, async {
         let cluster = Cluster::new(TRIO).await;
         cluster.force(followers::<2>(&cluster)[0], &BTreeSet::new()).await;
@@ -131,6 +131,42 @@ fn a_cluster_stops_if_a_quorum_is_wiped() {
         cluster.start(behind).await;
         assert!(!cluster.member(behind).expect("it runs").write().await);
         cluster.force(behind, &BTreeSet::new()).await;
+    });
+}
+
+#[test]
+fn a_leader_that_has_seen_its_followers_end_takes_them_back() {
+    check(3, async {
+        for config in [TRIO, Config { pre_vote: false, ..FIVE }] {
+            let cluster = Cluster::new(config).await;
+            let followers = &cluster.ids() - &[cluster.leader()].into();
+            let lost = Vec::from_iter(followers.into_iter().take(config.members as usize / 2 + 1));
+            cluster.crash(lost.clone(), Crash::Kill).await;
+            sleep(Duration::from_millis(rand::random_range(0..4000))).await;
+            for id in lost {
+                cluster.wipe_and_start(id, Flags::Existing).await;
+            }
+            cluster.recover().await;
+            cluster.crash(cluster.ids(), Crash::Kill).await;
+            cluster.ids().into_iter().for_each(|id| cluster.wipe(id));
+        }
+    });
+}
+
+#[test]
+fn a_leader_that_was_cut_off_takes_no_wiped_quorum_back() {
+    check(2, async {
+        let cluster = Cluster::new(TRIO).await;
+        let (leader, lost) = (cluster.leader(), followers::<2>(&cluster));
+        cluster.cut(|from, to| from == leader || to == leader);
+        cluster.assert_writable().await;
+        cluster.crash(lost, Crash::Kill).await;
+        cluster.heal();
+        for id in lost {
+            cluster.wipe_and_start(id, Flags::Existing).await;
+        }
+        sleep(Duration::from_secs(30)).await;
+        assert!(lost.iter().all(|id| cluster.member(*id).expect("it runs").raft.is_rejoining()));
     });
 }
 

@@ -104,7 +104,8 @@ async fn transfer_to_a_member_that_crashes_after_its_check(
         // The check may have to wait for the next heartbeat.
         sleep(Duration::from_millis(200)).await;
         cluster.crash([target], Crash::PowerCut).await;
-        timeout(Duration::from_millis(1000), leader.clone().write()).await
+        // The transfer times out, and an election follows at once. The followers' timers would take twice as long.
+        timeout(Duration::from_millis(1100), leader.clone().write()).await
     };
     let term = leader.raft.status().term;
     let results = tokio::join!(transfer, crash);

@@ -184,3 +184,14 @@ fn a_candidate_waits_for_the_vote_of_a_slow_member() {
         assert!(elections <= 6, "{elections}");
     });
 }
+
+/// A rival grants a pre-vote long before the third member has synced its vote.
+#[test]
+fn rival_candidates_wait_for_the_deciding_vote() {
+    check(12, async {
+        let slowness = Slowness { round_trip: Duration::from_secs(3), ..syncs(3, 4700) };
+        let cluster = start(TRIO, slowness).await;
+        cluster.restart_all().await;
+        cluster.assert_serves_slowly().await;
+    });
+}

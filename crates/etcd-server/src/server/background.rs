@@ -9,7 +9,10 @@ use etcd_config::{Clustering, Member, Tuning};
 use etcd_membership::MemberId;
 use etcd_monitors::cluster_version::VersionMonitor;
 use etcd_monitors::corruption::CorruptionChecker;
-use etcd_monitors::{clock_drift, disk_space, file_maintenance, slow_disk, stalled_disk};
+use etcd_monitors::{
+    checksum_alarm, clock_drift, disk_space, file_maintenance, slow_disk, stalled_disk,
+};
+use etcd_raft::Agreement;
 use etcd_transport::Dialer;
 use futures_util::FutureExt;
 
@@ -20,7 +23,7 @@ use crate::{Error, publish, settings};
 const ETCD_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 impl Server {
-    /// Publishes the name and client URLs of this member, and waits until it is a voter.
+    /// Publishes the name and client URLs of this member, and waits until it is a voter and has compared its data.
     ///
     /// # Errors
     /// `Removed` if the member was removed, `Configuration` if another member runs etcd, or any fatal error.
@@ -37,6 +40,10 @@ impl Server {
         let publishing = async {
             publish::attributes(&self.raft, id, member.name.clone(), urls, timeout).await;
             publish::wait_until_voter(&self.raft).await;
+            if self.raft.compare_checksums().await == Agreement::Outvoted {
+                // `failed` has the error.
+                std::future::pending().await
+            }
         };
         tokio::select! {
             () = publishing => {}
@@ -138,7 +145,7 @@ impl Server {
         self.peer_tasks.spawn(self.peers.clone().run_until_cancelled_owned(backup));
     }
 
-    /// Starts the periodic corruption checks that are enabled.
+    /// Starts the alarm for checksums, and the periodic corruption checks that are enabled.
     pub(super) fn start_corruption_checks(
         &self,
         checker: CorruptionChecker,
@@ -146,6 +153,8 @@ impl Server {
         tuning: &Tuning,
         timeout: Duration,
     ) {
+        let (raft, views) = (self.raft.clone(), self.views.clone());
+        self.spawn_until_stop(checksum_alarm::monitor(raft, views, timeout));
         let period = tuning.corrupt_check_time;
         if !period.is_zero() {
             let checker = checker.clone();

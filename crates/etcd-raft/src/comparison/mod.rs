@@ -1,0 +1,5 @@
+//! Finds a member whose state differs from that of the others, by their running checksums.
+
+pub(crate) mod message;
+pub(crate) mod rounds;
+pub(crate) mod tally;

@@ -1,0 +1,23 @@
+//! Whether a member has the same state as the others.
+
+use super::Raft;
+use crate::Agreement;
+
+impl<R: Send + 'static> Raft<R> {
+    /// Compares the [checksum](crate::StateMachine::checksum) of all that this member has applied with those of the
+    /// voters. The member also does that by itself, twice in an election timeout while it applies entries.
+    pub async fn compare_checksums(&self) -> Agreement {
+        let index = self.shared.applied.borrow().index;
+        self.shared.comparisons.covering(index).await
+    }
+
+    /// The result of the last comparison.
+    pub fn agreement(&self) -> Agreement {
+        self.shared.comparisons.latest()
+    }
+
+    /// Whether a voter has another state than this member, and no majority has confirmed this one. Takes no lock.
+    pub fn is_disputed(&self) -> bool {
+        self.shared.peers.gate().is_disputed()
+    }
+}
