@@ -17,6 +17,7 @@ mod lease_client;
 mod watch_client;
 pub mod preload;
 mod nemesis;
+mod doctor;
 mod operator;
 mod final_state;
 mod backup;

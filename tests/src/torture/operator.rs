@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use super::doctor;
 use super::fault::Fault;
 use super::nemesis::{Nemesis, TIMEOUT};
 use super::violation::{Property, Violation};
@@ -137,13 +138,13 @@ impl Operator<'_> {
         member.arguments = original;
         self.nemesis.wait_for_writes(&[self.target])?;
         // Until they are told of their removal, the others are a quorum of the old cluster. So they
-        // return one at a time first.
+        // return one at a time.
         let others = self.others();
         for &other in &others {
             self.run_until_ready_or_refused(other)?;
             self.kill(&[other]);
         }
-        self.leave_uncorrected(&others)?;
+        self.nemesis.wait_for_writes(&[self.target])?;
         others.iter().for_each(|&other| data_directory::wipe(&self.nemesis.cluster.members[other]));
         growth::add_stopped(&mut self.nemesis.cluster, self.target);
         Ok(())
@@ -185,6 +186,7 @@ impl Operator<'_> {
         let mut healthy = self.nemesis.all();
         healthy.retain(|member| !members.contains(member));
         self.nemesis.supervise_until_writes(members, &healthy)?;
+        doctor::consult(&self.nemesis.cluster)?;
         self.kill(members);
         Ok(())
     }

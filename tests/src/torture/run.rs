@@ -21,7 +21,7 @@ use super::operator::Operator;
 use super::proxy::Proxy;
 use super::violation::Violation;
 use super::watch_client::{self, Progress};
-use super::{final_state, lease_client, linearizability};
+use super::{doctor, final_state, lease_client, linearizability};
 use crate::process::server_is_ours;
 use crate::{Latencies, Resources, growth};
 
@@ -198,6 +198,10 @@ fn run_plan(
             nemesis.inject(fault, target, duration, random)?;
         }
         gaps.entry(fault).or_default().add(start, &nemesis.history.lock().operations[first..]);
+        // The checkers must find a planted defect by themselves.
+        if options.defect.is_none() {
+            doctor::consult(&nemesis.cluster)?;
+        }
     }
     for (fault, Gaps { writes, reads }) in gaps {
         print(format!("{fault:?}: without a write {writes}; without a read {reads}"));

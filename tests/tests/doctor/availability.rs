@@ -4,7 +4,9 @@ use super::visit::{Doctor, advice};
 use etcd_tests::cluster::eventually;
 use etcd_tests::operator::TIMEOUT;
 use etcd_tests::process::server_is_ours;
-use etcd_tests::{Cluster, ClusterConfig, History, Release, Signal, SmallDisk, growth};
+use etcd_tests::{
+    Cluster, ClusterConfig, History, Member, Release, Signal, SmallDisk, growth, ports,
+};
 
 #[test]
 fn a_healthy_cluster_under_load_has_no_finding() {
@@ -120,8 +122,66 @@ fn a_survivor_is_found_although_no_login_succeeds() {
         "--interval=1ms",
     ]);
     assert!(error.contains("authentication failed"), "{error}");
+    let output = doctor.etcdctl.clone().with_long_timeouts().run(&["doctor", "--interval=1ms"], "");
+    assert_eq!(output.status.code(), Some(1), "there is a quorum: {output:?}");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("--user"), "{output:?}");
     cluster.members[1].stop(Signal::KILL);
     doctor.finds(&[&format!("no-quorum {}", cluster.members[0].client_url)]);
     cluster.start_all();
     doctor.finds(&[]);
+}
+
+#[test]
+fn members_that_advertise_one_loopback_url_are_not_taken_for_down() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::prepare(&ClusterConfig::loopback(3));
+    let urls = cluster.client_urls();
+    cluster.members.iter_mut().for_each(|it| it.set_flag("--advertise-client-urls", &urls[0]));
+    cluster.start_all();
+    let all = Doctor::of(&cluster);
+    all.finds(&[]);
+    let first =
+        Doctor { etcdctl: all.etcdctl.clone().with_endpoints(&urls[..1]), ..Doctor::of(&cluster) };
+    assert!(
+        !advice(&first.finds(&["unreachable m2", "unreachable m3"])).contains("member replace")
+    );
+
+    let top = |doctor: &Doctor| {
+        let etcdctl = doctor.etcdctl.clone().with_long_timeouts();
+        let text = etcdctl.succeed(&["top", "-n", "1", "--interval=10ms", "--depth=0"]);
+        text.matches(" leader ").count() + text.matches(" follower ").count()
+    };
+    assert_eq!([top(&all), top(&first)], [3, 1]);
+
+    cluster.members[2].stop(Signal::KILL);
+    eventually(TIMEOUT, "a transfer", || {
+        let (id, leads) = cluster.members[0].role().ok()?;
+        let _ = cluster.members[1].client().move_leader(id);
+        leads.then_some(())
+    });
+    first.finds(&["unreachable m2", "down m3"]);
+}
+
+#[test]
+fn each_endpoint_must_answer_and_belong_to_the_cluster() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let mut doctor = Doctor::of(&cluster);
+    let mistyped = [cluster.client_urls(), vec![format!("http://127.0.0.1:{}", ports::free())]];
+    let etcdctl = doctor.etcdctl.clone();
+    doctor.etcdctl = etcdctl.clone().with_endpoints(&mistyped.concat());
+    doctor.finds(&["endpoint"]);
+
+    // It keeps its id, but the others cannot reach it to learn of the fork.
+    let first: &mut Member = &mut cluster.members[0];
+    first.stop(Signal::KILL);
+    first.set_flag("--listen-peer-urls", &format!("http://127.0.0.1:{}", ports::free()));
+    first.set_flag("--force-new-cluster", "true");
+    first.start_serving();
+    doctor.etcdctl = etcdctl;
+    doctor.finds(&["different-clusters"]);
 }

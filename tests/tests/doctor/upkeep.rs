@@ -104,6 +104,49 @@ fn a_damaged_value_is_overwritten() {
 }
 
 #[test]
+fn a_value_that_another_member_has_is_left_alone() {
+    if !server_is_ours() {
+        return;
+    }
+    let mut cluster = Cluster::start(&ClusterConfig::loopback(3));
+    let (doctor, value) = (Doctor::of(&cluster), "v".repeat(12_000));
+    for (key, value) in [("victim", &value), ("padding", &"x".repeat(1 << 20))] {
+        eventually(TIMEOUT, "a put", || cluster.members[1].client().put(key, value).ok());
+    }
+    cluster.members[2].stop(Signal::TERM);
+    let member = &mut cluster.members[1];
+    member.stop(Signal::TERM);
+    let (_, file) =
+        revision_files::files(member, revision_files::ROWS).pop_first().expect("a file");
+    let mut bytes = fs::read(&file).expect("it is readable");
+    bytes[6000..6100].fill(0);
+    fs::write(file, bytes).expect("it is writable");
+    member.start_serving().get("victim", Consistency::Serializable).expect_err("it is damaged");
+    let report = doctor.finds(&["down m3", "damaged m2"]);
+    let advised = report["findings"][1]["advice"].to_string();
+    assert!(
+        advised.contains("Start m3.") && !advised.to_lowercase().contains("delete"),
+        "{advised}"
+    );
+}
+
+#[test]
+fn the_alarm_of_a_removed_member_costs_no_history() {
+    if !server_is_ours() {
+        return;
+    }
+    let cluster = Cluster::start(&ClusterConfig::loopback(1));
+    let (action, alarm) = (AlarmAction::Activate as i32, AlarmType::Nospace as i32);
+    let client = cluster.members[0].client();
+    client.put("key", "value").expect("a put");
+    client.alarm(AlarmRequest { action, member_id: 7, alarm }).expect("an alarm");
+    let doctor = Doctor::of(&cluster);
+    let report = doctor.finds(&["no-space"]);
+    assert_eq!(advice(&report), "etcdctl alarm disarm");
+    doctor.follow(&report);
+}
+
+#[test]
 fn a_member_falls_behind_while_its_disk_is_full() {
     if !server_is_ours() {
         return;

@@ -21,6 +21,14 @@ fn replace(cluster: &mut Cluster, old: usize, via: usize) -> usize {
     let settings = etcdctl.spawn(&arguments).wait_for_line("ETCD_INITIAL_CLUSTER=", TIMEOUT);
     let voters =
         membership::member_list(cluster, via).iter().filter(|(_, is_learner)| !is_learner).count();
+    if voters == 3 {
+        let corrected = ["member", "replace", &name, "m4", "--peer-urls", "http://127.0.0.1:1"];
+        let error = etcdctl.fail(&corrected);
+        assert!(
+            error.contains(&format!("at {url} has never started: etcdctl member remove")),
+            "{error}"
+        );
+    }
     let mut again = etcdctl.spawn(&arguments);
     again.wait_for_line(&settings, TIMEOUT);
     membership::start_as_printed(cluster, new, &settings);

@@ -40,6 +40,17 @@ impl Metrics {
         })
     }
 
+    /// The member that has reported them.
+    pub(crate) fn member_id(&self) -> Option<u64> {
+        u64::from_str_radix(label(self.series("etcd_server_id").next()?.0, "server_id")?, 16).ok()
+    }
+
+    /// The value of the series of a metric whose label `name` has this id.
+    pub(crate) fn of_peer(&self, metric: &str, name: &str, id: u64) -> Option<f64> {
+        let id = format!("{id:x}");
+        Some(self.series(metric).find(|(labels, _)| label(labels, name) == Some(&id))?.1)
+    }
+
     /// The sum of the series of a metric, if there are any.
     pub(crate) fn total(&self, name: &str) -> Option<f64> {
         self.series(name).map(|(_, value)| value).reduce(|sum, value| sum + value)

@@ -1,6 +1,7 @@
 //! The command `doctor`: what is wrong with a cluster, and what mends it. It only reads.
 
 mod sample;
+mod endpoints;
 mod survey;
 mod finding;
 mod availability;
@@ -24,7 +25,7 @@ pub(super) const DOCTOR: Command = Command {
     synopsis: "doctor [flags]",
     about: "Shows what is wrong with the cluster, and how to mend it",
     description: "Shows what is wrong with the cluster, and how to mend it. It changes nothing.\n\
-                  Exits with 0 without a finding, 1 with any, and 2 without a quorum or a connection.",
+                  Exits with 0 without a finding, 1 with any or without the right to look, and 2 without a quorum or a connection.",
     is_hidden: true,
     group: MAINTENANCE,
     action: run!(doctor),
@@ -64,7 +65,10 @@ async fn doctor(args: &ParsedArgs) -> Result {
         history: args.uint("max-history"),
     };
     let mut findings = availability::check(&survey);
-    findings.extend(upkeep::check(&survey, &thresholds));
+    // Any other advice could hit the wrong cluster.
+    if survey.strangers.is_empty() {
+        findings.extend(upkeep::check(&survey, &thresholds));
+    }
     print(render(&survey, &findings))?;
     match (survey.has_quorum, findings.is_empty()) {
         (true, true) => Ok(()),

@@ -113,11 +113,12 @@ impl Replacement {
             Step::Add => {
                 let add =
                     pb::MemberAddRequest { peer_urls: self.plan.urls.clone(), is_learner: true };
-                self.client
-                    .timed()
-                    .call(add)
-                    .await
-                    .map(|_| "Added the new member as a learner".to_owned())
+                match self.client.timed().call(add).await {
+                    Err(error) if error.is("too many learner members in cluster") => {
+                        return Err(too_many_learners(&error, &members));
+                    }
+                    added => added.map(|_| "Added the new member as a learner".to_owned()),
+                }
             }
             Step::Promote(new) => {
                 let settings = self.plan.settings(&members);
@@ -192,6 +193,19 @@ impl Replacement {
     }
 }
 
+/// An earlier run with other peer URLs leaves a learner that never starts.
+fn too_many_learners(error: &Error, members: &[pb::Member]) -> Failure {
+    let mut text = format!("{error}: raise --max-learners or remove a learner, and run this again");
+    for pb::Member { id, name, peer_urls, .. } in members.iter().filter(|it| it.is_learner) {
+        let urls = peer_urls.join(",");
+        text += &match name.is_empty() {
+            true => format!("\n  {id:x} at {urls} has never started: etcdctl member remove {id:x}"),
+            false => format!("\n  {id:x} at {urls} has run as {}", quote(name)),
+        };
+    }
+    Failure::error(text)
+}
+
 /// The line for an error that may pass.
 fn waiting(error: Error) -> Result<String> {
     if error.is("unhealthy cluster") {
@@ -201,10 +215,6 @@ fn waiting(error: Error) -> Result<String> {
         || PASSING_ERRORS.iter().any(|text| error.is(text))
     {
         Ok(format!("Waiting: {error}"))
-    } else if error.is("too many learner members in cluster") {
-        Err(Failure::error(format!(
-            "{error}: remove a learner or raise --max-learners, and run this again"
-        )))
     } else {
         Err(error.into())
     }

@@ -56,8 +56,7 @@ async fn top(args: &ParsedArgs) -> Result {
     let (prefix, depth, rows) =
         (args.text("prefix"), args.uint("depth") as usize, args.uint("rows") as usize);
     let metrics_urls = MetricsUrls(args.list("metrics-urls"));
-    let mut members = Members::default();
-    members.update_list(&client).await?;
+    let mut members = Members::find(&client).await?;
     let scan = || prefixes::render(&client, prefix.as_bytes(), depth, rows);
     let prefixes = RefCell::new(scan().await);
     let rescan = async {
@@ -68,11 +67,12 @@ async fn top(args: &ParsedArgs) -> Result {
     };
     let draw = async {
         let clear = if std::io::stdout().is_terminal() { CLEAR_SCREEN } else { "" };
-        members.sample(&client.config, &metrics_urls).await;
+        members.sample(&client, &metrics_urls, interval).await;
+        let mut pause = sleep(interval);
         for _ in 0..Some(args.uint("iterations")).filter(|&count| count > 0).unwrap_or(u64::MAX) {
-            // While the list is unavailable, the known members show what is wrong.
-            let _ = tokio::join!(sleep(interval), members.update_list(&client));
-            members.sample(&client.config, &metrics_urls).await;
+            pause.await;
+            pause = sleep(interval);
+            members.sample(&client, &metrics_urls, interval).await;
             print(format!("{clear}{}{}", members.render(rows), prefixes.borrow()))?;
         }
         Ok(())

@@ -1,15 +1,39 @@
 //! The findings about the quorum, and about members that do not do their part.
 
+use super::endpoints::Endpoint;
 use super::finding::Finding;
 use super::survey::{Health, Member, Survey};
 
 pub(super) fn check(survey: &Survey) -> Vec<Finding> {
-    match survey.has_quorum {
-        true => {
-            survey.members.iter().filter_map(|it| check_member(it, survey.health(it))).collect()
-        }
-        false => vec![no_quorum(survey)],
+    if !survey.strangers.is_empty() {
+        return vec![different_clusters(survey)];
     }
+    if !survey.has_quorum {
+        return vec![no_quorum(survey)];
+    }
+    let members = survey.members.iter();
+    let mut findings: Vec<_> =
+        members.clone().filter_map(|it| check_member(it, survey.health(it))).collect();
+    // Otherwise the endpoint may be that of a member which has its own finding.
+    if members.clone().all(|member| member.last.id().is_some()) {
+        findings.extend(survey.silent_endpoints.iter().map(|Endpoint { url, sample }| {
+            let error = sample.error.as_deref().unwrap_or_default();
+            Finding::new("endpoint", format!("nothing answers at the endpoint {url}: {error}"))
+                .note(
+                    "All members answer elsewhere. Correct --endpoints, here and in your clients.",
+                )
+        }));
+    }
+    findings
+}
+
+fn different_clusters(survey: &Survey) -> Finding {
+    let urls = survey.strangers.join(", ");
+    Finding::new("different-clusters", format!("more than one cluster answers: compare {urls} with the other endpoints"))
+        .note("If the endpoints are right, one side was restored, forced or started empty, and both may take writes.")
+        .note("Keep clients away from one side, and delete nothing yet. To see the sides:")
+        .run("etcdctl endpoint status --write-out table")
+        .note("Run this command again with the endpoints of one side.")
 }
 
 fn check_member(member: &Member, health: Health) -> Option<Finding> {
@@ -32,6 +56,16 @@ fn check_member(member: &Member, health: Health) -> Option<Finding> {
                 .run("systemctl start etcd")
                 .note("Or, if it is gone for good:")
                 .run(replace)
+        }
+        Health::Unreachable => {
+            let error = sample.error.as_deref().unwrap_or("it has no client URL");
+            Finding::about(
+                member,
+                "unreachable",
+                &format!("may serve, but does not answer here: {error}"),
+            )
+            .note("Add a URL that reaches it to --endpoints, or run this command on its host.")
+            .note("If it does not answer there either, its log says why.")
         }
         Health::Leaderless => Finding::about(member, "cut-off", "runs, but hears no leader")
             .note("Let it and the others reach each other's peer URLs. Its log says what fails:")
@@ -59,7 +93,9 @@ fn no_quorum(survey: &Survey) -> Finding {
     let (survivors, silent): (Vec<_>, Vec<_>) =
         survey.members.iter().partition(|member| member.last.id().is_some());
     let finding = Finding::new("no-quorum", "writes and linearizable reads fail");
-    let answering = survivors.iter().filter(|member| !member.record.is_learner).count();
+    let unreachable = survey.with_health(Health::Unreachable).filter(|it| it.last.id().is_none());
+    let running = survivors.iter().copied().chain(unreachable.clone());
+    let answering = running.filter(|member| !member.record.is_learner).count();
     let finding = if survey.list_error.is_some() {
         finding
             .note("Only the endpoints are compared: name every member that runs.")
@@ -68,10 +104,17 @@ fn no_quorum(survey: &Survey) -> Finding {
         return finding.note("Most voters run, so force nothing. Mend their disks, or let them reach each other's peer URLs.")
             .note("Their logs say what fails:").run("journalctl -u etcd -n 100");
     } else {
-        let names: Vec<_> = silent.iter().map(|member| member.name()).collect();
+        let down = silent.iter().filter(|member| survey.health(member) != Health::Unreachable);
+        let names: Vec<_> = down.map(|member| member.name()).collect();
         finding
             .note(&format!("Start {}, or mend the network. That loses nothing.", names.join(", ")))
     };
+    if let Some(member) = unreachable.clone().next() {
+        let name = member.name();
+        return finding.note(&format!(
+            "{name} runs, and may have the most writes. Add a URL that reaches it to --endpoints."
+        ));
+    }
     let Some(best) = survivors.into_iter().max_by_key(|member| completeness(member)) else {
         return finding;
     };

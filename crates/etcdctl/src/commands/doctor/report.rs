@@ -8,8 +8,16 @@ use super::survey::{Health, Member, Survey};
 
 pub(super) fn text(survey: &Survey, findings: &[Finding]) -> String {
     let (serving, voters) = survey.voters();
+    let unreachable =
+        survey.with_health(Health::Unreachable).filter(|it| !it.record.is_learner).count();
     let mut text = match survey.tolerance() {
+        _ if !survey.strangers.is_empty() => {
+            "The endpoints belong to different clusters. One has these members:\n".to_owned()
+        }
         _ if !survey.has_quorum => "The cluster has no quorum.\n".to_owned(),
+        _ if unreachable > 0 => format!(
+            "The cluster has a quorum, but {unreachable} of {voters} voters cannot be checked from here.\n"
+        ),
         1 => format!("The cluster can take 1 failure: {serving} of {voters} voters serve.\n"),
         count => {
             format!("The cluster can take {count} failures: {serving} of {voters} voters serve.\n")
@@ -29,12 +37,17 @@ pub(super) fn text(survey: &Survey, findings: &[Finding]) -> String {
         &["member", "id", "role", "state", "raft index", "version"],
         &rows.collect::<Vec<_>>(),
     );
-    text.extend(unchecked(survey).iter().map(|what| format!("Not checked: {what}\n")));
+    let unchecked = unchecked(survey);
+    text.extend(unchecked.iter().map(|what| format!("Not checked: {what}\n")));
     for Finding { kind, message, advice, .. } in findings {
         text += &format!("\n{kind}: {message}\n");
         text.extend(advice.iter().map(|line| format!("  {line}\n")));
     }
-    if findings.is_empty() { text + "No findings.\n" } else { text }
+    text + match (findings.is_empty(), unchecked.is_empty()) {
+        (true, true) => "No findings.\n",
+        (true, false) => "Nothing found in what could be checked.\n",
+        (false, _) => "",
+    }
 }
 
 pub(super) fn json(survey: &Survey, findings: &[Finding]) -> String {
@@ -75,6 +88,7 @@ fn state(health: Health) -> &'static str {
         Health::Serving => "serving",
         Health::Unstarted => "unstarted",
         Health::Down => "down",
+        Health::Unreachable => "unreachable",
         Health::Leaderless => "no leader",
         Health::Behind(_) => "behind",
     }
@@ -97,6 +111,17 @@ fn unchecked(survey: &Survey) -> Vec<String> {
         lines.push(format!(
             "disk space, certificates and backup of {} (etcd, or an earlier release)",
             lack_metrics.join(", ")
+        ));
+    }
+    let is_compared = |it: &Member| {
+        [&it.first, &it.last].iter().any(|sample| sample.is_set("etcd_member_checksum_agreed"))
+    };
+    let uncompared = survey.with_health(Health::Serving).filter(|member| !is_compared(member));
+    let names: Vec<_> = uncompared.map(Member::name).collect();
+    if !names.is_empty() && survey.members.len() > 1 {
+        lines.push(format!(
+            "whether the others have the same data as {} (etcdctl endpoint hashkv --cluster compares the keys)",
+            names.join(", ")
         ));
     }
     lines

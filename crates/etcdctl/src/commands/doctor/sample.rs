@@ -37,7 +37,8 @@ impl Sample {
     /// Drops what another member than `id` has answered.
     pub(super) fn of(self, id: u64) -> Sample {
         let error = |other| Some(format!("member {other:x} answers at its URL"));
-        match [self.id(), self.id_in_metrics()].map(|found| found.filter(|found| *found != id)) {
+        match [self.id(), self.metrics.member_id()].map(|found| found.filter(|found| *found != id))
+        {
             [Some(other), _] => Sample { error: error(other), ..Sample::default() },
             [_, Some(other)] => {
                 Sample { status: self.status, error: error(other), ..Sample::default() }
@@ -51,11 +52,15 @@ impl Sample {
         self.status
             .as_ref()
             .and_then(|it| Some(it.header?.member_id))
-            .or_else(|| self.id_in_metrics())
+            .or_else(|| self.metrics.member_id())
     }
 
-    fn id_in_metrics(&self) -> Option<u64> {
-        u64::from_str_radix(self.label("etcd_server_id", "server_id")?, 16).ok()
+    pub(super) fn cluster_id(&self) -> Option<u64> {
+        Some(self.status.as_ref()?.header?.cluster_id)
+    }
+
+    pub(super) fn leads(&self) -> bool {
+        self.status.as_ref().is_some_and(|status| Some(status.leader) == self.id())
     }
 
     pub(super) fn has_leader(&self) -> bool {

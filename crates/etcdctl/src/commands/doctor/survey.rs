@@ -8,6 +8,7 @@ use etcd_cli::Failure;
 use etcd_proto::etcdserverpb as pb;
 use futures_util::future::{join_all, select_ok};
 
+use super::endpoints::{self, Endpoint};
 use super::sample::Sample;
 use crate::Result;
 use crate::client::Client;
@@ -20,6 +21,10 @@ pub(super) struct Survey {
     /// Why no endpoint has listed the members. Then `members` has only the endpoints that answer.
     pub(super) list_error: Option<String>,
     pub(super) has_quorum: bool,
+    /// The endpoints of the command at which nothing has answered.
+    pub(super) silent_endpoints: Vec<Endpoint>,
+    /// The URLs of members that belong to another cluster than `members`, or lead beside one of those.
+    pub(super) strangers: Vec<String>,
 }
 
 pub(super) struct Member {
@@ -34,6 +39,8 @@ pub(super) enum Health {
     Serving,
     Unstarted,
     Down,
+    /// It does not answer here, but may serve.
+    Unreachable,
     Leaderless,
     /// It lacks so many of the entries that were committed at the first look.
     Behind(u64),
@@ -52,19 +59,22 @@ impl Survey {
                 Some(failure),
             ),
         };
-        let endpoints = &client.config.endpoints;
-        let (known, listed) =
-            tokio::join!(identify(&client, metrics_urls), list(&client, endpoints, LOCAL));
+        let urls = &client.config.endpoints;
+        let (endpoints, listed) =
+            tokio::join!(endpoints::look(&client, metrics_urls), list(&client, urls, LOCAL, None));
+        let known = endpoints::members(&endpoints);
+        let cluster = listed.as_ref().ok().and_then(|list| Some(list.header?.cluster_id));
         let (mut records, list_error) = match listed {
-            Ok(records) => (records, None),
+            Ok(list) => (list.members, None),
             Err(failure) => {
                 (known.values().cloned().collect(), Some(login_error.unwrap_or(failure).message))
             }
         };
-        let urls = records.iter().flat_map(|it| &it.client_urls).chain(endpoints).cloned();
-        let confirmed = list(&client, &urls.collect::<Vec<_>>(), CONFIRMED).await;
+        let urls =
+            Vec::from_iter(records.iter().flat_map(|it| &it.client_urls).chain(urls).cloned());
         // The first list may come from a member that is cut off.
-        let is_confirmed = confirmed.map(|current| records = current).is_ok();
+        let confirmed = list(&client, &urls, CONFIRMED, cluster).await;
+        let is_confirmed = confirmed.map(|current| records = current.members).is_ok();
         // A gRPC proxy lists itself, without an id.
         if list_error.is_none() && records.iter().any(|record| record.id == 0) {
             return Err(Failure::error(
@@ -72,18 +82,18 @@ impl Survey {
             ));
         }
         records.sort_by(|one, other| one.name.cmp(&other.name));
+        let mut strangers = endpoints::strangers(&endpoints, cluster, &records);
         let members = look_twice(&client, records, &known, metrics_urls, interval).await;
+        strangers.extend(rival_leaders(&client, &members).await);
         let has_leader = members.iter().any(|member| member.last.has_leader());
-        match list_error {
-            Some(error) if has_leader || members.is_empty() => {
-                Err(Failure::bad_connection(format!(
-                    "no endpoint lists the members: {error}\nA member that was started without a quorum answers \
-                 only at its --listen-metrics-urls: name those with --metrics-urls"
-                )))
-            }
-            // etcd 3.4 confirms no list.
-            _ => Ok(Survey { members, list_error, has_quorum: is_confirmed && has_leader }),
+        if let Some(error) = list_error.as_ref().filter(|_| has_leader || members.is_empty()) {
+            return Err(unlisted(error, has_leader));
         }
+        let silent_endpoints =
+            endpoints.into_iter().filter(|it| it.sample.id().is_none()).collect();
+        // etcd 3.4 confirms no list.
+        let has_quorum = is_confirmed && has_leader;
+        Ok(Survey { members, list_error, has_quorum, silent_endpoints, strangers })
     }
 
     pub(super) fn health(&self, member: &Member) -> Health {
@@ -91,14 +101,43 @@ impl Survey {
             self.members.iter().filter_map(|it| it.first.committed()).max().unwrap_or(0);
         match member.last.applied() {
             _ if member.record.name.is_empty() => Health::Unstarted,
+            None if self.may_run(member) => Health::Unreachable,
             None => Health::Down,
             _ if !self.has_quorum || !member.first.has_leader() && !member.last.has_leader() => {
                 Health::Leaderless
             }
             Some(applied) if applied < committed => Health::Behind(committed - applied),
-            _ if member.last.status.is_none() => Health::Down,
+            _ if member.last.status.is_none() => Health::Unreachable,
             _ => Health::Serving,
         }
+    }
+
+    /// Whether a member that does not answer here runs, or may, by what the others see.
+    fn may_run(&self, member: &Member) -> bool {
+        let id = member.record.id;
+        if self.members.iter().any(|other| other.has_heard(id)) {
+            return true;
+        }
+        // Each member that runs responds to the leader's heartbeats, and without a leader it asks for votes.
+        let hears_any =
+            |it: &Member| self.members.iter().any(|other| it.has_heard(other.record.id));
+        if !self.has_quorum || self.members.iter().any(|it| it.last.leads() && hears_any(it)) {
+            return false;
+        }
+        let is_active =
+            |it: &Member| it.last.metrics.of_peer("etcd_network_active_peers", "Remote", id);
+        let voters = self.members.iter().filter(|it| !it.record.is_learner);
+        match self.members.iter().filter_map(is_active).reduce(f64::max) {
+            Some(connections) => connections > 0.0,
+            None => {
+                voters.clone().filter(|it| it.last.id().is_some()).count() <= voters.count() / 2
+            }
+        }
+    }
+
+    /// The members in a state.
+    pub(super) fn with_health(&self, health: Health) -> impl Iterator<Item = &Member> + Clone {
+        self.members.iter().filter(move |member| self.health(member) == health)
     }
 
     /// The numbers of the voters that serve, and of all voters.
@@ -123,6 +162,14 @@ impl Member {
         }
     }
 
+    /// Whether it has received something from a member between the two looks.
+    fn has_heard(&self, id: u64) -> bool {
+        let [first, last] = [&self.first, &self.last].map(|sample| {
+            sample.metrics.of_peer("etcd_network_peer_received_bytes_total", "From", id)
+        });
+        first.is_some() && last > first
+    }
+
     pub(super) fn is_replica(&self) -> bool {
         self.record.is_learner && self.last.is_set("etcd_member_read_replica")
     }
@@ -131,29 +178,53 @@ impl Member {
 const LOCAL: pb::MemberListRequest = pb::MemberListRequest { linearizable: false };
 const CONFIRMED: pb::MemberListRequest = pb::MemberListRequest { linearizable: true };
 
-/// The first list that any of `urls` returns. There must be at least one.
+/// The first list that any of `urls` returns. There must be at least one. From here, an advertised URL may lead to
+/// another cluster than `cluster`.
 async fn list(
     client: &Client,
     urls: &[String],
     request: pb::MemberListRequest,
-) -> Result<Vec<pb::Member>> {
-    let ask =
-        async |url| Ok::<_, Failure>(client.at(slice::from_ref(url))?.timed().call(request).await?);
-    Ok(select_ok(urls.iter().map(|url| Box::pin(ask(url)))).await?.0.members)
+    cluster: Option<u64>,
+) -> Result<pb::MemberListResponse> {
+    let ask = async |url| {
+        let list = client.at(slice::from_ref(url))?.timed().call(request).await?;
+        match cluster.is_none_or(|id| list.header.is_some_and(|it| it.cluster_id == id)) {
+            true => Ok(list),
+            false => Err(Failure::error(format!("another cluster answers at {url}"))),
+        }
+    };
+    Ok(select_ok(urls.iter().map(|url| Box::pin(ask(url)))).await?.0)
 }
 
-/// The members at the endpoints, by id. Their advertised URLs may be of no use from here.
-async fn identify(client: &Client, metrics_urls: &MetricsUrls) -> BTreeMap<u64, pb::Member> {
-    let members = client.config.endpoints.iter().map(async |url| {
-        let client_urls = vec![url.clone()];
-        let sample = Sample::take(client, &client_urls, &metrics_urls.of(url, url)).await;
-        let (id, is_learner) = (sample.id()?, sample.is_set("etcd_server_is_learner"));
-        Some((
-            id,
-            pb::Member { id, name: url.clone(), client_urls, is_learner, peer_urls: Vec::new() },
-        ))
+/// The error if no endpoint lists the members. A cluster that has a leader is not out of reach.
+fn unlisted(error: &str, has_leader: bool) -> Failure {
+    match has_leader {
+        true => Failure::error(format!(
+            "the cluster has a leader, but no endpoint lists the members: {error}\n\
+             If authentication is on, give the --user and the password of any user"
+        )),
+        false => Failure::bad_connection(format!(
+            "no endpoint lists the members: {error}\nA member that was started without a quorum answers \
+             only at its --listen-metrics-urls: name those with --metrics-urls"
+        )),
+    }
+}
+
+/// The URLs of members that all lead with a quorum, if there are several. A forced or restored cluster can have the
+/// ids of another one.
+async fn rival_leaders(client: &Client, members: &[Member]) -> Vec<String> {
+    let leaders: Vec<_> = members.iter().filter(|member| member.last.leads()).collect();
+    if leaders.len() < 2 {
+        return Vec::new();
+    }
+    let still_leading = leaders.into_iter().map(async |member| {
+        let client = client.at(&member.record.client_urls).ok()?;
+        client.timed().call(CONFIRMED).await.ok()?;
+        let status = client.timed().call(pb::StatusRequest {}).await.ok()?;
+        (status.leader == member.record.id).then(|| member.record.client_urls.join(","))
     });
-    join_all(members).await.into_iter().flatten().collect()
+    let urls: Vec<_> = join_all(still_leading).await.into_iter().flatten().collect();
+    if urls.len() < 2 { Vec::new() } else { urls }
 }
 
 async fn look_twice(

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use etcd_cli::size;
-use etcd_proto::FENCE_MARK;
+use etcd_proto::{CHECKSUM_ALARM_ID, FENCE_MARK};
 
 use super::finding::Finding;
 use super::sample::now;
-use super::survey::{Member, Survey};
+use super::survey::{Health, Member, Survey};
 use crate::client::metrics::label;
 
 const DAY_SECONDS: f64 = 86_400.0;
@@ -31,11 +31,15 @@ pub(super) struct Thresholds {
 }
 
 pub(super) fn check(survey: &Survey, thresholds: &Thresholds) -> Vec<Finding> {
-    let mut findings: Vec<_> =
-        alarms(survey, "CORRUPT").into_iter().map(|id| corrupt(survey, id)).collect();
+    let mut alarmed = alarms(survey, "CORRUPT");
+    let is_disputed = alarmed.remove(&CHECKSUM_ALARM_ID)
+        || survey.members.iter().any(|it| it.last.is_set("etcd_member_checksum_disputed"));
+    let mut findings = Vec::from_iter(is_disputed.then(|| different_data(survey)));
+    findings.extend(alarmed.into_iter().map(|id| corrupt(survey, id)));
     findings.extend(space(survey).or_else(|| history(survey, thresholds.history)));
     for member in &survey.members {
-        let checks = [damage, full_disk, slow_disk, certificates];
+        findings.extend(damage(survey, member));
+        let checks = [full_disk, slow_disk, certificates];
         findings.extend(checks.iter().filter_map(|check| check(member)));
         findings.extend(clock(survey, member));
         findings.extend(backup(member, thresholds.backup_lag));
@@ -49,6 +53,27 @@ fn alarms(survey: &Survey, kind: &str) -> BTreeSet<u64> {
     let errors = survey.members.iter().flat_map(|it| &it.last.status).flat_map(|it| &it.errors);
     let id = |text: &str| text.strip_prefix("memberID:")?.split_whitespace().next()?.parse().ok();
     errors.filter(|text| text.contains(kind)).map(|text| id(text).unwrap_or(0)).collect()
+}
+
+/// The names of the voters that do not run.
+fn stopped_voters(survey: &Survey) -> Option<String> {
+    let stopped = survey.with_health(Health::Down).chain(survey.with_health(Health::Unstarted));
+    let names: Vec<_> = stopped.filter(|it| !it.record.is_learner).map(Member::name).collect();
+    (!names.is_empty()).then(|| names.join(", "))
+}
+
+fn different_data(survey: &Survey) -> Finding {
+    let finding =
+        Finding::new("different-data", "members have different data, and no majority agrees");
+    match stopped_voters(survey) {
+        Some(names) => finding.note(&format!(
+            "Start {names}. Once a majority agrees, the others get its data, and the alarm ends by itself."
+        )),
+        None => finding
+            .note("Members that do not reach each other cannot agree: check their logs first.")
+            .note("Otherwise save a snapshot of each member with `etcdctl snapshot save`, and choose one.")
+            .note("Then stop all members, keep their data directories, and restore that snapshot on each."),
+    }
 }
 
 fn corrupt(survey: &Survey, id: u64) -> Finding {
@@ -86,19 +111,35 @@ fn space(survey: &Survey) -> Option<Finding> {
     };
     let has_alarm = !alarms(survey, "NOSPACE").is_empty();
     let mut finding = match survey.members.iter().filter_map(share).fold(0.0, f64::max) {
+        // A member that was removed since may have raised it.
+        share if has_alarm && share <= QUOTA_SHARE => {
+            let message = format!(
+                "the alarm NOSPACE is raised, although only {:.0}% of the quota are used",
+                share * 100.0
+            );
+            return Some(disarm(survey, Finding::new("no-space", message)));
+        }
         _ if has_alarm => Finding::new("no-space", "the alarm NOSPACE is raised, so puts fail"),
         share if share > QUOTA_SHARE => {
             Finding::new("quota", format!("{:.0}% of the quota are used", share * 100.0))
         }
         _ => return None,
     };
-    finding = finding.note("Discard the history. If that frees too little, delete keys or raise --quota-backend-bytes.");
+    finding = finding.note("Raising --quota-backend-bytes on all members loses nothing. If the history is not needed, discard it:");
     if revision(survey) > compacted(survey).unwrap_or(0) {
         finding = finding
             .run(format!("etcdctl compact {} --physical --command-timeout 10m", revision(survey)));
     }
     finding = finding.run("etcdctl defrag --cluster --command-timeout 10m");
-    Some(if has_alarm { finding.run("etcdctl alarm disarm") } else { finding })
+    Some(if has_alarm { disarm(survey, finding) } else { finding })
+}
+
+/// The command disarms all alarms.
+fn disarm(survey: &Survey, finding: Finding) -> Finding {
+    match alarms(survey, "CORRUPT").is_empty() {
+        true => finding.run("etcdctl alarm disarm"),
+        false => finding.note("Disarm it only after the alarm CORRUPT is dealt with."),
+    }
 }
 
 fn revision(survey: &Survey) -> u64 {
@@ -135,10 +176,24 @@ fn history(survey: &Survey, limit: u64) -> Option<Finding> {
     })
 }
 
-fn damage(member: &Member) -> Option<Finding> {
-    member.last.is_set("etcd_state_damaged").then(|| {
-        Finding::about(member, "damaged", "cannot read some values")
-            .note("Overwrite or delete the keys that its log names, and compact.")
+/// A damaged member gets the others' data by itself, once those have a quorum without it.
+fn damage(survey: &Survey, member: &Member) -> Option<Finding> {
+    let is_damaged = |it: &Member| it.last.is_set("etcd_state_damaged");
+    let finding =
+        is_damaged(member).then(|| Finding::about(member, "damaged", "cannot read some values"))?;
+    let mut others = survey.members.iter().filter(|it| it.record.id != member.record.id);
+    Some(match stopped_voters(survey) {
+        Some(names) => finding.note(&format!(
+            "Start {names}. {} then gets intact data by itself. Until then, leave the keys that its log names alone.",
+            member.name()
+        )),
+        None if others.any(|other| !is_damaged(other)) => finding
+            .note("It gets intact data by itself once the others have a quorum without it.")
+            .note("If they are too few for that: get the keys that its log names from another member, and put them again.")
+            .note("The damage ends with the next compaction."),
+        None => finding
+            .note("Its log names the keys. Put their values again, from another member, a snapshot or the backup.")
+            .note("Delete only keys of which no copy is left. The damage ends with the next compaction."),
     })
 }
 

@@ -2,11 +2,13 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::slice;
+use std::time::{Duration, Instant};
 
-use etcd_cli::size;
-use etcd_proto::etcdserverpb::{MemberListRequest, StatusRequest, StatusResponse};
-use futures_util::future::join_all;
+use etcd_cli::{Failure, size};
+use etcd_proto::etcdserverpb::{self as pb, MemberListRequest, StatusRequest, StatusResponse};
+use futures_util::future::{join_all, select_ok};
+use tokio::time::timeout;
 
 use super::histogram::{Histogram, Window};
 use super::layout::table;
@@ -21,14 +23,18 @@ const FSYNCS: &str = "etcd_disk_wal_fsync_duration_seconds_bucket";
 const COLUMNS: [&str; 9] =
     ["member", "role", "revision", "db size", "memory", "watchers", "calls/s", "p99", "fsync p99"];
 
-/// The members by id.
 #[derive(Default)]
-pub(super) struct Members(BTreeMap<u64, Member>);
+pub(super) struct Members {
+    by_id: BTreeMap<u64, Member>,
+    /// A client of each endpoint of the command, and the member that has answered there.
+    endpoints: Vec<(Client, Option<u64>)>,
+}
 
 #[derive(Default)]
 struct Member {
     name: String,
     urls: Vec<String>,
+    /// A client of `urls`.
     client: Option<Client>,
     status: Option<StatusResponse>,
     previous: Option<(Instant, Metrics)>,
@@ -37,40 +43,71 @@ struct Member {
     error: Option<String>,
 }
 
+/// The request needs no quorum.
+async fn list(client: &Client) -> Result<Vec<pb::Member>> {
+    Ok(client.timed().call(MemberListRequest { linearizable: false }).await?.members)
+}
+
 impl Members {
-    /// The request needs no quorum.
-    pub(super) async fn update_list(&mut self, client: &Client) -> Result {
-        let list = client.timed().call(MemberListRequest { linearizable: false }).await?.members;
-        self.0.retain(|&id, known| {
-            list.iter().any(|member| member.id == id && member.client_urls == known.urls)
+    /// Lists the members, and finds them at the endpoints: their advertised URLs may be of no use from here.
+    pub(super) async fn find(client: &Client) -> Result<Members> {
+        let endpoints = client.config.endpoints.iter().map(async |url| {
+            let client = client.at(slice::from_ref(url)).ok()?;
+            let status = client.timed().call(StatusRequest {}).await.ok();
+            Some((client, status.and_then(|status| Some(status.header?.member_id))))
         });
-        for member in list {
-            let name =
-                if member.name.is_empty() { format!("{:x}", member.id) } else { member.name };
-            self.0.entry(member.id).or_insert(Member {
-                name,
-                urls: member.client_urls,
-                ..Member::default()
-            });
-        }
-        Ok(())
+        let (listed, endpoints) = tokio::join!(list(client), join_all(endpoints));
+        let endpoints = endpoints.into_iter().flatten().collect();
+        let mut members = Members { endpoints, ..Members::default() };
+        members.set_list(client, listed?);
+        Ok(members)
     }
 
-    pub(super) async fn sample(&mut self, config: &Config, metrics_urls: &MetricsUrls) {
-        join_all(self.0.values_mut().map(async |member| {
-            member.error =
-                member.sample(config, metrics_urls).await.err().map(|failure| failure.message);
-        }))
-        .await;
+    fn set_list(&mut self, client: &Client, list: Vec<pb::Member>) {
+        self.by_id.retain(|&id, known| {
+            list.iter().any(|member| member.id == id && member.client_urls == known.urls)
+        });
+        for pb::Member { id, name, client_urls: urls, .. } in list {
+            let name = if name.is_empty() { format!("{id:x}") } else { name };
+            let new = || Member { name, client: client.at(&urls).ok(), urls, ..Member::default() };
+            self.by_id.entry(id).or_insert_with(new);
+        }
+    }
+
+    /// Looks at all members. One that has failed last time gets only `interval`, so that it delays no update.
+    pub(super) async fn sample(
+        &mut self,
+        client: &Client,
+        metrics_urls: &MetricsUrls,
+        interval: Duration,
+    ) {
+        let (config, endpoints) = (&*client.config, &self.endpoints);
+        let samples = self.by_id.iter_mut().map(async |(&id, member)| {
+            let has_failed = member.error.is_some() && member.status.is_none();
+            let limit =
+                config.command_timeout.min(if has_failed { interval } else { Duration::MAX });
+            // An endpoint that was silent at the start may be any member.
+            let own = endpoints.iter().filter(|(_, found)| found.is_none_or(|found| found == id));
+            let clients = member.client.iter().chain(own.map(|(client, _)| client));
+            let clients: Vec<_> = clients.map(|client| client.within(limit)).collect();
+            let sampled = member.sample(id, &clients, config, metrics_urls).await;
+            member.error = sampled.err().map(|failure| failure.message);
+        });
+        // While the list is unavailable, the known members show what is wrong.
+        if let (Ok(Ok(listed)), _) =
+            tokio::join!(timeout(interval, list(client)), join_all(samples))
+        {
+            self.set_list(client, listed);
+        }
     }
 
     /// The members, their errors and alarms, and the slowest `rows` types of requests.
     pub(super) fn render(&self, rows: usize) -> String {
-        let mut members: Vec<_> = self.0.values().map(Member::row).collect();
+        let mut members: Vec<_> = self.by_id.values().map(Member::row).collect();
         members.sort();
         let mut text = table(&COLUMNS, &members);
         let mut by_type = BTreeMap::<String, Histogram>::new();
-        for member in self.0.values() {
+        for member in self.by_id.values() {
             for error in member.status.iter().flat_map(|status| &status.errors).chain(&member.error)
             {
                 text += &format!("{}: {error}\n", member.name);
@@ -97,16 +134,33 @@ impl Members {
 }
 
 impl Member {
-    async fn sample(&mut self, config: &Config, metrics_urls: &MetricsUrls) -> Result {
+    /// Asks the first of `clients` at which this member answers.
+    async fn sample(
+        &mut self,
+        id: u64,
+        clients: &[Client],
+        config: &Config,
+        metrics_urls: &MetricsUrls,
+    ) -> Result {
         (self.status, self.previous) = (None, self.latest.take());
-        let client = match &self.client {
-            Some(client) => client,
-            None => self.client.insert(
-                Client::connect(Config { endpoints: self.urls.clone(), ..config.clone() }).await?,
-            ),
+        let check = |found: Option<u64>| match found.filter(|found| *found != id) {
+            Some(other) => Err(Failure::error(format!("member {other:x} answers at its URL"))),
+            None => Ok(()),
         };
-        self.status = Some(client.timed().call(StatusRequest {}).await?);
-        let metrics = Metrics::fetch(config, &metrics_urls.of(&self.name, &self.urls[0])).await?;
+        if clients.is_empty() {
+            return Err(Failure::error("it has no client URL"));
+        }
+        let statuses = clients.iter().map(|client| {
+            Box::pin(async move {
+                let status = client.call(StatusRequest {}).await?;
+                check(status.header.map(|it| it.member_id)).map(|()| (status, client))
+            })
+        });
+        let ((status, client), _) = select_ok(statuses).await?;
+        self.status = Some(status);
+        let url = metrics_urls.of(&self.name, &client.config.endpoints[0]);
+        let metrics = Metrics::fetch(config, &url).await?;
+        check(metrics.member_id())?;
         self.latest = Some((Instant::now(), metrics));
         Ok(())
     }
