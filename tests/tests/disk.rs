@@ -14,4 +14,5 @@ mod case_selection;
 mod marked_store;
 mod local_damage;
 mod salvage;
+mod crashes;
 mod tight;

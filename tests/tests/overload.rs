@@ -11,5 +11,6 @@ mod paging;
 mod response_memory;
 mod limits;
 mod open_files;
+mod threads;
 mod honest_loads;
 mod decoded_size;

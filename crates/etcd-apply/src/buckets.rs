@@ -1,6 +1,7 @@
 //! The whole state in etcd's format: ten buckets, byte for byte.
 
 mod key_pages;
+pub(crate) mod snapshot_parts;
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -46,6 +47,15 @@ pub struct Buckets<'v> {
     storage_version: Option<String>,
     /// Set by measuring.
     key_pages: OnceLock<KeyPages>,
+}
+
+/// Where the next part of a file begins.
+#[derive(Debug, Default)]
+struct Cursor {
+    /// The index in [`BUCKETS`].
+    bucket: usize,
+    /// The next key; `None` before the bucket is begun.
+    key: Option<Vec<u8>>,
 }
 
 /// Receives the buckets in name order, each followed by its pairs in key order.
@@ -115,11 +125,62 @@ impl<'v> Buckets<'v> {
             self.measure()?;
         }
         layout.write(sink, |writer| {
-            self.visit(writer, |writer| match self.key_pages.get() {
-                Some(pages) if pages.is_large => KeyPages::write(self.view, writer),
-                _ => self.visit_rows(Table::Key, writer),
-            })
+            self.write_part(&mut Cursor::default(), usize::MAX, writer).map(drop)
         })
+    }
+
+    /// Writes about `bytes` from `cursor` on. Returns whether all is written.
+    fn write_part(
+        &self,
+        cursor: &mut Cursor,
+        bytes: usize,
+        writer: &mut BoltWriter<'_>,
+    ) -> Result<bool, Error> {
+        let has_large_keys = self.key_pages.get().is_some_and(|pages| pages.is_large);
+        let mut left = bytes;
+        while let Some(&table) = BUCKETS.get(cursor.bucket) {
+            if cursor.key.is_none() {
+                Visitor::bucket(writer, table)?;
+            }
+            let from = cursor.key.take().unwrap_or_default();
+            cursor.key = match table {
+                Table::Meta => self.visit_merged(table, self.meta(), writer).map(|()| None)?,
+                Table::Auth => self.visit_merged(table, first_auth(), writer).map(|()| None)?,
+                Table::Key if has_large_keys => {
+                    KeyPages::write(self.view, &from, &mut left, writer)?
+                }
+                table => self.write_rows(table, &from, &mut left, writer)?,
+            };
+            if cursor.key.is_some() {
+                return Ok(false);
+            }
+            cursor.bucket += 1;
+        }
+        Ok(true)
+    }
+
+    /// Writes rows until `left` bytes are used up. Returns the key of the next one.
+    fn write_rows(
+        &self,
+        table: Table,
+        from: &[u8],
+        left: &mut usize,
+        writer: &mut BoltWriter<'_>,
+    ) -> Result<Option<Vec<u8>>, Error> {
+        let mut next = Ok(None);
+        self.view.scan(table, from..&[], |key, value| {
+            next = match *left {
+                0 => Ok(Some(key.to_vec())),
+                _ => writer.pair(key, value).map(|()| None),
+            };
+            *left = left.saturating_sub(key.len() + value.len());
+            if matches!(next, Ok(None)) {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
+        })?;
+        Ok(next?)
     }
 
     /// Writes all buckets of a state, but no pairs of the bucket `key`. It reads no revisions.

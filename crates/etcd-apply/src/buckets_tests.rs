@@ -203,3 +203,30 @@ fn a_large_state_gives_the_same_file_to_concurrent_exports() {
     write(&mut sink).expect("the storage works");
     assert!(first == concurrent);
 }
+
+#[test]
+fn a_file_in_parts_is_the_whole_file_of_one_moment() {
+    for (keys, value_bytes) in [(3, 10), (400, 700), (12, 90_000)] {
+        let mut harness = Harness::new();
+        for number in 0..keys {
+            let value = vec![b'v'; value_bytes + number].into();
+            let put =
+                Some(PutRequest { key: number.to_string().into(), value, ..Default::default() });
+            harness.apply(InternalRaftRequest { put, ..Default::default() }).expect("a put");
+            let id = number as i64 + 1;
+            let lease_grant = Some(etcd_proto::etcdserverpb::LeaseGrantRequest { id, ttl: 60 });
+            harness
+                .apply(InternalRaftRequest { lease_grant, ..Default::default() })
+                .expect("a lease");
+        }
+        let mut whole = Vec::new();
+        harness.views.buckets(|it| it.write(it.measure()?, &mut whole)).expect("a file");
+        let mut parts = crate::SnapshotParts::measure(&harness.views.storage).expect("a layout");
+        let (mut joined, mut count) = (Vec::new(), 1);
+        while !parts.write_next(50, &mut joined).expect("a part") {
+            harness.put("later", "value");
+            count += 1;
+        }
+        assert!(joined == whole && count > 1, "{keys} keys in {count} parts");
+    }
+}

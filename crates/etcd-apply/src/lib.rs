@@ -5,7 +5,7 @@
 //! - [`Views`] is the read side: keys, members, alarms, versions, and the applied position. It also
 //!   executes requests that need no log entry: ranges and read-only transactions.
 //! - [`Buckets`] is the whole state at one moment, byte for byte as etcd stores it, for hashes and
-//!   snapshots.
+//!   snapshots. [`SnapshotParts`] makes that file for a client.
 //! - [`Quota`] knows how much space this member's storage has left. Only this may differ between
 //!   members, so a command that exceeds the quota is still executed.
 //! - [`Reply`] is the result of a command: a [`CommandResponse`], or the same [`Refusal`] on every
@@ -46,6 +46,7 @@ pub use authors::field::{append_author, take_author};
 pub use authors::reader::Authors;
 pub use authors::row::Authorship;
 pub use buckets::Buckets;
+pub use buckets::snapshot_parts::SnapshotParts;
 pub use cluster::Cluster;
 pub use cluster::alarms::Alarms;
 pub use cluster::downgrade::Downgrade;

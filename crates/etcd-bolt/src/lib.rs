@@ -5,6 +5,7 @@
 //! - [`BoltWriter`] takes buckets in name order and their pairs in key order.
 //! - [`LeafRun`] builds the pages of many pairs on any thread, and [`RunLayout`] measures them.
 //! - [`GrowingFile`] writes one bucket ahead of the others, to a file that can seek.
+//! - [`PartialFile`] writes a file in parts, for a receiver that may take long.
 //! - [`BoltReader`] opens a file, and [`Entries`] iterates over a bucket. Any damage of a file is
 //!   an error, and never a panic or an endless loop.
 //!
@@ -24,6 +25,7 @@ mod tree_builder;
 mod writer;
 mod layout;
 mod growing_file;
+mod partial_file;
 mod reader;
 mod entries;
 
@@ -33,5 +35,6 @@ pub use growing_file::GrowingFile;
 pub use layout::Layout;
 pub use leaf_run::{LeafRun, RunLayout};
 pub use page::PAGE_SIZE;
+pub use partial_file::PartialFile;
 pub use reader::{BoltReader, Bucket};
 pub use writer::BoltWriter;

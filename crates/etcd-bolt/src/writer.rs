@@ -17,6 +17,20 @@ pub struct BoltWriter<'s> {
     adopted: Option<OpenBucket>,
 }
 
+/// The unfinished pages of a writer between two sinks.
+#[derive(Debug)]
+pub(crate) struct Trees {
+    root: Tree,
+    bucket: Option<OpenBucket>,
+}
+
+impl Default for Trees {
+    fn default() -> Trees {
+        Trees { root: Tree::new(), bucket: None }
+    }
+}
+
+#[derive(Debug)]
 struct OpenBucket {
     name: Vec<u8>,
     tree: Tree,
@@ -35,7 +49,16 @@ impl std::fmt::Debug for BoltWriter<'_> {
 
 impl<'s> BoltWriter<'s> {
     pub(crate) fn new(pages: Pages<'s>) -> BoltWriter<'s> {
-        BoltWriter { pages, root: Tree::new(), bucket: None, adopted: None }
+        BoltWriter::resume(pages, Trees::default())
+    }
+
+    pub(crate) fn resume(pages: Pages<'s>, Trees { root, bucket }: Trees) -> BoltWriter<'s> {
+        BoltWriter { pages, root, bucket, adopted: None }
+    }
+
+    /// Also returns the number of the next page.
+    pub(crate) fn pause(self) -> (Trees, u64) {
+        (Trees { root: self.root, bucket: self.bucket }, self.pages.end())
     }
 
     /// Makes the bucket `name` begin with the pairs of `tree`.

@@ -10,6 +10,7 @@
 //!
 #![cfg_attr(any(doc, doctest), doc = include_str!("../README.md"))]
 
+mod blocking_threads;
 mod client;
 mod counted;
 mod error;
@@ -28,6 +29,7 @@ mod deprecated;
 #[cfg(test)]
 mod tests;
 
+pub use blocking_threads::{keep_a_blocking_thread, max_blocking_threads};
 pub use budget::{Budget, Charge, Options};
 pub use client::Client;
 pub use counted::Counted;

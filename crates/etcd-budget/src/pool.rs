@@ -32,7 +32,7 @@ pub enum Pool {
     MediumProposals,
     /// What a leader holds for other members: entries that they have not acknowledged, and their proposals.
     Replication,
-    /// The threads of snapshots that are sent to clients. Their memory is in [`Pool::Lists`].
+    /// The number of snapshots that are sent to clients. Their memory is in [`Pool::Lists`].
     Snapshots,
 }
 

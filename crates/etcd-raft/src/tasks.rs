@@ -42,6 +42,7 @@ impl Thread {
         let runtime =
             Builder::new_current_thread().thread_name(THREAD_NAME).enable_all().build()?;
         let (handle, stop) = (runtime.handle().clone(), CancellationToken::new());
+        handle.spawn(etcd_budget::keep_a_blocking_thread());
         let stopped = stop.clone().cancelled_owned();
         let thread = std::thread::Builder::new().name(THREAD_NAME.to_owned());
         let thread = thread.spawn(move || runtime.block_on(stopped))?;

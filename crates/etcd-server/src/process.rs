@@ -5,6 +5,7 @@ use std::net::{IpAddr, UdpSocket};
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use etcd_budget::{keep_a_blocking_thread, max_blocking_threads};
 use etcd_config::{Config, Loaded, LogOutput, ResourceLimits, Warning, WarningLevel};
 use rustix::process::getpid;
 use signal_hook::consts::{SIGALRM, SIGINT, SIGTERM, SIGUSR1, SIGUSR2};
@@ -77,9 +78,11 @@ fn start(config: Config, resources: ResourceLimits, warnings: Vec<Warning>) -> E
         tracing::warn!("simple token is not cryptographically signed");
     }
     limits::raise_open_files();
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    let runtime = runtime.max_blocking_threads(max_blocking_threads()).enable_all().build();
     let exit = match runtime {
         Ok(runtime) => {
+            runtime.spawn(keep_a_blocking_thread());
             let exit = runtime.block_on(serve(config, resources));
             runtime.shutdown_background();
             exit

@@ -64,8 +64,17 @@ pub(crate) fn open(options: impl Fn(Family) -> Options, path: &Path) -> Result<D
 /// Opens a database for reads only. Changes nothing on disk.
 pub(crate) fn open_to_read(path: &Path) -> Result<DB, Error> {
     let families = Family::ALL.map(Family::name);
-    let db = DB::open_cf_for_read_only(&Options::default(), path, families, false);
+    let mut options = Options::default();
+    // RocksDB aborts the process if it cannot start a thread.
+    options.set_max_file_opening_threads(1);
+    let db = DB::open_cf_for_read_only(&options, path, families, false);
     db.map_err(|error| Error::from_opening(path, &error))
+}
+
+/// Lists the intact SST files of a directory anew, and opens them for reads. Only [`Family::Others`] is there then.
+pub(crate) fn repair(path: &Path) -> Result<DB, rocksdb::Error> {
+    DB::repair(&Options::default(), path)?;
+    DB::open_cf_for_read_only(&Options::default(), path, [Family::Others.name()], false)
 }
 
 /// Whether a directory has SST files. RocksDB creates the first one at the first flush.

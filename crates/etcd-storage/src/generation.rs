@@ -1,6 +1,8 @@
 //! One generation of the state: all tables in one directory, with their writes, flushes and
 //! compactions.
 
+mod indexing;
+
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -21,7 +23,7 @@ use crate::revisions::{
 };
 use crate::sizes::{InUse, compaction_bytes};
 use crate::spill::Spill;
-use crate::{Batch, Error, Sizes, StateMetrics, StorageOptions};
+use crate::{Batch, Error, Sizes, StateMetrics, StorageOptions, descriptors};
 
 /// A flush is due when the memtable holds `write_buffer_bytes`. At this multiple of that size,
 /// commits stall until the memtable is flushed.
@@ -298,6 +300,10 @@ impl Generation {
         unsynced.sync().inspect_err(|error| self.fail(error))
     }
 
+    pub(crate) fn has_unflushed_changes(&self) -> bool {
+        self.unflushed_bytes.load(Ordering::Relaxed) > 0
+    }
+
     /// Whether a flush, or a sync ahead of one, is in progress.
     pub(crate) fn is_flushing(&self) -> bool {
         self.flushing.is_locked()
@@ -431,6 +437,10 @@ impl Generation {
         // Without room, the write that fails reports it.
         let make_room = || free_space::check(&self.path, self.flush_bytes(), Reserve::None);
         let _ = make_room();
+        let wait_for_descriptors = || {
+            descriptors::wait_for_flush(&self.path).map_err(|it| Error::from_io(&self.path, &it))
+        };
+        wait_for_descriptors()?;
         self.set_auto_compaction(flushing)?;
         for _ in 0..SYNCS_MAX {
             let unsynced = self.revisions.appender().take_unsynced();
@@ -456,6 +466,7 @@ impl Generation {
         let (flushed, obsolete) = (appender.contents(), appender.take_obsolete_files());
         self.write(write)?;
         let _ = make_room();
+        wait_for_descriptors()?;
         column_families::start_flush(&self.db).map_err(|error| self.error(&error))?;
         self.unflushed_bytes.store(0, Ordering::Relaxed);
         self.unflushed_appended_bytes.store(0, Ordering::Relaxed);
@@ -543,7 +554,10 @@ fn rocksdb_options(options: &StorageOptions, is_new: bool, cache: &Cache) -> roc
     rocksdb.set_disable_auto_compactions(true);
     rocksdb.set_max_open_files(options.max_open_files);
     rocksdb.set_max_background_jobs(2);
-    rocksdb.set_max_file_opening_threads(2);
+    // RocksDB aborts the process if it cannot start a thread.
+    rocksdb.set_max_file_opening_threads(1);
+    // Each flush adds to it, and a start reads all of it.
+    rocksdb.set_max_manifest_file_size(4 << 20);
     rocksdb.set_compression_type(DBCompressionType::Lz4);
     rocksdb.set_bytes_per_sync(1 << 20);
     // There is only one writer.

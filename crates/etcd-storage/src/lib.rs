@@ -14,6 +14,7 @@
 
 mod error;
 mod failing_reads;
+mod descriptors;
 mod disk;
 mod reserve_file;
 mod free_space;
@@ -30,7 +31,6 @@ mod revisions;
 mod sizes;
 mod batch;
 mod generation;
-mod indexing;
 mod reclamation;
 mod generations;
 mod view;
@@ -66,4 +66,4 @@ pub use spill::{Spill, SpilledChunk};
 pub use state::Storage;
 pub use summaries::Summaries;
 pub use table::{Table, TableId};
-pub use view::View;
+pub use view::{FrozenView, View};

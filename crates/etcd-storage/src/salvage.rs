@@ -1,13 +1,14 @@
 //! Reads all that is readable of a stopped member, and changes nothing on disk.
 
+mod sst_block;
+mod tables;
+
 use std::path::{Path, PathBuf};
 
-use rocksdb::{DB, ReadOptions};
-
-use crate::column_families::{self, Family};
+use self::tables::Tables;
 use crate::generations::Generations;
 use crate::salvaged::Salvaged;
-use crate::{Error, Seek, Table, TableId, log, revisions, scan};
+use crate::{Error, Table, log, revisions};
 
 /// Reads the state in the directory `state` and the log in `log`, and goes on after damage.
 ///
@@ -16,15 +17,14 @@ use crate::{Error, Seek, Table, TableId, log, revisions, scan};
 pub fn salvage(state: &Path, log: &Path, mut visit: impl FnMut(Salvaged<'_>)) -> Result<(), Error> {
     let _lock = log::lock_to_read(log)?;
     let directory = generation(state, &mut visit)?;
-    let db = column_families::open_to_read(&directory);
-    let db = db.map_err(|error| visit(Salvaged::Damage(error))).ok();
+    let tables = Tables::open(&directory, &mut visit);
     for table in Table::ALL.into_iter().filter(|table| *table != Table::Key) {
-        if db.as_ref().is_none_or(|db| read_table(db, table, &mut visit).is_err()) {
+        if tables.as_ref().is_none_or(|tables| !tables.read(table, &mut visit)) {
             let reason = format!("rows of the table {} are lost", table.name());
             visit(Salvaged::Damage(Error::damaged(&directory, reason)));
         }
     }
-    revisions::salvage(&directory, db.as_ref(), &mut visit);
+    revisions::salvage(&directory, tables.as_ref().map(|tables| &tables.db), &mut visit);
     log::salvage(log, &mut visit);
     Ok(())
 }
@@ -37,18 +37,4 @@ fn generation(state: &Path, visit: &mut impl FnMut(Salvaged<'_>)) -> Result<Path
     let current = generations.current().map_err(|error| visit(Salvaged::Damage(error)));
     let number = current.ok().flatten().or(oldest);
     Ok(generations.path(number.ok_or_else(|| Error::foreign(state, "it has no state"))?))
-}
-
-fn read_table(
-    db: &DB,
-    table: Table,
-    visit: &mut impl FnMut(Salvaged<'_>),
-) -> Result<(), rocksdb::Error> {
-    let mut options = ReadOptions::default();
-    options.set_iterate_upper_bound(TableId::from(table).end());
-    let rows = db.raw_iterator_cf_opt(Family::Others.handle(db), options);
-    scan::scan(rows, table.into(), &[], |key, value| {
-        visit(Salvaged::Row { table, key, value });
-        Seek::Next
-    })
 }

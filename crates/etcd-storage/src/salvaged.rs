@@ -1,5 +1,7 @@
 //! What is found in the files of a damaged member.
 
+use std::path::Path;
+
 use crate::{Error, Table};
 
 /// One finding of [`salvage`](crate::salvage()).
@@ -22,6 +24,16 @@ pub enum Salvaged<'r> {
         /// What is left of its value.
         summary: &'r [u8],
     },
+    /// A row of [`Table::Key`] that was written after the last flush, so the other tables lack what belongs to it. Such
+    /// rows come after the others, in key order, and may have gaps.
+    UnflushedRow {
+        /// Its key.
+        key: &'r [u8],
+        /// Its value.
+        value: &'r [u8],
+    },
+    /// One bit of this file has flipped. It was corrected in what is read, so nothing is lost.
+    Corrected(&'r Path),
     /// An entry of the raft log, by its index. Entries come after all rows, in order.
     Entry(u64, &'r [u8]),
     /// Something is damaged or missing.

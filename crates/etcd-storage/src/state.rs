@@ -18,8 +18,8 @@ use crate::generations::Generations;
 use crate::revisions::{self, Replacement, Revisions, Summarizer};
 use crate::summaries::Summaries;
 use crate::{
-    Batch, ConversionPause, EngineStats, Error, Seek, Sizes, StateMetrics, StorageOptions, TableId,
-    View, scan,
+    Batch, ConversionPause, EngineStats, Error, FrozenView, Seek, Sizes, StateMetrics,
+    StorageOptions, TableId, View, scan,
 };
 
 /// The number of the first generation.
@@ -298,6 +298,11 @@ impl Storage {
         read(&View::new(&generation))
     }
 
+    /// As [`Storage::with_view`], for reads in several steps.
+    pub fn freeze(&self) -> FrozenView {
+        FrozenView::new(self.shared.current.load_full())
+    }
+
     /// Frees the cached blocks of revisions, for when memory is short.
     pub fn clear_cache(&self) {
         self.shared.current.load().revisions.clear_cache();
@@ -327,11 +332,12 @@ impl Storage {
             return Err(Error::Io { path, reason });
         }
         match generation.commit(batch)? {
-            Maintenance::None => Ok(()),
+            Maintenance::None => {}
             Maintenance::Sync => self.run_in_background(Generation::sync),
             Maintenance::Flush => self.run_in_background(Generation::flush),
-            Maintenance::FlushNow => generation.flush(),
+            Maintenance::FlushNow => generation.flush()?,
         }
+        Ok(())
     }
 
     /// Takes one step to give the space of deleted rows of [`Table::Key`](crate::Table::Key) back to
@@ -394,19 +400,21 @@ impl Storage {
         self.shared.current.load().is_flushing()
     }
 
+    /// Whether anything was committed since the last flush began. Does not block.
+    pub fn has_unflushed_changes(&self) -> bool {
+        self.shared.current.load().has_unflushed_changes()
+    }
+
     /// Runs `work` on a new thread, unless the previous background thread is still running. If
     /// `work` fails, the next commit returns the error.
-    fn run_in_background(&self, work: fn(&Generation) -> Result<(), Error>) -> Result<(), Error> {
+    fn run_in_background(&self, work: fn(&Generation) -> Result<(), Error>) {
         let mut thread = self.shared.background.lock();
-        if thread.as_ref().is_some_and(|thread| !thread.is_finished()) {
-            return Ok(());
+        if thread.as_ref().is_none_or(JoinHandle::is_finished) {
+            let generation = self.shared.current.load_full();
+            let builder = std::thread::Builder::new().name("state-sync".to_owned());
+            // Without a thread the work stays due, until a commit flushes by itself.
+            *thread = builder.spawn(move || drop(work(&generation))).ok();
         }
-        let generation = self.shared.current.load_full();
-        let path = generation.path.clone();
-        let builder = std::thread::Builder::new().name("state-sync".to_owned());
-        let spawned = builder.spawn(move || drop(work(&generation)));
-        *thread = Some(spawned.map_err(|error| Error::from_io(&path, &error))?);
-        Ok(())
     }
 
     /// Flushes, and rewrites all files with deleted or replaced rows, to give their space back to

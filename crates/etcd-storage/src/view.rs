@@ -1,6 +1,7 @@
 //! A consistent view of all tables.
 
 use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use rocksdb::{ReadOptions, Snapshot};
@@ -15,6 +16,34 @@ pub struct View<'s> {
     generation: &'s Generation,
     snapshot: Snapshot<'s>,
     revisions: Contents,
+}
+
+self_cell::self_cell!(
+    struct OwnedView {
+        owner: Arc<Generation>,
+        #[covariant]
+        dependent: View,
+    }
+);
+
+/// A [`View`] that borrows nothing. The rows that commits replace stay on disk until it is dropped.
+pub struct FrozenView(OwnedView);
+
+impl FrozenView {
+    pub(crate) fn new(generation: Arc<Generation>) -> FrozenView {
+        FrozenView(OwnedView::new(generation, |generation| View::new(generation)))
+    }
+
+    /// The tables.
+    pub fn view(&self) -> &View<'_> {
+        self.0.borrow_dependent()
+    }
+}
+
+impl std::fmt::Debug for FrozenView {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.view().fmt(formatter)
+    }
 }
 
 impl std::fmt::Debug for View<'_> {

@@ -25,3 +25,13 @@ pub(crate) fn snapshot_source(argument: &str) -> &Path {
     let path = Path::new(argument);
     data_dir.filter(|it| !path.exists() && it.join("member/state").is_dir()).unwrap_or(path)
 }
+
+/// Warns if a data directory of this server has its log elsewhere. A command that reads it lacks what is only there.
+pub(crate) fn warn_without_log(path: &Path) {
+    let paths = DataPaths { data_dir: path.to_owned(), wal_dir: None };
+    if paths.state().is_dir() && !paths.log().is_dir() {
+        let message = "the directory has no raft log, so the last writes before a crash may be \
+                       missing; link its --wal-dir as member/log to see them";
+        crate::log::warn(message, &[]);
+    }
+}

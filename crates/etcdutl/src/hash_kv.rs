@@ -6,7 +6,7 @@ use etcd_cli::{Failure, Format, ParsedArgs};
 use etcd_migration::KeyHistory;
 use serde::Serialize;
 
-use crate::arguments::snapshot_source;
+use crate::arguments::{snapshot_source, warn_without_log};
 use crate::report::{Report, print};
 
 #[derive(Serialize)]
@@ -40,6 +40,7 @@ pub(crate) fn hash_kv(parsed: &ParsedArgs) -> Result<String, Failure> {
     let format = Format::parse(&parsed.text("write-out"))?;
     let path = snapshot_source(&parsed.arguments[0]);
     fs::metadata(path).map_err(|error| Failure::io("stat", path, &error))?;
+    warn_without_log(path);
     let history = KeyHistory::open(path, parsed.time_limit("timeout"))?;
     let requested = parsed.int("rev");
     if requested > 0 && requested < history.compact_revision {

@@ -10,7 +10,7 @@ use etcd_migration::{DataPaths, NewMember, SnapshotDigest, SnapshotRestore, Snap
 use serde::Serialize;
 use serde_json::json;
 
-use crate::arguments::snapshot_source;
+use crate::arguments::{snapshot_source, warn_without_log};
 use crate::log;
 use crate::report::{Report, print};
 
@@ -54,6 +54,7 @@ pub(crate) fn status(parsed: &ParsedArgs) -> Result<String, Failure> {
     let path = snapshot_source(path);
     fs::metadata(path).map_err(|error| Failure::io("stat", path, &error))?;
     let format = Format::parse(&parsed.text("write-out"))?;
+    warn_without_log(path);
     let status = SnapshotStatus::read(path, parsed.time_limit("timeout"))?;
     print(
         format,

@@ -3,9 +3,10 @@
 use super::accident::{self, Place, Program, Served, Victim, check_rule};
 use super::case_selection::select;
 use super::workload::{self, KEYS, KeyValues, PUTS, TIMEOUT};
+use etcd_tests::operator::{command, succeed};
 use etcd_tests::process::server_is_ours;
 use etcd_tests::revision_files::ROWS;
-use etcd_tests::{Fixture, Member, Signal};
+use etcd_tests::{Fixture, Member, Signal, data_directory};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use std::collections::BTreeMap;
@@ -138,6 +139,9 @@ fn a_member_with_a_damaged_file_serves_what_it_had_or_refuses_to_start() {
             continue;
         }
         assert!(!has_values || !matches!(damage, Damage::ChangeByte), "no start: {context}");
+        if matches!(damage, Damage::ChangeByte) {
+            check_rescue(&mut member, &record, &context);
+        }
         // The failed start must not have changed anything that the next start needs.
         fs::write(&path, &files[file]).expect("the file is restored");
         assert!(
@@ -145,6 +149,19 @@ fn a_member_with_a_damaged_file_serves_what_it_had_or_refuses_to_start() {
             "no start after the repair: {context}"
         );
     }
+}
+
+/// One flipped bit in any file costs no key: a salvage has them all.
+#[track_caller]
+fn check_rescue(member: &mut Member, record: &KeyValues, context: &str) {
+    let (damaged, snapshot) = (member.data_dir.clone(), member.data_dir.with_extension("db"));
+    let report = succeed(command("salvage --to").args([&snapshot, &damaged]));
+    member.set_data_dir(damaged.with_extension("rescued"));
+    data_directory::restore(member, &snapshot);
+    let served = accident::start_and_count(member, record);
+    assert_eq!(served, Served { right: KEYS, wrong: 0 }, "{context}: {report}");
+    fs::remove_file(snapshot).expect("the snapshot");
+    member.set_data_dir(damaged);
 }
 
 /// Starts the member twice and returns whether it serves. Either both starts serve `spared` keys and

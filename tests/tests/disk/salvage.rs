@@ -3,8 +3,9 @@
 use super::damaged_files::files;
 use super::marked_store::{KEYS, LARGE, VICTIM, fill, find, locate, overwrite, served};
 use etcd_tests::client::Consistency::Linearizable;
+use etcd_tests::operator::{command, succeed};
 use etcd_tests::process::{built_program, server_is_ours};
-use etcd_tests::{Fixture, Member, Signal, data_directory};
+use etcd_tests::{Etcdctl, Fixture, Member, Signal, data_directory};
 use std::fs;
 use std::process::Command;
 
@@ -18,12 +19,31 @@ fn etcdutl(member: &Member, arguments: &[&str]) -> Result<String, String> {
     if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
 }
 
-/// Damages a killed member, whose last put is only in its log. Returns how many keys its salvage has,
+/// A member whose log does not reach back to the start of its cluster, as after a purge.
+fn restored_member(fixture: &Fixture) -> Member {
+    let (mut member, snapshot) =
+        (fixture.start(&["--bcrypt-cost=4"]), fixture.home().join("empty"));
+    member.client().save_snapshot(&snapshot).expect("a snapshot");
+    member.kill();
+    data_directory::restore(&member, &snapshot);
+    member
+}
+
+/// Damages a killed member, whose last put may be only in its log. Returns how many keys its salvage has,
 /// and whether it has that put.
 #[track_caller]
 fn check(damage: impl Fn(&Member), finding: &str) -> (usize, bool) {
     let fixture = Fixture::new();
-    let mut member = fixture.member(&[]);
+    check_member(&fixture, restored_member(&fixture), damage, finding)
+}
+
+#[track_caller]
+fn check_member(
+    fixture: &Fixture,
+    mut member: Member,
+    damage: impl Fn(&Member),
+    finding: &str,
+) -> (usize, bool) {
     fill(&member.start_serving(), LARGE);
     member.stop(Signal::TERM);
     member.start_serving().put("last", "put").expect("a put");
@@ -88,6 +108,60 @@ fn entries_after_a_damaged_one_that_was_applied_are_saved() {
 #[test]
 fn keys_are_saved_without_the_other_tables() {
     if server_is_ours() {
-        assert_eq!(check(|member| remove(member, ".sst"), "table authUsers"), (KEYS, false));
+        assert_eq!(check(|member| remove(member, ".sst"), "table authUsers").0, KEYS);
     }
+}
+
+#[test]
+fn a_log_with_all_entries_replaces_a_damaged_state() {
+    let damage = |member: &Member| {
+        overwrite(locate(member), b"damage");
+        remove(member, ".sst");
+    };
+    if server_is_ours() {
+        let fixture = Fixture::new();
+        assert_eq!(check_member(&fixture, fixture.member(&[]), damage, ".sst"), (KEYS, true));
+    }
+}
+
+#[test]
+fn lost_tables_lock_nobody_out_and_make_no_key_eternal() {
+    if !server_is_ours() {
+        return;
+    }
+    const COUNT: i64 = 150;
+    let fixture = Fixture::new();
+    let mut member = restored_member(&fixture);
+    let client = member.start_serving();
+    for id in 1..=COUNT {
+        client.grant(id, 3000).expect("a lease");
+        client.put_leased(&format!("lock/{id}"), "", id).expect("a put");
+        client.add_user(&format!("app{id}"), "secret").expect("a user");
+    }
+    client
+        .add_user("root", "secret")
+        .and_then(|()| client.grant_role("root", "root"))
+        .expect("root");
+    client.enable_auth().expect("authentication");
+    member.stop(Signal::TERM);
+    let (source, intact) = (member.data_dir.clone(), files(&member.data_dir));
+    let tables = intact.iter().filter(|(path, _)| path.extension().is_some_and(|it| it == "sst"));
+    let (table, bytes) = tables.max_by_key(|(_, bytes)| bytes.len()).expect("a file");
+    member.set_data_dir(fixture.home().join("restored"));
+    let mut reports = String::new();
+    for tenth in [0, 4, 8] {
+        fs::write(source.join(table), bytes).expect("a file");
+        overwrite((source.join(table), (bytes.len() * tenth / 10 + 20) as u64), &[0; 20]);
+        let snapshot = fixture.home().join(format!("{tenth}.db"));
+        let report = succeed(command("salvage --to").args([&snapshot, &source]));
+        data_directory::restore(&member, &snapshot);
+        let is_open = member.start_serving().get("lock/1", Linearizable).is_ok();
+        assert_eq!(is_open, report.contains("AUTHENTICATION IS OFF"), "{report}");
+        let etcdctl = Etcdctl::ours().with_endpoints(&[&member.client_url]).with_long_timeouts();
+        let leases = etcdctl.succeed(&["lease", "list", "--user=root:secret"]);
+        assert!(leases.starts_with(&format!("found {COUNT} leases")), "{leases}");
+        member.kill();
+        reports += &report;
+    }
+    assert!(reports.contains("granted again"), "{reports}");
 }

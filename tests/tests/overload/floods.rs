@@ -420,6 +420,10 @@ impl Floods {
         let peak = self.cluster.members.iter().map(take_peak_mib).max().expect("a member");
         println!("{name}: {outcome} in {took:.1?}, peak {peak} MiB, slowest request {slowest:.0?}");
         assert!(peak < self.limit_mib, "{name}: {peak} MiB");
+        // On two processors that is 64.
+        let limit = 48 + 8 * std::thread::available_parallelism().map_or(1, usize::from);
+        let threads = self.member().process().threads();
+        assert!(threads < limit, "{name}: {threads} threads");
         assert!(!self.is_full || slowest < Duration::from_secs(1), "{name}: {slowest:?}");
         took
     }

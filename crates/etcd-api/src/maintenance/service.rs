@@ -37,6 +37,8 @@ pub(crate) struct MaintenanceService {
     views: Views,
     limits: Limits,
     health: Health,
+    /// Further calls wait here, and not on a thread each.
+    defragmenting: Arc<tokio::sync::Mutex<()>>,
     headers: Arc<ResponseHeaders>,
     authorizer: Arc<Authorizer>,
     admission: Arc<Admission>,
@@ -53,6 +55,7 @@ impl MaintenanceService {
             views: api.views.clone(),
             limits: api.limits.clone(),
             health: api.health.clone(),
+            defragmenting: Arc::default(),
             headers: ResponseHeaders::new(api),
             authorizer: Authorizer::new(api),
             admission: Admission::new(api),
@@ -145,8 +148,10 @@ impl Maintenance for MaintenanceService {
     ) -> Result<Response<DefragmentResponse>, Status> {
         self.require_admin(request).await?;
         let (health, storage) = (self.health.clone(), self.views.storage.clone());
+        let turn = self.defragmenting.clone().lock_owned().await;
         // The defragmentation goes on if the client cancels the call.
         let compacted = tokio::task::spawn_blocking(move || {
+            let _turn = turn;
             let _defragmentation = health.begin_defragmentation();
             tracing::info!("starting defragment");
             let (before, started) = (storage.database_sizes(), Stopwatch::start());

@@ -4,12 +4,12 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use etcd_apply::Views;
+use etcd_apply::{SnapshotParts, Views};
 use etcd_budget::{Budget, Client, Cost, Pool, Reservation};
 use etcd_metrics::Stopwatch;
 use etcd_proto::etcdserverpb::{ResponseHeader, SnapshotResponse};
 use futures_util::StreamExt as _;
-use futures_util::stream::BoxStream;
+use futures_util::stream::{self, BoxStream};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
@@ -25,20 +25,25 @@ const CHUNK_BYTES: usize = 32 << 10;
 /// other fields, such a message fills an allocation of 48 KiB.
 const LARGE_CHUNK_BYTES: usize = 47 << 10;
 const LARGE_FILE_BYTES: u64 = 64 << 20;
-/// The maximum number of messages that wait for a slow client.
-const MESSAGE_QUEUE: usize = 1;
+/// About how many bytes of the file are read at once.
+const PART_BYTES: usize = 128 << 10;
 
 /// The responses of a call.
 pub(crate) type Messages = BoxStream<'static, Result<SnapshotResponse, Status>>;
 
-/// The maximum number of snapshots that are sent at a time. Each has a thread, which waits for its
-/// client.
+/// Consecutive messages.
+type Part = Vec<SnapshotResponse>;
+type Parts = mpsc::Sender<Result<Part, Status>>;
+
+/// The maximum number of snapshots that are sent at a time. Each keeps replaced data on disk.
 const MAX_SNAPSHOTS: usize = 1024;
 /// The memory of a snapshot while it is measured, which reads whole index files.
 const MEASURING_BYTES: usize = 10 << 20;
-/// Its memory while it is sent: its thread, its pages, its messages and the send buffers.
+/// Its memory while it is sent: two parts of short records, and the send buffers.
 const SENDING_BYTES: usize = 896 << 10;
-/// How often a record is in memory: compressed, in its block, in its leaf and in its pages.
+/// Longer records may not fit into that.
+const SHORT_RECORD_BYTES: usize = 64 << 10;
+/// How often a record is in memory while it is read: compressed, in its block, in its leaf and in its pages.
 const RECORD_COPIES: usize = 4;
 
 /// What all calls of Snapshot share.
@@ -61,47 +66,41 @@ impl SnapshotSender {
 /// Sends the current state as fast as the client takes it. It writes nothing to disk and blocks no
 /// write: the storage keeps replaced data until the stream ends.
 pub(crate) fn start(snapshots: Arc<SnapshotSender>, client: Client) -> Messages {
-    let (sender, messages) = mpsc::channel(MESSAGE_QUEUE);
+    let (sender, parts) = mpsc::channel(1);
     tokio::spawn(async move {
-        let admitted = tokio::select! {
-            admitted = admit(snapshots.admission.budget(), &client) => admitted,
-            () = sender.closed() => return,
+        let started = Stopwatch::start();
+        let sent = tokio::select! {
+            biased;
+            sent = send(&snapshots, &client, &sender) => sent,
+            () = sender.closed() => Ok(None),
         };
-        let reservations = match admitted {
-            Ok(reservations) => reservations,
-            Err(error) => return drop(sender.send(Err(Error::from(error).into())).await),
-        };
-        // Use a dedicated thread, because waiting for clients would exhaust the runtime's blocking
-        // threads.
-        let thread = std::thread::Builder::new().name("snapshot".to_owned());
-        let error_sender = sender.clone();
-        let sending = thread.spawn(move || {
-            let [_thread, mut memory] = reservations;
-            let started = Stopwatch::start();
-            let sent = send(&snapshots, &mut memory, &sender);
-            if let Ok(bytes) = sent {
-                snapshots.admission.budget().usage().record(
-                    &client,
-                    "Snapshot",
-                    b"",
-                    Cost { requests: 1, bytes },
-                );
+        match sent {
+            Ok(Some(bytes)) => {
+                let cost = Cost { requests: 1, bytes };
+                snapshots.admission.budget().usage().record(&client, "Snapshot", b"", cost);
                 snapshots.views.figures.copies.record_duration(started.elapsed());
+                tracing::info!(
+                    total_bytes = bytes,
+                    "successfully sent database snapshot to client"
+                );
             }
-            finish(sent, &sender);
-        });
-        if let Err(error) = sending {
-            let _ = error_sender.send(Err(Status::resource_exhausted(error.to_string()))).await;
+            Ok(None) => tracing::info!("a client disconnected during a snapshot transfer"),
+            // The client may have gone.
+            Err(error) => drop(sender.send(Err(error.into())).await),
         }
     });
-    with_digest(messages)
+    with_digest(parts)
 }
 
 /// Puts the SHA-256 of the file into the empty message that follows it. The task of the call computes that while the
-/// thread reads on.
-fn with_digest(messages: mpsc::Receiver<Result<SnapshotResponse, Status>>) -> Messages {
+/// next part is read.
+fn with_digest(parts: mpsc::Receiver<Result<Part, Status>>) -> Messages {
+    let messages = ReceiverStream::new(parts).flat_map(|part| {
+        let (messages, error) = part.map_or_else(|it| (Vec::new(), Some(it)), |it| (it, None));
+        stream::iter(messages.into_iter().map(Ok).chain(error.map(Err)))
+    });
     let mut digest = Sha256::new();
-    Box::pin(ReceiverStream::new(messages).map(move |message| {
+    Box::pin(messages.map(move |message| {
         let mut message = message?;
         match message.blob.is_empty() {
             true => message.blob = Bytes::copy_from_slice(&digest.finalize_reset()),
@@ -111,106 +110,109 @@ fn with_digest(messages: mpsc::Receiver<Result<SnapshotResponse, Status>>) -> Me
     }))
 }
 
-/// Waits for the thread and the memory of a snapshot.
+/// Waits for the turn and the memory of a snapshot.
 async fn admit(budget: &Budget, client: &Client) -> Result<[Reservation; 2], etcd_budget::Error> {
-    let thread = budget.reserve(Pool::Snapshots, client, Pool::MIN_BYTES / MAX_SNAPSHOTS).await?;
-    Ok([thread, budget.reserve(Pool::Lists, client, MEASURING_BYTES).await?])
+    let turn = budget.reserve(Pool::Snapshots, client, Pool::MIN_BYTES / MAX_SNAPSHOTS).await?;
+    Ok([turn, budget.reserve(Pool::Lists, client, MEASURING_BYTES).await?])
 }
 
-/// Logs the end of a snapshot, or sends the error to the client.
-fn finish(
-    sent: Result<u64, etcd_apply::Error>,
-    sender: &mpsc::Sender<Result<SnapshotResponse, Status>>,
-) {
-    match sent {
-        Ok(bytes) => {
-            tracing::info!(total_bytes = bytes, "successfully sent database snapshot to client")
+/// Returns the size of the file, or `None` if the client has gone. While it waits for the client, it holds no thread,
+/// and reserves only what it has read.
+async fn send(
+    snapshots: &SnapshotSender,
+    client: &Client,
+    sender: &Parts,
+) -> Result<Option<u64>, Error> {
+    let budget = snapshots.admission.budget();
+    let [_turn, mut memory] = admit(budget, client).await?;
+    // The snapshot has at least the revision of this header.
+    let (header, storage) = (snapshots.headers.added_header(), snapshots.views.storage.clone());
+    let measured = budget.read_large(client, move || SnapshotParts::measure(&storage)).await;
+    let file = measured.ok_or(Error::Stopped)??;
+    memory.resize(SENDING_BYTES);
+    let (total_bytes, longest) = (file.byte_size(), file.longest_record_bytes());
+    let version = file.storage_version().unwrap_or_default().to_owned();
+    tracing::info!(total_bytes, storage_version = version, "sending database snapshot to client");
+    let mut reading = (file, Chunks::new(header, total_bytes, version));
+    loop {
+        let Ok(slot) = sender.reserve().await else { return Ok(None) };
+        if longest > SHORT_RECORD_BYTES {
+            memory = memory.wait_for(SENDING_BYTES + RECORD_COPIES * longest).await;
         }
-        Err(_) if sender.is_closed() => {
-            tracing::info!("a client disconnected during a snapshot transfer")
+        let unread = usize::try_from(reading.1.remaining).unwrap_or(usize::MAX);
+        let read = budget.read_page(unread, move || {
+            let is_last = reading.0.write_next(PART_BYTES, &mut reading.1);
+            (is_last, reading)
+        });
+        let is_last;
+        (is_last, reading) = read.await.ok_or(Error::Stopped)?;
+        let is_last = is_last?;
+        let part = reading.1.take_part(is_last);
+        let bytes: usize = part.iter().map(|message| message.blob.len()).sum();
+        let excess = bytes.saturating_sub(2 * PART_BYTES);
+        memory.resize(SENDING_BYTES + excess);
+        slot.send(Ok(part));
+        // The call takes the empty part once it has sent this one. Only then does its memory count no more.
+        if (excess > 0 || is_last) && sender.send(Ok(Part::new())).await.is_ok() {
+            drop(sender.reserve().await);
+            memory.resize(SENDING_BYTES);
         }
-        Err(error) => {
-            // The client may have gone.
-            let _ = sender.blocking_send(Err(Error::from(error).into()));
+        if is_last {
+            return Ok(Some(total_bytes));
         }
     }
 }
 
-fn send(
-    snapshots: &SnapshotSender,
-    memory: &mut Reservation,
-    sender: &mpsc::Sender<Result<SnapshotResponse, Status>>,
-) -> Result<u64, etcd_apply::Error> {
-    // The snapshot has at least the revision of this header.
-    let header = snapshots.headers.added_header();
-    snapshots.views.buckets(|buckets| {
-        let layout = buckets.measure()?;
-        memory.resize(SENDING_BYTES + RECORD_COPIES * buckets.longest_record_bytes());
-        let version = buckets.storage_version().unwrap_or_default().to_owned();
-        tracing::info!(
-            total_bytes = layout.byte_size(),
-            storage_version = version,
-            "sending database snapshot to client"
-        );
-        let mut chunks = Chunks::new(sender, header, layout.byte_size(), version);
-        buckets.write(layout, &mut chunks)?;
-        chunks.finish().map_err(etcd_bolt::Error::from)?;
-        Ok(layout.byte_size())
-    })
-}
-
 /// Splits the file into messages.
-struct Chunks<'s> {
-    sender: &'s mpsc::Sender<Result<SnapshotResponse, Status>>,
+struct Chunks {
     header: Option<ResponseHeader>,
-    /// Bytes of the file that are not sent yet.
+    /// Bytes of the file that are in no message yet.
     remaining: u64,
     chunk_bytes: usize,
     version: String,
     buffer: BytesMut,
+    messages: Part,
 }
 
-impl<'s> Chunks<'s> {
-    fn new(
-        sender: &'s mpsc::Sender<Result<SnapshotResponse, Status>>,
-        header: Option<ResponseHeader>,
-        remaining: u64,
-        version: String,
-    ) -> Chunks<'s> {
+impl Chunks {
+    fn new(header: Option<ResponseHeader>, remaining: u64, version: String) -> Chunks {
         let chunk_bytes =
             if remaining < LARGE_FILE_BYTES { CHUNK_BYTES } else { LARGE_CHUNK_BYTES };
-        Chunks { sender, header, remaining, chunk_bytes, version, buffer: BytesMut::new() }
+        let (buffer, messages) = Default::default();
+        Chunks { header, remaining, chunk_bytes, version, buffer, messages }
     }
 
-    /// Sends the rest of the file, and an empty message for its digest.
-    fn finish(mut self) -> io::Result<()> {
-        if !self.buffer.is_empty() {
-            self.send_buffer()?;
+    /// The complete messages. The last part has the rest of the file, and an empty message for its digest.
+    fn take_part(&mut self, is_last: bool) -> Part {
+        if is_last {
+            if !self.buffer.is_empty() {
+                self.end_message();
+            }
+            self.end_message();
         }
-        self.send(Bytes::new())
+        std::mem::take(&mut self.messages)
     }
 
-    fn send_buffer(&mut self) -> io::Result<()> {
+    fn end_message(&mut self) {
         let blob = self.buffer.split().freeze();
         self.remaining -= blob.len() as u64;
-        self.send(blob)
-    }
-
-    fn send(&self, blob: Bytes) -> io::Result<()> {
         let (remaining_bytes, version) = (self.remaining, self.version.clone());
-        let message = SnapshotResponse { header: self.header, remaining_bytes, blob, version };
-        let sent = self.sender.blocking_send(Ok(message));
-        sent.map_err(|_| io::ErrorKind::BrokenPipe.into())
+        self.messages.push(SnapshotResponse {
+            header: self.header,
+            remaining_bytes,
+            blob,
+            version,
+        });
     }
 }
 
-impl io::Write for Chunks<'_> {
+impl io::Write for Chunks {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.buffer.reserve(self.chunk_bytes - self.buffer.len());
         let taken = bytes.len().min(self.chunk_bytes - self.buffer.len());
         self.buffer.extend_from_slice(&bytes[..taken]);
         if self.buffer.len() == self.chunk_bytes {
-            self.send_buffer()?;
+            self.end_message();
         }
         Ok(taken)
     }
@@ -227,14 +229,14 @@ mod tests {
 
     use super::*;
 
-    async fn take_all_threads(budget: &Budget, client: &Client) -> Vec<[Reservation; 2]> {
+    async fn take_all_turns(budget: &Budget, client: &Client) -> Vec<[Reservation; 2]> {
         try_join_all((0..MAX_SNAPSHOTS).map(|_| admit(budget, client))).await.unwrap()
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_snapshot_waits_for_a_thread() {
+    async fn a_snapshot_waits_for_its_turn() {
         let (budget, client) = (Budget::default(), Client::default());
-        let mut running = take_all_threads(&budget, &client).await;
+        let mut running = take_all_turns(&budget, &client).await;
         let mut waiting = Box::pin(admit(&budget, &client));
         assert!((&mut waiting).now_or_never().is_none());
         running.pop();
@@ -246,7 +248,7 @@ mod tests {
         let budget = Budget::default();
         let [flood, backup] =
             ["flood", "backup"].map(|user| Client { address: None, user: user.into() });
-        let mut running = take_all_threads(&budget, &flood).await;
+        let mut running = take_all_turns(&budget, &flood).await;
         let mut waiting = [&flood, &flood, &backup].map(|client| Box::pin(admit(&budget, client)));
         assert!(waiting.iter_mut().all(|snapshot| snapshot.now_or_never().is_none()));
         running.pop();

@@ -12,7 +12,7 @@ use crate::Error;
 const RUN_BYTES: usize = 32 << 10;
 
 /// What measuring has found out about the rows of one view.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone, Copy)]
 pub(crate) struct KeyPages {
     /// Whether they need more than one run.
     pub(crate) is_large: bool,
@@ -40,22 +40,31 @@ impl KeyPages {
         Ok(pages)
     }
 
-    /// Writes the rows of a view that was measured as large.
-    pub(crate) fn write(view: &View<'_>, writer: &mut BoltWriter<'_>) -> Result<(), Error> {
-        let mut run = LeafRun::with_capacity(0);
-        let mut add = |key: &[u8], value: &[u8]| {
+    /// Writes rows of a view that was measured as large, in whole runs, until `left` bytes are used up. Returns the key
+    /// of the next row.
+    pub(crate) fn write(
+        view: &View<'_>,
+        from: &[u8],
+        left: &mut usize,
+        writer: &mut BoltWriter<'_>,
+    ) -> Result<Option<Vec<u8>>, Error> {
+        let (mut run, mut next, mut result) = (LeafRun::with_capacity(0), None, Ok(()));
+        view.scan(Table::Key, from..&[], |key, value| {
             if starts_run(run.layout(), key, value.len()) {
-                let bytes = run.layout().byte_size().min(2 * RUN_BYTES);
-                // The next run is allocated only after the write, which may block for long.
-                writer.leaves(replace(&mut run, LeafRun::with_capacity(0)))?;
-                run = LeafRun::with_capacity(bytes);
+                let bytes = run.layout().byte_size();
+                *left = left.saturating_sub(bytes);
+                if *left == 0 {
+                    next = Some(key.to_vec());
+                    return ControlFlow::Break(());
+                }
+                let full = replace(&mut run, LeafRun::with_capacity(bytes.min(2 * RUN_BYTES)));
+                until_error(&mut result, writer.leaves(full))?;
             }
-            run.pair(key, value)
-        };
-        let mut result = Ok(());
-        view.scan(Table::Key, &[]..&[], |key, value| until_error(&mut result, add(key, value)))?;
+            until_error(&mut result, run.pair(key, value))
+        })?;
         result?;
-        Ok(writer.leaves(run)?)
+        writer.leaves(run)?;
+        Ok(next)
     }
 }
 

@@ -26,14 +26,12 @@ impl WorkingCopy {
     /// Copies a member of this server to a new directory in `scratch`.
     pub(crate) fn of(paths: &DataPaths, _: &MemberLock, scratch: &Path) -> Result<Self, Error> {
         guard::ensure_complete(paths)?;
-        let log_files = paths.log_files()?;
-        if log_files.is_empty() {
+        if paths.log_files()?.is_empty() {
             let reason = "there is no log: if the member was started with --wal-dir, give the same";
             return Err(Error::data(&paths.log(), reason));
         }
         WorkingCopy::build(scratch, &paths.data_dir, |state, log| {
-            files::create(log)?;
-            log_files.iter().try_for_each(|it| copy(&paths.log().join(it), &log.join(it)))?;
+            copy_log(paths, log)?;
             copy(&paths.state(), state)
         })
     }
@@ -67,6 +65,12 @@ impl WorkingCopy {
         etcd_raft::replay(&self.log, &mut self.applier)?;
         Ok(())
     }
+}
+
+/// Copies the files of a member's log to the new directory `to`.
+pub(crate) fn copy_log(paths: &DataPaths, to: &Path) -> Result<(), Error> {
+    files::create(to)?;
+    paths.log_files()?.iter().try_for_each(|it| copy(&paths.log().join(it), &to.join(it)))
 }
 
 /// Copies recursively, without lock files and the reserve of disk space.

@@ -1,11 +1,13 @@
 //! Finds the damage of a stopped member, and makes a snapshot of all that is readable.
 
+mod table_rules;
+
 use std::mem;
 use std::path::Path;
 
 use bytes::Bytes;
 use etcd_apply::Applier;
-use etcd_mvcc::{CompactorOptions, KeyRange, Mvcc, Previous};
+use etcd_mvcc::{CompactorOptions, KeyRange, Mvcc, Previous, Replica};
 use etcd_proto::mvccpb::KeyValue;
 use etcd_raft::Applied;
 use etcd_storage::{
@@ -21,6 +23,9 @@ const BATCH_BYTES: usize = 4 << 20;
 const PLACEHOLDER: Bytes = Bytes::from_static(b"\xff\0a value that salvage has lost\0\xff");
 /// The length of the row key of a put. That of a tombstone is longer.
 const PUT_KEY_LEN: usize = 17;
+
+const AUTHENTICATION_OFF: &str = "AUTHENTICATION IS OFF in this snapshot. If it was on, anybody can read and write after a \
+    restore: keep clients away until you have added the lost users and run `etcdctl auth enable`";
 
 /// What is wrong with the data of a member.
 #[derive(Debug, Default)]
@@ -40,6 +45,9 @@ impl DamageReport {
                 format!("{path}: {reason}")
             }
             Salvaged::Damage(error) => error.to_string(),
+            Salvaged::Corrected(path) => {
+                format!("{}: one bit has flipped, which salvage corrects", path.display())
+            }
             Salvaged::LostRow { key, summary } => {
                 let revision = i64::from_be_bytes(*key.first_chunk()?);
                 match KeyValue::decode(*summary) {
@@ -84,7 +92,8 @@ fn read(paths: &DataPaths, visit: impl FnMut(Salvaged<'_>)) -> Result<(), Error>
 }
 
 /// Writes a snapshot of a stopped member to the new file `target`, and changes none of its files.
-/// Keys whose current value is lost are deleted; the report lists only those.
+/// Keys whose current value is lost are deleted; the report lists only those. Each leased key gets a lease, each grant
+/// a role, and authentication is turned off if the user root is lost.
 ///
 /// # Errors
 /// As [`verify`]; or `target` exists, or its disk has no room for twice the data.
@@ -95,56 +104,178 @@ pub fn salvage(paths: &DataPaths, target: &Path) -> Result<DamageReport, Error> 
     let parent = std::path::absolute(target).map_err(Error::io(target))?.with_file_name("");
     let scratch =
         tempfile::TempDir::with_prefix_in("salvage.", &parent).map_err(Error::io(&parent))?;
-    let storage = Storage::open(&scratch.path().join("state"), StorageOptions::default())?;
-    let log = Log::open(&scratch.path().join("log"), &LogOptions { sync: false })?;
-    let open = || Applier::open(storage.clone()).map_err(Error::state(&paths.data_dir));
-    let mut report = copy(paths, &storage, &log)?;
-    // Lost values are still there as placeholders, so each entry gets the revision that it had.
-    etcd_raft::replay(&log, &mut open()?.0)?;
-    let deleted = delete_lost_keys(&storage, &mut report);
-    deleted.map_err(|error| Error::data(target, error.to_string()))?;
-    save_snapshot(&open()?.1, scratch.path(), target)?;
-    Ok(report)
+    let mut storage = Storage::open(&scratch.path().join("state"), StorageOptions::default())?;
+    let mut found = Found::copy(paths, &storage)?;
+    let failed = |error: etcd_mvcc::Error| Error::data(target, error.to_string());
+    if let Some(rebuilt) = found.rebuild(&storage, scratch.path())? {
+        storage = rebuilt;
+    } else {
+        // The entries need the leases and the users that they had.
+        found.report.findings.extend(table_rules::restore(&storage).map_err(failed)?);
+        found.apply_entries(&storage, scratch.path())?;
+        found.add_unflushed_rows(&storage)?;
+        found.report.findings.extend(table_rules::restore(&storage).map_err(failed)?);
+        delete_lost_keys(&storage, &mut found.report).map_err(failed)?;
+        if found.has_lost_tables && !table_rules::is_auth_enabled(&storage)? {
+            found.report.findings.push(AUTHENTICATION_OFF.to_owned());
+        }
+    }
+    let (_, views) = Applier::open(storage).map_err(Error::state(&paths.data_dir))?;
+    save_snapshot(&views, scratch.path(), target)?;
+    Ok(found.report)
 }
 
-/// Copies the readable rows, and the entries that follow them without a gap.
-fn copy(paths: &DataPaths, storage: &Storage, log: &Log) -> Result<DamageReport, Error> {
-    let (mut report, mut batch, mut entries) = (DamageReport::default(), Batch::new(), Vec::new());
-    read(paths, |found| {
-        match (report.note(&found), found) {
-            (_, Salvaged::Row { table, key, value }) => batch.put(table, key, value),
-            (Some(kv), Salvaged::LostRow { key, .. }) => {
-                batch.put(Table::Key, key, &kv.encode_to_vec())
+/// What a member has beside the rows of its last flush.
+#[derive(Default)]
+struct Found {
+    report: DamageReport,
+    /// The entries of the log, by their index in it.
+    entries: Vec<(u64, Bytes)>,
+    unflushed_rows: Vec<(Vec<u8>, Vec<u8>)>,
+    is_log_damaged: bool,
+    is_state_damaged: bool,
+    /// Whether rows of the tables beside the keys are lost.
+    has_lost_tables: bool,
+}
+
+impl Found {
+    /// Copies the rows of the last flush to `storage`.
+    fn copy(paths: &DataPaths, storage: &Storage) -> Result<Found, Error> {
+        let (mut found, mut batch) = (Found::default(), Batch::new());
+        read(paths, |salvaged| {
+            match (found.report.note(&salvaged), salvaged) {
+                (_, Salvaged::Row { table, key, value }) => batch.put(table, key, value),
+                (Some(kv), Salvaged::LostRow { key, .. }) => {
+                    batch.put(Table::Key, key, &kv.encode_to_vec())
+                }
+                (_, Salvaged::UnflushedRow { key, value }) => {
+                    found.unflushed_rows.push((key.to_vec(), value.to_vec()))
+                }
+                (_, Salvaged::Entry(index, record)) => {
+                    found.entries.push((index, Bytes::copy_from_slice(record)))
+                }
+                (_, Salvaged::Damage(error)) => {
+                    let (is_in_log, has_table) = match &error {
+                        etcd_storage::Error::Damaged { path, reason } => {
+                            (Path::new(path).starts_with(paths.log()), reason.contains(" table "))
+                        }
+                        _ => (false, false),
+                    };
+                    found.is_log_damaged |= is_in_log;
+                    found.is_state_damaged |= !is_in_log;
+                    found.has_lost_tables |= has_table;
+                }
+                _ => {}
             }
-            (_, Salvaged::Entry(index, record)) => {
-                entries.push((index, Bytes::copy_from_slice(record)))
+            if batch.byte_size() >= BATCH_BYTES {
+                // After a failure, the last commit fails too.
+                let _ = storage.commit(mem::take(&mut batch));
             }
-            _ => {}
+        })?;
+        storage.commit(batch)?;
+        if Applied::load(storage).is_err() {
+            let mut batch = Batch::new();
+            batch.delete_range(Table::Raft, &[]..&[]);
+            storage.commit(batch)?;
         }
-        if batch.byte_size() >= BATCH_BYTES {
-            // After a failure, the last commit fails too.
-            let _ = storage.commit(mem::take(&mut batch));
+        Ok(found)
+    }
+
+    /// The entries from `first_index` on, up to the first gap.
+    fn entries_from(&self, first_index: u64) -> Vec<Bytes> {
+        let entries = self.entries.iter().filter(|(index, _)| *index >= first_index);
+        let following = entries.zip(first_index..).take_while(|((index, _), next)| index == next);
+        following.map(|((_, record), _)| record.clone()).collect()
+    }
+
+    /// A new state in place of a damaged one, if the log still has all entries since the cluster began.
+    fn rebuild(&mut self, damaged: &Storage, scratch: &Path) -> Result<Option<Storage>, Error> {
+        let records = self.entries_from(0);
+        let is_whole = records.len() as u64 >= Applied::load(damaged)?.position.index.max(1);
+        if !self.is_state_damaged || self.is_log_damaged || !is_whole {
+            return Ok(None);
         }
-    })?;
-    storage.commit(batch)?;
-    let first_index = Applied::load(storage)?.position.index;
-    let is_position_lost = first_index == 0 && storage.last(Table::Key)?.is_some();
-    entries.retain(|(index, _)| *index >= first_index);
-    let following = entries
-        .iter()
-        .zip(first_index..)
-        .take_while(|((index, _), next)| index == next && !is_position_lost);
-    let records: Vec<_> = following.map(|((_, record), _)| record.clone()).collect();
-    if let left @ 1.. = entries.len() - records.len() {
-        report.findings.push(format!(
-            "{left} entries of the log cannot be applied: the last writes may be lost"
-        ));
+        let storage = Storage::open(&scratch.join("rebuilt"), StorageOptions::default())?;
+        replay(&storage, 0, records, &scratch.join("whole-log"))?;
+        if last_revision(&storage)? < last_revision(damaged)? {
+            return Ok(None);
+        }
+        self.report.lost_values.clear();
+        let finding = "the log has every write, so the snapshot is made from it, and lacks nothing";
+        self.report.findings.push(finding.to_owned());
+        Ok(Some(storage))
     }
-    if !records.is_empty() && !report.findings.is_empty() {
-        report.findings.push(format!("{} entries of the log are applied again: a txn among them that compares a lost key may take its other branch", records.len()));
+
+    /// Applies the entries that follow the state without a gap. Those after a gap may depend on the lost ones.
+    fn apply_entries(&mut self, storage: &Storage, scratch: &Path) -> Result<(), Error> {
+        let first_index = Applied::load(storage)?.position.index;
+        let is_position_lost = first_index == 0 && storage.last(Table::Key)?.is_some();
+        let records = if is_position_lost { Vec::new() } else { self.entries_from(first_index) };
+        let later = self.entries.iter().filter(|(index, _)| *index >= first_index).count();
+        let findings = &mut self.report.findings;
+        if let left @ 1.. = later - records.len() {
+            findings.push(format!(
+                "{left} entries of the log cannot be applied: the last writes may be lost"
+            ));
+        }
+        if !records.is_empty() && self.is_state_damaged {
+            findings.push(format!("{} entries of the log are applied again: a txn among them that compares a lost key may take its other branch", records.len()));
+        }
+        // Lost values are still there as placeholders, so each entry gets the revision that it had.
+        replay(storage, first_index, records, &scratch.join("log"))
     }
+
+    /// Adds the revisions that follow the state without a gap. The last one may be incomplete, and is left out.
+    fn add_unflushed_rows(&mut self, storage: &Storage) -> Result<(), Error> {
+        let before = last_revision(storage)?;
+        let (mut batch, mut last, mut next) = (Batch::new(), before, (before + 1, 0));
+        let mut revision = Vec::new();
+        for (key, value) in &self.unflushed_rows {
+            let Some(at) = revision_of(key).filter(|(main, _)| *main > before) else { continue };
+            if at == (next.0 + 1, 0) && !revision.is_empty() {
+                mem::take(&mut revision)
+                    .into_iter()
+                    .for_each(|(key, value)| batch.put(Table::Key, key, value));
+                last = next.0;
+            } else if at != next {
+                break;
+            }
+            revision.push((key.as_slice(), value.as_slice()));
+            next = (at.0, at.1 + 1);
+        }
+        if last > before {
+            self.report.findings.push(format!(
+                "the revisions {} to {last} are taken from the files of the state, since the log lacks them: changes of leases and users among them are lost",
+                before + 1
+            ));
+        }
+        Ok(storage.commit(batch)?)
+    }
+}
+
+fn replay(
+    storage: &Storage,
+    first_index: u64,
+    records: Vec<Bytes>,
+    log: &Path,
+) -> Result<(), Error> {
+    let (mut applier, _) = Applier::open(storage.clone()).map_err(Error::state(log))?;
+    let log = Log::open(log, &LogOptions { sync: false })?;
     log.write(vec![LogOperation::Append { first_index, records }])?;
-    Ok(report)
+    etcd_raft::replay(&log, &mut applier)?;
+    Ok(())
+}
+
+/// The main revision and the sub revision in the key of a row.
+fn revision_of(key: &[u8]) -> Option<(i64, i64)> {
+    let number = |at| Some(i64::from_be_bytes(*key.get(at..)?.first_chunk()?));
+    number(0).zip(number(9))
+}
+
+fn last_revision(storage: &Storage) -> Result<i64, Error> {
+    let replica = Replica::load(storage)
+        .map_err(|error| Error::data(Path::new("the salvaged state"), error.to_string()));
+    Ok(replica?.last.main)
 }
 
 /// Also compacts, so that no read of the history finds a placeholder.

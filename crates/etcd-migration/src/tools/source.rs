@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use etcd_apply::{Applier, Views};
-use etcd_storage::{Storage, StorageOptions, Table};
+use etcd_raft::Applied;
+use etcd_storage::{Log, LogOptions, Storage, StorageOptions, Table};
 use tempfile::TempDir;
 
 use crate::database::{Database, Lock, wait_for_lock};
@@ -20,7 +21,7 @@ pub(crate) enum Source {
     State(State),
 }
 
-/// The state of a stopped member of this server. It lacks changes that are only in the log.
+/// The state of a stopped member of this server.
 pub(crate) struct State {
     pub(crate) views: Views,
     pub(crate) storage: Storage,
@@ -88,21 +89,34 @@ impl State {
         Ok(State { views, storage, path, _owner: Some(owner), _lock: None, _copy: None })
     }
 
-    /// Like [`State::open`], but changes no file.
+    /// Like [`State::open`], but changes no file, and has the changes that are only in the log. For those it makes a
+    /// temporary copy of the state.
     fn open_to_read(paths: &DataPaths, lock_timeout: Option<Duration>) -> Result<State, Error> {
         let (path, lock) = (paths.state(), MemberLock::take(paths, lock_timeout)?);
         let storage = Storage::open_to_read(&path, StorageOptions::default())?;
         let mut storage = storage.ok_or_else(|| Error::data(&path, "it holds no data"))?;
-        let mut copy = None;
+        let copy = TempDir::new().map_err(Error::io(&std::env::temp_dir()))?;
+        let [state_copy, log_copy] = ["state", "log"].map(|name| copy.path().join(name));
+        working_copy::copy_log(paths, &log_copy)?;
+        let log = Log::open(&log_copy, &LogOptions { sync: false }).map_err(|error| {
+            let text = error.to_string();
+            Error::data(&paths.log(), text.replace(&*log_copy.to_string_lossy(), "the log"))
+        })?;
+        let is_behind = log.indexes().end > Applied::load(&storage)?.position.index;
         // The applier writes this row if it is missing, as in a state that was never flushed.
-        if storage.get(Table::Auth, b"authRevision")?.is_none() {
-            let directory =
-                copy.insert(TempDir::new().map_err(Error::io(&std::env::temp_dir()))?).path();
-            working_copy::copy(&path, directory)?;
-            storage = Storage::open(directory, StorageOptions::default())?;
+        if is_behind || storage.get(Table::Auth, b"authRevision")?.is_none() {
+            working_copy::copy(&path, &state_copy)?;
+            storage = Storage::open(&state_copy, StorageOptions::default())?;
         }
-        let (_, views) = Applier::open(storage.clone()).map_err(Error::state(&path))?;
-        Ok(State { views, storage, path, _owner: None, _lock: Some(lock), _copy: copy })
+        let (mut applier, views) = Applier::open(storage.clone()).map_err(Error::state(&path))?;
+        if is_behind {
+            etcd_raft::replay_committed(&log, &mut applier)?;
+            // The only voter commits its whole log at its start.
+            if Applied::load(&storage)?.membership.voters().count() <= 1 {
+                etcd_raft::replay(&log, &mut applier)?;
+            }
+        }
+        Ok(State { views, storage, path, _owner: None, _lock: Some(lock), _copy: Some(copy) })
     }
 
     pub(crate) fn path(&self) -> &Path {

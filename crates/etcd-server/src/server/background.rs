@@ -10,7 +10,7 @@ use etcd_membership::MemberId;
 use etcd_monitors::cluster_version::VersionMonitor;
 use etcd_monitors::corruption::CorruptionChecker;
 use etcd_monitors::{
-    checksum_alarm, clock_drift, disk_space, file_maintenance, slow_disk, stalled_disk,
+    checksum_alarm, clock_drift, disk_space, file_maintenance, flush, slow_disk, stalled_disk,
 };
 use etcd_raft::Agreement;
 use etcd_transport::Dialer;
@@ -126,6 +126,7 @@ impl Server {
         let (views, tasks) = (self.views.clone(), self.client_tasks.clone());
         self.spawn_until_stop(file_maintenance::run(api.member_id, views, dialer.clone(), tasks));
         self.spawn_until_stop(peers_file::update(self.raft.clone(), self.paths.member()));
+        self.spawn_until_stop(flush::run(self.views.storage.clone()));
         self.spawn_until_stop(slow_disk::monitor(self.raft.clone()));
         self.spawn_until_stop(stalled_disk::monitor(self.raft.clone()));
         self.spawn_until_stop(etcd_api::expire_leases(api.clone()));

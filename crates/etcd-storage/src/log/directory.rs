@@ -12,6 +12,7 @@ use rustix::io::{Errno, retry_on_intr};
 
 use super::index::Segment;
 use super::newest_frame::{self, FrameId, NewestFrame, PRIVATE};
+use crate::descriptors::{patiently, sync_directory};
 use crate::free_space::SHORT_BYTES;
 use crate::reserve_file::ReserveFile;
 use crate::{Disk, Error};
@@ -81,7 +82,7 @@ impl Directory {
     /// takes over.
     pub(super) fn open_segment(&self, number: u64) -> Result<Segment, Error> {
         let path = self.segment_path(number);
-        let file = OpenOptions::new().read(true).write(true).open(&path);
+        let file = patiently(|| OpenOptions::new().read(true).write(true).open(&path));
         let file = file.map_err(|error| Error::from_io(&path, &error))?;
         lock_file(&file, &path)?;
         Ok(Segment { number, file: Arc::new(file) })
@@ -114,8 +115,7 @@ impl Directory {
             }
             let mut options = OpenOptions::new();
             options.write(true).create(true).truncate(true).mode(PRIVATE);
-            options
-                .open(&path)
+            patiently(|| options.open(&path))
                 .and_then(|file| {
                     disable_copy_on_write(&file);
                     preallocate(&file)
@@ -189,8 +189,7 @@ impl Directory {
         if !self.sync {
             return Ok(());
         }
-        let synced = File::open(&self.path).and_then(|directory| directory.sync_all());
-        synced.map_err(|error| self.error(&error))
+        sync_directory(&self.path).map_err(|error| self.error(&error))
     }
 
     fn error(&self, error: &io::Error) -> Error {

@@ -21,6 +21,7 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::queue::LogOperation;
+use crate::revisions::correct_bit;
 
 const MAGIC: [u8; 8] = *b"raftlog1";
 const HEADER_LEN: usize = 40;
@@ -35,6 +36,9 @@ pub(super) const END_BYTES: usize = HEADER_LEN + ALIGNMENT;
 const FIRST_NUMBERS: Range<u64> = 1..1 << 62;
 /// Capacity that is kept between two frames.
 const KEPT_CAPACITY: usize = 8 << 20;
+
+/// The longest frame in which a flipped bit is corrected. Other damage passes for one once in 2,000 such frames.
+const CORRECTED_BYTES_MAX: usize = 256 << 10;
 
 const ENTRY: u8 = 1;
 const TRUNCATE: u8 = 2;
@@ -206,6 +210,28 @@ impl<'a> Frame<'a> {
         let bytes = bytes.get(..len)?;
         let header = FrameHeader { segment, number: number(16)?, synced: number(24)? };
         (checksum(bytes) == u32_at(CHECKSUM.start)?).then_some(Frame { header, bytes })
+    }
+
+    /// Makes the frame at the start of `bytes` valid, if one flipped bit is all that is wrong with it. Returns whether
+    /// it has.
+    pub(super) fn correct_one_bit(bytes: &mut [u8], segment: u64) -> bool {
+        if bytes.len() < HEADER_LEN || Frame::read(bytes, segment).is_some() {
+            return false;
+        }
+        for bit in 0..HEADER_LEN * 8 {
+            bytes[bit / 8] ^= 1 << (bit % 8);
+            if Frame::read(bytes, segment).is_some() {
+                return true;
+            }
+            bytes[bit / 8] ^= 1 << (bit % 8);
+        }
+        let u32_at = |at: usize| u32::from_le_bytes([0, 1, 2, 3].map(|byte| bytes[at + byte]));
+        let (len, stored) = (HEADER_LEN + u32_at(32) as usize, u32_at(CHECKSUM.start));
+        let is_correctable = Frame::has_magic(bytes, segment) && len <= CORRECTED_BYTES_MAX;
+        bytes.get_mut(..len).filter(|_| is_correctable).is_some_and(|frame| {
+            let difference = checksum(frame) ^ stored;
+            correct_bit(&mut frame[HEADER_LEN..], difference)
+        })
     }
 
     /// Whether `bytes` start like a frame of this segment. It is cheaper than [`Frame::read`].

@@ -12,13 +12,18 @@ use crate::salvaged::Salvaged;
 
 /// Passes the damage to `visit`, and then the entries, which may have gaps.
 pub(crate) fn salvage(directory: &Path, visit: &mut dyn FnMut(Salvaged<'_>)) {
+    let mut corrected = Vec::new();
     let mut report = |error| visit(Salvaged::Damage(error));
     let (mut entries, mut last) = (BTreeMap::new(), None::<u64>);
     for number in segment_numbers(directory).map_err(&mut report).unwrap_or_default() {
         let path = segment_path(directory, number);
-        let bytes = read_around_errors(&path).map_err(&mut report).unwrap_or_default();
+        let mut bytes = read_around_errors(&path).map_err(&mut report).unwrap_or_default();
         let (mut offset, mut end) = (0, 0);
-        while let Some(rest) = bytes.get(offset..) {
+        while let Some(rest) = bytes.get_mut(offset..) {
+            if offset == end && Frame::correct_one_bit(rest, number) {
+                corrected.push(path.clone());
+            }
+            let rest = &*rest;
             // A value may look like a frame, but a client does not know the numbers.
             let is_near = |it: &Frame<'_>| {
                 last.is_none_or(|last| (1..1 << 32).contains(&it.header.number.wrapping_sub(last)))
@@ -46,5 +51,6 @@ pub(crate) fn salvage(directory: &Path, visit: &mut dyn FnMut(Salvaged<'_>)) {
     if last < Some(newest) {
         report(Error::damaged(directory, "the last records of the log are lost"));
     }
+    corrected.iter().for_each(|path| visit(Salvaged::Corrected(path)));
     entries.into_iter().for_each(|(index, record)| visit(Salvaged::Entry(index, &record)));
 }

@@ -2,7 +2,6 @@
 //! write.
 
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
@@ -14,6 +13,7 @@ use super::contents::{Contents, RowLocation};
 use super::indexed_file::{IndexedFile, LARGE_FILE_BYTES};
 use super::row_file::RowFile;
 use super::row_key::RowKey;
+use crate::descriptors::sync_directory;
 use crate::{Disk, Error};
 
 /// Blocks are written once they have this many bytes, while they are still in the processor's cache.
@@ -61,8 +61,7 @@ impl Unsynced {
     pub(crate) fn sync(self) -> Result<(), Error> {
         self.files.iter().try_for_each(|file| file.sync())?;
         let Some(directory) = self.directory else { return Ok(()) };
-        let synced = File::open(&directory).and_then(|directory| directory.sync_all());
-        synced.map_err(|error| Error::from_io(&directory, &error))
+        sync_directory(&directory).map_err(|error| Error::from_io(&directory, &error))
     }
 
     fn add(&mut self, file: &Arc<RowFile>, bytes: usize) {

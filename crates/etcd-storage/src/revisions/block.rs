@@ -145,7 +145,7 @@ pub(super) fn correct_one_bit(block: &mut [u8], file: u64, offset: u32) {
 
 /// Flips the bit of `bytes` that makes their CRC-32C differ from the stored one by `difference`.
 /// Returns whether one bit, of them or of the stored checksum, explains it.
-pub(super) fn correct_bit(bytes: &mut [u8], difference: u32) -> bool {
+pub(crate) fn correct_bit(bytes: &mut [u8], difference: u32) -> bool {
     // What a flip of each bit does to the checksum, from the last bit backwards.
     let effects =
         std::iter::successors(Some(POLYNOMIAL), |it| Some((it >> 1) ^ (POLYNOMIAL * (it & 1))));

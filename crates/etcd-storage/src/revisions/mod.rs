@@ -38,7 +38,7 @@ mod reclaim;
 mod salvage;
 
 pub(crate) use appender::Appender;
-pub(crate) use block::{Rows, push_row};
+pub(crate) use block::{Rows, correct_bit, push_row};
 pub(crate) use contents::{Contents, RowLocation};
 pub(crate) use conversion::{Replacement, decompress_directory};
 pub use damage::LostRow;

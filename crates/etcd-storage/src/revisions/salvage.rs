@@ -1,5 +1,6 @@
 //! Reads the revision files of a state that may be too damaged to open.
 
+use std::collections::HashMap;
 use std::path::Path;
 
 use rocksdb::DB;
@@ -29,6 +30,8 @@ pub(crate) fn salvage(directory: &Path, db: Option<&DB>, visit: &mut dyn FnMut(S
             files.map(|(_, _, number)| (number, None)).collect()
         }
     };
+    let flushed_bytes: HashMap<_, _> =
+        entries.iter().map(|(number, it)| (*number, it.as_ref().map(|it| it.bytes))).collect();
     let mut parts = Vec::new();
     for (number, entry) in entries {
         match open(directory, number, entry, visit) {
@@ -46,6 +49,36 @@ pub(crate) fn salvage(directory: &Path, db: Option<&DB>, visit: &mut dyn FnMut(S
                 visit(Salvaged::Damage(error));
                 visit(Salvaged::Damage(Error::damaged(&part.file.path, reason)));
             }
+        }
+    }
+    visit_unflushed(directory, &flushed_bytes, last, visit);
+}
+
+/// Passes the rows after `last` to `visit`: those at the end of a listed file, and in files that are not listed. Damage
+/// there may be a write that a crash has interrupted.
+fn visit_unflushed(
+    directory: &Path,
+    flushed_bytes: &HashMap<u64, Option<u32>>,
+    mut last: Option<RowKey>,
+    visit: &mut dyn FnMut(Salvaged<'_>),
+) {
+    let mut parts = Vec::new();
+    for (path, _, number) in file_names::list(directory).filter(|it| it.1 == FileKind::Rows) {
+        let len = path.metadata().map_or(0, |metadata| metadata.len());
+        if flushed_bytes.get(&number).is_none_or(|it| it.is_some_and(|it| len > it.into())) {
+            parts.extend(open(directory, number, None, &mut |_| ()).unwrap_or_default());
+        }
+    }
+    parts.sort_by_key(|part| part.blocks.first().map(|block| block.first_key));
+    let mut unflushed = |found: Salvaged<'_>| {
+        if let Salvaged::Row { key, value, .. } = found {
+            visit(Salvaged::UnflushedRow { key, value });
+        }
+    };
+    let mut reader = BlockReader::default();
+    for part in &parts {
+        for block in 0..part.blocks.len() {
+            let _ = visit_block(part, block, &mut reader, &mut last, &mut unflushed);
         }
     }
 }

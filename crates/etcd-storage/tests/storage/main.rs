@@ -5,5 +5,6 @@ mod log;
 mod log_crashes;
 mod maintenance;
 mod revisions;
+mod salvage;
 mod sorted_lookup;
 mod state;

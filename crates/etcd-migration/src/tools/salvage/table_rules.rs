@@ -1,0 +1,73 @@
+//! Restores the rules that hold between the tables of a state, after rows were lost.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+
+use etcd_mvcc::Mvcc;
+use etcd_proto::authpb::{Role, User};
+use etcd_proto::leasepb::Lease;
+use etcd_storage::{Batch, Storage, Table};
+use prost::Message;
+
+/// The time to live of a lease whose own is lost. A client that still holds it has so long to renew it.
+const TTL_SECONDS: i64 = 600;
+const AUTH_ENABLED: &[u8] = b"authEnabled";
+/// The user that authentication needs, and its role, which needs no row.
+const ROOT: &str = "root";
+
+/// Gives each leased key a lease and each grant a role, and turns authentication off if nobody could manage it. Returns
+/// a sentence for each kind of change.
+pub(super) fn restore(storage: &Storage) -> Result<Vec<String>, etcd_mvcc::Error> {
+    let (mut batch, mut done) = (Batch::new(), Vec::new());
+    let leases = rows::<Lease>(storage, Table::Lease)?;
+    let mut lost: BTreeSet<i64> =
+        Mvcc::open(storage.clone())?.0.leased_keys()?.into_iter().map(|(_, id)| id).collect();
+    lost.retain(|id| !leases.contains_key(&id.to_be_bytes()[..]));
+    for &id in &lost {
+        let lease = Lease { id, ttl: TTL_SECONDS, remaining_ttl: 0 };
+        batch.put(Table::Lease, &id.to_be_bytes(), &lease.encode_to_vec());
+    }
+    if !lost.is_empty() {
+        done.push(format!(
+            "{} leases of keys were lost, and are granted again for {TTL_SECONDS} s: their keys expire unless their clients renew them",
+            lost.len()
+        ));
+    }
+    let users = rows::<User>(storage, Table::AuthUsers)?;
+    let roles = rows::<Role>(storage, Table::AuthRoles)?;
+    let mut lost: BTreeSet<&String> = users.values().flat_map(|user| &user.roles).collect();
+    lost.retain(|name| *name != ROOT && !roles.contains_key(name.as_bytes()));
+    for name in &lost {
+        let role = Role { name: name.as_bytes().to_vec().into(), ..Role::default() };
+        batch.put(Table::AuthRoles, name.as_bytes(), &role.encode_to_vec());
+    }
+    if !lost.is_empty() {
+        done.push(format!(
+            "these roles were lost, and are added again without permissions: {lost:?}"
+        ));
+    }
+    let has_root =
+        users.get(ROOT.as_bytes()).is_some_and(|it| it.roles.iter().any(|it| it == ROOT));
+    if is_auth_enabled(storage)? && !has_root {
+        batch.put(Table::Auth, AUTH_ENABLED, &[0]);
+        done.push("the user root is lost, so authentication is turned off".to_owned());
+    }
+    storage.commit(batch)?;
+    Ok(done)
+}
+
+pub(super) fn is_auth_enabled(storage: &Storage) -> Result<bool, etcd_storage::Error> {
+    Ok(storage.get(Table::Auth, AUTH_ENABLED)?.is_some_and(|row| row[..] == [1]))
+}
+
+fn rows<M: Message + Default>(
+    storage: &Storage,
+    table: Table,
+) -> Result<BTreeMap<Vec<u8>, M>, etcd_storage::Error> {
+    let mut rows = BTreeMap::new();
+    storage.scan(table, &[]..&[], |key, value| {
+        rows.insert(key.to_vec(), M::decode(value).unwrap_or_default());
+        ControlFlow::Continue(())
+    })?;
+    Ok(rows)
+}

@@ -1,0 +1,107 @@
+//! Opens a RocksDB that may be damaged, and reads what is left of its tables.
+
+use std::path::Path;
+use std::{fs, io};
+
+use rocksdb::{DB, ReadOptions};
+use tempfile::TempDir;
+
+use super::sst_block;
+use crate::column_families::{self, Family};
+use crate::salvaged::Salvaged;
+use crate::{Error, Table, TableId};
+
+/// The most blocks that are corrected.
+const MAX_CORRECTIONS: usize = 16;
+
+/// The database, or a mended copy of it.
+pub(super) struct Tables {
+    pub(super) db: DB,
+    /// Dropped last, when the files are closed.
+    _copy: Option<TempDir>,
+}
+
+impl Tables {
+    /// `None` if nothing can be read.
+    pub(super) fn open(directory: &Path, visit: &mut dyn FnMut(Salvaged<'_>)) -> Option<Tables> {
+        let mut error = match open_verified(directory) {
+            Ok(db) => return Some(Tables { db, _copy: None }),
+            Err(error) => error,
+        };
+        let copy = link(directory).map_err(|error| Error::from_io(directory, &error));
+        let copy = copy.map_err(|error| visit(Salvaged::Damage(error))).ok()?;
+        for _ in 0..MAX_CORRECTIONS {
+            let Some(name) = sst_block::correct(copy.path(), &error.to_string()) else { break };
+            visit(Salvaged::Corrected(&directory.join(name)));
+            match open_verified(copy.path()) {
+                Ok(db) => return Some(Tables { db, _copy: Some(copy) }),
+                Err(next) => error = next,
+            }
+        }
+        let (Error::Damaged { reason, .. } | Error::Io { reason, .. }) = error else {
+            visit(Salvaged::Damage(error));
+            return None;
+        };
+        let reason = reason.replace(&*copy.path().to_string_lossy(), &directory.to_string_lossy());
+        visit(Salvaged::Damage(Error::damaged(directory, reason)));
+        let db = column_families::open_to_read(copy.path()).ok().or_else(|| {
+            let db = column_families::repair(copy.path()).ok()?;
+            let reason = "its tables were read from the files that are intact: rows of any table \
+                          may be missing or old";
+            visit(Salvaged::Damage(Error::damaged(directory, reason)));
+            Some(db)
+        })?;
+        Some(Tables { db, _copy: Some(copy) })
+    }
+
+    /// Passes the rows before the first damaged block and after the last to `visit`. Returns whether there is none.
+    pub(super) fn read(&self, table: Table, visit: &mut dyn FnMut(Salvaged<'_>)) -> bool {
+        let open = |start: Vec<u8>| {
+            let mut options = ReadOptions::default();
+            options.set_iterate_lower_bound(start);
+            options.set_iterate_upper_bound(TableId::from(table).end());
+            self.db.raw_iterator_cf_opt(Family::Others.handle(&self.db), options)
+        };
+        let mut unread = TableId::from(table).row(&[]);
+        let mut rows = open(unread.clone());
+        rows.seek_to_first();
+        while let Some((row, value)) = rows.item() {
+            visit(Salvaged::Row { table, key: &row[1..], value });
+            unread = [row, &[0]].concat();
+            rows.next();
+        }
+        if rows.status().is_ok() {
+            return true;
+        }
+        let (mut rows, mut last) = (open(unread), Vec::new());
+        rows.seek_to_last();
+        while let Some((row, value)) = rows.item() {
+            last.push((row[1..].to_vec(), value.to_vec()));
+            rows.prev();
+        }
+        last.iter().rev().for_each(|(key, value)| visit(Salvaged::Row { table, key, value }));
+        false
+    }
+}
+
+fn open_verified(directory: &Path) -> Result<DB, Error> {
+    let db = column_families::open_to_read(directory)?;
+    column_families::verify(&db).map_err(|error| Error::from_rocksdb(directory, &error))?;
+    Ok(db)
+}
+
+/// A directory with links to the SST files, which RocksDB never writes to, and copies of those that list them.
+fn link(directory: &Path) -> io::Result<TempDir> {
+    let copy = TempDir::with_prefix("salvage.")?;
+    for entry in fs::read_dir(std::path::absolute(directory)?)? {
+        let entry = entry?;
+        let (name, to) = (entry.file_name(), copy.path().join(entry.file_name()));
+        let name = name.to_string_lossy();
+        if name.ends_with(".sst") {
+            std::os::unix::fs::symlink(entry.path(), to)?;
+        } else if name == "CURRENT" || name.starts_with("MANIFEST-") {
+            fs::write(to, crate::failing_reads::read_around_errors(&entry.path())?)?;
+        }
+    }
+    Ok(copy)
+}
