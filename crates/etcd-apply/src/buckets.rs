@@ -36,7 +36,7 @@ const STORAGE_VERSION: &str = "storageVersion";
 /// The keys that the hash ignores, as they may differ between members with the same data.
 const UNHASHED: [&str; 3] = [CONSISTENT_INDEX, TERM, STORAGE_VERSION];
 /// The key of the auth revision, and its initial value.
-const AUTH_REVISION: &str = "authRevision";
+pub(crate) const AUTH_REVISION: &str = "authRevision";
 const FIRST_AUTH_REVISION: u64 = 1;
 
 /// The whole state at one moment, as etcd's buckets. See [`Views::buckets`](crate::Views::buckets).

@@ -7,11 +7,13 @@ use std::ops::ControlFlow;
 
 use crc32c::crc32c_append;
 use etcd_mvcc::{Mvcc, RangeQuery};
+use etcd_proto::authpb::User;
 use etcd_proto::leasepb::Lease;
 use etcd_storage::{Batch, BatchPosition, Storage, Table, TableId};
 use prost::Message as _;
 
 use crate::Error;
+use crate::buckets::AUTH_REVISION;
 
 /// The tables that count beside the keys. Others depend on batches or on the member's flags, or are Raft's own.
 const TABLES: [Table; 4] = [Table::Lease, Table::Auth, Table::AuthUsers, Table::AuthRoles];
@@ -32,7 +34,7 @@ pub(crate) fn of_changes(batch: &Batch, since: BatchPosition) -> u32 {
 }
 
 /// The hash of the current keys, the leases, the users and the roles. It leaves out what differs between good copies
-/// of one revision: past revisions, and the remaining times of leases.
+/// of one revision, such as past revisions.
 pub(crate) fn of_state(mvcc: &Mvcc, storage: &Storage) -> Result<u32, Error> {
     let all = RangeQuery { key: "\0".into(), range_end: "\0".into(), ..RangeQuery::default() };
     let mut pages = mvcc.range_pages(&all)?;
@@ -47,15 +49,23 @@ pub(crate) fn of_state(mvcc: &Mvcc, storage: &Storage) -> Result<u32, Error> {
     }
     for table in TABLES {
         storage.scan(table, &[]..&[], |key, value| {
-            let lease = (table == Table::Lease).then(|| Lease::decode(value).ok()).flatten();
-            let ttl = lease.map(|lease| lease.ttl.to_be_bytes());
-            crc = add_row(crc, table, key, ttl.as_ref().map_or(value, |ttl| ttl));
+            crc = add_row(crc, table, key, value);
             ControlFlow::Continue(())
         })?;
     }
     Ok(crc)
 }
 
+/// Leaves out what healthy members of etcd may have stored differently, and so have brought along: the remaining time of a
+/// lease, a password that each has salted itself, and the revision of authentication.
 fn add_row(crc: u32, table: Table, key: &[u8], value: &[u8]) -> u32 {
-    [&[table as u8][..], key, value].into_iter().fold(crc, crc32c_append)
+    let add = |value: &[u8]| [&[table as u8][..], key, value].into_iter().fold(crc, crc32c_append);
+    match table {
+        Table::Lease => add(&Lease::decode(value).map_or(0, |lease| lease.ttl).to_be_bytes()),
+        Table::AuthUsers => {
+            add(User::decode(value).unwrap_or_default().roles.join("\0").as_bytes())
+        }
+        Table::Auth if key == AUTH_REVISION.as_bytes() => crc,
+        _ => add(value),
+    }
 }
