@@ -67,7 +67,7 @@ pub use peer::route::Connect;
 pub use position::Position;
 pub use raft::{Options, Progress, Raft, check_state};
 pub use state_machine::checksum::RunningChecksum;
-pub use state_machine::replay::{replay, replay_committed};
+pub use state_machine::replay::{read_entries, replay, replay_committed};
 pub use state_machine::{StateMachine, StateMachineError};
 pub use status::Status;
 pub use tasks::BlockingExecutor;

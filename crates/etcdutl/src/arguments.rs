@@ -29,7 +29,8 @@ pub(crate) fn snapshot_source(argument: &str) -> &Path {
 /// Warns if a data directory of this server has its log elsewhere. A command that reads it lacks what is only there.
 pub(crate) fn warn_without_log(path: &Path) {
     let paths = DataPaths { data_dir: path.to_owned(), wal_dir: None };
-    if paths.state().is_dir() && !paths.log().is_dir() {
+    let has_log = paths.log().read_dir().is_ok_and(|mut files| files.next().is_some());
+    if paths.state().is_dir() && !has_log {
         let message = "the directory has no raft log, so the last writes before a crash may be \
                        missing; link its --wal-dir as member/log to see them";
         crate::log::warn(message, &[]);

@@ -165,3 +165,35 @@ fn lost_tables_lock_nobody_out_and_make_no_key_eternal() {
     }
     assert!(reports.contains("granted again"), "{reports}");
 }
+
+#[test]
+fn a_logged_put_is_saved_although_its_lease_is_lost() {
+    if !server_is_ours() {
+        return;
+    }
+    let fixture = Fixture::new();
+    let mut member = restored_member(&fixture);
+    let client = member.start_serving();
+    (1..=400).for_each(|id| _ = client.grant(id * 0x0123_4567_89ab, 3000).expect("a lease"));
+    member.stop(Signal::TERM);
+    // The state as it is now, with the log as it will be.
+    let (state, flushed) = (member.data_dir.join("member/state"), fixture.home().join("flushed"));
+    assert!(Command::new("cp").arg("-a").args([&state, &flushed]).status().expect("cp").success());
+    let client = member.start_serving();
+    for id in (1..=400).step_by(20) {
+        client.put_leased(&format!("lock/{id}"), "", id * 0x0123_4567_89ab).expect("a put");
+    }
+    let keys = client.get_prefix("lock/").expect("a range");
+    member.kill();
+    fs::remove_dir_all(&state).and_then(|()| fs::rename(flushed, &state)).expect("a directory");
+    let tables = files(&member.data_dir)
+        .into_iter()
+        .filter(|(path, _)| path.extension().is_some_and(|it| it == "sst"));
+    let (table, bytes) = tables.max_by_key(|(_, bytes)| bytes.len()).expect("a file");
+    overwrite((member.data_dir.join(table), bytes.len() as u64 / 4), &[0xa5; 20]);
+    let snapshot = fixture.home().join("salvaged.db");
+    let report = succeed(command("salvage --to").args([&snapshot, &member.data_dir]));
+    assert!(report.contains("granted again"), "{report}");
+    data_directory::restore(&member, &snapshot);
+    assert_eq!(member.start_serving().get_prefix("lock/").expect("a range"), keys);
+}

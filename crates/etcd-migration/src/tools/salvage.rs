@@ -1,6 +1,7 @@
 //! Finds the damage of a stopped member, and makes a snapshot of all that is readable.
 
 mod table_rules;
+mod logged_leases;
 
 use std::mem;
 use std::path::Path;
@@ -112,11 +113,11 @@ pub fn salvage(paths: &DataPaths, target: &Path) -> Result<DamageReport, Error> 
     } else {
         // The entries need the leases and the users that they had.
         found.report.findings.extend(table_rules::restore(&storage).map_err(failed)?);
-        found.apply_entries(&storage, scratch.path())?;
+        let has_lost_entries = found.apply_entries(&storage, scratch.path())?;
         found.add_unflushed_rows(&storage)?;
         found.report.findings.extend(table_rules::restore(&storage).map_err(failed)?);
         delete_lost_keys(&storage, &mut found.report).map_err(failed)?;
-        if found.has_lost_tables && !table_rules::is_auth_enabled(&storage)? {
+        if (found.has_lost_tables || has_lost_entries) && !table_rules::is_auth_enabled(&storage)? {
             found.report.findings.push(AUTHENTICATION_OFF.to_owned());
         }
     }
@@ -196,7 +197,7 @@ impl Found {
             return Ok(None);
         }
         let storage = Storage::open(&scratch.join("rebuilt"), StorageOptions::default())?;
-        replay(&storage, 0, records, &scratch.join("whole-log"))?;
+        replay(&storage, &write_log(0, records, &scratch.join("whole-log"))?)?;
         if last_revision(&storage)? < last_revision(damaged)? {
             return Ok(None);
         }
@@ -206,8 +207,9 @@ impl Found {
         Ok(Some(storage))
     }
 
-    /// Applies the entries that follow the state without a gap. Those after a gap may depend on the lost ones.
-    fn apply_entries(&mut self, storage: &Storage, scratch: &Path) -> Result<(), Error> {
+    /// Applies the entries that follow the state without a gap. Those after a gap may depend on the lost ones. Returns
+    /// whether there are such.
+    fn apply_entries(&mut self, storage: &Storage, scratch: &Path) -> Result<bool, Error> {
         let first_index = Applied::load(storage)?.position.index;
         let is_position_lost = first_index == 0 && storage.last(Table::Key)?.is_some();
         let records = if is_position_lost { Vec::new() } else { self.entries_from(first_index) };
@@ -219,10 +221,18 @@ impl Found {
             ));
         }
         if !records.is_empty() && self.is_state_damaged {
-            findings.push(format!("{} entries of the log are applied again: a txn among them that compares a lost key may take its other branch", records.len()));
+            findings.push(format!("{} entries of the log are applied again: a txn among them that compares a lost key may take its other branch, and a write of a lost user is refused", records.len()));
+        }
+        let has_lost_entries = later > records.len();
+        let log = write_log(first_index, records, &scratch.join("log"))?;
+        if self.has_lost_tables {
+            findings.extend(table_rules::grant_again(
+                storage,
+                logged_leases::used_before_grant(&log)?,
+            )?);
         }
         // Lost values are still there as placeholders, so each entry gets the revision that it had.
-        replay(storage, first_index, records, &scratch.join("log"))
+        replay(storage, &log).map(|()| has_lost_entries)
     }
 
     /// Adds the revisions that follow the state without a gap. The last one may be incomplete, and is left out.
@@ -245,7 +255,7 @@ impl Found {
         }
         if last > before {
             self.report.findings.push(format!(
-                "the revisions {} to {last} are taken from the files of the state, since the log lacks them: changes of leases and users among them are lost",
+                "the revisions {} to {last} are taken from the files of the state, since the log lacks them: changes of leases and users among them are lost, and so is a later revision, which may be incomplete",
                 before + 1
             ));
         }
@@ -253,16 +263,16 @@ impl Found {
     }
 }
 
-fn replay(
-    storage: &Storage,
-    first_index: u64,
-    records: Vec<Bytes>,
-    log: &Path,
-) -> Result<(), Error> {
-    let (mut applier, _) = Applier::open(storage.clone()).map_err(Error::state(log))?;
-    let log = Log::open(log, &LogOptions { sync: false })?;
+fn write_log(first_index: u64, records: Vec<Bytes>, directory: &Path) -> Result<Log, Error> {
+    let log = Log::open(directory, &LogOptions { sync: false })?;
     log.write(vec![LogOperation::Append { first_index, records }])?;
-    etcd_raft::replay(&log, &mut applier)?;
+    Ok(log)
+}
+
+fn replay(storage: &Storage, log: &Log) -> Result<(), Error> {
+    let opened = Applier::open(storage.clone());
+    let (mut applier, _) = opened.map_err(Error::state(Path::new("the salvaged state")))?;
+    etcd_raft::replay(log, &mut applier)?;
     Ok(())
 }
 

@@ -33,6 +33,15 @@ pub fn replay_committed<M: StateMachine>(log: &Log, machine: &mut M) -> Result<V
     Ok(decode(log.read(applied.index..log.indexes().end)?)?.0)
 }
 
+/// All entries of a log.
+///
+/// # Errors
+/// The log cannot be read.
+pub fn read_entries(log: &Log) -> Result<Vec<Entry>, Error> {
+    let indexes = log.indexes();
+    Ok(if indexes.is_empty() { Vec::new() } else { decode(log.read(indexes)?)?.0 })
+}
+
 fn replay_through<M: StateMachine>(
     log: &Log,
     machine: &mut M,

@@ -9,31 +9,40 @@ const ROWS: usize = 400;
 
 /// A flushed state with rows that do not compress, in several blocks. Returns its file with this part in its name.
 fn write_state(directory: &Path, name_part: &str) -> PathBuf {
-    let storage = Storage::open(&directory.join("state"), StorageOptions::default()).unwrap();
+    let storage = Storage::open(&directory.join("state"), StorageOptions::default())
+        .expect("a usable directory");
     let mut batch = Batch::new();
     for number in 0..ROWS as u64 {
         let value = [3, 5, 7, 11].map(|it| (number + it).wrapping_pow(23).to_be_bytes()).concat();
         batch.put(Table::Lease, &number.to_be_bytes(), &value);
     }
-    storage.commit(batch).and_then(|()| storage.flush()).unwrap();
+    storage.commit(batch).and_then(|()| storage.flush()).expect("a usable directory");
     drop(storage);
-    fs::create_dir(directory.join("log")).unwrap();
-    let files =
-        fs::read_dir(directory.join("state/00000001")).unwrap().map(|it| it.unwrap().path());
-    files.filter(|path| path.to_string_lossy().contains(name_part)).max().unwrap()
+    fs::create_dir(directory.join("log")).expect("a usable directory");
+    let files = fs::read_dir(directory.join("state/00000001"))
+        .expect("a usable directory")
+        .map(|it| it.expect("a usable directory").path());
+    files
+        .filter(|path| path.to_string_lossy().contains(name_part))
+        .max()
+        .expect("a usable directory")
 }
 
 /// The rows that are read while a file has these contents, and whether a table is reported as incomplete.
 fn rows_with(directory: &Path, file: &Path, contents: &[u8]) -> (usize, bool) {
-    fs::write(file, contents).unwrap();
+    fs::write(file, contents).expect("a usable directory");
     let (mut rows, mut has_lost_rows) = (0, false);
     let read = salvage(&directory.join("state"), &directory.join("log"), |found| match found {
         Salvaged::Row { .. } => rows += 1,
         Salvaged::Damage(error) => has_lost_rows |= error.to_string().contains("table lease"),
         _ => {}
     });
-    read.unwrap();
-    assert_eq!(fs::read(file).unwrap(), contents, "the member's file has changed");
+    read.expect("a usable directory");
+    assert_eq!(
+        fs::read(file).expect("a usable directory"),
+        contents,
+        "the member's file has changed"
+    );
     (rows, has_lost_rows)
 }
 

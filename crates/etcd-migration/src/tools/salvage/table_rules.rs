@@ -18,21 +18,9 @@ const ROOT: &str = "root";
 /// Gives each leased key a lease and each grant a role, and turns authentication off if nobody could manage it. Returns
 /// a sentence for each kind of change.
 pub(super) fn restore(storage: &Storage) -> Result<Vec<String>, etcd_mvcc::Error> {
-    let (mut batch, mut done) = (Batch::new(), Vec::new());
-    let leases = rows::<Lease>(storage, Table::Lease)?;
-    let mut lost: BTreeSet<i64> =
-        Mvcc::open(storage.clone())?.0.leased_keys()?.into_iter().map(|(_, id)| id).collect();
-    lost.retain(|id| !leases.contains_key(&id.to_be_bytes()[..]));
-    for &id in &lost {
-        let lease = Lease { id, ttl: TTL_SECONDS, remaining_ttl: 0 };
-        batch.put(Table::Lease, &id.to_be_bytes(), &lease.encode_to_vec());
-    }
-    if !lost.is_empty() {
-        done.push(format!(
-            "{} leases of keys were lost, and are granted again for {TTL_SECONDS} s: their keys expire unless their clients renew them",
-            lost.len()
-        ));
-    }
+    let leased = Mvcc::open(storage.clone())?.0.leased_keys()?.into_iter().map(|(_, id)| id);
+    let (mut batch, mut done) =
+        (Batch::new(), Vec::from_iter(grant_again(storage, leased.collect())?));
     let users = rows::<User>(storage, Table::AuthUsers)?;
     let roles = rows::<Role>(storage, Table::AuthRoles)?;
     let mut lost: BTreeSet<&String> = users.values().flat_map(|user| &user.roles).collect();
@@ -54,6 +42,24 @@ pub(super) fn restore(storage: &Storage) -> Result<Vec<String>, etcd_mvcc::Error
     }
     storage.commit(batch)?;
     Ok(done)
+}
+
+/// Grants those of some leases that do not exist. Returns a sentence if there are any.
+pub(super) fn grant_again(
+    storage: &Storage,
+    mut ids: BTreeSet<i64>,
+) -> Result<Option<String>, etcd_storage::Error> {
+    let (leases, mut batch) = (rows::<Lease>(storage, Table::Lease)?, Batch::new());
+    ids.retain(|id| !leases.contains_key(&id.to_be_bytes()[..]));
+    for &id in &ids {
+        let lease = Lease { id, ttl: TTL_SECONDS, remaining_ttl: 0 };
+        batch.put(Table::Lease, &id.to_be_bytes(), &lease.encode_to_vec());
+    }
+    storage.commit(batch)?;
+    Ok((!ids.is_empty()).then(|| format!(
+        "{} leases of keys were lost, and are granted again for {TTL_SECONDS} s: their keys expire unless their clients renew them",
+        ids.len()
+    )))
 }
 
 pub(super) fn is_auth_enabled(storage: &Storage) -> Result<bool, etcd_storage::Error> {
