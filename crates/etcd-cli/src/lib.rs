@@ -29,5 +29,5 @@ pub use flag::{Candidates, Flag};
 pub use flag_value::Kind;
 pub use format::{Format, size, table};
 pub use parsed_args::ParsedArgs;
-pub use quote::quote;
+pub use quote::{quote, shell_word};
 pub use usage::usage;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::Failure;
 use crate::flag::{Flag, HELP};
 use crate::flag_value::Value;
 
@@ -22,6 +23,8 @@ pub struct ParsedArgs {
     own: &'static [Flag],
     /// The flags that are set, by name.
     flags: BTreeMap<&'static str, Value>,
+    /// The values that a later one has replaced, each with the name of its flag.
+    replaced: Vec<(&'static str, Value)>,
 }
 
 impl ParsedArgs {
@@ -39,7 +42,8 @@ impl ParsedArgs {
         match (self.flags.get_mut(flag.name), flag.parse(text)?) {
             (Some(Value::List(items)), Value::List(more)) => items.extend(more),
             (_, value) => {
-                self.flags.insert(flag.name, value);
+                let earlier = self.flags.insert(flag.name, value.clone()).filter(|it| *it != value);
+                self.replaced.extend(earlier.map(|earlier| (flag.name, earlier)));
             }
         }
         Ok(())
@@ -48,6 +52,16 @@ impl ParsedArgs {
     /// Whether a flag was given.
     pub fn is_set(&self, name: &str) -> bool {
         self.flags.contains_key(name)
+    }
+
+    /// Fails if one of these flags was given twice, with different values. Otherwise the last one counts.
+    pub fn check_once(&self, names: &[&str]) -> Result<(), Failure> {
+        names
+            .iter()
+            .find(|name| self.replaced.iter().any(|(it, _)| it == *name))
+            .map_or(Ok(()), |name| {
+                Err(Failure::bad_arguments(format!("--{name} is given twice: give it once")))
+            })
     }
 
     /// Whether a Boolean flag is set to true.
@@ -61,6 +75,12 @@ impl ParsedArgs {
             Value::Text(text) => text,
             value => unreachable!("the flag {name} is no text but {value:?}"),
         }
+    }
+
+    /// The values of a string flag that may be repeated. Unlike the items of a list, they may have commas.
+    pub fn texts(&self, name: &str) -> Vec<String> {
+        let replaced = self.replaced.iter().filter(|(it, _)| *it == name).map(|(_, value)| value);
+        replaced.chain(self.flags.get(name)).map(Value::to_string).collect()
     }
 
     /// The value of an unsigned flag.

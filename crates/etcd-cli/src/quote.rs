@@ -1,4 +1,4 @@
-//! Quotes text as Go does, for etcd's error messages.
+//! Quotes text as Go does, for etcd's error messages, and for a shell.
 
 use std::fmt::Write as _;
 
@@ -12,6 +12,19 @@ pub fn quote(text: impl AsRef<[u8]>) -> String {
         }
     }
     quoted + "\""
+}
+
+/// The bytes as one word for a shell, quoted only if they need it.
+pub fn shell_word(word: &[u8]) -> String {
+    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-:,=@+".contains(byte);
+    if !word.is_empty() && word.iter().all(is_plain) {
+        word.escape_ascii().to_string()
+    } else if word.iter().all(|byte| matches!(byte, b' '..=b'~') && *byte != b'\'') {
+        format!("'{}'", String::from_utf8_lossy(word))
+    } else {
+        // A shell without `$'…'` would end the word at `\'`.
+        format!("$'{}'", word.escape_ascii().to_string().replace("\\'", "\\x27"))
+    }
 }
 
 fn escape(text: &str, quoted: &mut String) {

@@ -1,57 +1,72 @@
 //! Times on the command line and in the output, as Unix time in microseconds.
 
-use chrono::{DateTime, Local, NaiveDateTime, SecondsFormat, Utc};
+mod age;
+mod date_time;
+mod zone;
+#[cfg(test)]
+mod tests;
+
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
 
 use crate::{Failure, ParsedArgs, print_error, quote};
 
+const ADVICE: &str =
+    "is no time: write 10m, '2 hours ago', 09:41, '2026-12-28 09:41' or 2026-12-28T09:41:07Z";
+
 /// Reads a flag with a time in the past, and says on stderr how it was read.
 pub fn of_flag(args: &ParsedArgs, name: &str) -> Result<i64, Failure> {
-    let (text, now) = (args.text(name), Utc::now().timestamp_micros());
+    let time = read_flag(args, name)?;
+    print_error(&format!("--{name} {} is {}\n", quote(args.text(name)), format(time)));
+    Ok(time)
+}
+
+/// Reads a flag with a time in the past.
+pub fn read_flag(args: &ParsedArgs, name: &str) -> Result<i64, Failure> {
+    args.check_once(&[name])?;
+    let (text, now) = (args.text(name), Timestamp::now());
     let bad = |why: &str| Failure::bad_arguments(format!("--{name} {} {why}", quote(&text)));
-    let time = parse(&text, now).map_err(bad)?;
-    if time > now {
+    let time = parse(&text, now, &zone::local()).map_err(|why| bad(&why))?;
+    if time > now.as_microsecond() {
         return Err(bad(&format!("is {}, which is in the future", format(time))));
     }
-    print_error(&format!("--{name} {} is {}\n", quote(&text), format(time)));
     Ok(time)
 }
 
 /// The time in UTC. It can be given to a flag again.
 pub fn format(micros: i64) -> String {
-    let time = DateTime::from_timestamp_micros(micros).unwrap_or_default();
-    time.to_rfc3339_opts(SecondsFormat::Micros, true)
+    format!("{:.6}", Timestamp::from_microsecond(micros).unwrap_or_default())
 }
 
-fn parse(text: &str, now: i64) -> Result<i64, &'static str> {
-    let days = text.strip_suffix('d').and_then(|days| days.parse::<u16>().ok());
-    let age = days.map_or_else(|| text.to_owned(), |days| format!("{}h", u32::from(days) * 24));
-    if let Ok(nanos) = etcd_config::duration::parse(&age) {
-        return Ok(now - nanos / 1000);
+/// The error completes a sentence that starts with the text.
+fn parse(text: &str, now: Timestamp, local: &TimeZone) -> Result<i64, String> {
+    let text = text.trim();
+    if let Some(seconds) = text.strip_prefix('@') {
+        // With more digits they are milliseconds.
+        let is_short = seconds.split('.').next().is_some_and(|whole| whole.len() <= 10)
+            && seconds.bytes().all(|it| it.is_ascii_digit() || it == b'.');
+        let nanos = etcd_config::duration::parse(&format!("{seconds}s")).ok().filter(|_| is_short);
+        return nanos.map(|it| it / 1000).ok_or_else(|| "is no Unix time in seconds".to_owned());
     }
-    if let Ok(time) = text.parse::<DateTime<Utc>>() {
-        return Ok(time.timestamp_micros());
+    if text != "0" && text.parse::<u64>().is_ok() {
+        return Err(format!(
+            "is no time, but a bare number: write {text}m for minutes or @{text} for Unix seconds, \
+             or use the flag for a revision"
+        ));
     }
-    let complete = |end| format!("{}{end}", text.replace(' ', "T")).parse::<NaiveDateTime>().ok();
-    let local = ["", ":00", "T00:00:00"].into_iter().find_map(complete);
-    let local =
-        local.ok_or("is no time: write 10m, 2d, '2026-12-28 09:41' or 2026-12-28T09:41:07Z")?;
-    let time = local.and_local_timezone(Local).single();
-    Ok(time
-        .ok_or("falls into a change of the clocks: add a zone, such as +01:00")?
-        .timestamp_micros())
+    match age::parse(text)? {
+        Some(micros) => Ok(now.as_microsecond().saturating_sub(micros)),
+        None => date_time::parse(text, now, local).map(Timestamp::as_microsecond),
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn ages_and_times_are_read_and_a_revision_is_not() {
-        let check = |text| parse(text, 1_000_000_000_000_000).map(format);
-        assert_eq!(check("1m40s").unwrap(), "2001-09-09T01:45:00.000000Z");
-        assert_eq!(check("2d").unwrap(), "2001-09-07T01:46:40.000000Z");
-        assert_eq!(check("2001-02-03 04:05:06.5+01:00").unwrap(), "2001-02-03T03:05:06.500000Z");
-        assert_eq!(check("2001-02-03").unwrap(), check("2001-02-03 00:00").unwrap());
-        assert!(check("81234").is_err() && check("").is_err());
+/// Each part of a time must be valid, and may be given only once.
+fn set<T>(part: &mut Option<T>, value: Option<T>) -> Result<(), String> {
+    match (part.is_none(), value) {
+        (true, Some(value)) => {
+            *part = Some(value);
+            Ok(())
+        }
+        _ => Err(ADVICE.to_owned()),
     }
 }
