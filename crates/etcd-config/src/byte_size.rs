@@ -29,8 +29,9 @@ fn factor(unit: &str) -> Option<u128> {
     Some(match lowercase.strip_suffix('b').unwrap_or(&lowercase) {
         "" => 1,
         "k" => 1_000,
-        // In Kubernetes, `m` is a thousandth.
-        "m" if unit != "m" => 1_000_000,
+        // As in Docker. No size is a thousandth of a byte, as it would be in Kubernetes.
+        "m" if unit == "m" => 1 << 20,
+        "m" => 1_000_000,
         "g" => 1_000_000_000,
         "t" => 1_000_000_000_000,
         "ki" => 1 << 10,
@@ -60,7 +61,8 @@ mod tests {
             ["1.5GiB", "500mb", "100_000"].map(parse),
             [3 << 29, 500_000_000, 100_000].map(Ok)
         );
-        for text in ["", "MiB", "-1", "1.500", "1,5G", "1.2.3G", "0.0001k", "5m", "99999999999Ti"] {
+        assert_eq!(parse("512m"), Ok(512 << 20));
+        for text in ["", "MiB", "-1", "1.500", "1,5G", "1.2.3G", "0.0001k", "99999999999Ti"] {
             assert!(parse(text).is_err(), "{text}");
         }
     }
